@@ -3,7 +3,7 @@
  * @module
  */
 import * as v from "valibot";
-import { keepsIds } from "../jobs/machine/admission.ts";
+import { keepsIds } from "../jobs/machine/quota/claims.ts";
 import { addSchema2, completionSchema2 } from "../jobs/machine/schemas.ts";
 import { transactionFields, transactionGrows } from "../kv/machine.ts";
 import { shownName } from "../locks/machine/names.ts";

@@ -1,8 +1,8 @@
 // What version 2 of the jobs machine adds: limits, order, lost attempts, steps, and making room.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { drop } from "../../src/jobs/machine/dropping.ts";
 import { APART_MS, FIRE_TIMEOUT_MS, WAKE_TIMEOUT_MS } from "../../src/jobs/machine/limits.ts";
+import { drop } from "../../src/jobs/machine/quota/dropping.ts";
 import { done, failed, ids, type Loose, Replica } from "./support.ts";
 
 const [A, B, C] = ["1.1", "1.2", "1.3"];

@@ -2,8 +2,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
-import { drop } from "../../src/jobs/machine/dropping.ts";
-import { MAX_RECENT_OUTCOME_BYTES, RECENT_MS } from "../../src/jobs/machine/recent.ts";
+import { drop } from "../../src/jobs/machine/quota/dropping.ts";
+import { MAX_RECENT_OUTCOME_BYTES, RECENT_MS } from "../../src/jobs/machine/state/recent.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { rejection } from "../harness/rejection.ts";
 import { start, story } from "./cluster.ts";

@@ -1,7 +1,7 @@
 // Random calls of every kind. The indexes and the account of memory must follow from the rows alone.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { nextJob, roomOf } from "../../src/jobs/machine/starting.ts";
+import { nextJob, roomOf } from "../../src/jobs/machine/workers/starting.ts";
 import { act, QUEUES, SESSIONS } from "./generated-calls.ts";
 import { type Loose, Replica } from "./support.ts";
 

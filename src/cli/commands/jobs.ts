@@ -9,7 +9,7 @@ import { connectJobs, type JobClient, type JobInfo, type JobState, type QueueInf
 import { parseDate } from "../../jobs/client/dates.ts";
 import { jobsWithoutWorker, previewOf, standingOf } from "../../jobs/client/describing.ts";
 import { MAX_BATCH } from "../../jobs/machine/limits.ts";
-import { JOB_STATES } from "../../jobs/machine/rows.ts";
+import { JOB_STATES } from "../../jobs/machine/state/rows.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";

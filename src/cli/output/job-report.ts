@@ -5,7 +5,7 @@
 import { previewOf, standingOf, type TimelineRow, timelineOf } from "../../jobs/client/describing.ts";
 import type { JobInfo, JobRef } from "../../jobs/machine/calls.ts";
 import { MAX_DATE } from "../../jobs/machine/limits.ts";
-import { isFinished } from "../../jobs/machine/rows.ts";
+import { isFinished } from "../../jobs/machine/state/rows.ts";
 import { duration } from "../../util/duration.ts";
 import { columns } from "./table.ts";
 

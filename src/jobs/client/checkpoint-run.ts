@@ -6,7 +6,7 @@
 import { isTransient } from "../../client/retry.ts";
 import { hasCode } from "../../protocol/errors.ts";
 import type { StepValue } from "../machine/control-calls.ts";
-import type { RecordInput } from "../machine/journal-calls.ts";
+import type { RecordInput } from "../machine/journal/calls.ts";
 import { MAX_STEP_BYTES } from "../machine/limits.ts";
 import { type AttemptControl, fenced, insideStep, needsUpgrade, never, usedTwice } from "./attempt-control.ts";
 import { backOff } from "./connection.ts";

@@ -6,9 +6,9 @@
 import { isTransient } from "../../client/retry.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { hasCode } from "../../protocol/errors.ts";
-import { type RecordInput, recordOf } from "../machine/journal-calls.ts";
+import { type RecordInput, recordOf } from "../machine/journal/calls.ts";
 import { MAX_BATCH, MAX_TIME_LIMIT_MS } from "../machine/limits.ts";
-import type { JournalPage, JournalRecord } from "../machine/worker-reports.ts";
+import type { JournalPage, JournalRecord } from "../machine/workers/reports.ts";
 import type { AttemptControl } from "./attempt-control.ts";
 import { backOff } from "./connection.ts";
 

@@ -6,9 +6,9 @@
 import { currentScopes, inScope, nextOrder, type Scope } from "../../client/scopes.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import type { RecordInput } from "../machine/journal-calls.ts";
+import type { RecordInput } from "../machine/journal/calls.ts";
 import { MAX_CALLS, MAX_TIME_LIMIT_MS } from "../machine/limits.ts";
-import type { JournalRecord } from "../machine/worker-reports.ts";
+import type { JournalRecord } from "../machine/workers/reports.ts";
 import { type AttemptControl, fenced, insideStep, never, usedTwice } from "./attempt-control.ts";
 import { PermanentError } from "./failures.ts";
 import { JournalLink, type JournalReader } from "./journal-link.ts";

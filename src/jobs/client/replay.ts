@@ -2,7 +2,7 @@
  * A run's copy of the journal. It says which call settles next, and which failures the end of the attempt forgets.
  * @module
  */
-import type { JournalRecord, StepValue } from "../machine/worker-reports.ts";
+import type { JournalRecord, StepValue } from "../machine/workers/reports.ts";
 
 /** The date and the duration of a step are each rounded. */
 const ROUNDING_MS = 2;

@@ -3,9 +3,9 @@
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";
-import { backoffOf } from "../machine/attempts.ts";
-import type { RecordInput } from "../machine/journal-calls.ts";
+import type { RecordInput } from "../machine/journal/calls.ts";
 import { MAX_ERROR_LENGTH, MAX_STEP_RESULT_BYTES } from "../machine/limits.ts";
+import { backoffOf } from "../machine/workers/attempts.ts";
 import type { AttemptControl } from "./attempt-control.ts";
 import { PermanentError, RetryAfter, textOf } from "./failures.ts";
 import { storedError } from "./stored-errors.ts";

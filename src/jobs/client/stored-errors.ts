@@ -4,7 +4,7 @@
  */
 import { ViewstampError } from "../../protocol/errors.ts";
 import { jobName } from "../machine/refusals.ts";
-import { FAULT_TEXTS, type JournalRecord } from "../machine/worker-reports.ts";
+import { FAULT_TEXTS, type JournalRecord } from "../machine/workers/reports.ts";
 import { PermanentError, RetryAfter, textOf } from "./failures.ts";
 import { capture } from "./values.ts";
 

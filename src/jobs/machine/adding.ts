@@ -4,14 +4,14 @@
  */
 import type { Added, AddInput, RunOptions } from "./calls.ts";
 import type { AddManyInput } from "./control-calls.ts";
-import type { Encoded } from "./encoded.ts";
 import type { Execution } from "./execution.ts";
 import { isKeyTaken, stateAt } from "./lifecycle.ts";
 import { DEBOUNCE_CAP_FACTOR, DEFAULT_ATTEMPTS, DEFAULT_BACKOFF_MS } from "./limits.ts";
 import { checkData, checkRoomForQueue, refusal } from "./refusals.ts";
-import { type Job, keyOf, NO_EXTRAS, NO_FOLLOWERS, withExtras } from "./rows.ts";
-import type { Tables } from "./tables.ts";
-import { wakeForJobs } from "./waking.ts";
+import type { Encoded } from "./state/encoded.ts";
+import { type Job, keyOf, NO_EXTRAS, NO_FOLLOWERS, withExtras } from "./state/rows.ts";
+import type { Tables } from "./state/tables.ts";
+import { wakeForJobs } from "./workers/waking.ts";
 
 /** The jobs that one entry adds. */
 export class Additions {

@@ -3,7 +3,7 @@
  * @module
  */
 
-import type { JournalPage, NextRun, ProgressReport, StepValue } from "./worker-reports.ts";
+import type { JournalPage, NextRun, ProgressReport, StepValue } from "./workers/reports.ts";
 
 /** The states in which a job has its outcome. */
 export type FinishedState = "done" | "failed" | "cancelled";

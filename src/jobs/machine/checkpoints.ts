@@ -5,17 +5,17 @@
 
 import type { JobRef } from "./calls.ts";
 import type { NextRun, StepValue } from "./control-calls.ts";
-import { decode } from "./encoded.ts";
 import type { Execution } from "./execution.ts";
-import { Journal } from "./journal.ts";
+import { Journal } from "./journal/journal.ts";
+import { writeAndWake } from "./journal/suspension.ts";
 import { stateAt } from "./lifecycle.ts";
 import { MAX_DATE, MAX_MESSAGE_BYTES, MAX_MESSAGES, MAX_STEP_BYTES, MAX_STEPS } from "./limits.ts";
+import { failIfOutOfRoom } from "./quota/shortage.ts";
+import { resumeAt } from "./quota/thresholds.ts";
 import { checkData, refusal } from "./refusals.ts";
-import { resumeAt } from "./room.ts";
-import { type Checkpoint, checkpointsSize, defined, hasBegun, isFinished, type Job, withExtras } from "./rows.ts";
-import { failIfOutOfRoom } from "./shortage.ts";
-import { writeAndWake } from "./suspension.ts";
-import { wakeForJobs } from "./waking.ts";
+import { decode } from "./state/encoded.ts";
+import { type Checkpoint, checkpointsSize, defined, hasBegun, isFinished, type Job, withExtras } from "./state/rows.ts";
+import { wakeForJobs } from "./workers/waking.ts";
 
 /** The caller has checked that its session holds the job. */
 export function recordStep(execution: Execution, job: Job, input: StepValue): void {

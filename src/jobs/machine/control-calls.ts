@@ -28,4 +28,4 @@ export interface AttemptRef extends JobRef {
   readonly token: bigint;
 }
 
-export type * from "./worker-reports.ts";
+export type * from "./workers/reports.ts";

@@ -7,7 +7,7 @@ import type { QueryContext, StepContext } from "../../machine/definition.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { JobsNotice } from "./calls.ts";
 import type { Rules } from "./rules.ts";
-import type { Tables } from "./tables.ts";
+import type { Tables } from "./state/tables.ts";
 
 export interface Execution {
   readonly tables: Tables;

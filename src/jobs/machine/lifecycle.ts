@@ -5,16 +5,16 @@
 
 import type { FinishedState, JobOutcome, JobRef, PruneInput } from "./calls.ts";
 import type { BulkInput } from "./control-calls.ts";
-import { decode, lengthOf } from "./encoded.ts";
 import type { Execution } from "./execution.ts";
-import { Journal } from "./journal.ts";
+import { Journal } from "./journal/journal.ts";
+import { forgiven, reportToParent } from "./journal/suspension.ts";
 import { MAX_BATCH, MAX_NOTICE_RESULT_BYTES, RETAINED_BYTES, RETAINED_JOBS } from "./limits.ts";
-import { countFinish, RECENT_MS } from "./recent.ts";
 import { refusal } from "./refusals.ts";
-import { isFinished, isRetained, type Job, keyOf, NO_FOLLOWERS, withExtras } from "./rows.ts";
-import { forgiven, reportToParent } from "./suspension.ts";
-import type { Tables } from "./tables.ts";
-import { wake, wakeForJobs } from "./waking.ts";
+import { decode, lengthOf } from "./state/encoded.ts";
+import { countFinish, RECENT_MS } from "./state/recent.ts";
+import { isFinished, isRetained, type Job, keyOf, NO_FOLLOWERS, withExtras } from "./state/rows.ts";
+import type { Tables } from "./state/tables.ts";
+import { wake, wakeForJobs } from "./workers/waking.ts";
 
 export function cancel(execution: Execution, { queue, id }: JobRef): boolean {
   const job = execution.tables.job(queue, id);

@@ -19,8 +19,6 @@ import { withHints } from "../../machine/hints.ts";
 import { withOperations } from "../../machine/participants.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { add, addMany } from "./adding.ts";
-import { followBytes, keepsIds, queueClaim, recordClaim, workClaim, workerBytes } from "./admission.ts";
-import { heldJob, stopKeepingApart } from "./attempts.ts";
 import type {
   Added,
   AddInput,
@@ -47,15 +45,18 @@ import type {
 } from "./calls.ts";
 import { onDue, recordStep, send } from "./checkpoints.ts";
 import type { AddManyInput, AttemptRef, BulkInput, ConfigureInput, JournalPage, StepValue } from "./control-calls.ts";
-import { drop } from "./dropping.ts";
 import { type Execution, executionOf } from "./execution.ts";
-import type { JournalInput } from "./journal-calls.ts";
-import { writeJournal } from "./journal-command.ts";
+import type { JournalInput } from "./journal/calls.ts";
+import { writeJournal } from "./journal/command.ts";
+import { journalInfoOf, withTimeline } from "./journal/timeline.ts";
 import { cancel, cancelAll, endRetention, prune, remove, retry, retryAll } from "./lifecycle.ts";
 import { MAX_BATCH } from "./limits.ts";
-import { batchMemory } from "./memory.ts";
 import { operationsOf } from "./operations.ts";
 import { countsOf, findQueue, findSchedule, gaugesOf, infoOf, listJobs, listQueues, listSchedules } from "./queries.ts";
+import { followBytes, keepsIds, queueClaim, recordClaim, workClaim, workerBytes } from "./quota/claims.ts";
+import { drop } from "./quota/dropping.ts";
+import { setShortage, workOf } from "./quota/shortage.ts";
+import { batchMemory } from "./quota/tariffs.ts";
 import { errorOf } from "./refusals.ts";
 import { type JobsVersion, type Rules, rulesOf } from "./rules.ts";
 import { fire, onSlotTimer, runSchedule, schedule, unschedule } from "./schedules.ts";
@@ -75,14 +76,13 @@ import {
   sendSchema2,
   stepSchema2,
 } from "./schemas.ts";
-import { endSession, follow, followCanWait, work } from "./sessions.ts";
 import { configure, setPaused, updateSettings } from "./settings.ts";
-import { setShortage, workOf } from "./shortage.ts";
-import { restoration, snapshotOf } from "./snapshot.ts";
-import { Tables } from "./tables.ts";
-import { journalInfoOf, withTimeline } from "./timeline.ts";
+import { restoration, snapshotOf } from "./state/snapshot.ts";
+import { Tables } from "./state/tables.ts";
 import { lowestVersionOfInput } from "./versions.ts";
-import { onWakeTimeout, wakeForJobs } from "./waking.ts";
+import { heldJob, stopKeepingApart } from "./workers/attempts.ts";
+import { endSession, follow, followCanWait, work } from "./workers/sessions.ts";
+import { onWakeTimeout, wakeForJobs } from "./workers/waking.ts";
 
 /** The commands of `viewstampJobs`. Its state is private. */
 export type JobsCommands = {

@@ -6,15 +6,15 @@ import { issueText, parseInput } from "../../machine/input.ts";
 import type { Operations } from "../../machine/participants.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { Additions } from "./adding.ts";
-import { completeAttempt, heldJob } from "./attempts.ts";
 import type { AddInput } from "./calls.ts";
 import { executionOf } from "./execution.ts";
+import { maxBacklogOfTicks } from "./quota/thresholds.ts";
 import { checkResult } from "./refusals.ts";
-import { maxBacklogOfTicks } from "./room.ts";
 import type { Rules } from "./rules.ts";
 import type { Completion } from "./schemas.ts";
 import { addSchema2 } from "./schemas.ts";
-import type { Tables } from "./tables.ts";
+import type { Tables } from "./state/tables.ts";
+import { completeAttempt, heldJob } from "./workers/attempts.ts";
 
 export function operationsOf(tables: Tables, rules: Rules): Operations["viewstampJobs"] {
   return {

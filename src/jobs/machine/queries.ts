@@ -17,16 +17,16 @@ import type {
   QueueInfo,
   ScheduleInfo,
 } from "./calls.ts";
-import { decode } from "./encoded.ts";
 import { wholeDateOf } from "./execution.ts";
-import { firstOf } from "./indexes.ts";
+import { journalInfoOf } from "./journal/timeline.ts";
 import { MAX_NAME_LENGTH, MAX_QUEUES, MAX_REPLY_BYTES, MAX_SCHEDULES, SHOWN_STEPS } from "./limits.ts";
-import { type JobQueue, positionOf } from "./queue.ts";
-import { finishedRecently } from "./recent.ts";
-import { byState, defined, JOB_STATES, type Job, type Schedule, sizeOf } from "./rows.ts";
 import type { Rules } from "./rules.ts";
-import type { Tables } from "./tables.ts";
-import { journalInfoOf } from "./timeline.ts";
+import { decode } from "./state/encoded.ts";
+import { firstOf } from "./state/indexes.ts";
+import { type JobQueue, positionOf } from "./state/queue.ts";
+import { finishedRecently } from "./state/recent.ts";
+import { byState, defined, JOB_STATES, type Job, type Schedule, sizeOf } from "./state/rows.ts";
+import type { Tables } from "./state/tables.ts";
 
 const DEFAULT_PAGE_JOBS = 100;
 const MAX_SEARCHED_JOBS = 10_000;

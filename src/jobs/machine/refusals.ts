@@ -6,9 +6,9 @@
 
 import { type ErrorCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
 import type { JobRef } from "./calls.ts";
-import { type Encoded, tryEncode } from "./encoded.ts";
 import { MAX_DATA_BYTES, MAX_QUEUES, MAX_RESULT_BYTES, MAX_VALUE_DEPTH } from "./limits.ts";
-import type { Tables } from "./tables.ts";
+import { type Encoded, tryEncode } from "./state/encoded.ts";
+import type { Tables } from "./state/tables.ts";
 
 type Refusal =
   | { readonly code: "DataTooLarge"; readonly bytes: number; readonly max: number }

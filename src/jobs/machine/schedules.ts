@@ -9,12 +9,12 @@
 import { insert } from "./adding.ts";
 import type { Added, DueSchedule, FireInput, ScheduleInput, ScheduleRef, Timing } from "./calls.ts";
 import type { Execution } from "./execution.ts";
-import { firstOf, firstRows } from "./indexes.ts";
 import { FIRE_TIMEOUT_MS, MAX_SCHEDULES, MISSED_AFTER_MS, WAKE_TIMEOUT_MS } from "./limits.ts";
 import { checkData, checkRoomForQueue, refusal } from "./refusals.ts";
-import { defined, isRetained, type Schedule } from "./rows.ts";
-import type { Tables } from "./tables.ts";
-import { wake, wakeAll, wakeForJobs } from "./waking.ts";
+import { firstOf, firstRows } from "./state/indexes.ts";
+import { defined, isRetained, type Schedule } from "./state/rows.ts";
+import type { Tables } from "./state/tables.ts";
+import { wake, wakeAll, wakeForJobs } from "./workers/waking.ts";
 
 /** This many schedules fit into a reply beside a full batch of jobs. */
 const MAX_DUE_PER_REPLY = 16;

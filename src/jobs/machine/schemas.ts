@@ -23,7 +23,7 @@ import type {
   WorkInput,
 } from "./calls.ts";
 import type { AddManyInput, AttemptRef, BulkInput, ConfigureInput, StepValue } from "./control-calls.ts";
-import type { JournalInput, RecordInput } from "./journal-calls.ts";
+import type { JournalInput, RecordInput } from "./journal/calls.ts";
 import {
   MAX_ATTEMPTS,
   MAX_BATCH,
@@ -43,8 +43,8 @@ import {
   MAX_TIME_LIMIT_MS,
   MIN_EVERY_MS,
 } from "./limits.ts";
-import { JOB_STATES } from "./rows.ts";
 import type { JobsVersion } from "./rules.ts";
+import { JOB_STATES } from "./state/rows.ts";
 
 const whole = (min: number, max: number): v.GenericSchema<number> =>
   v.pipe(v.number(), v.integer(), v.minValue(min), v.maxValue(max));

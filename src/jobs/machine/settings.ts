@@ -5,10 +5,10 @@
 import type { QueueLimits } from "./calls.ts";
 import type { ConfigureInput } from "./control-calls.ts";
 import type { Execution } from "./execution.ts";
-import { recentStarts } from "./rate.ts";
 import { checkRoomForQueue } from "./refusals.ts";
-import { defined, type Settings } from "./rows.ts";
-import { wakeForJobs } from "./waking.ts";
+import { defined, type Settings } from "./state/rows.ts";
+import { recentStarts } from "./workers/rate.ts";
+import { wakeForJobs } from "./workers/waking.ts";
 
 export function configure(execution: Execution, { queue, ...changes }: ConfigureInput): QueueLimits {
   const merged = { ...execution.tables.settings.get(queue)?.limits, ...defined(changes) };

@@ -3,8 +3,8 @@ const RUN = "src/jobs/client/journal-run.ts";
 const REPLAY = "src/jobs/client/replay.ts";
 const ATTEMPT = "src/jobs/client/attempt.ts";
 const ERRORS = "src/jobs/client/stored-errors.ts";
-const JOURNAL = "src/jobs/machine/journal.ts";
-const SUSPENSION = "src/jobs/machine/suspension.ts";
+const JOURNAL = "src/jobs/machine/journal/journal.ts";
+const SUSPENSION = "src/jobs/machine/journal/suspension.ts";
 const LIFECYCLE = "src/jobs/machine/lifecycle.ts";
 
 /** `title` is a part of the title of the test that catches it. Without one, generated handlers do. */

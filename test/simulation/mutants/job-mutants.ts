@@ -5,18 +5,18 @@
 import type { Mutant } from "./mutant.ts";
 
 const LIFECYCLE = "src/jobs/machine/lifecycle.ts";
-const SESSIONS = "src/jobs/machine/sessions.ts";
+const SESSIONS = "src/jobs/machine/workers/sessions.ts";
 const SCHEDULES = "src/jobs/machine/schedules.ts";
 const MACHINE = "src/jobs/machine/machine.ts";
-const QUEUE = "src/jobs/machine/queue.ts";
+const QUEUE = "src/jobs/machine/state/queue.ts";
 const ADDING = "src/jobs/machine/adding.ts";
-const ATTEMPTS = "src/jobs/machine/attempts.ts";
-const STARTING = "src/jobs/machine/starting.ts";
-const READY = "src/jobs/machine/ready.ts";
-const RATE = "src/jobs/machine/rate.ts";
+const ATTEMPTS = "src/jobs/machine/workers/attempts.ts";
+const STARTING = "src/jobs/machine/workers/starting.ts";
+const READY = "src/jobs/machine/state/ready.ts";
+const RATE = "src/jobs/machine/workers/rate.ts";
 const CHECKPOINTS = "src/jobs/machine/checkpoints.ts";
-const JOURNAL_COMMAND = "src/jobs/machine/journal-command.ts";
-const ROWS = "src/jobs/machine/rows.ts";
+const JOURNAL_COMMAND = "src/jobs/machine/journal/command.ts";
+const ROWS = "src/jobs/machine/state/rows.ts";
 const ATTEMPT = "src/jobs/client/attempt.ts";
 const WORKER = "src/jobs/client/worker.ts";
 

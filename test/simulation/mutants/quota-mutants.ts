@@ -4,7 +4,7 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const STARTING = "src/jobs/machine/starting.ts";
+const STARTING = "src/jobs/machine/workers/starting.ts";
 const TICKS = "src/rsm/primary/room-ticks.ts";
 
 function mutant(name: string, file: string, find: string, replace: string, rules = [39]): Mutant {
@@ -23,5 +23,10 @@ export const QUOTA_MUTANTS: readonly Mutant[] = [
     "const isShort =",
     "const isShort = false &&",
   ),
-  mutant("no job fails past the reserve", "src/jobs/machine/room.ts", "begunBytes < shortage.maxBegunBytes", "true"),
+  mutant(
+    "no job fails past the reserve",
+    "src/jobs/machine/quota/thresholds.ts",
+    "begunBytes < shortage.maxBegunBytes",
+    "true",
+  ),
 ];

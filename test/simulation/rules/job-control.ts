@@ -5,7 +5,7 @@
 
 import type { JobPage, JobRef, QueueLimits, RunOptions, WorkReply } from "../../../src/jobs/machine/calls.ts";
 import type { NextRun, StepValue } from "../../../src/jobs/machine/control-calls.ts";
-import type { RecordInput } from "../../../src/jobs/machine/journal-calls.ts";
+import type { RecordInput } from "../../../src/jobs/machine/journal/calls.ts";
 
 export interface ModelJob extends JobRef, RunOptions {
   readonly attempts: number;

@@ -20,7 +20,7 @@ import type {
   WorkReply,
 } from "../../../src/jobs/machine/calls.ts";
 import type { AddManyInput, AttemptRef, ConfigureInput, StepValue } from "../../../src/jobs/machine/control-calls.ts";
-import type { JournalInput } from "../../../src/jobs/machine/journal-calls.ts";
+import type { JournalInput } from "../../../src/jobs/machine/journal/calls.ts";
 import { decodeCall, decodeReply } from "../../../src/protocol/calls.ts";
 import { sessionIdOf } from "../../../src/protocol/session.ts";
 import type { Rule, Violated, Watcher } from "../../../src/simulator/oracle/rule.ts";

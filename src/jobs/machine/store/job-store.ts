@@ -2,7 +2,7 @@
  * The jobs of all queues, each under a handle, and the orders by which indexes sort those handles.
  * @module
  */
-import type { Job, Position } from "../rows.ts";
+import type { Job, Position } from "../state/rows.ts";
 import { DEBOUNCE, GROUP, ID, isPackable, KEY, pack, packHead, RANK, unpack } from "./packing.ts";
 import type { Frozen, Handle, Records } from "./records.ts";
 import { SortFields } from "./sort-fields.ts";

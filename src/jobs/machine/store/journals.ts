@@ -6,7 +6,7 @@
 import { Writer } from "../../../protocol/codec/bytes.ts";
 import { assert } from "../../../protocol/errors.ts";
 import { BytePool } from "../../../util/byte-pool.ts";
-import type { JournalRef } from "../rows.ts";
+import type { JournalRef } from "../state/rows.ts";
 import { type Handle, type Records, recordMemory } from "./records.ts";
 import { SortFields, writePosition, writeText } from "./sort-fields.ts";
 import { ENTRY_MEMORY, SortedHandles } from "./sorted-handles.ts";

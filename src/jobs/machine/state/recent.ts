@@ -3,8 +3,8 @@
  * queue's retention has deleted already. Without the outcomes, a fast job would be gone between `add` and `result`.
  * @module
  */
-import { firstEntry, VersionedMap } from "../../util/versioned-map.ts";
-import type { JobOutcome, JobRef } from "./calls.ts";
+import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
+import type { JobOutcome, JobRef } from "../calls.ts";
 import { decode, type Encoded, encode } from "./encoded.ts";
 import { type Job, jobKey } from "./rows.ts";
 

@@ -2,12 +2,12 @@
  * Tells the primary what a call would store (`Hints.claim`, `Hints.keepsIds`).
  * @module
  */
-import type { Claim } from "../../protocol/machine-memory.ts";
-import type { SessionId } from "../../protocol/session.ts";
-import type { AddInput, JobRef, WorkInput } from "./calls.ts";
-import { QUEUE_MEMORY, SETTINGS_MEMORY } from "./memory.ts";
-import { hasBegun, workerKey } from "./rows.ts";
-import type { Tables } from "./tables.ts";
+import type { Claim } from "../../../protocol/machine-memory.ts";
+import type { SessionId } from "../../../protocol/session.ts";
+import type { AddInput, JobRef, WorkInput } from "../calls.ts";
+import { hasBegun, workerKey } from "../state/rows.ts";
+import type { Tables } from "../state/tables.ts";
+import { QUEUE_MEMORY, SETTINGS_MEMORY } from "./tariffs.ts";
 
 /** Typical sizes. They only divide a reserve, and the account has the real ones. */
 const WORKER_BYTES = 1500;

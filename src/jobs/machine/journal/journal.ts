@@ -2,13 +2,13 @@
  * A job's journal: how each step, wait and child ended, and in which order (docs/internals/journal.md).
  * @module
  */
-import { decodeFirstItems, decodeValue, encodeShortLived } from "../../protocol/codec/values.ts";
-import type { JobRef } from "./calls.ts";
-import { decode, encode } from "./encoded.ts";
-import { MAX_DATE, MAX_JOURNAL_BYTES, SHOWN_RESULT_BYTES } from "./limits.ts";
-import { defined, type Job, type Waits, withExtras } from "./rows.ts";
-import type { Tables } from "./tables.ts";
-import type { JournalPage, JournalRecord } from "./worker-reports.ts";
+import { decodeFirstItems, decodeValue, encodeShortLived } from "../../../protocol/codec/values.ts";
+import type { JobRef } from "../calls.ts";
+import { MAX_DATE, MAX_JOURNAL_BYTES, SHOWN_RESULT_BYTES } from "../limits.ts";
+import { decode, encode } from "../state/encoded.ts";
+import { defined, type Job, type Waits, withExtras } from "../state/rows.ts";
+import type { Tables } from "../state/tables.ts";
+import type { JournalPage, JournalRecord } from "../workers/reports.ts";
 
 /** A record is stored as `[kind, state, name, at, ms, rare fields, value]`, so it can be read without its value. */
 const HEAD_ITEMS = 6;

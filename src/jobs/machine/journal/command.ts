@@ -3,21 +3,28 @@
  * @module
  */
 
-import type { SessionId } from "../../protocol/session.ts";
-import { insert } from "./adding.ts";
-import { heldJob } from "./attempts.ts";
-import type { AddInput } from "./calls.ts";
-import { decode, encode } from "./encoded.ts";
-import type { Execution } from "./execution.ts";
+import type { SessionId } from "../../../protocol/session.ts";
+import { insert } from "../adding.ts";
+import type { AddInput } from "../calls.ts";
+import type { Execution } from "../execution.ts";
+import {
+  FAN_OUT,
+  MAX_GENERATIONS,
+  MAX_QUEUES,
+  MAX_RECORDS,
+  MAX_REPLY_BYTES,
+  MAX_STEP_RESULT_BYTES,
+} from "../limits.ts";
+import { failIfOutOfRoom } from "../quota/shortage.ts";
+import { checkData, refusal } from "../refusals.ts";
+import { decode, encode } from "../state/encoded.ts";
+import { type Job, withExtras } from "../state/rows.ts";
+import type { Tables } from "../state/tables.ts";
+import { heldJob } from "../workers/attempts.ts";
+import type { JournalPage, JournalRecord } from "../workers/reports.ts";
+import { wakeForJobs } from "../workers/waking.ts";
+import { type JournalInput, type RecordInput, recordOf } from "./calls.ts";
 import { Journal } from "./journal.ts";
-import { type JournalInput, type RecordInput, recordOf } from "./journal-calls.ts";
-import { FAN_OUT, MAX_GENERATIONS, MAX_QUEUES, MAX_RECORDS, MAX_REPLY_BYTES, MAX_STEP_RESULT_BYTES } from "./limits.ts";
-import { checkData, refusal } from "./refusals.ts";
-import { type Job, withExtras } from "./rows.ts";
-import { failIfOutOfRoom } from "./shortage.ts";
-import type { Tables } from "./tables.ts";
-import { wakeForJobs } from "./waking.ts";
-import type { JournalPage, JournalRecord } from "./worker-reports.ts";
 
 /** Returns no page if that would only repeat the caller's own steps. */
 export function writeJournal(execution: Execution, input: JournalInput, session: SessionId): JournalPage | undefined {

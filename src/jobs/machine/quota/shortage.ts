@@ -2,13 +2,13 @@
  * What a shortage of room changes in the tables. `room.ts` has the conditions.
  * @module
  */
-import type { Shortage, Work } from "../../protocol/machine-memory.ts";
-import type { Execution } from "./execution.ts";
-import { finish } from "./lifecycle.ts";
-import { isOutOfRoom, OUT_OF_ROOM } from "./room.ts";
-import { holderOf, type Job, sessionOfWorker } from "./rows.ts";
-import type { Tables } from "./tables.ts";
-import { wakeForJobs, wakeForLostAttempts } from "./waking.ts";
+import type { Shortage, Work } from "../../../protocol/machine-memory.ts";
+import type { Execution } from "../execution.ts";
+import { finish } from "../lifecycle.ts";
+import { holderOf, type Job, sessionOfWorker } from "../state/rows.ts";
+import type { Tables } from "../state/tables.ts";
+import { wakeForJobs, wakeForLostAttempts } from "../workers/waking.ts";
+import { isOutOfRoom, OUT_OF_ROOM } from "./thresholds.ts";
 
 export function workOf({ counts, begunBytes, shortage }: Tables): Work {
   return { unfinishedJobs: counts.waiting + counts.delayed + counts.blocked + counts.running, begunBytes, shortage };

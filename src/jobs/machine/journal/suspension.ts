@@ -3,15 +3,15 @@
  * @module
  */
 
-import type { JobRef } from "./calls.ts";
-import { decode, lengthOf } from "./encoded.ts";
-import type { Execution } from "./execution.ts";
+import type { JobRef } from "../calls.ts";
+import type { Execution } from "../execution.ts";
+import { FAN_OUT, MAX_FAN_OUT_DELAY_MS, MIN_FAN_OUT_DELAY_MS, PROMPT_CHILDREN, RECHECK_MS } from "../limits.ts";
+import { isOutOfRoom, OUT_OF_ROOM, resumeAt } from "../quota/thresholds.ts";
+import { decode, lengthOf } from "../state/encoded.ts";
+import { defined, holderOf, isFinished, type Job, withExtras } from "../state/rows.ts";
+import type { JournalRecord, Suspend } from "../workers/reports.ts";
+import { wake, wakeForJobs } from "../workers/waking.ts";
 import { Journal } from "./journal.ts";
-import { FAN_OUT, MAX_FAN_OUT_DELAY_MS, MIN_FAN_OUT_DELAY_MS, PROMPT_CHILDREN, RECHECK_MS } from "./limits.ts";
-import { isOutOfRoom, OUT_OF_ROOM, resumeAt } from "./room.ts";
-import { defined, holderOf, isFinished, type Job, withExtras } from "./rows.ts";
-import { wake, wakeForJobs } from "./waking.ts";
-import type { JournalRecord, Suspend } from "./worker-reports.ts";
 
 /** `released` is the job without its attempt. */
 export function suspend(execution: Execution, job: Job, released: Job, { seen, awaits, isUnsure }: Suspend): void {

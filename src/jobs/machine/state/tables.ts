@@ -3,15 +3,13 @@
  * through this file, which derives the indexes from the rows alone, so a restored replica has the same indexes.
  * @module
  */
-import { assert } from "../../protocol/errors.ts";
-import type { Shortage } from "../../protocol/machine-memory.ts";
-import type { SessionId } from "../../protocol/session.ts";
-import { firstEntry, VersionedMap } from "../../util/versioned-map.ts";
-import type { JobState } from "./calls.ts";
-import { standInFor } from "./encoded.ts";
-import { type Index, newIndex } from "./indexes.ts";
-import { Ledger } from "./ledger.ts";
-import { MAX_DATE } from "./limits.ts";
+import { assert } from "../../../protocol/errors.ts";
+import type { Shortage } from "../../../protocol/machine-memory.ts";
+import type { SessionId } from "../../../protocol/session.ts";
+import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
+import type { JobState } from "../calls.ts";
+import { MAX_DATE } from "../limits.ts";
+import { Ledger } from "../quota/ledger.ts";
 import {
   OBJECT_TARIFF,
   PACKED_TARIFF,
@@ -20,9 +18,16 @@ import {
   SETTINGS_MEMORY,
   scheduleMemory,
   workerMemory,
-} from "./memory.ts";
+} from "../quota/tariffs.ts";
+import type { Rules } from "../rules.ts";
+import { JobIndex, JobStore } from "../store/job-store.ts";
+import { Journals } from "../store/journals.ts";
+import { unpack } from "../store/packing.ts";
+import { type Handle, MemoryRecords, type Records } from "../store/records.ts";
+import { throttledUntil } from "../workers/rate.ts";
+import { standInFor } from "./encoded.ts";
+import { type Index, newIndex } from "./indexes.ts";
 import { JobQueue } from "./queue.ts";
-import { throttledUntil } from "./rate.ts";
 import { type FinishCounts, RecentOutcomes } from "./recent.ts";
 import {
   byState,
@@ -39,11 +44,6 @@ import {
   type Worker,
   workerKey,
 } from "./rows.ts";
-import type { Rules } from "./rules.ts";
-import { JobIndex, JobStore } from "./store/job-store.ts";
-import { Journals } from "./store/journals.ts";
-import { unpack } from "./store/packing.ts";
-import { type Handle, MemoryRecords, type Records } from "./store/records.ts";
 
 /** A row that has something to do at a date. */
 export type Timer = Job | Worker | Schedule | Settings;

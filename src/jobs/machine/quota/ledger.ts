@@ -3,10 +3,11 @@
  * same.
  * @module
  */
-import type { Tariff } from "./memory.ts";
-import { isRetained, type Job, type Position } from "./rows.ts";
-import { JobIndex, type JobStore } from "./store/job-store.ts";
-import type { Handle } from "./store/records.ts";
+
+import { isRetained, type Job, type Position } from "../state/rows.ts";
+import { JobIndex, type JobStore } from "../store/job-store.ts";
+import type { Handle } from "../store/records.ts";
+import type { Tariff } from "./tariffs.ts";
 
 /** The account of one queue, or of all. */
 export class Balance {

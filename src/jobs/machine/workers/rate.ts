@@ -3,7 +3,7 @@
  * the last, so the record is short and errs only towards fewer starts.
  * @module
  */
-import type { Settings } from "./rows.ts";
+import type { Settings } from "../state/rows.ts";
 
 const BUCKETS_PER_WINDOW = 16;
 

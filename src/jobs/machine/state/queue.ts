@@ -2,9 +2,11 @@
  * The indexes of one queue. A queue exists while it has a job, a worker, a schedule or settings.
  * @module
  */
-import type { JobState } from "./calls.ts";
+import type { JobState } from "../calls.ts";
+import type { Balance } from "../quota/ledger.ts";
+import { JobIndex, type JobStore, type KeyPosition } from "../store/job-store.ts";
+import type { Handle } from "../store/records.ts";
 import { type Index, newIndex } from "./indexes.ts";
-import type { Balance } from "./ledger.ts";
 import { ReadyJobs } from "./ready.ts";
 import {
   byState,
@@ -17,8 +19,6 @@ import {
   sizeOf,
   type Worker,
 } from "./rows.ts";
-import { JobIndex, type JobStore, type KeyPosition } from "./store/job-store.ts";
-import type { Handle } from "./store/records.ts";
 
 export class JobQueue {
   readonly ids: JobIndex<string>;

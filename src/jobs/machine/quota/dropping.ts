@@ -3,11 +3,12 @@
  * may stay, and logs that.
  * @module
  */
-import { decode, encode } from "./encoded.ts";
-import { MAX_BATCH, SHORT_ERROR_LENGTH } from "./limits.ts";
-import { hasGeneratedId, hasPayloadToDrop, withoutDiagnostics } from "./memory.ts";
-import { isRetained, type Job, NO_EXTRAS, withExtras } from "./rows.ts";
-import type { Tables } from "./tables.ts";
+
+import { MAX_BATCH, SHORT_ERROR_LENGTH } from "../limits.ts";
+import { decode, encode } from "../state/encoded.ts";
+import { isRetained, type Job, NO_EXTRAS, withExtras } from "../state/rows.ts";
+import type { Tables } from "../state/tables.ts";
+import { hasGeneratedId, hasPayloadToDrop, withoutDiagnostics } from "./tariffs.ts";
 
 export function drop(tables: Tables, keepBytes: number): void {
   for (let count = 0; count < 2 * MAX_BATCH && tables.droppableBytes > Math.max(0, keepBytes); count++) {

@@ -2,8 +2,8 @@
  * A job's journal as its worker sees it, from version 3 (docs/internals/journal.md).
  * @module
  */
-import type { AddInput, JobRef } from "./calls.ts";
-import type { JournalRecord } from "./worker-reports.ts";
+import type { AddInput, JobRef } from "../calls.ts";
+import type { JournalRecord } from "../workers/reports.ts";
 
 /**
  * What a worker asks to have appended. For a step, `ms` is how long the try took.

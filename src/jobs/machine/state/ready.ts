@@ -3,13 +3,13 @@
  * Only the first jobs of each group compete, so the cost of a job does not grow with the number of groups.
  * @module
  */
-import { firstEntry, VersionedMap } from "../../util/versioned-map.ts";
+import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
+import type { JobsVersion } from "../rules.ts";
+import type { GroupPosition, JobStore } from "../store/job-store.ts";
+import { GROUP, RANK } from "../store/packing.ts";
+import type { Handle } from "../store/records.ts";
+import { SortedHandles } from "../store/sorted-handles.ts";
 import { hasBegun, type Job, levelNeededBy } from "./rows.ts";
-import type { JobsVersion } from "./rules.ts";
-import type { GroupPosition, JobStore } from "./store/job-store.ts";
-import { GROUP, RANK } from "./store/packing.ts";
-import type { Handle } from "./store/records.ts";
-import { SortedHandles } from "./store/sorted-handles.ts";
 
 /** What a worker may take. */
 export interface Taker {

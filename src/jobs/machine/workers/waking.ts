@@ -3,12 +3,12 @@
  * would wait that long and lose an attempt. A notice wakes the worker, and the worker takes the job with a command.
  * @module
  */
-import type { SessionId } from "../../protocol/session.ts";
-import type { Execution } from "./execution.ts";
-import { firstRows } from "./indexes.ts";
-import { WAKE_TIMEOUT_MS } from "./limits.ts";
-import type { JobQueue } from "./queue.ts";
-import type { Worker } from "./rows.ts";
+import type { SessionId } from "../../../protocol/session.ts";
+import type { Execution } from "../execution.ts";
+import { WAKE_TIMEOUT_MS } from "../limits.ts";
+import { firstRows } from "../state/indexes.ts";
+import type { JobQueue } from "../state/queue.ts";
+import type { Worker } from "../state/rows.ts";
 import { nextJob, roomOf } from "./starting.ts";
 
 /**

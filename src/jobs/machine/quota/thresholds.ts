@@ -3,9 +3,9 @@
  * and never this replica's memory.
  * @module
  */
-import type { JobQueue } from "./queue.ts";
-import type { Job } from "./rows.ts";
-import type { Tables } from "./tables.ts";
+import type { JobQueue } from "../state/queue.ts";
+import type { Job } from "../state/rows.ts";
+import type { Tables } from "../state/tables.ts";
 
 /** A machine's ticks wait where `add` would be refused: at a backlog of this many times the free room. */
 const BACKLOG_PER_FREE = 3;

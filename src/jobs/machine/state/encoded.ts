@@ -3,8 +3,8 @@
  * would bound the machine's memory.
  * @module
  */
-import { decodeValue, encodeShortLived } from "../../protocol/codec/values.ts";
-import { MAX_VALUE_DEPTH } from "./limits.ts";
+import { decodeValue, encodeShortLived } from "../../../protocol/codec/values.ts";
+import { MAX_VALUE_DEPTH } from "../limits.ts";
 
 /** A short encoding is a string with one character per byte, because each byte array costs 200 bytes by itself. */
 export type Encoded = string | Uint8Array;

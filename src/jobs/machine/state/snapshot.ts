@@ -3,9 +3,12 @@
  * codec, which never changes once it is released.
  * @module
  */
-import type { StateRestoration } from "../../machine/definition.ts";
-import { Reader, Writer } from "../../protocol/codec/bytes.ts";
-import type { SessionId } from "../../protocol/session.ts";
+import type { StateRestoration } from "../../../machine/definition.ts";
+import { Reader, Writer } from "../../../protocol/codec/bytes.ts";
+import type { SessionId } from "../../../protocol/session.ts";
+import { type JobsVersion, rulesOf } from "../rules.ts";
+import { unpack } from "../store/packing.ts";
+import type { Frozen, Handle } from "../store/records.ts";
 import { decode, type Encoded, encode, lengthOf } from "./encoded.ts";
 import type { RecentOutcome } from "./recent.ts";
 import {
@@ -19,9 +22,6 @@ import {
   sizeOf,
   type Worker,
 } from "./rows.ts";
-import { type JobsVersion, rulesOf } from "./rules.ts";
-import { unpack } from "./store/packing.ts";
-import type { Frozen, Handle } from "./store/records.ts";
 import { Tables } from "./tables.ts";
 
 const SLICE_BYTES = 32 * 1024;

@@ -2,14 +2,14 @@
  * What `get` and `list` show of a job's journal.
  * @module
  */
-import { encodeShortLived } from "../../protocol/codec/values.ts";
-import type { JobInfo, TimelineEntry } from "./calls.ts";
-import { decode, lengthOf } from "./encoded.ts";
+import { encodeShortLived } from "../../../protocol/codec/values.ts";
+import type { JobInfo, TimelineEntry } from "../calls.ts";
+import { MAX_DATE, SHOWN_RESULT_BYTES, SHOWN_STEPS } from "../limits.ts";
+import { decode, lengthOf } from "../state/encoded.ts";
+import { defined, isFinished, type Job } from "../state/rows.ts";
+import type { Tables } from "../state/tables.ts";
+import { FAULT_TEXTS } from "../workers/reports.ts";
 import { Journal } from "./journal.ts";
-import { MAX_DATE, SHOWN_RESULT_BYTES, SHOWN_STEPS } from "./limits.ts";
-import { defined, isFinished, type Job } from "./rows.ts";
-import type { Tables } from "./tables.ts";
-import { FAULT_TEXTS } from "./worker-reports.ts";
 
 const MAX_TIMELINE_BYTES = 24 * 1024;
 /** For the names of the timeline's fields, and the head of the reply. */

@@ -3,11 +3,12 @@
  * take.
  * @module
  */
-import type { JobQueue } from "./queue.ts";
+
+import { holdsBackAllJobs, holdsBackFreshJobs } from "../quota/thresholds.ts";
+import type { JobQueue } from "../state/queue.ts";
+import { type Job, levelOf, type Worker } from "../state/rows.ts";
+import type { Tables } from "../state/tables.ts";
 import { rateRoom } from "./rate.ts";
-import { holdsBackAllJobs, holdsBackFreshJobs } from "./room.ts";
-import { type Job, levelOf, type Worker } from "./rows.ts";
-import type { Tables } from "./tables.ts";
 
 /** How many more attempts the limits of the whole queue allow now. */
 export function roomOf({ settings, ready }: JobQueue, date: number): number {

@@ -3,8 +3,9 @@
  * decide what `drop` does, so they depend on the rows alone, and a change needs a new machine version.
  * @module
  */
-import { type Encoded, lengthOf } from "./encoded.ts";
-import { SHORT_ERROR_LENGTH } from "./limits.ts";
+
+import { SHORT_ERROR_LENGTH } from "../limits.ts";
+import { type Encoded, lengthOf } from "../state/encoded.ts";
 import {
   type Extras,
   hasBegun,
@@ -16,11 +17,11 @@ import {
   type Schedule,
   type Worker,
   withExtras,
-} from "./rows.ts";
-import { pack } from "./store/packing.ts";
-import { recordMemory } from "./store/records.ts";
-import { textLength } from "./store/sort-fields.ts";
-import { ENTRY_MEMORY } from "./store/sorted-handles.ts";
+} from "../state/rows.ts";
+import { pack } from "../store/packing.ts";
+import { recordMemory } from "../store/records.ts";
+import { textLength } from "../store/sort-fields.ts";
+import { ENTRY_MEMORY } from "../store/sorted-handles.ts";
 
 export const QUEUE_MEMORY = 6000;
 export const SETTINGS_MEMORY = 2500;

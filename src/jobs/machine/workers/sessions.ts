@@ -3,15 +3,14 @@
  * @module
  */
 
-import type { SessionId } from "../../protocol/session.ts";
-import { beginAttempt, endAttempt, handBack, type Loss, loseAttempt } from "./attempts.ts";
-import type { FollowAnswer, FollowInput, WorkInput, WorkReply } from "./calls.ts";
-import { stepValuesOf } from "./checkpoints.ts";
-import type { ProgressReport } from "./control-calls.ts";
-import { decode, lengthOf, tryEncode } from "./encoded.ts";
-import type { Execution } from "./execution.ts";
-import { Journal } from "./journal.ts";
-import { outcomeOf } from "./lifecycle.ts";
+import type { SessionId } from "../../../protocol/session.ts";
+import type { FollowAnswer, FollowInput, WorkInput, WorkReply } from "../calls.ts";
+import { stepValuesOf } from "../checkpoints.ts";
+import type { ProgressReport } from "../control-calls.ts";
+import type { Execution } from "../execution.ts";
+import { Journal } from "../journal/journal.ts";
+import { resume } from "../journal/suspension.ts";
+import { outcomeOf } from "../lifecycle.ts";
 import {
   MAX_CONCURRENCY,
   MAX_FOLLOWERS_PER_JOB,
@@ -20,10 +19,11 @@ import {
   MAX_PROGRESS_BYTES,
   MAX_REPLY_BYTES,
   MAX_WORKERS_PER_SESSION,
-} from "./limits.ts";
-import type { JobQueue } from "./queue.ts";
-import { withStarts } from "./rate.ts";
-import { checkRoomForQueue, refusal } from "./refusals.ts";
+} from "../limits.ts";
+import { checkRoomForQueue, refusal } from "../refusals.ts";
+import { offerSchedules } from "../schedules.ts";
+import { decode, lengthOf, tryEncode } from "../state/encoded.ts";
+import type { JobQueue } from "../state/queue.ts";
 import {
   defined,
   holderOf,
@@ -35,11 +35,11 @@ import {
   type Worker,
   withExtras,
   workerKey,
-} from "./rows.ts";
-import { offerSchedules } from "./schedules.ts";
+} from "../state/rows.ts";
+import type { Tables } from "../state/tables.ts";
+import { beginAttempt, endAttempt, handBack, type Loss, loseAttempt } from "./attempts.ts";
+import { withStarts } from "./rate.ts";
 import { nextJob, roomOf } from "./starting.ts";
-import { resume } from "./suspension.ts";
-import type { Tables } from "./tables.ts";
 import { wakeForJobs, wakeForLostAttempts } from "./waking.ts";
 
 /** As for locks, a token is the entry's seqno times 2^24, plus a number within the entry. */

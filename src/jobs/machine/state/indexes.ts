@@ -2,7 +2,7 @@
  * Sorted indexes of the rows that are objects: workers, schedules and settings.
  * @module
  */
-import { firstEntry, VersionedMap } from "../../util/versioned-map.ts";
+import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
 import type { Position } from "./rows.ts";
 
 /** Rows by position. The keys are separate objects, because the map may retain a deleted key as a bound. */

@@ -3,14 +3,14 @@
  * @module
  */
 
-import type { SessionId } from "../../protocol/session.ts";
-import type { AttemptOutcome, FailedAttempt } from "./calls.ts";
-import { suspended } from "./checkpoints.ts";
-import type { AttemptRef } from "./control-calls.ts";
-import { encode, tryEncode } from "./encoded.ts";
-import type { Execution } from "./execution.ts";
-import { Journal } from "./journal.ts";
-import { finish, releaseCancelled, stateAt } from "./lifecycle.ts";
+import type { SessionId } from "../../../protocol/session.ts";
+import type { AttemptOutcome, FailedAttempt } from "../calls.ts";
+import { suspended } from "../checkpoints.ts";
+import type { AttemptRef } from "../control-calls.ts";
+import type { Execution } from "../execution.ts";
+import { Journal } from "../journal/journal.ts";
+import { prepared, suspend } from "../journal/suspension.ts";
+import { finish, releaseCancelled, stateAt } from "../lifecycle.ts";
 import {
   APART_MS,
   KEPT_FAILURES,
@@ -18,12 +18,12 @@ import {
   MAX_DOUBLED_BACKOFF_MS,
   MAX_RESULT_BYTES,
   RETRY_PARTS,
-} from "./limits.ts";
-import { refusal } from "./refusals.ts";
-import { defined, type Holder, holderOf, type Job, jobKey, sessionOfWorker, withExtras } from "./rows.ts";
-import { failIfOutOfRoom } from "./shortage.ts";
-import { prepared, suspend } from "./suspension.ts";
-import type { Tables } from "./tables.ts";
+} from "../limits.ts";
+import { failIfOutOfRoom } from "../quota/shortage.ts";
+import { refusal } from "../refusals.ts";
+import { encode, tryEncode } from "../state/encoded.ts";
+import { defined, type Holder, holderOf, type Job, jobKey, sessionOfWorker, withExtras } from "../state/rows.ts";
+import type { Tables } from "../state/tables.ts";
 import { wakeForJobs, wakeForLostAttempts } from "./waking.ts";
 
 /** Why an attempt has ended without an outcome. */
