@@ -150,6 +150,8 @@ export async function actOnJobs(caller: Caller, input: JobAction): Promise<boole
     case "retry":
     case "cancel":
       return await client[input.action]({ queue, id: input.id });
+    case "send":
+      return await jobs.send(queue, input.id, input.name, parsed(input.json));
     case "pause":
     case "resume":
       return await client[input.action](queue);

@@ -348,7 +348,11 @@ inBrowser("leads from a queue without a worker to a child, and on to its parent'
   assert.match(await row(page, "gift note").innerText(), /wait\s+timed out/);
   assert.match(await row(page, "notify").innerText(), /retrying.*try 2.*until.*503/s);
   await page.getByRole("region", { name: "Unread messages" }).getByText("aproved").waitFor();
+  await page.getByText("awaits message").waitFor();
   await look(page, "timeline");
+  await change(page, "Send approved", { "Value as JSON": '{"by":"grace"}' });
+  await row(page, '{"by":"grace"}').getByText("done").waitFor();
+  assert.is(await page.getByText("Send…").count(), 0);
   await page.getByRole("button", { name: "charge" }).click();
   await page.getByText('"cents": 4200').waitFor();
   await page.getByRole("link", { name: "invoice/42" }).click();

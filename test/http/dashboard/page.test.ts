@@ -4,6 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { GENERATED, generate } from "../../../scripts/dashboard.mjs";
 import { bytes, duration, formattedJson, hexDump, latency } from "../../../src/http/dashboard/page/format.ts";
+import { timeAxis } from "../../../src/http/dashboard/page/jobs/time-axis.ts";
 import { sampleOf } from "../../../src/http/dashboard/page/samples.ts";
 import { HTML } from "../../../src/http/dashboard/page.generated.ts";
 
@@ -45,6 +46,15 @@ test("another primary, a restarted one or none at all leaves a gap", () => {
   const before = primary("a", 0, 5, { count: 5 });
   for (const after of [primary("b", 9, 9, { count: 9 }), primary("a", 9, 9, { count: 1 }), undefined])
     assert.equal(sampleOf(before, after, 7), { wallMs: 7, perSecond: null, meanMs: null, p99Ms: null });
+});
+
+test("steps stay visible and in order beside a wait of a month", () => {
+  const month = 30 * 86_400_000;
+  const position = timeAxis([month, month + 900, 0, 200, 200, month]);
+  assert.equal([position(0), position(month + 900)], [0, 1]);
+  const [short, wait, long] = [position(200), position(month) - position(200), 1 - position(month)];
+  assert.ok(0.1 < short && short < long && long < wait);
+  assert.is(timeAxis([7, 7])(7), 0);
 });
 
 test("figures are short", () => {

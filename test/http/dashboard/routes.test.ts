@@ -291,6 +291,7 @@ test("jobs are shown with the right to read their queue, and cancelled with the 
   const { data, mayWrite } = await call("job", { queue: "shared", id: "j" });
   assert.equal([data, mayWrite], ['{"$map":[[{"$bigint":"1"},"shared"]]}', false]);
   assert.is((await call("act", { queue: "shared", id: "j", action: "cancel" })).status, 403);
+  assert.is((await call("act", { queue: "shared", id: "j", action: "send", name: "n", json: "1" })).status, 403);
   assert.is((await call("act", { queue: "mine", id: "j", action: "cancel" })).isChanged, true);
   for (const queue of ["hidden", "shared"]) {
     jobs.work(queue, () => Promise.reject(new PermanentError("no")), { onError() {} });
@@ -298,6 +299,17 @@ test("jobs are shown with the right to read their queue, and cancelled with the 
   }
   const { total, rows } = await call("troubles", {});
   assert.equal([total, rows.map(({ queue }) => queue)], [1, ["shared"]]);
+});
+
+test("a message reaches its job once, and invalid JSON sends nothing", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  jobs.work("q", (job) => job.waitFor("approved"));
+  await jobs.add("q", 1, { id: "j" });
+  const send = (json) => call("act", { action: "send", queue: "q", id: "j", name: "approved", json });
+  assert.is((await send("{by")).code, "InvalidInput");
+  assert.equal([(await send('{"by":"ada"}')).isChanged, (await send("2")).isChanged], [true, false]);
+  assert.equal(await jobs.result("q", "j"), { by: "ada" });
 });
 
 test("a bad list of jobs or a bad schedule changes nothing, and a new schedule replaces none", async () => {

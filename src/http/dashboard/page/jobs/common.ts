@@ -6,7 +6,7 @@ import { h } from "preact";
 import { useState } from "preact/hooks";
 import { jobsWithoutWorker } from "../../../../jobs/client/describing.ts";
 import type { JobRef, JobState, QueueInfo } from "../../../../jobs/machine/calls.ts";
-import type { JobAction } from "../../api.ts";
+import type { JobAction, JobRow } from "../../api.ts";
 import { call } from "../api-client.ts";
 import { CHANGE_TIMEOUT_MS, Confirm } from "../confirm.ts";
 import { duration, plural } from "../format.ts";
@@ -29,8 +29,9 @@ const TONES: Readonly<Record<JobState, Tone>> = {
 };
 export const STATES = Object.keys(TONES) as JobState[];
 
-export function stateBadge(state: JobState): View {
-  return badge(TONES[state], state);
+/** The API calls a job that awaits a message `delayed`, which suggests that it will go on by itself. */
+export function stateBadge({ state, awaits }: Pick<JobRow, "state" | "awaits">): View {
+  return state === "delayed" && awaits !== undefined ? badge("accent", "awaits message") : badge(TONES[state], state);
 }
 
 export function queueHash(queue: string, state?: JobState): string {

@@ -1,11 +1,11 @@
 /**
- * The dialogs that set a queue's limits, and add jobs and schedules. The machine's schemas check what is typed.
+ * The dialogs that set a queue's limits, and add jobs, schedules and messages. The machine checks what is typed.
  * @module
  */
 
-import type { QueueLimits, RunOptions } from "../../../../jobs/machine/calls.ts";
+import type { JobRef, QueueLimits, RunOptions } from "../../../../jobs/machine/calls.ts";
 import type { JobOption } from "../../../../jobs/machine/options.ts";
-import { el, elWith, type View } from "../html.ts";
+import { el, elWith, userText, type View } from "../html.ts";
 import type { Change } from "./common.ts";
 
 /** `path` is the option's name, with dots for nested ones. */
@@ -104,6 +104,16 @@ export function addSchedule(queue: string): Change {
       return { action: "schedule", queue, name: name as string, json: data.read(), options };
     },
     outdatedText: "There is a schedule of this name. Delete it first, or choose another name.",
+  };
+}
+
+export function sendMessage({ queue, id }: JobRef, name: string): Change {
+  const { view, read } = textArea("Value as JSON", 3);
+  return {
+    action: "Send message",
+    content: [el("p", "The job's wait for ", el("b.mono", userText(name)), " returns this value."), view],
+    input: () => ({ action: "send", queue, id, name, json: read() }),
+    outdatedText: "Nothing was sent: the wait or the job has ended.",
   };
 }
 

@@ -27,13 +27,13 @@ export function JobPage({ queue, id }: JobRef): View {
       el(
         "div.toolbar",
         breadcrumbs(queueLink(queue), jobLink({ queue, id })),
-        job && stateBadge(job.state),
+        job && stateBadge(job),
         job?.reason && el("b.reason", userText(job.reason)),
         change && changes.offer(`${change.action}…`, () => change),
       ),
       job ? el("div.pair", factsOf(job), valuesOf(job)) : !error && el("p.empty", absent),
     ),
-    job && [h(Timeline, { job }), unreadPanel(job), failuresPanel(job)],
+    job && [h(Timeline, { job, changes }), unreadPanel(job), failuresPanel(job)],
     changes.dialog,
   ];
 }

@@ -120,7 +120,7 @@ function columnsOf(rows: readonly JobRow[]): Column<JobRow>[] {
       : [];
   return [
     { label: "Id", style: ".mono", width: "15%", cell: jobLink },
-    { label: "State", width: "6.5rem", cell: ({ state }) => stateBadge(state) },
+    { label: "State", width: "9.5rem", cell: stateBadge },
     { label: "Data", style: ".mono", cell: ({ data }) => optionalText(data) },
     ...option("key", "Key", "8%"),
     ...option("group", "Group", "8%"),

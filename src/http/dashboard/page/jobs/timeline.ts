@@ -8,7 +8,9 @@ import type { JobDetail } from "../../api.ts";
 import { clock, count, duration, formattedJson } from "../format.ts";
 import { badge, el, elWith, NONE, panel, type Tone, userBlock, userText, type View } from "../html.ts";
 import { type Column, expander, table } from "../table.ts";
-import { jobPath } from "./common.ts";
+import { type Changes, jobPath } from "./common.ts";
+import { sendMessage } from "./forms.ts";
+import { timeAxis } from "./time-axis.ts";
 
 const TONES: Readonly<Record<TimelineRow["state"], Tone>> = {
   done: "good",
@@ -20,24 +22,33 @@ const TONES: Readonly<Record<TimelineRow["state"], Tone>> = {
   "left open": "plain",
 };
 
-export function Timeline({ job: { timeline, timelineOmitted } }: { readonly job: JobDetail }): View {
+export function Timeline({ job, changes }: { readonly job: JobDetail; readonly changes: Changes }): View {
+  const { timeline, timelineOmitted } = job;
   const [opened, setOpened] = useState<string | undefined>(undefined);
   if (timeline.length === 0) return null;
   const start = Math.min(...timeline.map(({ startedAt }) => startedAt));
   const spanMs = Math.max(1, ...timeline.map(({ startedAt, ms }) => startedAt + ms - start));
-  const percent = (ms: number): string => `${(100 * ms) / spanMs}%`;
+  const position = timeAxis(timeline.flatMap(({ startedAt, ms }) => [startedAt, startedAt + ms]));
+  const percent = (from: number, to: number): string => `${100 * (position(to) - position(from))}%`;
   const bar = ({ state, startedAt, ms }: TimelineRow): View =>
-    elWith(`span.${TONES[state]}`, { style: { marginLeft: percent(startedAt - start), width: percent(ms) } });
+    elWith(`span.${TONES[state]}`, {
+      style: { marginLeft: percent(start, startedAt), width: percent(startedAt, startedAt + ms) },
+    });
   const nameOf = ({ name }: TimelineRow): View =>
     expander(name, name === opened, () => setOpened(name === opened ? undefined : name));
   const columns: Column<TimelineRow>[] = [
     { label: "Name", style: ".mono", width: "17%", cell: nameOf },
     { label: "Kind", width: "4.5rem", cell: ({ kind }) => kind },
     { label: "State", width: "6.5rem", cell: ({ state }) => badge(TONES[state], state) },
-    { label: `From ${clock(start)}`, style: ".bar", width: "20%", cell: bar },
+    { label: `From ${clock(start)}, log scale`, style: ".bar", width: "20%", cell: bar },
     { label: "Duration", style: ".number", width: "7rem", cell: ({ ms }) => duration(ms) },
     { label: "Detail", style: ".parts", cell: summaryOf },
   ];
+  const sendButton = (row: TimelineRow): View =>
+    awaitsMessage(row) &&
+    changes.offer("Send…", () => sendMessage(job, row.name), { "aria-label": `Send ${row.name}` });
+  if (job.mayWrite && timeline.some(awaitsMessage))
+    columns.push({ label: "", style: ".action", width: "5.5rem", cell: sendButton });
   return panel(
     "Timeline",
     timelineOmitted ? `${timeline.length} of ${count(timeline.length + timelineOmitted)} entries` : duration(spanMs),
@@ -48,6 +59,10 @@ export function Timeline({ job: { timeline, timelineOmitted } }: { readonly job:
       (row) => row.name === opened && detailOf(row),
     ),
   );
+}
+
+function awaitsMessage({ kind, state }: TimelineRow): boolean {
+  return kind === "wait" && state === "waiting";
 }
 
 function summaryOf({ child, retries, until, result, error }: TimelineRow): View {
