@@ -45,12 +45,24 @@ export interface App<
   readonly machines: { readonly [One in Machines[number] as One["name"]]: MachineClient<One> };
   /**
    * Writes keys, adds jobs and releases locks in one log entry, all or nothing.
+   * @example
+   * ```ts
+   * const { done } = await app.commit({
+   *   checks: [{ key: "orders/42", version: 0 }],
+   *   writes: [{ key: "orders/42", value: "placed" }],
+   *   jobs: [{ queue: "receipt", data: 42 }],
+   * });
+   * ```
    * @throws {ViewstampError} `Fenced` if a lock in `holding` is no longer held
    */
   commit(commit: Commit<Queues>, options?: CallOptions): Promise<Committed>;
   /**
    * Lets running jobs finish within `graceMs`, hands back the rest, releases all locks, and stops the node if there is
    * one. Other calls in progress reject with `Closed`. A second call waits for the first.
+   * @example
+   * ```ts
+   * process.once("SIGTERM", () => app.close({ graceMs: 20_000 }));
+   * ```
    */
   close(options?: CloseOptions): Promise<void>;
   /** The same as `close`, for `await using`. */

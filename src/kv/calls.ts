@@ -25,7 +25,13 @@ export interface KvPut {
 export interface KvDelete {
   /** The key to delete. It need not exist. */
   readonly key: string;
-  /** Marks the write as a delete. */
+  /**
+   * Marks the write as a delete.
+   * @example
+   * ```ts
+   * await app.kv.delete("login/ada");
+   * ```
+   */
   readonly delete: true;
   /** A fencing token, as in `put`. */
   readonly fence?: bigint | undefined;
@@ -136,15 +142,43 @@ export interface KvChangesAfter {
 
 /** The commands of `kv`. */
 export type KvCommands = {
-  /** Sets a key, and returns its new version. */
+  /**
+   * Sets a key, and returns its new version.
+   * @example
+   * ```ts
+   * await app.kv.put({ key: "login/ada", value: "active", ttlMs: 3_600_000 });
+   * ```
+   */
   readonly put: Command<KvState, KvPut, { readonly version: number }>;
   /** Deletes a key, and returns whether it existed. */
   readonly delete: Command<KvState, string, boolean>;
-  /** Sets or deletes a key if it has the expected version. */
+  /**
+   * Sets or deletes a key if it has the expected version.
+   * @example
+   * ```ts
+   * const version = (await app.kv.get("theme"))?.version ?? 0;
+   * const { done } = await app.kv.compareAndSet({ key: "theme", version, value: "dark" });
+   * ```
+   */
   readonly compareAndSet: Command<KvState, KvCompareAndSet, KvCompared>;
-  /** Makes all writes if all checks hold, and otherwise none. */
+  /**
+   * Makes all writes if all checks hold, and otherwise none.
+   * @example
+   * ```ts
+   * const { done } = await app.kv.transact({
+   *   checks: [{ key: "names/ada", version: 0 }],
+   *   writes: [{ key: "names/ada", value: "7" }, { key: "users/7", value: "ada" }],
+   * });
+   * ```
+   */
   readonly transact: Command<KvState, KvTransaction, KvTransacted>;
-  /** Adds to a counter, and returns the result. */
+  /**
+   * Adds to a counter, and returns the result.
+   * @example
+   * ```ts
+   * const { value } = await app.kv.increment({ key: "visits" });
+   * ```
+   */
   readonly increment: Command<KvState, KvIncrement, KvCounter>;
   /** Deletes up to 1000 keys that begin with a prefix. */
   readonly deletePrefix: Command<KvState, string, KvDeleted>;
@@ -154,13 +188,31 @@ export type KvCommands = {
 
 /** The queries of `kv`. */
 export type KvQueries = {
-  /** The value and version of a key, or `undefined`. */
+  /**
+   * The value and version of a key, or `undefined`.
+   * @example
+   * ```ts
+   * const theme = (await app.kv.get("theme"))?.value ?? "light";
+   * ```
+   */
   readonly get: Query<KvState, string, KvVersioned | undefined>;
   /** Like `get`, with the time until the key expires. */
   readonly getWithTtl: Query<KvState, string, KvExpiring | undefined>;
-  /** Reads up to 1000 keys atomically. The results are in the order of the keys. */
+  /**
+   * Reads up to 1000 keys atomically. The results are in the order of the keys.
+   * @example
+   * ```ts
+   * const [theme, language] = await app.kv.getMany(["theme", "language"]);
+   * ```
+   */
   readonly getMany: Query<KvState, readonly string[], (KvVersioned | undefined)[]>;
-  /** The keys that begin with a prefix, page by page. */
+  /**
+   * The keys that begin with a prefix, page by page.
+   * @example
+   * ```ts
+   * const { entries } = await app.kv.list({ prefix: "users/", limit: 100 });
+   * ```
+   */
   readonly list: Query<KvState, KvList, KvPage, KvWanted>;
   /** A page of the keys under a prefix, with the version from which `changes` continues. `watch` is built on it. */
   readonly scan: Query<KvState, KvScan, KvScanned>;

@@ -77,9 +77,11 @@ export function disagreements(markdown: string, claims: readonly Claim[]): strin
  * `name` is a pattern for what precedes `=` or `:`. The value is arithmetic on numbers and the file's other constants.
  */
 export function constantsOf(path: string, text = read(path)): (name: string) => number {
+  // The examples in doc comments have figures of their own.
+  const code = text.replaceAll(/```ts\n.*?```/gs, "");
   const constant = (name: string): number => {
     const assignment = String.raw`\b${name}(?:: number)?(?: =|:) ((?:[\d.]+[\d_]*|\b[A-Z][A-Z_]+\b|[ *+/<()-])+)(?=[,;}])`;
-    const found = new Set([...text.matchAll(new RegExp(assignment, "g"))].map(([, arithmetic]) => arithmetic.trim()));
+    const found = new Set([...code.matchAll(new RegExp(assignment, "g"))].map(([, arithmetic]) => arithmetic.trim()));
     if (found.size !== 1) throw new Error(`${path} has ${found.size} values for ${name}`);
     const [arithmetic] = found;
     return new Function(`return ${arithmetic.replaceAll(/\b[A-Z][A-Z_]+/g, (other) => `(${constant(other)})`)}`)();

@@ -25,6 +25,13 @@ function headSamples(): Sample[] {
   return samples.map(({ place, code }) => ({ place, code: `${around} ${code}` }));
 }
 
+/** The examples on the methods of `open`'s handle. */
+function methodSamples(): Sample[] {
+  return ["src/app/app.ts", "src/jobs/client/client.ts", "src/kv/calls.ts"]
+    .flatMap((path) => samplesIn(`${path}.md`, readFile(path).replaceAll(/^ {3}\* /gm, "")))
+    .map(({ place, code }) => ({ place, code: `export declare const app: import("viewstamp").App; ${code}` }));
+}
+
 /** The first machine, with one thing changed. */
 const machine = `import { command, connect, defineMachine, query } from "viewstamp";
 import { webSocket } from "viewstamp/transports/websocket";
@@ -63,8 +70,9 @@ const released: Sample = {
 
 const readme = markdownPages.flatMap((path) => samplesIn(path, readFile(path)));
 const heads = headSamples();
+const methods = methodSamples();
 // One program for all: most of its time goes into the library's own types.
-const troubles = troublesOf([...readme, ...heads, ...planted, released]);
+const troubles = troublesOf([...readme, ...heads, ...methods, ...planted, released]);
 
 function troubled(samples: readonly Sample[]): string[] {
   return troubles.filter((trouble) => samples.some(({ place }) => trouble.startsWith(`${place}: `)));
@@ -78,6 +86,11 @@ test("every sample of the documentation compiles by itself", () => {
 test("the samples at the head of the entry points compile", () => {
   assert.ok(heads.length >= entries.length - 1);
   assert.equal(troubled(heads), []);
+});
+
+test("the examples on the handle's methods compile", () => {
+  assert.ok(methods.length >= 20);
+  assert.equal(troubled(methods), []);
 });
 
 test("fileStorage can be passed to map, although it has a second parameter", () => {

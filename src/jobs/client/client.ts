@@ -125,6 +125,10 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
 
   /**
    * Adds a job. Once this resolves the job is never lost: it ends as done, failed or cancelled.
+   * @example
+   * ```ts
+   * await app.jobs.add("mail", { to: "ada" }, { id: "welcome/ada", delayMs: 60_000, attempts: 5 });
+   * ```
    * @throws {ViewstampError} `InvalidInput`, `QuotaExceeded`; after `Timeout` or `SessionExpired` the job may have been added
    */
   async add<Queue extends QueueName<Queues>>(
@@ -142,6 +146,10 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   /**
    * Adds any number of jobs in order, and returns what `add` would for each. If one is invalid, none is added. They are sent in
    * parts, each with its own `timeoutMs`. If a part fails, the error's `data.added` has the answers for the parts before it.
+   * @example
+   * ```ts
+   * await app.jobs.addMany("mail", [{ data: "ada" }, { data: "grace", delayMs: 60_000 }]);
+   * ```
    * @throws {ViewstampError} what `add` throws
    */
   async addMany<Queue extends QueueName<Queues>>(
@@ -156,6 +164,10 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   /**
    * Sends a message to a job, which keeps it for `waitFor`. Returns false if the job has finished, or has had a message of
    * this name, so the call is safe to repeat.
+   * @example
+   * ```ts
+   * await app.jobs.send("orders", "order/42", "approved", { by: "ada" });
+   * ```
    * @throws {ViewstampError} `JobNotFound`, `InvalidInput`, `QuotaExceeded`
    */
   async send(
@@ -169,18 +181,36 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     return this.#calls.call(options, (left) => this.#client.send({ queue, id, name, ...message }, left), bytes);
   }
 
-  /** Changes a queue's limits for the whole cluster, and returns them all. */
+  /**
+   * Changes a queue's limits for the whole cluster, and returns them all.
+   * @example
+   * ```ts
+   * await app.jobs.configure("mail", { concurrency: 20, rate: { limit: 100, perMs: 1000 } });
+   * ```
+   */
   async configure(queue: QueueName<Queues>, limits: QueueLimits, options?: CallOptions): Promise<QueueLimits> {
     refuseUnknown(limits, LIMIT_NAMES, "configure");
     return this.#call(this.#client.configure, { queue, ...limits }, options);
   }
 
-  /** Starts no further attempts in a queue until `resume`. Returns false if it was paused already. */
+  /**
+   * Starts no further attempts in a queue until `resume`. Returns false if it was paused already.
+   * @example
+   * ```ts
+   * await app.jobs.pause("mail");
+   * ```
+   */
   pause(queue: QueueName<Queues>, options?: CallOptions): Promise<boolean> {
     return this.#call(this.#client.pause, queue, options);
   }
 
-  /** Undoes `pause`. Returns false if the queue was not paused. */
+  /**
+   * Undoes `pause`. Returns false if the queue was not paused.
+   * @example
+   * ```ts
+   * await app.jobs.resume("mail");
+   * ```
+   */
   resume(queue: QueueName<Queues>, options?: CallOptions): Promise<boolean> {
     return this.#call(this.#client.resume, queue, options);
   }
@@ -188,6 +218,10 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   /**
    * Starts a worker, which runs `handler` for the jobs of a queue and fires the queue's schedules. It continues after an outage.
    * A handler may run more than once for a job.
+   * @example
+   * ```ts
+   * app.jobs.work("ping", async ({ data, signal }) => (await fetch(`${data}`, { signal })).status, { concurrency: 8 });
+   * ```
    * @throws {ViewstampError} `InvalidOptions`, `Closed`
    */
   work<Queue extends QueueName<Queues>>(
@@ -220,6 +254,11 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   /**
    * Waits for a job's outcome, and resolves to what its handler returned. Without a `timeoutMs` or a `signal` it waits as long
    * as the job takes, also through outages.
+   * @example
+   * ```ts
+   * const { id } = await app.jobs.add("ping", "https://example.com");
+   * const status = await app.jobs.result("ping", id, { timeoutMs: 30_000 });
+   * ```
    * @throws {ViewstampError} `JobFailed` after the last attempt, `JobCancelled`, `JobNotFound`, `JobDataDropped`, `Timeout`
    */
   async result<Queue extends QueueName<Queues>>(
@@ -240,6 +279,10 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   /**
    * Declares a schedule, or changes the one of this name. Every instance may declare it at every start. Each slot gives one
    * job, provided that the queue has a worker. Without a `timeoutMs` or a `signal` the call waits through an outage.
+   * @example
+   * ```ts
+   * await app.jobs.schedule("digest", { queue: "mail", cron: "0 9 * * *", timeZone: "Europe/Paris" });
+   * ```
    * @throws {ViewstampError} `InvalidOptions`, `InvalidInput`, `Forbidden`, `QuotaExceeded`
    */
   async schedule(
@@ -258,7 +301,13 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     return schedule && this.#call(this.#client.runSchedule, { name, queue: schedule.queue }, options);
   }
 
-  /** Deletes a schedule, and returns whether there was one. The jobs that it has added stay. */
+  /**
+   * Deletes a schedule, and returns whether there was one. The jobs that it has added stay.
+   * @example
+   * ```ts
+   * await app.jobs.unschedule("digest");
+   * ```
+   */
   async unschedule(name: string, options?: CallOptions): Promise<boolean> {
     const { schedule } = await this.#call(this.#client.getSchedule, name, options);
     return schedule !== undefined && this.#call(this.#client.unschedule, { name, queue: schedule.queue }, options);
@@ -274,7 +323,14 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     return allPages((page) => this.#call(this.#client.queues, page, options));
   }
 
-  /** A job, or `undefined` if it was never added or is no longer retained. */
+  /**
+   * A job, or `undefined` if it was never added or is no longer retained.
+   * @example
+   * ```ts
+   * const job = await app.jobs.get("mail", "welcome/ada");
+   * console.log(job?.state, job?.error);
+   * ```
+   */
   get<Queue extends QueueName<Queues>>(
     queue: Queue,
     id: string,
@@ -283,7 +339,13 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     return this.#call(this.#client.get, { queue, id }, options).then((job) => job && revived(job)) as never;
   }
 
-  /** A page of a queue's jobs. A job that changes its state between two pages may be in both or in neither. */
+  /**
+   * A page of a queue's jobs. A job that changes its state between two pages may be in both or in neither.
+   * @example
+   * ```ts
+   * const { jobs, next } = await app.jobs.list("mail", { state: "failed", limit: 20 });
+   * ```
+   */
   async list<Queue extends QueueName<Queues>>(
     queue: Queue,
     options: ListOptions & QueryOptions = {},
@@ -294,7 +356,13 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     return { ...page, jobs: page.jobs.map(revived) } as never;
   }
 
-  /** The number of a queue's jobs in each state. */
+  /**
+   * The number of a queue's jobs in each state.
+   * @example
+   * ```ts
+   * const { waiting, failed } = await app.jobs.counts("mail");
+   * ```
+   */
   counts(queue: QueueName<Queues>, options?: QueryOptions): Promise<JobCounts> {
     return this.#call(this.#client.counts, queue, options);
   }
@@ -302,13 +370,23 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   /**
    * Gives a failed or cancelled job a new set of attempts. Returns false for any other job, and for a cancelled job whose
    * handler is still running.
+   * @example
+   * ```ts
+   * await app.jobs.retry("mail", "welcome/ada");
+   * ```
    * @throws {ViewstampError} `JobDataDropped` if the cluster has dropped the job's data to make room
    */
   retry(queue: QueueName<Queues>, id: string, options?: CallOptions): Promise<boolean> {
     return this.#call(this.#client.retry, { queue, id }, options);
   }
 
-  /** Cancels an unfinished job, and aborts the signal of its handler if that is running. Returns false for any other job. */
+  /**
+   * Cancels an unfinished job, and aborts the signal of its handler if that is running. Returns false for any other job.
+   * @example
+   * ```ts
+   * await app.jobs.cancel("mail", "welcome/ada");
+   * ```
+   */
   cancel(queue: QueueName<Queues>, id: string, options?: CallOptions): Promise<boolean> {
     return this.#call(this.#client.cancel, { queue, id }, options);
   }
