@@ -210,7 +210,7 @@ const CLAIMS = {
     says`may add ${src("machine/job-outbox")("MAX_JOBS_PER_STEP")} jobs or ${src("machine/job-outbox")("MAX_JOB_BYTES_PER_STEP")}.`,
     says`queues have ${src("machine/job-outbox")("MAX_BACKLOG_BYTES")} of unfinished`,
   ],
-  "guides/fencing": [says`Each list may have ${src("commit/calls")("MAX_COMMIT_ITEMS")} items`],
+  "guides/commit": [says`Each list may have ${src("commit/calls")("MAX_COMMIT_ITEMS")} items`],
   "operations/security": [
     says`Token of at most ${src("auth/credentials")("MAX_CREDENTIAL_LENGTH")} characters`,
     says`at least ${src("auth/secrets")("MIN_SECRET_LENGTH")} characters`,
