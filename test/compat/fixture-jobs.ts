@@ -114,3 +114,27 @@ export async function finishSuspendedJobs(jobs: JobClient, queue: string): Promi
     ["early", "late", undefined].map((answer) => [DATA, answer, "shipped"]),
   );
 }
+
+const parentIn = (queue: string) => async (job) => {
+  const child = (id: string) => job.child(id, `${queue}/children`, null, { id, attempts: 1 });
+  return [await child("done"), await child("failed").catch(({ code }) => code), await child("awaiting")];
+};
+
+/** From 0.5.0 on. Leaves a parent with a child that is done, one that has failed, and one that waits for a message. */
+export async function writeParent(jobs: JobClient, queue: string): Promise<void> {
+  const child = (job) => {
+    if (job.id === "failed") throw Object.assign(new Error("on purpose"), { stack: "    at child (worker.js:1:1)" });
+    return job.id === "done" ? DATA : job.waitFor("answer");
+  };
+  await using _parents = jobs.work(queue, parentIn(queue));
+  await using _children = jobs.work(`${queue}/children`, child, { onError: () => {} });
+  await jobs.add(queue, null, { id: "parent" });
+  for (const name of [`${queue}/children`, queue]) while ((await jobs.counts(name)).delayed === 0);
+}
+
+export async function finishParent(jobs: JobClient, queue: string): Promise<void> {
+  await using _parents = jobs.work(queue, parentIn(queue));
+  await using _children = jobs.work(`${queue}/children`, (job) => job.waitFor("answer"));
+  assert.is(await jobs.send(`${queue}/children`, "awaiting", "answer", "late"), true);
+  assert.equal(await jobs.result(queue, "parent"), [DATA, "JobFailed", "late"]);
+}

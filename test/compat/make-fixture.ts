@@ -8,7 +8,7 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } fr
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { freePorts } from "../harness/ports.ts";
-import { readJobs, writeJobs, writeSuspendedJobs } from "./fixture-jobs.ts";
+import { readJobs, writeJobs, writeParent, writeSuspendedJobs } from "./fixture-jobs.ts";
 import { buildRelease, isAtLeast, listOf, RELEASES, type ReleaseName, serve, serving } from "./release.ts";
 
 const release = process.argv[2] as ReleaseName;
@@ -45,6 +45,7 @@ async function write(prefix: string): Promise<void> {
   if (release === "0.1.0") return;
   if (jobs !== undefined) await writeJobs(jobs, prefix);
   if (isAtLeast(release, "0.4.0")) await writeSuspendedJobs(jobs!, `${prefix}/steps`);
+  if (isAtLeast(release, "0.5.0")) await writeParent(jobs!, `${prefix}/parents`);
   await store.put({ key: `${prefix}/expiring`, value: "soon", ttlMs: 86_400_000 });
   await store.put({ key: `${prefix}/ephemeral`, value: "mine", ephemeral: true });
   await store.put({ key: `${prefix}/fenced`, value: "guarded", fence: 7n });

@@ -30,6 +30,11 @@ export const RELEASES = {
     fixture: join(root, "test/compat/fixture-0.4.0"),
     expected: join(root, "test/compat/expected-0.4.0.json"),
   },
+  "0.5.0": {
+    commit: "8259aac",
+    fixture: join(root, "test/compat/fixture-0.5.0"),
+    expected: join(root, "test/compat/expected-0.5.0.json"),
+  },
 } as const;
 
 export type ReleaseName = keyof typeof RELEASES;

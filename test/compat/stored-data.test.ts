@@ -13,7 +13,7 @@ import { fileStorage } from "../../src/storage/file.ts";
 import { memory } from "../../transports/memory.ts";
 import { HANG_MS, within } from "../harness/within.ts";
 import { viewstamp } from "../scenarios/program-nodes.ts";
-import { finishJobs, finishSuspendedJobs, readJobs } from "./fixture-jobs.ts";
+import { finishJobs, finishParent, finishSuspendedJobs, readJobs } from "./fixture-jobs.ts";
 import { isAtLeast, listOf, RELEASE_NAMES, RELEASES, type ReleaseName } from "./release.ts";
 
 const realNow = Date.now;
@@ -153,6 +153,16 @@ function testFixtureOf(release: ReleaseName): void {
           await within(HANG_MS, "the jobs finish", finishSuspendedJobs(jobs, queue));
       };
       await withNodes(ids, continues, expected.writtenAt + 2 * 86_400_000);
+    });
+
+  if (isAtLeast(release, "0.5.0"))
+    test(`${release}: a parent keeps the outcomes of its children, and gets that of the unfinished one`, async () => {
+      cpSync(fixture, folder, { recursive: true });
+      await withNodes(ids, async (transport) => {
+        await using jobs = await connectJobs({ cluster, transport });
+        for (const queue of ["snapshot/parents", "tail/parents"])
+          await within(HANG_MS, "the parent finishes", finishParent(jobs, queue));
+      });
     });
 
   test(`${release}: the fixture has held, shared and cached locks and waiters, before and after its snapshot`, () => {

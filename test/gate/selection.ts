@@ -49,6 +49,7 @@ export const QUICK = {
 
   /** The exceptions to `onEveryRuntime`: long random searches over code that does no I/O. */
   onNodeOnly: [
+    "compat/recorded-log.",
     "locks/client/chaos.",
     "locks/client/cache-keeps-order.",
     "storage/corruption-fuzz.",

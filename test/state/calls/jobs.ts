@@ -1,0 +1,201 @@
+// The calls of the jobs machine.
+import type { Loose } from "../../jobs/support.ts";
+import type { Actions, Generator } from "../generator.ts";
+import { JOBS } from "../replica.ts";
+
+const QUEUES = ["q", "r", "q\u20ac"];
+/** UTF-8 would sort these differently from JavaScript, and cannot hold the lone surrogate. */
+const IDS = ["a", "b", "a\0", "\xff", "\uffff", "\u{1f600}", "\ud800".repeat(50)];
+const UNFINISHED = ["waiting", "delayed", "blocked", "running"];
+const FINISHED = ["done", "failed", "cancelled"];
+
+export function jobCalls(g: Generator) {
+  const { pick, maybe, seldom, some, chance, value } = g;
+  const { run, ask } = g.callsOf(JOBS);
+  const queues = QUEUES.slice(0, pick(1, 1, 2, 3));
+  const queue = () => pick(...queues);
+  const name = () => pick(..."stuvwx");
+  const optionChance = pick(0.2, 0.8);
+  /** Workers are idle, and so can be woken, only while they keep up. */
+  const [load, slots] = pick([0.15, 30], [0.4, 9], [1, 4]);
+  const hasOldWorkers = chance(0.4);
+  /** The attempts that workers have taken and not yet reported, and the last ones that they have reported. */
+  let held: Loose[] = [];
+  let reported: Loose[] = [];
+
+  const ref = ({ queue, id }) => ({ queue, id });
+  const anyJob = () => ref(pick({ queue: queue(), id: pick(...IDS) }, ...(chance(0.7) ? [...held, ...reported] : [])));
+  const jobIn = (...states) => {
+    const input = { queue: queue(), state: pick(...states), limit: 4 };
+    const jobs = (chance(0.6) && ask("list", input)?.jobs) || [];
+    return jobs.length > 0 ? { queue: input.queue, id: pick(...jobs).id } : anyJob();
+  };
+  /** Mostly one that runs, with a switch to its session. */
+  const attempt = () => {
+    held = held.filter(({ session }) => g.sessions.includes(session));
+    if (held.length === 0) {
+      run("add", { queue: queue(), ...child() });
+      work();
+    }
+    if (held.length === 0) return { ...anyJob(), token: 1n, seen: 0 };
+    const one = pick(...held);
+    if (chance(0.97)) g.session = one.session;
+    return one;
+  };
+  const attemptRef = ({ queue, id, token }) => ({ queue, id, token });
+
+  const runOptions = () =>
+    chance(optionChance) && {
+      key: maybe("k", "k\u0100"),
+      attempts: maybe(1, 1, 2, 9),
+      backoffMs: maybe(0, 50.5),
+      priority: seldom(-1, 5),
+      group: maybe("g", "h"),
+      timeLimitMs: seldom(100),
+      buffers: seldom("0"),
+    };
+  const child = () => ({
+    data: value(),
+    ...runOptions(),
+    ...maybe({ id: pick(...IDS) }),
+    ...seldom({ delayMs: 70 }, { at: g.date + 9 }, { at: 5 }, { trace: "t" }),
+  });
+  const debounce = () => ({ id: pick("d", "e"), ms: pick(0, 60), maxMs: maybe(200) });
+  const job = () => (chance(0.15) ? { data: value(), ...runOptions(), debounce: debounce() } : child());
+  const queuedJob = () => ({ queue: queue(), ...job() });
+  const stepValue = () => ({ name: name(), value: value(), buffers: seldom("0") });
+
+  const suspend = ({ seen }) => ({ type: "suspend", seen, awaits: maybe(name()), isUnsure: chance(0.3) });
+  const nextRun = (one) =>
+    pick(
+      undefined,
+      undefined,
+      { type: pick("fail", "handBack") },
+      { type: pick("retry", "crowded"), ms: pick(0, 30) },
+      { type: "sleep", name: name(), ms: pick(0, 80) },
+      { type: "wait", name: name(), ms: maybe(0, 90, 900) },
+      suspend(one),
+    );
+  const outcomeOf = (one) => {
+    const { id, token, seen, isWaiting } = one;
+    if (isWaiting && chance(0.6)) return { id, token, ok: false, next: suspend(one) };
+    if (chance(0.45)) return { id, token, ok: true, result: value(), buffers: seldom("0"), error: seldom("lost") };
+    const error = pick(undefined, "boom", "e".repeat(200));
+    const forgets = maybe(Array.from({ length: Math.min(seen + 1, 40) }, (_, index) => index));
+    return { id, token, ok: false, error, detail: maybe("stack"), next: nextRun(one), forgets };
+  };
+  /** A worker of level 1 names no host, and one of level 2 no level. */
+  const identity = () => {
+    const level = g.versions[JOBS] - (hasOldWorkers ? (seldom(0) ?? g.sessions.indexOf(g.session)) : 0);
+    return { ...(level > 1 && { host: "h" }), ...(level > 2 && { level: 3 }) };
+  };
+  const work = () => {
+    const { session } = g;
+    const worker = queues.indexOf(queue()) + (seldom(QUEUES.length) ?? 0);
+    const from = chance(0.02) ? queue() : QUEUES[worker % QUEUES.length];
+    const own = held.filter((one) => one.session === session && one.worker === worker);
+    const ended = own.filter(() => chance(0.6));
+    const late = reported.filter(() => chance(0.03));
+    const resumed = ({ id, token }) => ({ id, token, ok: false, next: maybe({ type: "resume", ms: 40 }) });
+    const input = {
+      queue: from,
+      worker,
+      outcomes: [...ended.map(outcomeOf), ...late.map(resumed)],
+      take: pick(0, 1, slots, slots, slots),
+      ...identity(),
+      ...seldom({ progress: own.map(({ id, token }) => ({ id, token, value: value() })) }),
+      ...seldom({ leave: chance(0.7) }, { running: own.slice(1).map(({ token }) => token) }, { maxBytes: 400 }),
+    };
+    const reply = run("work", input);
+    if (reply === undefined) return;
+    reported = [...reported, ...ended].slice(-10);
+    held = held.filter((one) => !(input.leave ? own : ended).includes(one));
+    for (const { id, token, journal } of reply.jobs)
+      held.push({ session, worker, queue: from, id, token, seen: journal?.length ?? 0, isWaiting: !!journal });
+    for (const { name, revision, nextAt } of reply.due) {
+      const slots = pick([], [nextAt], [nextAt, g.date + 500], [nextAt, g.date, g.date + 500]);
+      if (chance(0.7)) run("fire", { name, queue: from, revision: seldom(0) ?? revision, slots });
+    }
+  };
+
+  const record = () =>
+    pick(
+      { name: name(), kind: "step", ms: 3, isNested: seldom(true, false), value: value(), buffers: seldom("0") },
+      { kind: "step", ...stepValue(), error: "boom", waitMs: maybe(0, 60), fault: seldom("unstorable") },
+      { kind: "sleep", name: name(), waitMs: pick(0, 80, 900) },
+      { kind: "wait", name: name(), waitMs: maybe(0, 90) },
+    );
+  const append = (records) => {
+    const one = attempt();
+    const input = { ...attemptRef(one), from: seldom(0) ?? one.seen, records, maxBytes: maybe(100, 99_999) };
+    one.seen = run("journal", input)?.length ?? one.seen + records.length;
+    one.isWaiting ||= records.some(({ kind }) => kind !== "step");
+  };
+  const addChildren = () => {
+    const to = queue();
+    const nameOf = (index) => (index === 0 ? name() : `${g.seqno}.${index}`);
+    append(some(seldom(16) ?? 2, (index) => ({ kind: "child", name: nameOf(index), job: { queue: to, ...child() } })));
+  };
+
+  const retained = () => maybe({ count: pick(0, 2) }, { ms: pick(0, 100) }, { count: 20_000, ms: 300 });
+  const limits = () => ({
+    concurrency: maybe(3, null, null),
+    groupConcurrency: maybe(1, 2, null),
+    rate: maybe({ limit: pick(3, 40), perMs: pick(90, 900) }, null),
+    maxWaiting: maybe(pick(2, 9), null, null),
+    retention: seldom(null) ?? { done: retained(), failed: retained(), cancelled: retained() },
+  });
+  const scheduleRef = () => ({ name: pick("m", "n"), queue: queue() });
+  const schedule = () => {
+    const input = {
+      ...scheduleRef(),
+      data: value(),
+      ...pick({ everyMs: pick(100, 900) }, { cron: "* * * * *", timeZone: maybe("UTC"), nextAt: g.date + 200 }),
+      ...runOptions(),
+      missed: maybe("once", "skip"),
+      overlap: maybe("allow", "skip"),
+      fits: maybe(true, false),
+    };
+    run("schedule", { ...input, replaces: seldom("q") ?? ask("getSchedule", input.name)?.schedule?.queue });
+    if (chance(0.2)) run("schedule", { ...input, replaces: input.queue });
+  };
+  const list = () => {
+    const input = {
+      queue: queue(),
+      state: maybe(...UNFINISHED, ...FINISHED),
+      limit: pick(undefined, 1, 5),
+      newestFirst: maybe(true, false),
+      search: seldom("a", "boom"),
+    };
+    ask("list", { ...input, after: ask("list", input)?.next });
+  };
+  const bulk = (...states) => ({ queue: queue(), state: pick(...states), limit: maybe(2) });
+  const completion = () => ({ ...attemptRef(attempt()), result: value(), buffers: seldom("0") });
+
+  const actions: Actions = {
+    add: [6 * load, () => run("add", queuedJob())],
+    addMany: [3 * load, () => run("addMany", { queue: queue(), jobs: some(3, job) })],
+    addJob: [1, () => g.callsOf("outbox").run(pick("now", "evenAtQuota", "inTick"), some(2, queuedJob))],
+    work: [25, work],
+    step: [2, () => run("step", { ...attemptRef(attempt()), ...stepValue() })],
+    journal: [7, () => append(seldom([]) ?? some(2, record))],
+    children: [6, addChildren],
+    send: [4, () => run("send", { ...jobIn("delayed", "running"), ...stepValue() })],
+    cancel: [2, () => run("cancel", jobIn(...UNFINISHED))],
+    retry: [3, () => run("retry", jobIn("failed", "cancelled"))],
+    remove: [1, () => run("remove", jobIn(...FINISHED))],
+    follow: [2, () => run("follow", { queue: queue(), ids: some(3, () => anyJob().id), maxBytes: seldom(50) })],
+    prune: [1, () => run("prune", { queue: queue(), state: pick(...FINISHED) })],
+    retryAll: [1, () => run("retryAll", bulk("failed", "cancelled"))],
+    cancelAll: [1, () => run("cancelAll", bulk(...UNFINISHED))],
+    configure: [2, () => run("configure", { queue: queue(), ...limits() })],
+    pause: [1, () => run(pick("pause", "resume", "resume", "resume", "resume"), queue())],
+    schedule: [2, schedule],
+    runSchedule: [2, () => run(pick("runSchedule", "unschedule"), scheduleRef())],
+    get: [3, () => ask("get", anyJob())],
+    list: [1, list],
+    queue: [1, () => ask(pick("counts", "queue"), queue())],
+    queues: [1, () => ask(pick("queues", "schedules"), maybe({}, { after: "m" }))],
+  };
+  return { actions, queuedJob, completion };
+}
