@@ -72,6 +72,7 @@ export type {
   Refused,
   ReservedName,
 } from "./src/machine/names.ts";
+export { type ReadonlyRow, Table } from "./src/machine/table.ts";
 export type { AcceptedValue, Ballot } from "./src/protocol/ballot.ts";
 export type { NodeStatus } from "./src/protocol/client-messages.ts";
 export type { Entry, EntryKind } from "./src/protocol/entry.ts";

@@ -27,8 +27,9 @@ import { hasStatefulPattern, isValibot } from "./valibot-inspection.ts";
 
 /**
  * Defines a command from the schema of its input and its handler. The handler changes the state and returns the reply,
- * which must be encodable. To refuse, throw `MachineError`. Changes made before a throw are not rolled back, so check
- * first. Any other exception, or a returned promise, becomes `MachineFailed` at the client.
+ * which must be encodable. To refuse, throw `MachineError`. Any other exception, or a returned promise, becomes
+ * `MachineFailed` at the client. If the state has a `Table`, a command that fails changes nothing. In any other state
+ * its changes remain, so check first.
  *
  * Every replica runs the handler and the schema, so both must be deterministic. Use nothing but the state, the input
  * and `ctx`: no clock, `Math.random`, locale, I/O or text of an error. Avoid `Math.sin` and similar functions, and
@@ -64,7 +65,8 @@ export function command<State, Input, Parsed, Output>(
 
 /**
  * Defines a query from the schema of its input and its handler. A query runs on one replica only, so it must not
- * change the state, or the replicas diverge. Refusals, failures and `names` work as with `command`.
+ * change the state. A state with a `Table` ensures that; with any other, the replicas would diverge.
+ * Refusals, failures and `names` work as with `command`.
  *
  * @example
  * ```ts
@@ -93,16 +95,16 @@ export function query<State, Input, Parsed, Output>(
  * export const stock = defineMachine({
  *   name: "stock",
  *   version: 1,
- *   init: () => new Map<string, number>(),
+ *   init: () => ({ counts: new Table<string, number>() }),
  *   commands: {
- *     add: command(v.object({ sku: v.string(), by: v.number() }), (state, { sku, by }) => {
- *       const next = (state.get(sku) ?? 0) + by;
- *       state.set(sku, next);
+ *     add: command(v.object({ sku: v.string(), by: v.number() }), ({ counts }, { sku, by }) => {
+ *       const next = (counts.get(sku) ?? 0) + by;
+ *       counts.set(sku, next);
  *       return next;
  *     }),
  *   },
  *   queries: {
- *     count: query(v.string(), (state, sku) => state.get(sku) ?? 0),
+ *     count: query(v.string(), ({ counts }, sku) => counts.get(sku) ?? 0),
  *   },
  * });
  * ```

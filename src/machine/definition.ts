@@ -77,7 +77,7 @@ export interface CommandContext extends StepContext {
 export interface JobAdder<Queues extends object = any> {
   /**
    * Adds a job if, and only if, this command or tick succeeds. The definition must list the queue in `queues`. The options
-   * are those of `jobs.add`. A throw does not undo changes of the state, so call this before making them.
+   * are those of `jobs.add`. In a state without tables a throw undoes no change, so call this first.
    * @throws {MachineError} if the job exceeds a limit
    */
   addJob<Queue extends keyof Queues & string>(
@@ -284,6 +284,8 @@ export interface MachineParts<State, Notice, Previous> {
    */
   readonly changedNames?: (state: State, after: number) => readonly string[] | undefined;
   /**
+   * Only for a large state without a `Table`.
+   *
    * Returns the state as an iterator of encodable values, ideally about 32 KiB each. The values must show the state at
    * the time of the call, even though commands keep changing it; `VersionedMap` does this. The first `next` is called
    * at once, so a generator sees the state before it changes. Nodes also call this function to measure the state
@@ -313,7 +315,7 @@ export interface MachineParts<State, Notice, Previous> {
   /**
    * Converts the previous version's state into this version's. Required with `previous`. It runs on every replica in
    * one blocking step and must be deterministic, like a command. It may reuse or change parts of the old state, but
-   * must replace rather than modify values that a `snapshot` in progress has yet to yield.
+   * must replace rather than modify values that a `snapshot` in progress has yet to yield. Keeping a `Table` takes no time.
    *
    * If it throws, the cluster stays at the previous version with its state unchanged, and each replica's observer
    * receives the error. Fix it under the same version number and restart the nodes one by one. A replica that starts

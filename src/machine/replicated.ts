@@ -64,7 +64,7 @@ export function checkMachines(machines: AnyMachine | readonly AnyMachine[]): rea
   return checked.sort((a, b) => compareIds(a.name, b.name));
 }
 
-class Combination implements ReplicatedMachine {
+export class Combination implements ReplicatedMachine {
   readonly supported: readonly SupportedVersions[];
   readonly calendarVersions: readonly MachineVersion[];
   readonly passive: readonly string[] | undefined;
@@ -92,6 +92,11 @@ class Combination implements ReplicatedMachine {
 
   get versions(): readonly MachineVersion[] {
     return this.#router.running.map(({ name, version }) => ({ name, version }));
+  }
+
+  /** A machine's state, for the simulator's checks. */
+  stateOf(name: string): object | undefined {
+    return this.#router.all.get(name)?.view();
   }
 
   begin(versions: readonly MachineVersion[]): void {

@@ -20,8 +20,9 @@ import type { QueryRequest } from "./interceptor.ts";
 import { JobOutbox, lacksRoom } from "./job-outbox.ts";
 import type { Operations, Participant, Participants } from "./participants.ts";
 import { type Handler, isThenable, type MachineFault, type MachineHooks, type Parts } from "./parts.ts";
-import { copying, emptyState, encodedState, isState, restorationOf, stateOf, watchSnapshot } from "./state.ts";
+import { copying, emptyState, encodedState, migratedState, restorationOf, stateOf, watchSnapshot } from "./state.ts";
 import { ReusableContext } from "./step-context.ts";
+import { TableState } from "./table-state.ts";
 import { mayReachPromise } from "./valibot-inspection.ts";
 
 const DEFAULT_MAX_REPLY_BYTES = 256 * 1024;
@@ -38,6 +39,8 @@ export const NO_DATE: Uint8Array = encodeReply({
   code: "CalendarNotReady",
   text: "the cluster has not agreed on the date yet; if this lasts, see the notes of viewstamp status",
 });
+
+const TABLES_ACCOUNT: Account<object> = { bytes: (state) => (state as TableState).bytes };
 
 export class MachineRunner {
   readonly name: string;
@@ -81,6 +84,15 @@ export class MachineRunner {
     return this.#state;
   }
 
+  /** The state as the machine's own code sees it. */
+  view(): object {
+    return this.#tables?.view() ?? this.#state;
+  }
+
+  get #tables(): TableState | undefined {
+    return this.#state instanceof TableState ? this.#state : undefined;
+  }
+
   get version(): number {
     return this.#parts.version;
   }
@@ -93,10 +105,35 @@ export class MachineRunner {
     if (this.#lacksDate(context.calendarOffset)) return { reply: NO_DATE, notices: [] };
     const step = this.#step.begin(context, this.#dateAt(context), session);
     const outbox = this.#openOutbox("command");
+    this.#tables?.begin();
     const reply = this.#run(call, name, input, step, context.viewstamp, outbox);
-    const own = step.end();
-    const notices = outbox !== undefined && isOkReply(reply) ? outbox.insert(context, own) : own;
+    const notices = outbox || this.#tables ? this.#endStep(isOkReply(reply), context, outbox) : step.end();
     return this.#thrown === undefined ? { reply, notices } : { reply, notices, thrown: this.#thrown };
+  }
+
+  /** Returns the step's notices. A step that failed adds no job. With tables, it also changes and sends nothing. */
+  #endStep(hasSucceeded: boolean, context: EntryContext, outbox: JobOutbox | undefined): readonly Notice[] {
+    const notices = this.#step.end();
+    if (hasSucceeded) return outbox?.insert(context, notices) ?? notices;
+    this.#tables?.rollBack();
+    return this.#tables === undefined ? notices : [];
+  }
+
+  /** Runs a hook that may change the state, and ends the step. */
+  #runHook(
+    hook: Hook,
+    context: EntryContext,
+    change: (state: object) => unknown,
+    outbox?: JobOutbox,
+  ): readonly Notice[] {
+    this.#tables?.begin();
+    const hasSucceeded = this.#callHook(hook, context.viewstamp, () => {
+      const state = this.view();
+      synchronous(hook, change(state));
+      this.#tables?.commit(state);
+      return true;
+    });
+    return this.#endStep(hasSucceeded === true, context, outbox);
   }
 
   #openOutbox(step: "command" | "tick"): JobOutbox | undefined {
@@ -158,7 +195,7 @@ export class MachineRunner {
   changedNames(after: number): readonly string[] | undefined {
     if (this.#step.viewstamp.seqno <= after) return [];
     const names = (): readonly string[] | undefined => {
-      const changed = this.#parts.changedNames?.(this.#state, after);
+      const changed = this.#parts.changedNames?.(this.view(), after);
       if (changed === undefined || changed.every((name) => typeof name === "string")) return changed;
       throw new TypeError("changedNames must return an array of strings, or undefined");
     };
@@ -169,7 +206,7 @@ export class MachineRunner {
     const date = this.#lacksDate(calendarOffset) ? undefined : this.#dateAt({ now, calendarOffset });
     const ctx = queryContext(now, undefined, undefined, date);
     const named = (): Gauge[] | undefined =>
-      this.#parts.gauges?.(this.#state, ctx).map(({ name, value, limit }) => {
+      this.#parts.gauges?.(this.view(), ctx).map(({ name, value, limit }) => {
         const isValid = /^[\w.]{1,64}$/.test(name) && [value, limit ?? 0].every((n) => Number.isFinite(n) && n >= 0);
         if (!isValid)
           throw new TypeError("a gauge needs a name of letters, digits, _ and ., and finite figures from 0");
@@ -179,7 +216,7 @@ export class MachineRunner {
   }
 
   get account(): Account<object> | undefined {
-    return this.#parts.snapshot?.account;
+    return this.#tables === undefined ? this.#parts.snapshot?.account : TABLES_ACCOUNT;
   }
 
   #makeRoom(context: EntryContext): readonly Notice[] {
@@ -212,9 +249,10 @@ export class MachineRunner {
 
   /**
    * Saves the state for `revertTo`, because `migrate` may modify it. Returns `undefined` if the state cannot be
-   * encoded; the upgrade then goes ahead, because it may be the fix.
+   * encoded; the upgrade then goes ahead, because it may be the fix. Tables need no saving, because `migrate` gets copies.
    */
   saveState(): Iterator<Uint8Array> | undefined {
+    if (this.#tables !== undefined) return undefined;
     return this.#guard("snapshot", undefined, () => encodedState(this.#parts, this.#state, (part) => part()));
   }
 
@@ -281,12 +319,8 @@ export class MachineRunner {
   #migrate(version: number, from: () => object): object | undefined {
     return this.#guard("migrate", undefined, () => {
       let state = from();
-      for (const { version: next, migrate } of this.chain) {
-        if (next <= this.version || next > version) continue;
-        const migrated = migrate?.(state);
-        if (!isState(migrated)) throw new TypeError(`migrate of version ${next} did not return a state`);
-        state = migrated;
-      }
+      for (const next of this.chain)
+        if (next.version > this.version && next.version <= version) state = migratedState(next, state);
       return state;
     });
   }
@@ -294,8 +328,8 @@ export class MachineRunner {
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {
     if (this.#lacksDate(context.calendarOffset)) return [];
     const step = this.#step.begin(context, this.#dateAt(context), session, isLost);
-    this.#callHook("sessionEnded", context.viewstamp, () => this.#parts.sessionEnded?.(this.#state, session, step));
-    return step.end();
+    if (this.#parts.sessionEnded === undefined) return step.end();
+    return this.#runHook("sessionEnded", context, (state) => this.#parts.sessionEnded?.(state, session, step));
   }
 
   /** A tick entry reaches every machine, so this does nothing unless the deadline of this machine has passed. */
@@ -305,11 +339,7 @@ export class MachineRunner {
     if (due === undefined || due > context.now) return [];
     const step = this.#step.begin(context, this.#dateAt(context), "");
     this.#tickedAt = context.now;
-    const outbox = this.#openOutbox("tick");
-    this.#callHook("tick", context.viewstamp, () => this.#parts.tick?.(this.#state, step));
-    const own = step.end();
-    const hasSucceeded = this.#failures.tickDelayMs === undefined;
-    return outbox !== undefined && hasSucceeded ? outbox.insert(context, own) : own;
+    return this.#runHook("tick", context, (state) => this.#parts.tick?.(state, step), this.#openOutbox("tick"));
   }
 
   /** When the primary should append a tick. While `tick` throws that is later than the deadline, or the log would fill. */
@@ -337,9 +367,9 @@ export class MachineRunner {
     return queues !== undefined && tick !== undefined && lacksRoom(this.#others, queues);
   }
 
-  readonly #deadline = (): unknown => this.#parts.deadline?.(this.#state);
+  readonly #deadline = (): unknown => this.#parts.deadline?.(this.view());
 
-  readonly #calendarDeadline = (): unknown => this.#parts.calendarDeadline?.(this.#state);
+  readonly #calendarDeadline = (): unknown => this.#parts.calendarDeadline?.(this.view());
 
   /**
    * A calendar machine runs no handler before the date is known. No session end is lost by that: the machine still has
@@ -356,7 +386,7 @@ export class MachineRunner {
   outstanding(session: SessionId): readonly Uint8Array[] {
     const encode = (value: unknown): Uint8Array => encodeNotice(this.name, value);
     const bodies =
-      this.#callHook("notices", undefined, () => this.#parts.notices?.(this.#state, session).map(encode)) ?? [];
+      this.#callHook("notices", undefined, () => this.#parts.notices?.(this.view(), session).map(encode)) ?? [];
     return bodies.filter((body) => this.#fitsInFrame(body));
   }
 
@@ -419,12 +449,16 @@ export class MachineRunner {
       }
       if (outbox !== undefined)
         outbox.passesQuota = (typeof call.grows === "function" ? call.grows(parsed.value) : call.grows) === false;
-      const value = call(this.#state, parsed.value, ctx);
+      const state = this.view();
+      const value = call(state, parsed.value, ctx);
       if (isThenable(value))
         throw new TypeError(
           "a handler returned a promise, but machines must be synchronous; do asynchronous work in the client",
         );
-      return this.#bounded(isLogged ? encodeReply({ type: "ok", value }) : encodeAnswer(value));
+      if (!isLogged) return this.#bounded(encodeAnswer(value));
+      const reply = this.#bounded(encodeReply({ type: "ok", value }));
+      if (this.#tables !== undefined && isOkReply(reply)) this.#tables.commit(state);
+      return reply;
     } catch (error) {
       return this.#refusal(name, error, viewstamp);
     }

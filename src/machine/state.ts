@@ -7,6 +7,7 @@ import { decodeValue, encodeValue, STATE_DEPTH } from "../protocol/codec/values.
 import { ViewstampError } from "../protocol/errors.ts";
 import type { StateRestoration } from "./definition.ts";
 import { isThenable, type Parts } from "./parts.ts";
+import { hasTables, TABLES_FORMAT, TableRestoration, TableState } from "./table-state.ts";
 
 /** `watchSnapshot` compares this many values. */
 const SAMPLED_VALUES = 100;
@@ -22,17 +23,31 @@ export function emptyState(parts: Parts): object {
     const wanted = "must return the empty state: an object that commands can change, not a promise";
     throw new ViewstampError("InvalidOptions", `${of} ${wanted}`);
   }
+  if (hasTables(state)) return attempt(() => tableState(parts, state), `${of} returned an unusable state`);
   if (parts.snapshot === undefined) {
     attempt(
       () => encodeValue(state, STATE_DEPTH),
-      `${of} returned a state that cannot be encoded, so the definition needs snapshot and restore`,
+      `${of} returned a state that cannot be encoded, so the definition needs snapshot and restore (a Table needs neither, but must be a field of the state, as in { rows: new Table() })`,
     );
   }
   return state;
 }
 
+/** Converts the previous version's state to that of `parts`. @throws whatever the machine throws */
+export function migratedState(parts: Parts, previous: object): object {
+  const state = parts.migrate?.(previous instanceof TableState ? previous.copy() : previous);
+  if (!isState(state)) throw new TypeError(`migrate of version ${parts.version} did not return a state`);
+  return hasTables(state) ? tableState(parts, state) : state;
+}
+
+function tableState(parts: Parts, state: object): TableState {
+  if (parts.snapshot !== undefined)
+    throw new TypeError("a state with tables saves itself; remove snapshot and restore");
+  return new TableState(state);
+}
+
 /** The types already guarantee this, but not for machines written in JavaScript. */
-export function isState(value: unknown): value is object {
+function isState(value: unknown): value is object {
   return typeof value === "object" && value !== null && !isThenable(value);
 }
 
@@ -47,6 +62,7 @@ function attempt<Result>(part: () => Result, otherwise: string): Result {
 
 /** The current state as encoded values. Later changes to the state do not affect them. */
 export function encodedState(parts: Parts, state: object, must: Attempt): Iterator<Uint8Array> {
+  if (state instanceof TableState) return encodedSlices(() => state.snapshot(), must);
   const { snapshot } = parts;
   if (snapshot !== undefined) return encodedSlices(() => snapshot(state), must);
   return [must(() => encodeValue(state, STATE_DEPTH))][Symbol.iterator]();
@@ -78,7 +94,7 @@ function encodedSlices(snapshot: () => Iterator<unknown>, must: Attempt): Iterat
 
 export function restorationOf(parts: Parts): StateRestoration<object> {
   const restoration = parts.restore?.();
-  if (restoration === undefined) return new WholeRestoration();
+  if (restoration === undefined) return new DefaultRestoration();
   return {
     chunk: (value) => restoration.chunk(value),
     finish: () => {
@@ -95,6 +111,8 @@ export function restorationOf(parts: Parts): StateRestoration<object> {
  * @throws whatever the machine throws
  */
 export function* copying(parts: Parts, state: object): Generator<number, object> {
+  // Tables hold only what is encoded already, and `migratedState` leaves them unchanged.
+  if (state instanceof TableState) return state;
   const restoration = restorationOf(parts);
   const values = encodedState(parts, state, (part) => part());
   try {
@@ -146,16 +164,20 @@ export function stateOf(parts: Parts, values: Iterator<Uint8Array>): object {
   return restoration.finish();
 }
 
-/** The default restoration: the snapshot has one value, which is the whole state. */
-class WholeRestoration implements StateRestoration<object> {
+/** Without `restore`, a snapshot is that of tables, or has one value, which is the whole state. */
+class DefaultRestoration implements StateRestoration<object> {
   #state: unknown;
+  #tables: TableRestoration | undefined;
 
   chunk(value: unknown): void {
     if (this.#state !== undefined) throw badMessage("the snapshot has more than one state");
-    this.#state = value;
+    if (this.#tables !== undefined) this.#tables.chunk(value);
+    else if (value === TABLES_FORMAT) this.#tables = new TableRestoration();
+    else this.#state = value;
   }
 
   finish(): object {
+    if (this.#tables !== undefined) return this.#tables.finish();
     if (typeof this.#state !== "object" || this.#state === null) throw badMessage("the snapshot has no state");
     return this.#state;
   }

@@ -152,6 +152,11 @@ export function measureEncoded(bytes: Uint8Array): number {
   return values * SLOT_BYTES + headers + contentBytes;
 }
 
+/** What `measureValue` finds for a value, without the values inside it. */
+export function measureLeaf(value: unknown): number {
+  return SLOT_BYTES + ownBytes(value);
+}
+
 function ownBytes(value: unknown): number {
   if (typeof value === "string") return STRING_BYTES + value.length * (/[\u0080-\uffff]/.test(value) ? 2 : 1);
   if (typeof value === "bigint") return STRING_BYTES + Math.ceil((value < 0n ? -value : value).toString(16).length / 2);

@@ -106,6 +106,9 @@ function removeAt(items: unknown[], index: number): void {
 /** The first entry of `map.entries(from)`, without the cost of a generator for each level of the tree. */
 export let firstEntry: <Key, Value>(map: VersionedMap<Key, Value>, from?: Key) => [Key, Value] | undefined;
 
+/** A copy in constant time. The two maps share their nodes, and each copies a node before changing it. */
+export let forkOf: <Key, Value>(map: VersionedMap<Key, Value>) => VersionedMap<Key, Value>;
+
 /**
  * A map in the order of its keys: `get`, `has`, `set`, `delete`, `size`, `clear`, and `entries(from)` in O(log n) each;
  * iteration order depends on the keys alone, so it is the same on a replica that was restored from a snapshot.
@@ -125,6 +128,13 @@ export class VersionedMap<Key, Value> {
   static {
     brand(VersionedMap, "VersionedMap");
     firstEntry = (map, from) => map.#first(map.#root, from);
+    forkOf = <Key, Value>(map: VersionedMap<Key, Value>) => {
+      const fork = new VersionedMap<Key, Value>(map.#compare);
+      fork.#root = map.#root;
+      fork.#size = map.#size;
+      fork.#epoch = ++map.#epoch;
+      return fork;
+    };
   }
 
   readonly #compare: Compare<Key>;

@@ -71,8 +71,13 @@ function isContract({ path }: Source, node: ts.Node): boolean {
   return path.startsWith("src/protocol/") && ts.isTypeReferenceNode(node.parent) && node.getText() === "Promise";
 }
 
-/** The codec, and the `at` of `ctx.addJob`. */
-const carriesDates = ["src/protocol/codec/values.ts", "src/machine/definition.ts", "src/machine/job-outbox.ts"];
+/** The codec, the type of a row, and the `at` of `ctx.addJob`. */
+const carriesDates = [
+  "src/protocol/codec/values.ts",
+  "src/machine/definition.ts",
+  "src/machine/job-outbox.ts",
+  "src/machine/table.ts",
+];
 
 /** Dates are values that the codec carries, and a clock only when nobody says which moment is meant. */
 function isDateValue({ path }: Source, node: ts.Node): boolean {

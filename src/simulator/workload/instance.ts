@@ -7,26 +7,29 @@ import { withSystem } from "../../gateway/system.ts";
 import { chainOf } from "../../machine/chain.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import type { MachineFault, Parts } from "../../machine/parts.ts";
-import { replicated } from "../../machine/replicated.ts";
-import { restorationOf } from "../../machine/state.ts";
-import type { ReplicatedMachine } from "../../protocol/machine.ts";
+import { Combination, checkMachines } from "../../machine/replicated.ts";
+import { rowsOf } from "../../machine/table.ts";
+import { hasTables } from "../../machine/table-state.ts";
 
 export class Instance {
-  readonly states: Map<string, object> = new Map();
-  readonly machine: ReplicatedMachine;
+  readonly machine: Combination;
   readonly #definitions: readonly AnyMachine[];
 
   constructor(definitions: readonly AnyMachine[], trace: (fault: MachineFault) => void) {
     this.#definitions = definitions;
-    this.machine = replicated(withSystem(definitions.map((definition) => this.#open(definition))), { trace });
+    this.machine = new Combination(checkMachines(withSystem(definitions)), { trace });
+  }
+
+  get states(): ReadonlyMap<string, object> {
+    return new Map(this.#definitions.map(({ name }) => [name, this.machine.stateOf(name) as object]));
   }
 
   /** What a snapshot of each machine holds. */
   values(): unknown[][] {
     return this.#definitions.map((definition) => {
       const { name, snapshot } = this.#running(definition);
-      const state = this.states.get(name) as object;
-      if (snapshot === undefined) return [state];
+      const state = this.machine.stateOf(name) as object;
+      if (snapshot === undefined) return [hasTables(state) ? withMaps(state) : state];
       const values: unknown[] = [];
       const slices = snapshot(state);
       for (let next = slices.next(); next.done !== true; next = slices.next()) values.push(next.value);
@@ -39,26 +42,11 @@ export class Instance {
     const version = this.machine.versions.find(({ name }) => name === definition.name)?.version;
     return chainOf(definition).find((parts) => parts.version === version) as Parts;
   }
+}
 
-  /** Wraps a definition so that this instance captures each state that it creates. */
-  #open(definition: AnyMachine): AnyMachine {
-    const parts = definition as unknown as Parts;
-    const keep = (state: object): object => {
-      this.states.set(parts.name, state);
-      return state;
-    };
-    const { previous, migrate } = parts;
-    const opened: Parts = {
-      ...parts,
-      ...(previous !== undefined && { previous: this.#open(previous) }),
-      ...(migrate !== undefined && { migrate: (state: object) => keep(migrate(state)) }),
-      init: () => keep(parts.init()),
-      snapshot: parts.snapshot ?? ((state) => [state][Symbol.iterator]()),
-      restore: () => {
-        const restoration = restorationOf(parts);
-        return { chunk: (value) => restoration.chunk(value), finish: () => keep(restoration.finish()) };
-      },
-    };
-    return Object.freeze(opened) as unknown as AnyMachine;
-  }
+/** Replaces tables with maps, so that a difference between two states names the row. */
+function withMaps(state: object): object {
+  return Object.fromEntries(
+    Object.entries(state).map(([name, value]) => [name, rowsOf(value) ? new Map(value) : value]),
+  );
 }

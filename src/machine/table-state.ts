@@ -1,0 +1,145 @@
+/**
+ * A state that has tables among its fields. Each handler gets an object of its own, with the
+ * tables and a copy of the other fields. What it does to that object counts only if it is committed.
+ * @module
+ */
+import { badMessage, Reader, Writer } from "../protocol/codec/bytes.ts";
+import { decodeValue, encodeValue, readValue, STATE_DEPTH, writeValue } from "../protocol/codec/values.ts";
+import type { StateRestoration } from "./definition.ts";
+import { rowsOf, Table } from "./table.ts";
+import { type Key, pack, type Rows } from "./table-rows.ts";
+
+/** Every step copies the fields. The limit decides whether a command succeeds, so a change needs a new feature level. */
+export const MAX_FIELD_BYTES: number = 16 * 1024;
+
+/** The first value of a snapshot. That of a state without tables is an object. */
+export const TABLES_FORMAT: string = "tables 1";
+
+/** Replicas compare digests of the slices, so this is part of the format. */
+const SLICE_BYTES = 16 * 1024;
+
+type Fields = Record<string, unknown>;
+
+interface TableField {
+  readonly name: string;
+  readonly table: Table<Key, unknown>;
+  readonly rows: Rows;
+}
+
+/** Runs no getter, because a state without tables may have any. */
+export function hasTables(state: object): boolean {
+  if (Symbol.iterator in state) return false;
+  return Object.keys(state).some((name) => rowsOf(Object.getOwnPropertyDescriptor(state, name)?.value) !== undefined);
+}
+
+export class TableState {
+  #tables: readonly TableField[] = [];
+  /** The encoded state with `null` for each table, which keeps the order of the fields. */
+  #fields!: Uint8Array;
+
+  /** @throws like `commit` */
+  constructor(state: object) {
+    const prototype: unknown = Object.getPrototypeOf(state);
+    if (prototype !== null && Object.getPrototypeOf(prototype) !== null)
+      throw new TypeError("a state with tables must be a plain object, not an instance of a class");
+    // With copies, a table that `init` returns every time is not shared between states.
+    this.commit(withCopiedTables(state));
+  }
+
+  get bytes(): number {
+    return this.#tables.reduce((sum, { rows }) => sum + rows.bytes, this.#fields.length);
+  }
+
+  /** The state for a handler. Its tables are read-only outside a transaction. */
+  view(): Fields {
+    const state = decodeValue(this.#fields, STATE_DEPTH) as Fields;
+    for (const { name, table } of this.#tables) state[name] = table;
+    return state;
+  }
+
+  /** A copy that may be changed freely. The time does not depend on the number of rows. */
+  copy(): object {
+    return withCopiedTables(this.view());
+  }
+
+  begin(): void {
+    for (const { rows } of this.#tables) rows.begin();
+  }
+
+  /** Makes a view the state. @throws if no snapshot could restore it, and then commits nothing */
+  commit(view: object): void {
+    const fields: Fields = { ...view };
+    const tables: TableField[] = [];
+    for (const name of Object.keys(fields)) {
+      const rows = rowsOf(fields[name]);
+      if (rows === undefined) continue;
+      if (tables.some((other) => other.rows === rows))
+        throw new TypeError(`the table in "${name}" is also in another field; copy it with new Table(table)`);
+      tables.push({ name, table: fields[name] as TableField["table"], rows });
+      fields[name] = null;
+    }
+    const encoded = encodeValue(fields, STATE_DEPTH);
+    if (encoded.length > MAX_FIELD_BYTES)
+      throw new RangeError(
+        `the state's fields besides its tables take ${encoded.length} bytes, but at most ${MAX_FIELD_BYTES} are allowed; keep data that grows in a Table`,
+      );
+    for (const { rows } of tables) rows.commit();
+    this.#tables = tables;
+    this.#fields = encoded;
+  }
+
+  rollBack(): void {
+    for (const { rows } of this.#tables) rows.rollBack();
+  }
+
+  /** The format, the fields, and then for each table its name and its slices. */
+  *snapshot(): Generator<unknown> {
+    const fields = this.#fields;
+    const tables = this.#tables.map(({ name, rows }) => ({ name, entries: rows.snapshot() }));
+    yield TABLES_FORMAT;
+    yield fields;
+    const slice = new Writer();
+    for (const { name, entries } of tables) {
+      yield name;
+      for (const [key, row] of entries) {
+        writeValue(slice, key);
+        slice.varuint(row.length);
+        if (typeof row === "string") slice.latin1(row);
+        else slice.bytes(row);
+        if (slice.length < SLICE_BYTES) continue;
+        yield slice.finish();
+        slice.reset();
+      }
+      yield slice.finish();
+      slice.reset();
+    }
+  }
+}
+
+function withCopiedTables(state: object): object {
+  const copied = Object.entries(state).map(([name, value]) => [name, rowsOf(value) ? new Table(value) : value]);
+  return Object.fromEntries(copied);
+}
+
+/** Takes the values of a snapshot that follow `TABLES_FORMAT`. */
+export class TableRestoration implements StateRestoration<TableState> {
+  #state: Fields | undefined;
+  #rows: Rows | undefined;
+
+  chunk(value: unknown): void {
+    if (typeof value === "string" && this.#state?.[value] === null) {
+      this.#state[value] = new Table();
+      this.#rows = rowsOf(this.#state[value]);
+    } else if (value instanceof Uint8Array && this.#state === undefined) {
+      this.#state = Object(decodeValue(value, STATE_DEPTH));
+    } else if (value instanceof Uint8Array && this.#rows !== undefined) {
+      for (const slice = new Reader(value); slice.left > 0; )
+        this.#rows.load(readValue(slice) as Key, pack(slice.block()));
+    } else throw badMessage("a slice of a table's snapshot is malformed");
+  }
+
+  finish(): TableState {
+    if (this.#state === undefined) throw badMessage("the snapshot has no state");
+    return new TableState(this.#state);
+  }
+}

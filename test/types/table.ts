@@ -1,0 +1,75 @@
+import * as v from "valibot";
+import { command, defineMachine, open, query, Table } from "viewstamp";
+import { compiles, type Same, yes } from "./support.ts";
+
+type Json = string | number | null | Json[] | { [field: string]: Json };
+
+interface Account {
+  cents: number;
+  tags: string[];
+  pair: [string, { n: number }];
+  limits: Map<string, { cents: number }>;
+  cards: Set<string>;
+  opened: Date;
+  photo: Uint8Array;
+  extra?: Json;
+}
+
+compiles("a row cannot be changed in place, at any depth", () => {
+  const row = new Table<string, Account>().get("ada")!;
+  // @ts-expect-error
+  row.cents++;
+  // @ts-expect-error
+  row.tags.push("new");
+  // @ts-expect-error
+  row.pair[1].n = 1;
+  // @ts-expect-error
+  row.limits.clear();
+  // @ts-expect-error
+  row.limits.get("day")!.cents = 1;
+  // @ts-expect-error
+  row.cards.add("visa");
+  // @ts-expect-error
+  row.opened.setTime(0);
+  // @ts-expect-error
+  row.photo[0] = 1;
+  // @ts-expect-error
+  row.photo.fill(0);
+});
+
+compiles("a row can be read, and stored again with changes", () => {
+  const accounts = new Table<string, Account>();
+  for (const [name, row] of accounts) {
+    accounts.set(name, { ...row, cents: row.opened.getTime(), tags: [...row.tags, row.pair[0]] });
+    row.opened satisfies Date;
+    row.photo satisfies Uint8Array;
+  }
+  // @ts-expect-error
+  accounts.set("ada", { cents: 1 });
+  // @ts-expect-error
+  new Table<{ id: string }, number>();
+  const [first] = new Table<[number, string], unknown>();
+  yes<Same<typeof first, [[number, string], unknown] | undefined>>();
+});
+
+compiles("a table takes its types from its entries", () => {
+  const table = new Table(new Map<string, Account>());
+  const copy = new Table(table);
+  yes<Same<typeof table, Table<string, Account>>>();
+  yes<Same<typeof copy, Table<string, Account>>>();
+});
+
+compiles("the type of a row reaches the client, also after a migration", async () => {
+  const first = defineMachine({ name: "bank", version: 1, init: () => new Map<string, Account>(), commands: {} });
+  const bank = defineMachine({
+    name: "bank",
+    version: 2,
+    previous: first,
+    migrate: (old) => ({ accounts: new Table(old), notes: new Table<number, string>(), payments: 0 }),
+    init: () => ({ accounts: new Table<string, Account>(), notes: new Table<number, string>(), payments: 0 }),
+    commands: { pay: command(v.string(), (state) => ++state.payments) },
+    queries: { find: query(v.string(), ({ accounts }, name) => accounts.get(name)) },
+  });
+  const cents = (await (await open({ machines: [bank] })).machines.bank.find("ada"))?.cents;
+  yes<Same<typeof cents, number | undefined>>();
+});
