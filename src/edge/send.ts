@@ -6,17 +6,14 @@
  * @module
  */
 
-import { fromJson } from "../client/http/json.ts";
-import { STATUSES } from "../client/http/statuses.ts";
 import type { ClientCredential } from "../client/options.ts";
-import { withJson } from "../locks/client/inspect.ts";
-import { isCertificateError } from "../protocol/certificate-errors.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
-import { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
+import { type ErrorCode, ViewstampError } from "../protocol/errors.ts";
 import { backoffMs } from "../util/backoff.ts";
-import { ackHeader, type PendingAcks } from "./acks.ts";
+import { type Ack, ackHeader, type PendingAcks } from "./acks.ts";
 import { MAX_CALL_MS } from "./checks.ts";
 import { authorizationOf } from "./credential.ts";
+import { type Answered, classifyFetchError, classifyResponse, type Failure } from "./responses.ts";
 import { type Stopwatch, startStopwatch } from "./stopwatch.ts";
 
 /**
@@ -50,10 +47,7 @@ export interface Call {
   readonly node?: number;
 }
 
-export interface Answer {
-  readonly value: unknown;
-  /** The two refusals that the lock client expects. Every other one is thrown. */
-  readonly refusal: "LockUnavailable" | "LockLost" | undefined;
+export interface Answer extends Answered {
   readonly headers: Headers;
   /** The index of the address that answered. */
   readonly node: number;
@@ -62,22 +56,7 @@ export interface Answer {
   readonly wasRetried: boolean;
 }
 
-interface ErrorBody {
-  readonly code?: unknown;
-  readonly message?: string;
-  readonly data?: Record<string, unknown>;
-  readonly refused?: boolean;
-  readonly outcomeUnknown?: boolean;
-}
-
-/** Maps the codes that only the HTTP API has to those with which the other clients report the same faults. */
-const CODES: Readonly<Record<string, ErrorCode>> = {
-  TooLarge: "InvalidInput",
-  TooManyKeys: "Overloaded",
-  NotFound: "InvalidOptions",
-};
 const TRUST_ADVICE = "check its expiry and host name, or name its root in NODE_EXTRA_CA_CERTS or DENO_CERT";
-const MAX_REASON_LENGTH = 300;
 const MIN_KEY_TTL_MS = 300_000;
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 2000;
@@ -89,180 +68,166 @@ export function newKey({ environment }: Settings): string {
 
 /** @throws {MachineError | ViewstampError} or the reason of the signal */
 export function send(settings: Settings, call: Call): Promise<Answer> {
-  const { urls, credential, environment, fetch } = settings;
-  const { what, key, isCommand = false, signal, timeoutMs } = call;
-  const elapsed = startStopwatch(environment);
-  const first = call.node ?? Math.floor(environment.random() * urls.length);
-  // Enough attempts that one still holds the position in a lock's queue while a second is being replaced and a third is
-  // at a hung node.
-  const maxOpen = urls.length > 1 ? 3 : 2;
-  const open = new Set<AbortController>();
+  return new Promise((resolve, reject) => new Attempts(settings, call, { resolve, reject }).begin());
+}
+
+interface Ending {
+  resolve(answer: Answer): void;
+  reject(error: unknown): void;
+}
+
+/** The attempts of one call. */
+class Attempts {
+  readonly #settings: Settings;
+  readonly #call: Call;
+  readonly #ending: Ending;
+  readonly #elapsed: Stopwatch;
+  readonly #firstNode: number;
+  readonly #acks: readonly Ack[];
+  readonly #open: Set<AbortController> = new Set();
   /** Why each address that was tried has not answered. */
-  const reasons = new Map<string, string>();
-  const untrusted = new Set<string>();
-  // The key must outlast every attempt, including one that a paused node reads late.
-  const keyTtlMs = Math.ceil(Math.max(MIN_KEY_TTL_MS, 2 * Math.min(timeoutMs, MAX_CALL_MS)));
-  const acks = key === undefined ? [] : settings.acks.take();
-  const keyHeaders =
-    key === undefined ? {} : { "idempotency-key": key, "idempotency-ttl-ms": String(keyTtlMs), ...ackHeader(acks) };
-  let attempts = 0;
-  let failures = 0;
-  let silences = 0;
-  /** The attempts that were sent and may have taken effect. */
-  let undecided = 0;
-  let wasUnauthorized = false;
-  let next: Timer | undefined;
+  readonly #reasons: Map<string, string> = new Map();
+  readonly #untrusted: Set<string> = new Set();
+  /** `undecided` counts the attempts that were sent and may have taken effect. */
+  readonly #counts = { started: 0, failed: 0, silent: 0, unauthorized: 0, undecided: 0 };
+  readonly #timers: { limit?: Timer; next?: Timer } = {};
+  readonly #abort = (): void => this.#fail(this.#call.signal?.reason);
 
-  const errorOf = (code: ErrorCode, text: string, cause?: unknown): ViewstampError =>
-    new ViewstampError(code, `${what}: ${text}`, { cause, outcomeUnknown: isCommand && undecided > 0 });
+  constructor(settings: Settings, call: Call, ending: Ending) {
+    this.#settings = settings;
+    this.#call = call;
+    this.#ending = ending;
+    this.#elapsed = startStopwatch(settings.environment);
+    this.#firstNode = call.node ?? Math.floor(settings.environment.random() * settings.urls.length);
+    this.#acks = call.key === undefined ? [] : settings.acks.take();
+  }
 
-  return new Promise((resolve, reject) => {
-    const end = (): void => {
-      limit.cancel();
-      next?.cancel();
-      signal?.removeEventListener("abort", abort);
-      for (const attempt of open) attempt.abort();
-    };
-    const fail = (error: unknown): void => {
-      end();
-      settings.acks.add(acks);
-      reject(error);
-    };
-    const abort = (): void => fail(signal?.reason);
-    const timeOut = (): void => {
-      const text = Array.from(reasons, ([url, reason]) => `${url}: ${reason}`).join("; ");
-      const cause = new ViewstampError("NoQuorum", text, { data: { missing: [...reasons.keys()] } });
-      fail(errorOf("Timeout", `no node served it within ${Math.round(timeoutMs)} ms (${text})`, cause));
-    };
-    const startAfter = (ms: number): void => {
-      next?.cancel();
-      next = environment.setTimer(ms, start);
-    };
+  begin(): void {
+    const { signal, timeoutMs } = this.#call;
+    this.#timers.limit = this.#settings.environment.setTimer(timeoutMs, () => this.#timeOut());
+    signal?.addEventListener("abort", this.#abort);
+    if (signal?.aborted) this.#abort();
+    else this.#start();
+  }
 
-    /** Resolves to the answer, or to the reason why another attempt is needed. */
-    const ask = async (node: number, url: string, aborted: AbortSignal): Promise<Answer | string> => {
-      const authorization = await authorizationOf(credential).catch((error: ViewstampError) => {
-        throw errorOf(error.code, error.message, error.cause);
-      });
-      // Timers fire late after the function was frozen, and by then the cluster may have forgotten the idempotency key.
-      if (elapsed() >= timeoutMs) timeOut();
-      if (aborted.aborted) return "";
-      const sinceSent = startStopwatch(environment);
-      const init: RequestInit = {
-        method: call.method,
-        headers: { ...authorization, ...keyHeaders, "content-type": "application/json" },
-        body: call.body?.() ?? null,
-        redirect: "manual",
-        signal: aborted,
-      };
-      const target = `${url}/v1/${call.path}`;
-      let response: Response;
-      let text: string;
-      undecided++;
-      try {
-        response = await fetch(target, init);
-        text = await response.text();
-      } catch (error) {
-        // Node gives the code in the cause, Bun in the error, and Deno in the text. Browsers give none.
-        const { cause = error } = Object(error);
-        const reason = shortened(String(cause?.code ?? cause).replaceAll(target, url));
-        const isUntrusted = isCertificateError(reason);
-        if (isUntrusted || /ECONNREFUSED|Connection ?refused/i.test(reason)) undecided--;
-        if (isUntrusted) untrusted.add(url);
-        if (urls.every((one) => untrusted.has(one)))
-          throw errorOf(
-            "InvalidOptions",
-            `the TLS certificate of ${url} is not trusted (${reason}); ${TRUST_ADVICE}`,
-            error,
-          );
-        return reason;
-      }
-      const { status, headers } = response;
-      const answer = { refusal: undefined, headers, node, sinceSent, wasRetried: attempts > 1 };
-      let body: ErrorBody = {};
-      try {
-        const value = fromJson(JSON.parse(text));
-        if (status === 200) return { ...answer, value: headers.has("viewstamp-result") ? undefined : value };
-        body = Object(value);
-      } catch {
-        // The answer does not come from a node. A proxy may have sent it, for example.
-      }
-      const { code, message = `HTTP status ${status}`, data } = body;
-      if (status === 409 && body.refused === true && typeof code === "string") throw new MachineError(code, data);
-      if (typeof code !== "string" || STATUSES[code as ErrorCode] !== status) {
-        // A proxy may have failed after it forwarded the request, so only a refusal for size is final.
-        if (![413, 414, 431].includes(status)) return shortened(message);
-        undecided--;
-        throw errorOf("InvalidInput", `the request is too large (HTTP status ${status})`);
-      }
-      if (code === "LockUnavailable" || code === "LockLost") return { ...answer, value: undefined, refusal: code };
-      // This refusal is stored under the key, so it also settles the earlier attempts.
-      if (code === "Fenced") throw new ViewstampError(code, message, { data: withTokens(data) });
-      if (body.outcomeUnknown !== true && code !== "Internal") undecided--;
-      if (status === 503 || status === 408) return message;
+  #start(): void {
+    const { urls, silenceMs } = this.#settings;
+    const [open, counts] = [this.#open, this.#counts];
+    // Enough attempts that one still holds the position in a lock's queue while a second is being replaced and a third
+    // is at a hung node.
+    const maxOpen = urls.length > 1 ? 3 : 2;
+    const [oldest] = open;
+    if (oldest !== undefined && open.size >= maxOpen) {
+      open.delete(oldest);
+      oldest.abort();
+    }
+    const attempt = new AbortController();
+    counts.silent = open.size === 0 ? 0 : counts.silent + 1;
+    open.add(attempt);
+    this.#startAfter(backoffMs(silenceMs, counts.silent, { maxDoublings: MAX_SILENCE_DOUBLINGS }));
+    const node = (this.#firstNode + counts.started++) % urls.length;
+    this.#ask(node, attempt).catch((error) => attempt.signal.aborted || this.#fail(error));
+  }
+
+  #startAfter(ms: number): void {
+    this.#timers.next?.cancel();
+    this.#timers.next = this.#settings.environment.setTimer(ms, () => this.#start());
+  }
+
+  /** Rejects with the error that ends the call. */
+  async #ask(node: number, attempt: AbortController): Promise<void> {
+    const { urls, credential, environment, fetch } = this.#settings;
+    const { method, path, body, timeoutMs } = this.#call;
+    const { signal } = attempt;
+    const url = urls[node] as string;
+    if (!this.#reasons.has(url)) this.#reasons.set(url, "no answer");
+    const authorization = await authorizationOf(credential).catch((error: ViewstampError) => {
+      throw this.#errorOf(error.code, error.message, error.cause);
+    });
+    // Timers fire late after the function was frozen, and by then the cluster may have forgotten the idempotency key.
+    if (this.#elapsed() >= timeoutMs) this.#timeOut();
+    if (signal.aborted) return;
+    const sinceSent = startStopwatch(environment);
+    const headers = { ...authorization, ...keyHeaders(this.#call, this.#acks), "content-type": "application/json" };
+    const init: RequestInit = { method, headers, body: body?.() ?? null, redirect: "manual", signal };
+    const target = `${url}/v1/${path}`;
+    this.#counts.undecided++;
+    const verdict = await fetchText(fetch, target, init).then(
+      ([response, text]) => classifyResponse(response, text),
+      (error) => classifyFetchError(error, target, url),
+    );
+    if ("mayHaveRun" in verdict && !verdict.mayHaveRun) this.#counts.undecided--;
+    if (signal.aborted) return;
+    this.#open.delete(attempt);
+    if (verdict.type === "refusal") throw verdict.error;
+    if (verdict.type !== "answer") return this.#retryOrThrow(verdict, url, sinceSent);
+    const wasRetried = this.#counts.started > 1;
+    this.#succeed({ ...verdict.answer, headers: verdict.headers, node, sinceSent, wasRetried });
+  }
+
+  #retryOrThrow(failure: Failure, url: string, sinceSent: Stopwatch): void {
+    const { urls, credential, silenceMs, environment } = this.#settings;
+    const counts = this.#counts;
+    if (failure.type === "error") throw this.#errorOf(failure.code, failure.reason);
+    if (failure.type === "unauthorized") {
       // A credential can expire on the way or during a wait, and a function then gives a fresh one.
-      if (
-        status === 401 &&
-        typeof credential === "function" &&
-        (!wasUnauthorized || sinceSent() > settings.silenceMs)
-      ) {
-        wasUnauthorized = true;
-        return message;
-      }
-      throw errorOf(CODES[code] ?? (code as ErrorCode), message);
-    };
+      const mayHaveExpired = counts.unauthorized++ === 0 || sinceSent() > silenceMs;
+      if (typeof credential !== "function" || !mayHaveExpired) throw this.#errorOf(failure.code, failure.reason);
+    }
+    if (failure.type === "untrusted") {
+      this.#untrusted.add(url);
+      const text = `the TLS certificate of ${url} is not trusted (${failure.reason}); ${TRUST_ADVICE}`;
+      if (urls.every((one) => this.#untrusted.has(one))) throw this.#errorOf("InvalidOptions", text, failure.cause);
+    }
+    this.#reasons.set(url, failure.reason);
+    // A failure is not silence, so it does not lengthen the wait for the next node.
+    counts.silent = Math.max(counts.silent - 1, 0);
+    const rounds = Math.floor(counts.failed++ / urls.length);
+    this.#startAfter(backoffMs(FIRST_RETRY_MS, rounds, { maxMs: MAX_RETRY_MS, jitter: environment.random() }));
+  }
 
-    const start = (): void => {
-      const [oldest] = open;
-      if (oldest !== undefined && open.size >= maxOpen) {
-        open.delete(oldest);
-        oldest.abort();
-      }
-      const node = (first + attempts++) % urls.length;
-      const url = urls[node] as string;
-      const attempt = new AbortController();
-      silences = open.size === 0 ? 0 : silences + 1;
-      open.add(attempt);
-      if (!reasons.has(url)) reasons.set(url, "no answer");
-      startAfter(backoffMs(settings.silenceMs, silences, { maxDoublings: MAX_SILENCE_DOUBLINGS }));
-      ask(node, url, attempt.signal).then(
-        (result) => {
-          if (attempt.signal.aborted) return;
-          open.delete(attempt);
-          if (typeof result !== "string") {
-            end();
-            // Queries and older nodes store no answer and ignore acknowledgements.
-            const isStored = key !== undefined && result.headers.has("viewstamp-answer");
-            settings.acks.add(isStored ? [{ key, isOnlyAttempt: !result.wasRetried }] : acks);
-            return resolve(result);
-          }
-          reasons.set(url, result);
-          // A failure is not silence, so it does not lengthen the wait for the next node.
-          silences = Math.max(silences - 1, 0);
-          const rounds = Math.floor(failures++ / urls.length);
-          startAfter(backoffMs(FIRST_RETRY_MS, rounds, { maxMs: MAX_RETRY_MS, jitter: environment.random() }));
-        },
-        (error) => attempt.signal.aborted || fail(error),
-      );
-    };
+  #errorOf(code: ErrorCode, text: string, cause?: unknown): ViewstampError {
+    const { what, isCommand = false } = this.#call;
+    const outcomeUnknown = isCommand && this.#counts.undecided > 0;
+    return new ViewstampError(code, `${what}: ${text}`, { cause, outcomeUnknown });
+  }
 
-    const limit = environment.setTimer(timeoutMs, timeOut);
-    signal?.addEventListener("abort", abort);
-    if (signal?.aborted) abort();
-    else start();
-  });
+  #timeOut(): void {
+    const text = Array.from(this.#reasons, ([url, reason]) => `${url}: ${reason}`).join("; ");
+    const cause = new ViewstampError("NoQuorum", text, { data: { missing: [...this.#reasons.keys()] } });
+    const ms = Math.round(this.#call.timeoutMs);
+    this.#fail(this.#errorOf("Timeout", `no node served it within ${ms} ms (${text})`, cause));
+  }
+
+  #succeed(answer: Answer): void {
+    const { key } = this.#call;
+    // Queries and older nodes store no answer and ignore acknowledgements.
+    const isStored = key !== undefined && answer.headers.has("viewstamp-answer");
+    this.#end(isStored ? [{ key, isOnlyAttempt: !answer.wasRetried }] : this.#acks);
+    this.#ending.resolve(answer);
+  }
+
+  #fail(error: unknown): void {
+    this.#end(this.#acks);
+    this.#ending.reject(error);
+  }
+
+  #end(owedAcks: readonly Ack[]): void {
+    for (const timer of Object.values(this.#timers)) timer.cancel();
+    this.#call.signal?.removeEventListener("abort", this.#abort);
+    for (const attempt of this.#open) attempt.abort();
+    this.#settings.acks.add(owedAcks);
+  }
 }
 
-/** Keeps the end, where runtimes put the cause. */
-function shortened(reason: unknown): string {
-  return String(reason).slice(-MAX_REASON_LENGTH);
+function keyHeaders({ key, timeoutMs }: Call, acks: readonly Ack[]): Record<string, string> {
+  if (key === undefined) return {};
+  // The key must outlast every attempt, including one that a paused node reads late.
+  const ttlMs = Math.ceil(Math.max(MIN_KEY_TTL_MS, 2 * Math.min(timeoutMs, MAX_CALL_MS)));
+  return { "idempotency-key": key, "idempotency-ttl-ms": String(ttlMs), ...ackHeader(acks) };
 }
 
-/** The tokens in the data of `Fenced` arrive as decimal strings. */
-function withTokens(data: Record<string, unknown> = {}): Record<string, unknown> {
-  const typed = Object.entries(data).map(([name, value]) => [
-    name,
-    name === "token" || name === "greatest" ? BigInt(value as string) : value,
-  ]);
-  return withJson(Object.fromEntries(typed));
+async function fetchText(fetch: Settings["fetch"], url: string, init: RequestInit): Promise<[Response, string]> {
+  const response = await fetch(url, init);
+  return [response, await response.text()];
 }
