@@ -28,7 +28,7 @@ export interface CommitInput extends KvTransaction {
 
 type Refusal =
   | { readonly code: "~LockNotHeld"; readonly name: string }
-  | { readonly code: "~LeaseNotHeld" }
+  | { readonly code: "~LeaseNotHeld" | "Fenced" }
   | { readonly code: "~NoParticipant"; readonly machine: string };
 
 export function refusal({ code, ...data }: Refusal): MachineError {
@@ -48,6 +48,9 @@ export function errorOf(error: MachineError): Error {
         `this commit needs the built-in machine "${refused.machine}", which the cluster lacks, or runs in an older or changed version`,
         { data: { machine: refused.machine } },
       );
+    case "Fenced":
+      // Both machines have this code.
+      return ("queue" in refused ? jobsErrorOf(error) : kvErrorOf(error)) ?? error;
     default:
       return kvErrorOf(error) ?? jobsErrorOf(error) ?? error;
   }
