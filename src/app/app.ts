@@ -118,7 +118,7 @@ export function appOn(core: ClientCore, setup: AppSetup): App {
   const locks = new ClusterLocks(core, lockOptions);
   const jobs = new JobClient(core, commit, { ...setup.jobOptions, close: stayOpen });
   const closeLocks = takeClose(locks);
-  const closeJobs = takeClose(jobs);
+  const closeJobs = takeClose(jobs, stayOpenAndWarn());
 
   const shutDown = async (graceMs: number): Promise<void> => {
     const end = environment.now() + graceMs;
@@ -153,9 +153,18 @@ export function appOn(core: ClientCore, setup: AppSetup): App {
 
 async function stayOpen(): Promise<void> {}
 
+/** A caller of `jobs.close` expects its workers to stop, so silence would mislead. */
+function stayOpenAndWarn(): () => Promise<void> {
+  let hasWarned = false;
+  return async () => {
+    if (!hasWarned) console.warn("viewstamp: app.jobs.close() does nothing. Call app.close(), or a worker's close()");
+    hasWarned = true;
+  };
+}
+
 /** Disables a part's `close` and returns the original. Libraries close the clients that they are given. */
-function takeClose<Part extends { close(): Promise<void> }>(part: Part): Part["close"] {
+function takeClose<Part extends { close(): Promise<void> }>(part: Part, instead = stayOpen): Part["close"] {
   const close = part.close.bind(part);
-  part.close = stayOpen;
+  part.close = instead;
   return close;
 }

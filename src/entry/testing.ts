@@ -29,6 +29,7 @@ import { systemEnvironment, warn } from "../setup/environment.ts";
 import { TestClock } from "../testing/clock.ts";
 import { Driver } from "../testing/driver.ts";
 import { TestEngine } from "../testing/engine.ts";
+import { resultWithWarning } from "../testing/stalled-results.ts";
 
 /** The options of `openTest`. */
 export interface TestOptions<Machines extends readonly AnyMachine[] = readonly AnyMachine[]> {
@@ -110,6 +111,7 @@ export async function openTest<
     new PromiseClient({ ...called, environment }, timeoutMs, (observer) => engine.observedBy(observer));
   // The lock cache yields to the event loop by the clock, which stands still here.
   const app = appOn(coreOn(clock), { machines, lockOptions: { cache: false }, node: undefined, defaultGraceMs: 0 });
+  app.jobs.result = resultWithWarning(app.jobs, real, clock);
   const driver = new Driver({
     real,
     clock,

@@ -2,12 +2,13 @@
  * Validates input against its schema: in the client before it is sent, and again on every replica.
  * @module
  */
-import { type GenericSchema, safeParse } from "valibot";
+import { type BaseIssue, type GenericSchema, safeParse } from "valibot";
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
 import { ViewstampError } from "../protocol/errors.ts";
+import { suggestion } from "../util/spelling.ts";
 import type { AnyMachine, Schema } from "./definition.ts";
 import { isThenable } from "./parts.ts";
-import { hasAsyncPart, isValibot, reachesPromise } from "./valibot-inspection.ts";
+import { fieldsAt, hasAsyncPart, isValibot, reachesPromise } from "./valibot-inspection.ts";
 
 /** Why a schema refused an input. */
 export interface InputIssue {
@@ -56,12 +57,25 @@ export function parseInput(schema: Schema, input: unknown): ParsedInput {
 }
 
 /** `parseInput` without a shortcut. */
-export function parseInFull(schema: Schema, input: unknown): ParsedInput {
+export function parseInFull(schema: Schema, input: unknown, describe?: typeof messageOf): ParsedInput {
   if (!isValibot(schema)) return parseStandard(schema, input);
   const result = safeParse(schema as GenericSchema, input, { abortEarly: true, abortPipeEarly: true });
   if (result.success) return { value: result.output };
   const [issue] = result.issues;
-  return { issue: { path: pathOf(issue.path ?? []), type: issue.type, text: issue.message } };
+  return {
+    issue: { path: pathOf(issue.path ?? []), type: issue.type, text: describe?.(schema, issue) ?? issue.message },
+  };
+}
+
+/**
+ * Replaces valibot's "Expected never" for an unknown field. Not for logged input: a handler can catch the error of
+ * `ctx.addJob` and store its text.
+ */
+function messageOf(schema: Schema, { type, message, path }: BaseIssue<unknown>): string {
+  if (type !== "strict_object" || !message.includes("Expected never")) return message;
+  const keys = path?.map(({ key }) => String(key)) ?? [];
+  const fields = fieldsAt(schema, keys.slice(0, -1));
+  return fields.length === 0 ? message : `there is no such field; ${suggestion(fields, keys.at(-1) ?? "")}`;
 }
 
 function parseStandard(schema: Schema, input: unknown): ParsedInput {
@@ -79,7 +93,9 @@ function parseStandard(schema: Schema, input: unknown): ParsedInput {
 /** Parses input that is not in the log, and so also refuses it where a valibot schema turns out to be asynchronous. */
 export function parseNewInput(schema: Schema, input: unknown): ParsedInput {
   if (shortcuts.get(schema)?.(input) === true) return { value: input };
-  return isValibot(schema) && reachesPromise(schema, input) ? { issue: ASYNCHRONOUS } : parseInFull(schema, input);
+  return isValibot(schema) && reachesPromise(schema, input)
+    ? { issue: ASYNCHRONOUS }
+    : parseInFull(schema, input, messageOf);
 }
 
 /** The issue if the schema turns out to be asynchronous for this input. Never throws. */

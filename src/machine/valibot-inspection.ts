@@ -120,3 +120,11 @@ function isAsyncFunction(value: unknown): boolean {
 function isObject(value: unknown): value is Part {
   return typeof value === "object" && value !== null;
 }
+
+/** The fields of the object schema at a path through objects and arrays. There are none if the path meets a union. */
+export function fieldsAt(schema: unknown, path: readonly string[]): string[] {
+  const { wrapped, item, entries = {} } = Object(schema);
+  if (wrapped !== undefined) return fieldsAt(wrapped, path);
+  const [key, ...rest] = path;
+  return key === undefined ? Object.keys(entries) : fieldsAt(item ?? entries[key], rest);
+}

@@ -2,8 +2,10 @@
  * Compares the machine versions that builds support and that clusters run.
  * @module
  */
+
 import { ViewstampError } from "./errors.ts";
 import type { MachineVersion, SupportedVersions } from "./machine.ts";
+import { VERSION } from "./release.ts";
 import { compareIds } from "./view.ts";
 
 /**
@@ -144,6 +146,13 @@ function remedy(supported: readonly SupportedVersions[], versions: readonly Mach
     return `the cluster is at feature level ${featureLevel(versions)}, so start this node with the release of viewstamp that the others have`;
   const missing = own.filter(({ name }) => versionsOf(supported, name).length === 0).map(({ name }) => `"${name}"`);
   const lacking = own.filter((one) => !canRun(supported, [one]));
+  // Users' machines may have the names of the other built-in ones.
+  const isLater = ({ name, version }: MachineVersion): boolean =>
+    (name === SYSTEM_MACHINE || name === "viewstampJobs") &&
+    versionsOf(supported, name).length > 0 &&
+    version > Math.max(...versionsOf(supported, name));
+  if (versions.some(isLater))
+    return `this needs a release of viewstamp later than ${VERSION}, so install the release that the cluster last ran`;
   return missing.length > 0
     ? `a machine cannot be removed from a cluster, so start this node with ${missing.join(" and ")} too`
     : `start this node with a build that has ${versionsText(lacking)}, either as the machine or as its \`previous\``;

@@ -3,6 +3,7 @@
  * in its text and in `data.option`.
  * @module
  */
+import { suggestion } from "../util/spelling.ts";
 import { ViewstampError } from "./errors.ts";
 
 /** A longer delay overflows the timers of every runtime, which then fire at once. */
@@ -58,7 +59,7 @@ export function refuseUnknown(given: unknown, known: readonly string[], owner: s
     throw new ViewstampError("InvalidOptions", `${owner} takes an object of options, not ${kindOf(given)}`);
   for (const name of Object.keys(given)) {
     if (!known.includes(name))
-      throw invalidOption(name, `${owner} has no option ${JSON.stringify(name)}; there are: ${known.join(", ")}`);
+      throw invalidOption(name, `${owner} has no option ${JSON.stringify(name)}; ${suggestion(known, name)}`);
   }
 }
 

@@ -3,6 +3,8 @@
  * @module
  */
 
+const MAX_NAME_LENGTH = 64;
+
 export function kebab(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
@@ -22,6 +24,12 @@ export function nearest(names: readonly string[], given: string): string | undef
     names.find((name) => stem(name).length > 6 && isNear(2, name)) ??
     names.find((name) => stem(name).length > 5 && text.includes(stem(name)))
   );
+}
+
+/** For an error about the unknown name `given`: the name that it probably means, or else all of them. */
+export function suggestion(names: readonly string[], given: string): string {
+  const meant = given.length > MAX_NAME_LENGTH ? undefined : nearest(names, given);
+  return meant === undefined ? `there are: ${names.join(", ")}` : `did you mean "${meant}"?`;
 }
 
 function letters(name: string): string {

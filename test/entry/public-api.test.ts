@@ -30,9 +30,9 @@ for (const [name, entry] of [
 }
 
 test("connect names only the options that it has", async () => {
-  const options = { cluster: [url], machine: kv, transport: webSocket(), timeout: 5 };
+  const options = { cluster: [url], machine: kv, transport: webSocket(), colour: 5 };
   const refusal = await refusalOf(() => connect(options));
-  assert.match(refusal, /^connect has no option "timeout"; there are: cluster, machine, machines, transport, /);
+  assert.match(refusal, /^connect has no option "colour"; there are: cluster, machine, machines, transport, /);
   assert.not.match(refusal, "environment");
 });
 

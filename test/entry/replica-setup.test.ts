@@ -85,7 +85,7 @@ test("a node that an operator adds is named by its listen address", () => {
 });
 
 for (const [what, changes, option, says] of [
-  ["an unknown option", { heartbeatms: 5 }, "heartbeatms", 'no option "heartbeatms"; there are: id, cluster'],
+  ["an unknown option", { heartbeatms: 5 }, "heartbeatms", 'no option "heartbeatms"; did you mean "heartbeatMs"?'],
   ["no id", { id: undefined }, "id", "id must be a string"],
   ["an odd id", { id: "a b" }, "id", "must be letters, digits"],
   ["a long id", { id: "a".repeat(65) }, "id", "at most 64 characters"],

@@ -3,14 +3,17 @@
  * settles the request.
  * @module
  */
-import { hasHandlers, inScope, nextOrder, type Scope } from "../../client/scopes.ts";
+import { hasHandlers, inScope, nextOrder } from "../../client/scopes.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import { closedError, isClosed, isStolen, stolenError } from "./errors.ts";
+import { type LockScope, running } from "./nesting.ts";
 import type { LockCallback } from "./types.ts";
 
 /** The lock or group of locks that is held while the callback runs. */
 export interface Holding {
+  /** Absent for a group. */
+  readonly name?: string;
   /** The error with which a lock was lost, if one was. */
   readonly loss: ViewstampError | undefined;
   /** The name of a lock that was stolen, if only the reply to its release revealed that. */
@@ -140,15 +143,18 @@ function callUnder<T, Held extends Holding>(
     scope.isOpen = false;
     held.letGo()?.catch(() => {});
   };
-  const scope: Scope = { order: hasHandlers() ? nextOrder() : 0, isOpen: true, release };
+  const scope: LockScope = { order: hasHandlers() ? nextOrder() : 0, isOpen: true, release, lockName: held.name };
   const end = (report: () => void, notReturned: (error: unknown) => void): void => {
     scope.isOpen = false;
     const returned = held.letGo();
     if (returned === undefined) report();
     else returned.then(() => (held.stolenName === undefined ? report() : stolenNameOf(held.stolenName)), notReturned);
   };
+  running.scope = scope;
+  const outcome = scope.order === 0 ? resultOf(held, callback) : inScope(scope, () => resultOf(held, callback));
+  running.scope = undefined;
   then.call(
-    scope.order === 0 ? resultOf(held, callback) : inScope(scope, () => resultOf(held, callback)),
+    outcome,
     (result: Awaited<T>) => {
       // After a pause of the process, the callback may finish before a timer reports that the lock was lost.
       held.checkExpiry();

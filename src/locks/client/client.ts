@@ -14,6 +14,7 @@ import { CommandQueue } from "./command-queue.ts";
 import { closedError, isOfEndedSession } from "./errors.ts";
 import { GroupRequest } from "./group.ts";
 import { HeldLocks } from "./held-locks.ts";
+import { warnIfNested } from "./nesting.ts";
 import {
   type LockClientOptions,
   type LockSpec,
@@ -393,7 +394,9 @@ export class LockClient {
   #give(use: Use | undefined, spec: LockSpec, outcome: Outcome): void {
     const { scheduler, environment } = this.#context;
     if (use === undefined) {
-      scheduler.join(new LockRequest(spec, this.#context, traced([spec.name], spec.mode, outcome)));
+      const request = new LockRequest(spec, this.#context, traced([spec.name], spec.mode, outcome));
+      warnIfNested(request, environment);
+      scheduler.join(request);
       return;
     }
     const position = scheduler.nextPosition();

@@ -289,7 +289,7 @@ test("acquire and acquireAll refuse a misspelt option, and the standard's reques
   const refused = [watch(locks.acquire("x", mistyped)), watch(locks.acquireAll(["x", "y"], mistyped))];
   const request = watch(locks.request("x", mistyped, () => "done"));
   await new Promise((resolve) => setImmediate(resolve));
-  for (const { error } of refused) assert.match(String(error), 'has no option "timeout"; there are: mode, ifAvailable');
+  for (const { error } of refused) assert.match(String(error), 'has no option "timeout"; did you mean "timeoutMs"?');
   assert.is(request.error, undefined);
 });
 

@@ -1,0 +1,40 @@
+/**
+ * Warns of a request that waits for the callback from which it was made. Such a request is legal, since the callback
+ * need not await it. Following every callback through its awaits would slow down all promises (client/scopes.ts), so
+ * in a process that runs no jobs, only requests before the callback's first `await` are noticed.
+ * @module
+ */
+import { currentScopes, type Scope } from "../../client/scopes.ts";
+import type { Environment } from "../../protocol/environment.ts";
+import { describeLocks } from "./errors.ts";
+import type { LockSpec } from "./options.ts";
+
+export interface LockScope extends Scope {
+  /** Absent for a group of locks. */
+  readonly lockName?: string | undefined;
+}
+
+const WARN_AFTER_MS = 3000;
+
+/** The callback that is on the stack. */
+export const running: { scope: LockScope | undefined } = { scope: undefined };
+let hasWarned = false;
+
+export function warnIfNested(
+  request: { readonly spec: LockSpec; readonly isOver: boolean },
+  timers: Environment,
+): void {
+  const { name, timeoutMs, permits } = request.spec;
+  if (hasWarned || timeoutMs !== undefined || permits > 0) return;
+  const outer = [running.scope, ...currentScopes()].find((scope?: LockScope) => scope?.lockName === name);
+  if (outer === undefined) return;
+  const check = (): void => {
+    if (hasWarned || request.isOver || !outer.isOpen) return;
+    hasWarned = true;
+    console.warn(
+      `viewstamp: ${describeLocks([name])} was requested inside its own callback, and still waits. Locks are not ` +
+        "reentrant: if the callback awaits that request, neither ends. Pass the held lock down instead",
+    );
+  };
+  timers.setTimer(WARN_AFTER_MS, check, true);
+}
