@@ -1,4 +1,4 @@
-// The CLI with counters, for `counts.ts`. It answers each IPC message with the totals so far.
+// The CLI with counters, for `quiet-node.ts`. It answers each IPC message with the totals so far.
 import { GCProfiler, getHeapStatistics } from "node:v8";
 import { Core } from "../../src/rsm/core.ts";
 

@@ -22,6 +22,11 @@ export function wakeUps(pid: number): number {
   return sumOverThreads(pid, "status", /^voluntary_ctxt_switches:\s*(\d+)/m);
 }
 
+/** To files, sockets and pipes. */
+export function writtenBytes(pid: number): number {
+  return Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, "utf8"))![1]);
+}
+
 function sumOverThreads(pid: number, file: string, pattern: RegExp): number {
   let sum = 0;
   for (const thread of readdirSync(`/proc/${pid}/task`)) {

@@ -1,6 +1,6 @@
 // Builds earlier releases from git history, for the tests that check compatibility with them.
 import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { Child } from "../harness/child.ts";
@@ -78,9 +78,20 @@ export function extractRelease(name: ReleaseName): string {
   return folder;
 }
 
+export function buildRelease(name: ReleaseName = "0.1.0"): Promise<Release> {
+  return buildIn(extractRelease(name), name);
+}
+
+/** Builds a copy of the working tree as a release is built, and leaves its `dist` alone. */
+export function buildCheckout(): Promise<Release> {
+  const folder = bundleFolder();
+  for (const path of ["mod.ts", "src", "transports", "scripts", "package.json", "deno.json", "tsconfig.json"])
+    cpSync(join(root, path), join(folder, path), { recursive: true });
+  return buildIn(folder);
+}
+
 /** Builds without type declarations, which take most of the time. */
-export async function buildRelease(name: ReleaseName = "0.1.0"): Promise<Release> {
-  const folder = extractRelease(name);
+async function buildIn(folder: string, name?: ReleaseName): Promise<Release> {
   const script = join(folder, "scripts/build.mjs");
   if (name !== "0.1.0") {
     writeFileSync(script, readFileSync(script, "utf8").replace("await buildTypes();", ""));

@@ -1,4 +1,4 @@
-// `npm run bench:counts`: what each of three fresh nodes does per commit in a quiet service, and per idle second. Counts hold on
+// What each of three fresh nodes does per commit in a quiet service, and per idle second. Counts hold on
 // a busy machine, where timings do not.
 // System calls are counted in a second pass, if strace is installed, because tracing changes the other figures.
 //
