@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -12,21 +13,58 @@ concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
+env:
+  # Shared runners are slower than the machines for which the tests' time limits are set.
+  VIEWSTAMP_PATIENCE: 3
+
 jobs:
-  test:
+  linux:
     runs-on: ubuntu-latest
     timeout-minutes: 30
-    env:
-      # Shared runners are slower than the machines for which the tests' time limits are set.
-      VIEWSTAMP_PATIENCE: 3
+    strategy:
+      fail-fast: false
+      matrix:
+        # The oldest supported Node, the newest LTS and the newest. Bun and Deno come with npm ci, and need one run.
+        include:
+          - { node: "20", runtimes: "node,bun,deno" }
+          - { node: "lts/*", runtimes: node }
+          - { node: latest, runtimes: node }
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          # The oldest supported version. .ci/run fetches the newest LTS and the newest Node with the image's conda.
-          node-version: 20
+          node-version: ${{ matrix.node }}
           cache: npm
       - run: npm install --global npm@11
-      - run: .ci/run
+      - run: npm ci
+      - run: npm test -- --runtime=${{ matrix.runtimes }}
+
+  other-systems:
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-latest, macos-latest]
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: lts/*
+          cache: npm
+      - run: npm ci
+      - run: npm run build
+      - name: Run the suites of storage, open, sharing and the CLI
+        run: |
+          status=0
+          for folder in storage app host cli; do
+            npm test -- --only=unit --runtime=node --match="test/$folder/" || status=1
+          done
+          exit "$status"

@@ -10,20 +10,18 @@ permissions:
 
 jobs:
   nightly:
-    name: ${{ matrix.name }}
+    name: ${{ matrix.name }} on Node ${{ matrix.node }}
     runs-on: ubuntu-latest
     timeout-minutes: 240
     strategy:
       fail-fast: false
       matrix:
         include:
-          - name: full
-            # The network faults and the containers need root. With --strict, a missing program or right fails the run.
-            command: sudo --preserve-env --set-home env "PATH=$PATH" npm run test:full -- --strict
-          - name: mutants
-            command: npm run sim -- --mutants
-          - name: fresh seeds
-            command: npm run sim -- --seeds 2000
+          - { name: full, node: "20", runtimes: "node,bun,deno" }
+          - { name: full, node: "lts/*", runtimes: node }
+          - { name: full, node: latest, runtimes: node }
+          - { name: mutants, node: "lts/*", sim: --mutants }
+          - { name: fresh seeds, node: "lts/*", sim: --seeds 2000 }
     env:
       VIEWSTAMP_PATIENCE: 3
     steps:
@@ -34,15 +32,23 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: ${{ matrix.node }}
           cache: npm
-      # The runner's image has Chrome and conda, with which the tests install SeaweedFS and the newer Nodes.
+      # The tests install programs that Ubuntu lacks, such as SeaweedFS, with micromamba. The image has Chrome.
+      - if: matrix.name == 'full'
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - name: Install the programs that the full tests use
         if: matrix.name == 'full'
         run: |
           sudo apt-get update
-          sudo apt-get install --yes haproxy iproute2 nftables nginx postgresql prometheus spin strace
+          sudo apt-get install --yes haproxy iproute2 nftables nginx postgresql prometheus spin strace wine
           echo "VIEWSTAMP_POSTGRES=$(find /usr/lib/postgresql -type d -name bin | sort | tail -n 1)" >> "$GITHUB_ENV"
       - run: npm install --global npm@11
       - run: npm ci
-      - run: ${{ matrix.command }}
+      # The network faults and the containers need root. With --strict, a missing program or right fails the run.
+      - if: matrix.name == 'full'
+        run: sudo --preserve-env --set-home env "PATH=$PATH" npm run test:full -- --strict --runtime=${{ matrix.runtimes }}
+      - if: matrix.name != 'full'
+        run: npm run sim -- ${{ matrix.sim }}

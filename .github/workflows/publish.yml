@@ -1,0 +1,46 @@
+name: Publish
+
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    uses: ./.github/workflows/ci.yml
+
+  publish:
+    needs: test
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    environment: release
+    permissions:
+      contents: read
+      # Both registries take this token instead of a stored secret, and derive the provenance from it.
+      id-token: write
+    strategy:
+      # A job for each registry, so that a failed one can run again alone.
+      fail-fast: false
+      matrix:
+        registry: [npm, jsr]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: lts/*
+      - name: Check that the tag names the version
+        run: |
+          for file in package.json deno.json; do
+            test "v$(jq --raw-output .version "$file")" = "$GITHUB_REF_NAME"
+          done
+      - run: npm ci
+      - if: matrix.registry == 'npm'
+        run: |
+          npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
+          npm publish --provenance --access public
+      - if: matrix.registry == 'jsr'
+        run: npx deno publish
