@@ -230,6 +230,17 @@ test("every default and limit in the tables of options and limits is checked", (
   }
 });
 
+test("each row of the README's comparison has the figures of one row of the benchmarks", () => {
+  const figuresOf = (text) => (text.match(/(?<=^\|[^|\n]*\|) \d.*/gm) ?? []).map((row) => row.match(/\d+([,.]\d+)*/g));
+  const [quoted, measured] = ["README.md", "docs/reference/benchmarks.md"].map((page) => figuresOf(read(page)));
+  assert.ok(quoted.length > 0);
+  const isMeasured = (row) => measured.some((other) => row.every((figure) => other.includes(figure)));
+  assert.equal(
+    quoted.filter((row) => !isMeasured(row)),
+    [],
+  );
+});
+
 test("every option of the core has a row", () => {
   const names = ["options", "limits"].flatMap((page) => read(`docs/reference/${page}.md`).match(/^\|[^|]*/gm)).join();
   assert.equal(
