@@ -87,7 +87,7 @@ export const MOSTLY_WAITING = [
 export const UNBUNDLED = ["cli/by-directory.", "house/programs.", "jobs/version-2."];
 
 /** Suites that read the sources. One runtime is enough, also in `test:full`. */
-export const ON_ONE_RUNTIME = ["house/", "gate/"];
+export const ON_ONE_RUNTIME = ["house/", "gate/", "state/"];
 
 /** Suites that use files, sockets or processes. Only these can differ between Node versions, so the newest runs them. */
 export const ON_NEWEST_NODE = [

@@ -2,8 +2,8 @@
 import { Random } from "../../src/simulator/world/random.ts";
 import { done, failed, type Replica } from "./support.ts";
 
-export const SESSIONS = ["1.1", "1.2", "1.3"];
-export const QUEUES = ["q", "q\u20ac"];
+const SESSIONS = ["1.1", "1.2", "1.3"];
+const QUEUES = ["q", "q\u20ac"];
 /** UTF-8 would sort these differently from JavaScript, and cannot hold the lone surrogate. */
 const IDS = ["a", "a\0", "\xff", "\uffff", "\u{1f600}", "\ud800".repeat(50)];
 

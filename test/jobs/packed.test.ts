@@ -4,7 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
-import { act, listings, SESSIONS } from "./generated-calls.ts";
+import { act, listings } from "./generated-calls.ts";
 import { done, Replica } from "./support.ts";
 
 const RUNS = Number(process.argv[2] ?? 4);
@@ -40,38 +40,11 @@ test("version 3 answers generated calls as version 2 does, and counts no more me
   }
 });
 
-test("a migrated replica has the account of one that is restored from its snapshot", () => {
-  for (let run = 0; run < RUNS; run++) {
-    const replica = new Replica(viewstampJobs.previous);
-    for (let seed = 1000 * run; seed < 1000 * run + 200; seed++) act(replica, seed);
-    replica.machine = viewstampJobs;
-    replica.state = viewstampJobs.migrate(replica.state);
-    assert.ok(replica.state.ledger.outsideBytes > 0);
-    assert.equal({ ...replica.restored().state.ledger }, { ...replica.state.ledger });
-  }
-});
-
 test("a queue with only large jobs and no worker is restored", () => {
   const replica = new Replica();
   const data = "x".repeat(20_000);
   replica.add("large", { data });
   assert.is(replica.restored().work("1.1", 1).jobs[0].data, data);
-});
-
-// Long runs fill every table, which hides a restore that depends on a row of another table.
-test("nearly empty states are restored, with and without their sessions", () => {
-  for (let run = 0; run < 100 * RUNS; run++) {
-    const replica = new Replica();
-    const check = () => {
-      const [restored, original] = [replica.restored(), replica].map((one) => [one.snapshot(), one.state.bytes]);
-      deepStrictEqual([run, restored], [run, original]);
-    };
-    if (run % 2 === 0) replica.add("a", { data: "x".repeat(20_000) });
-    for (let step = 0; step < run % 15; step++) act(replica, 1000 * run + step);
-    check();
-    for (const session of SESSIONS) replica.endSession(session);
-    check();
-  }
 });
 
 for (const machine of [viewstampJobs.previous, viewstampJobs]) {

@@ -1,10 +1,16 @@
 // Bundles the built-in machines of a checkout, with their private fields made readable: `#name` becomes `$name`.
-import { readFileSync } from "node:fs";
+import { copyFileSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import { root } from "../runtimes.ts";
+import { SMALL_LIMITS } from "./small-limits.ts";
+
+export const MACHINE_SOURCE = /src\/(jobs\/machine|locks\/machine|kv(?!\/client)|gateway|commit(?!\/client))\/.*/;
+
+/** Both bundles have the same text, so their coverage can be added up. */
+const LIMIT_FUNCTION = `const limitOfBuild = (real, small) => (import.meta.url.endsWith("small.mjs") ? small : real);`;
 
 const ENTRY = `
   export { builtInMachines } from "./src/cli/built-in.ts";
@@ -18,21 +24,35 @@ const ENTRY = `
   export { MachineError } from "./src/protocol/errors.ts";
 `;
 
-/** `edit` may change the text of each source file. */
+/** The result has a second build as `small`, with the small limits. `edit` may change the text of each source file. */
 export async function buildOf(folder = root, edit = (text: string) => text) {
   const outfile = join(bundleFolder(), "machines.mjs");
+  const lowered = new Set<string>();
   const opened = ({ path }) => ({
     loader: "ts",
     contents: edit(readFileSync(path, "utf8"))
       .replaceAll(/(?<=[\s.*])#(?=[a-z])/g, "$")
+      .replaceAll(/^((?:export )?const (\w+)(?:: number)? = )(\d.*);$/gm, (line, head, name, value) => {
+        if (!(name in SMALL_LIMITS && MACHINE_SOURCE.test(path))) return line;
+        lowered.add(name);
+        return `${head}limitOfBuild(${value}, ${SMALL_LIMITS[name]});`;
+      })
       .replace(/^const commitSchema\b/m, "export $&"),
   });
+  // Releases differ in where this file is.
+  const starting = readdirSync(join(folder, "src/jobs"), { recursive: true }).find((file) =>
+    /\bstarting\.ts$/.test(file),
+  );
   await build({
     ...FOR_NODE,
-    stdin: { contents: ENTRY, resolveDir: folder },
+    stdin: { contents: `${ENTRY} export { nextJob, roomOf } from "./src/jobs/${starting}";`, resolveDir: folder },
     outfile,
     sourcemap: true,
+    banner: { js: LIMIT_FUNCTION },
     plugins: [{ name: "open", setup: (builder) => builder.onLoad({ filter: /\.ts$/ }, opened) }],
   });
-  return { file: outfile, ...(await import(pathToFileURL(outfile).href)) };
+  const smallFile = join(outfile, "../small.mjs");
+  copyFileSync(outfile, smallFile);
+  const load = async (file: string) => ({ file, ...(await import(pathToFileURL(file).href)) });
+  return { ...(await load(outfile)), small: await load(smallFile), lowered };
 }

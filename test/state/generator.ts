@@ -57,7 +57,9 @@ export class Generator {
   /** A user's data. The sizes and depths lie on both sides of the limits. */
   readonly value = () => {
     const { pick, chance } = this;
-    if (chance(this.bulkiness)) return "x".repeat(pick(900, 5000, 16_100, 17_000, 40_000, 66_000, 132_000));
+    // Some runs begin with large values only, so that a table of small ones is empty.
+    if (chance(this.bulkiness) || (this.bulkiness > 0 && this.seqno < 10))
+      return "x".repeat(pick(900, 5000, 16_100, 17_000, 40_000, 66_000, 132_000));
     if (chance(this.oddity)) return nested(pick(31, 32, 33));
     return pick(
       undefined,

@@ -8,22 +8,22 @@ import { lockCalls } from "./calls/locks.ts";
 import { primaryActions, setVersions } from "./calls/primary.ts";
 import { systemCalls } from "./calls/system.ts";
 import { type Actions, type Execute, Generator } from "./generator.ts";
-import { machinesOf } from "./replica.ts";
+import { differenceOf, machinesOf } from "./replica.ts";
 
-export const FIRST_DATE = Date.parse("2030-01-01T00:00:00Z");
+const FIRST_DATE = Date.parse("2030-01-01T00:00:00Z");
 
-/** Each machine's version, `age` steps down its chain of `previous`. */
-export function versionsOf(build: Loose, age = 0): Record<string, number> {
-  const chains = machinesOf(build).map(chainOf);
-  return Object.fromEntries(chains.map((chain) => [chain[0].name, (chain.at(-1 - age) ?? chain[0]).version]));
-}
-
-export function oldestAge(build: Loose): number {
-  return Math.max(...machinesOf(build).map((machine) => chainOf(machine).length)) - 1;
+/** Chooses each machine's version from its chain of `previous`; by default the newest. */
+export function versionsOf(build: Loose, choose = (versions: number[], _name: string) => versions.at(-1)!) {
+  const versionOf = (machine) =>
+    choose(
+      chainOf(machine).map(({ version }) => version),
+      machine.name,
+    );
+  return Object.fromEntries(machinesOf(build).map((machine) => [machine.name, versionOf(machine)]));
 }
 
 /** Returns a function that takes random actions until it has made that many entries. */
-export function actorOf(g: Generator): (entries: number) => void {
+function actorOf(g: Generator): (entries: number) => void {
   const [kv, locks, jobs] = [kvCalls(g), lockCalls(g), jobCalls(g)];
   const groups = [kv, locks, jobs, systemCalls(g, { kv, locks, jobs }), { actions: primaryActions(g) }];
   const shares = g.pick([0, 0, 1, 0, 1], [0, 0, 1, 0.2, 1], [0, 2, 0, 0.5, 0.5], [2, 0.5, 0.3, 2, 1]);
@@ -42,14 +42,15 @@ export function actorOf(g: Generator): (entries: number) => void {
 export function generate(build: Loose, seed: number, execute: Execute): Generator {
   const g = new Generator(build, seed, execute);
   const act = actorOf(g);
-  let age = g.chance(0.5) ? 0 : g.random.integer(1, oldestAge(build));
-  setVersions(g, "begin", versionsOf(build, age));
+  const newest = versionsOf(build);
+  setVersions(g, "begin", g.chance(0.5) ? newest : versionsOf(build, (versions) => g.pick(...versions)));
+  // The cluster has not agreed on the date yet.
   if (g.chance(0.1)) act(5);
   g.calendarOffset = FIRST_DATE;
   act(g.pick(150, 300, 600));
-  while (age > 0) {
-    age = g.random.integer(0, age - 1);
-    setVersions(g, "upgrade", versionsOf(build, age));
+  const later = (versions, name) => g.pick(newest[name], ...versions.filter((one) => one > g.versions[name]));
+  while (differenceOf(g.versions, newest)) {
+    setVersions(g, "upgrade", versionsOf(build, later));
     act(100);
   }
   g.entry("snapshot");

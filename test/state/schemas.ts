@@ -73,6 +73,7 @@ export function eachPart(schema, value, path: string, on: { used(path: string); 
     const resolved = schema.getter(value);
     const inner = `${path}<${Object.keys(resolved.entries ?? {})}>`;
     on.resolved(resolved, inner);
+    on.used(inner);
     eachPart(resolved, value, inner, on);
   }
 }

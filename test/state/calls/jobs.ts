@@ -89,12 +89,11 @@ export function jobCalls(g: Generator) {
     const level = g.versions[JOBS] - (hasOldWorkers ? (seldom(0) ?? g.sessions.indexOf(g.session)) : 0);
     return { ...(level > 1 && { host: "h" }), ...(level > 2 && { level: 3 }) };
   };
-  const work = () => {
+  const work = (worker = queues.indexOf(queue()) + (seldom(QUEUES.length) ?? 0)) => {
     const { session } = g;
-    const worker = queues.indexOf(queue()) + (seldom(QUEUES.length) ?? 0);
     const from = chance(0.02) ? queue() : QUEUES[worker % QUEUES.length];
     const own = held.filter((one) => one.session === session && one.worker === worker);
-    const ended = own.filter(() => chance(0.6));
+    const ended = own.filter(() => chance(0.6)).slice(0, pick(5, 99));
     const late = reported.filter(() => chance(0.03));
     const resumed = ({ id, token }) => ({ id, token, ok: false, next: maybe({ type: "resume", ms: 40 }) });
     const input = {
@@ -118,6 +117,19 @@ export function jobCalls(g: Generator) {
     }
   };
 
+  const woken = new Map<string, [session: string, worker: number]>();
+  g.listeners.push((_, session, { type, worker }) => {
+    if (type === "wake") woken.set(`${session} ${worker}`, [session, worker]);
+  });
+  const answerWakes = () => {
+    for (const [key, [session, worker]] of [...woken]) {
+      woken.delete(key);
+      if (!g.sessions.includes(session)) continue;
+      g.session = session;
+      work(worker);
+    }
+  };
+
   const record = () =>
     pick(
       { name: name(), kind: "step", ms: 3, isNested: seldom(true, false), value: value(), buffers: seldom("0") },
@@ -134,7 +146,9 @@ export function jobCalls(g: Generator) {
   const addChildren = () => {
     const to = queue();
     const nameOf = (index) => (index === 0 ? name() : `${g.seqno}.${index}`);
-    append(some(seldom(16) ?? 2, (index) => ({ kind: "child", name: nameOf(index), job: { queue: to, ...child() } })));
+    append(
+      some(maybe(6, 6, 16) ?? 2, (index) => ({ kind: "child", name: nameOf(index), job: { queue: to, ...child() } })),
+    );
   };
 
   const retained = () => maybe({ count: pick(0, 2) }, { ms: pick(0, 100) }, { count: 20_000, ms: 300 });
@@ -143,7 +157,7 @@ export function jobCalls(g: Generator) {
     groupConcurrency: maybe(1, 2, null),
     rate: maybe({ limit: pick(3, 40), perMs: pick(90, 900) }, null),
     maxWaiting: maybe(pick(2, 9), null, null),
-    retention: seldom(null) ?? { done: retained(), failed: retained(), cancelled: retained() },
+    retention: chance(0.15) ? null : { done: retained(), failed: retained(), cancelled: retained() },
   });
   const scheduleRef = () => ({ name: pick("m", "n"), queue: queue() });
   const schedule = () => {
@@ -175,8 +189,11 @@ export function jobCalls(g: Generator) {
   const actions: Actions = {
     add: [6 * load, () => run("add", queuedJob())],
     addMany: [3 * load, () => run("addMany", { queue: queue(), jobs: some(3, job) })],
+    addInvalidJob: [0.2, () => g.callsOf("outbox").run("now", [{ ...queuedJob(), attempts: 0 }])],
     addJob: [1, () => g.callsOf("outbox").run(pick("now", "evenAtQuota", "inTick"), some(2, queuedJob))],
-    work: [25, work],
+    work: [12, work],
+    answerWakes: [10, answerWakes],
+    report: [8, () => work(attempt().worker)],
     step: [2, () => run("step", { ...attemptRef(attempt()), ...stepValue() })],
     journal: [7, () => append(seldom([]) ?? some(2, record))],
     children: [6, addChildren],

@@ -32,7 +32,7 @@ export function primaryActions(g: Generator): Actions {
     if (chance(0.85)) g.entry("tick");
   };
   const stepDate = () => {
-    g.calendarOffset += pick(-40, -5000, 700);
+    if (g.calendarOffset !== undefined) g.calendarOffset += pick(-40, -5000, 700);
     g.entry("tick");
   };
   const setShortage = () => {

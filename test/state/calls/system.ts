@@ -7,7 +7,7 @@ export function systemCalls(g: Generator, { kv, locks, jobs }: Loose) {
   const { pick, maybe, seldom, some, chance } = g;
   const { run, ask } = g.callsOf(SYSTEM);
   const ticket = () => pick("t1", "t2", "t3");
-  const keyName = () => pick(..."abcdef");
+  const keyName = () => maybe(`k${g.seqno}`) ?? pick(..."abc");
   const key = () => ({
     name: keyName(),
     fingerprint: seldom("g") ?? "f",
@@ -37,7 +37,9 @@ export function systemCalls(g: Generator, { kv, locks, jobs }: Loose) {
   });
   const commitUnderLeases = () => {
     const input = commit();
-    g.relay = (_, body) => gateway("commit", { body, holding: maybe([]) ?? some(2, ticket), release: chance(0.5) });
+    const created = gateway("create", { ...lease(), subject: "", key: undefined })?.lease ?? ticket();
+    g.relay = (_, body) =>
+      gateway("commit", { body, holding: pick([], [created], [created, ticket()]), release: chance(0.5) });
     run("commit", input);
     g.relay = undefined;
   };

@@ -1,0 +1,41 @@
+// Checks the law on one run.
+import type { Loose } from "../jobs/support.ts";
+import { checkEmptying } from "./emptying.ts";
+import { Law, type Options, ReleasedFault } from "./law.ts";
+import { describe } from "./replica.ts";
+import { generate } from "./runs.ts";
+import { buildFor } from "./small-limits.ts";
+
+/** The runs of `npm test`. */
+export const QUICK_RUNS = 90;
+
+export interface Verdict {
+  entries: number;
+  /** The name of the released fault that ended the run. */
+  exempted?: string;
+  /** With the line that replays it. */
+  violation?: string;
+}
+
+export function check(builds: Loose, seed: number, options: Options = {}): Verdict {
+  const build = buildFor(builds, seed);
+  const law = new Law(build, seed, options);
+  try {
+    const g = generate(build, seed, law.execute);
+    law.checkRestore();
+    checkEmptying(g, law.replica);
+    law.checkRestore();
+    return { entries: g.seqno };
+  } catch (error) {
+    const entries = law.last!.seqno;
+    if (error instanceof ReleasedFault) return { entries, exempted: error.message };
+    const lines = [
+      error.message,
+      `after ${describe(law.last!)}`,
+      `in ${law.replica.machine.versions.map(({ name, version }) => `${name} ${version}`).join(", ")}`,
+      ...(error.cause ?? error).stack.match(/^ +at .*/gm).filter((line) => !line.includes("/test/state/")),
+      `replay: npm run state -- --seed ${seed} --trace --eager`,
+    ];
+    return { entries, violation: lines.join("\n") };
+  }
+}

@@ -1,0 +1,40 @@
+// Deletes everything through the machines' own commands. Whatever is then left has leaked.
+import { advance, DAY_MS, endSession } from "./calls/primary.ts";
+import type { Generator } from "./generator.ts";
+import { JOBS, type Replica, same } from "./replica.ts";
+
+const NO_LIMITS = { concurrency: null, groupConcurrency: null, rate: null, maxWaiting: null, retention: null };
+
+export function checkEmptying(g: Generator, replica: Replica): void {
+  const [jobs, kv] = [g.callsOf(JOBS), g.callsOf("kv")];
+  const stateOf = (machine: string) => replica.router.find(machine).state;
+  g.oddity = 0;
+  g.callsOf("outbox").run("inTick", []);
+  for (g.session of [...g.sessions]) endSession(g, "expire");
+  for (const [lease] of [...stateOf("~system").leases])
+    g.callsOf("~system").run("gateway", { type: "leave", subject: "", ticket: lease });
+  for (const [name, { queue }] of [...stateOf(JOBS).schedules]) jobs.run("unschedule", { name, queue });
+  const queues = [...stateOf(JOBS).queues].map(([name]) => name);
+  const repeat = (command: string, states: string[]) => {
+    for (let count = 1; count > 0; advance(g, 0)) {
+      count = 0;
+      for (const queue of queues) for (const state of states) count += jobs.run(command, { queue, state });
+    }
+  };
+  repeat("cancelAll", ["blocked", "delayed", "waiting"]);
+  for (const queue of queues) {
+    jobs.run("resume", queue);
+    jobs.run("configure", { queue, ...NO_LIMITS });
+  }
+  while (kv.run("deletePrefix", "").more);
+  advance(g, 101 * 366 * DAY_MS);
+
+  const { records, queues: left, turns, failedAttempts, follows, bytes } = stateOf(JOBS);
+  const locks = stateOf("locks");
+  const kept = {
+    jobs: [left.size, bytes, records.$live, turns.size, failedAttempts.size, follows],
+    locks: [[...locks.snapshot()].length, locks.once.size, locks.flights.size, locks.flights.callers],
+    attributes: replica.build.storeOf(stateOf("kv")).attributes.size,
+  };
+  same(kept, { jobs: [0, 0, 0, 0, 0, 0], locks: [0, 0, 0, 0], attributes: 0 }, () => "the emptied state");
+}

@@ -1,0 +1,52 @@
+// More runs than `npm test` has time for, and proof that its runs find the faults that were once missed.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { extractRelease } from "../compat/release.ts";
+import { buildOf } from "./build.ts";
+import { check, QUICK_RUNS } from "./check.ts";
+import { Inputs } from "./inputs.ts";
+import { RELEASED_FAULTS } from "./released-faults.ts";
+
+const edited = (from: string, to: string) => buildOf(undefined, (text) => text.replace(from, to));
+
+function finds(build, pattern: RegExp, options = {}): boolean {
+  const seeds = Array.from({ length: QUICK_RUNS }, (_, seed) => seed);
+  return seeds.some((seed) => pattern.test(check(build, seed, options).violation ?? ""));
+}
+
+test("the quick runs find the stale worker rows of 0.5.0", async () => {
+  assert.ok(finds(await buildOf(extractRelease("0.5.0")), /differs in .*(workers\.woken|timers)/, { isStrict: true }));
+});
+
+test("the quick runs find a restore that fails for a queue with only large jobs", async () => {
+  assert.ok(finds(await edited("if (slice.rows.length > 0) ", ""), /a queue exists while it has a row/));
+});
+
+test("the quick runs find a private index of kv that keeps a deleted key", async () => {
+  assert.ok(finds(await edited("this.#bySession.delete([from, key]);", ""), /differs in \.kv\.\$bySession/));
+});
+
+test("the quick runs find a private index of locks that counts an ended session", async () => {
+  assert.ok(finds(await edited("this.#lowerCounts(name, count, 0)", "{}"), /differs in \.locks\.\$sessionCounts/));
+});
+
+test("a field that is never generated is reported", async () => {
+  const build = await edited("const jobFields = {", "$& unheardOf: v.optional(v.string()),");
+  const inputs = new Inputs(build);
+  for (let seed = 0; seed < 20; seed++) check(build, seed, { inputs });
+  assert.ok(inputs.required.some((part) => part.endsWith("command add.unheardOf")));
+});
+
+test("2,000 runs keep the law, use every field in every version, and meet each released fault", async () => {
+  const build = await buildOf();
+  const inputs = new Inputs(build);
+  const unmet = new Set(RELEASED_FAULTS.map(({ name }) => name));
+  for (let seed = 0; seed < 2000; seed++) {
+    const { violation, exempted } = check(build, seed, { inputs });
+    if (violation) assert.unreachable(violation);
+    unmet.delete(exempted);
+  }
+  assert.equal([inputs.unused, [...unmet]], [[], []]);
+});
+
+test.run();

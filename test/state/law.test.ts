@@ -1,0 +1,37 @@
+// The law of the built-in machines, on fixed seeds (docs/internals/state-law.md).
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { buildOf } from "./build.ts";
+import { check, QUICK_RUNS } from "./check.ts";
+import { Inputs } from "./inputs.ts";
+import { SMALL_LIMITS } from "./small-limits.ts";
+
+const MAX_RUNS = 1000;
+
+const build = await buildOf();
+const inputs = new Inputs(build);
+
+test("a restored replica equals one that never stopped, nothing throws, and nothing leaks", () => {
+  for (let seed = 0; seed < QUICK_RUNS; seed++) {
+    const { violation } = check(build, seed, { inputs });
+    if (violation) assert.unreachable(violation);
+  }
+});
+
+// Any change to the generator changes every run, so a fixed number of runs would miss a rare field by chance.
+test("every call of every version has succeeded, and so has each field and variant in its last version", () => {
+  for (let seed = QUICK_RUNS; seed < MAX_RUNS && inputs.required.length > 0; seed++) {
+    const { violation } = check(build, seed, { inputs });
+    if (violation) assert.unreachable(violation);
+  }
+  assert.equal(inputs.required, [], "generate these in test/state/calls");
+});
+
+test("each small limit is a constant of a machine", () => {
+  assert.equal(
+    Object.keys(SMALL_LIMITS).filter((name) => !build.lowered.has(name)),
+    [],
+  );
+});
+
+test.run();

@@ -1,0 +1,38 @@
+// Released versions must execute as they did, so the law cannot hold for their faults. Each is recognised here by its
+// symptom, and only up to the last version that has it. Never list a version that is not released.
+import type { Loose } from "../jobs/support.ts";
+import { JOBS, type Replica } from "./replica.ts";
+
+interface Fault {
+  name: string;
+  machine: string;
+  lastVersion: number;
+  /** Asked after each entry. `call` is the name of its command, or its kind. */
+  shows(seen: { state: Loose; thrown: string; call: string }): boolean;
+}
+
+export const RELEASED_FAULTS: Fault[] = [
+  {
+    name: "work writes a stale worker row",
+    machine: JOBS,
+    lastVersion: 3,
+    shows: ({ state, call }) =>
+      (call === "work" || call === "gateway") &&
+      [...state.$timers].some(
+        ([, row]) => row.state === "woken" && state.workers.get(`${row.session}\0${row.number}`) !== row,
+      ),
+  },
+  {
+    name: "retention cannot keep a result of the greatest depth",
+    machine: JOBS,
+    lastVersion: 3,
+    shows: ({ thrown }) => /^value\.result.*more than 32 levels/.test(thrown),
+  },
+];
+
+export function releasedFaultIn({ router, thrown }: Replica, call: string): Fault | undefined {
+  return RELEASED_FAULTS.find(({ machine, lastVersion, shows }) => {
+    const { version, state } = router.find(machine);
+    return version <= lastVersion && shows({ state, call, thrown: thrown[0]?.message ?? "" });
+  });
+}
