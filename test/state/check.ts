@@ -6,8 +6,8 @@ import { describe } from "./replica.ts";
 import { generate } from "./runs.ts";
 import { buildFor } from "./small-limits.ts";
 
-/** The runs of `npm test`. */
-export const QUICK_RUNS = 90;
+/** The runs of `npm test`; a multiple of `TOUR_EVERY`. */
+export const QUICK_RUNS = 48;
 
 export interface Verdict {
   entries: number;

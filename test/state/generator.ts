@@ -26,6 +26,7 @@ export class Generator {
   /** The share of calls with extreme or invalid fields, and of values that are large or deep. */
   oddity: number;
   bulkiness: number;
+  rareChance = 0.12;
   /** Called with each notice. */
   readonly listeners: ((machine: string, session: string, notice: Loose) => void)[] = [];
   /** While set, the next call goes through this instead of into the log. It returns the call's value. */
@@ -50,7 +51,7 @@ export class Generator {
   readonly pick = (...choices: Loose[]): Loose => this.random.pick(choices);
   readonly chance = (probability: number) => this.random.chance(probability);
   readonly maybe = (...choices: Loose[]) => (this.chance(0.4) ? this.pick(...choices) : undefined);
-  readonly seldom = (...choices: Loose[]) => (this.chance(0.12) ? this.pick(...choices) : undefined);
+  readonly seldom = (...choices: Loose[]) => (this.chance(this.rareChance) ? this.pick(...choices) : undefined);
   readonly some = (max: number, item: (index: number) => Loose) =>
     Array.from({ length: this.random.integer(1, max) }, (_, index) => item(index));
 

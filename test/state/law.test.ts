@@ -4,9 +4,10 @@ import * as assert from "uvu/assert";
 import { buildOf } from "./build.ts";
 import { check, QUICK_RUNS } from "./check.ts";
 import { Inputs } from "./inputs.ts";
+import { TOUR_EVERY } from "./runs.ts";
 import { SMALL_LIMITS } from "./small-limits.ts";
 
-const MAX_RUNS = 1000;
+const LAST_SEED = QUICK_RUNS + 60 * TOUR_EVERY;
 
 const build = await buildOf();
 const inputs = new Inputs(build);
@@ -20,7 +21,7 @@ test("a restored replica equals one that never stopped, nothing throws, and noth
 
 // Any change to the generator changes every run, so a fixed number of runs would miss a rare field by chance.
 test("every call of every version has succeeded, and so has each field and variant in its last version", () => {
-  for (let seed = QUICK_RUNS; seed < MAX_RUNS && inputs.required.length > 0; seed++) {
+  for (let seed = QUICK_RUNS; seed < LAST_SEED && inputs.required.length > 0; seed += TOUR_EVERY) {
     const { violation } = check(build, seed, { inputs });
     if (violation) assert.unreachable(violation);
   }

@@ -1,5 +1,4 @@
-// A run: the log that one seed generates. Each seed stresses other actions and leaves some out, which reaches states
-// that an even mix would not.
+// A run: the log that one seed generates.
 import { chainOf } from "../../src/machine/chain.ts";
 import type { Loose } from "../jobs/support.ts";
 import { jobCalls } from "./calls/jobs.ts";
@@ -22,37 +21,68 @@ export function versionsOf(build: Loose, choose = (versions: number[], _name: st
   return Object.fromEntries(machinesOf(build).map((machine) => [machine.name, versionOf(machine)]));
 }
 
-/** Returns a function that takes random actions until it has made that many entries. */
-function actorOf(g: Generator): (entries: number) => void {
-  const [kv, locks, jobs] = [kvCalls(g), lockCalls(g), jobCalls(g)];
-  const groups = [kv, locks, jobs, systemCalls(g, { kv, locks, jobs }), { actions: primaryActions(g) }];
-  const shares = g.pick([0, 0, 1, 0, 1], [0, 0, 1, 0.2, 1], [0, 2, 0, 0.5, 0.5], [2, 0.5, 0.3, 2, 1]);
-  const weighted = (actions: Actions, share: number) =>
-    Object.values(actions).map(([weight, act]) => [share * weight * g.pick(weight > 5 ? 1 : 0, 1, 1, 3), act] as const);
-  const actions = groups.flatMap(({ actions }, index) => weighted(actions, shares[index]));
-  return (entries) => {
-    for (const end = g.seqno + entries; g.seqno < end; ) {
-      g.session = g.pick(...g.sessions);
-      g.random.weighted(actions)();
-    }
-  };
-}
+/** Every seed that is a multiple of this makes a tour. */
+export const TOUR_EVERY = 12;
 
-/** Half of the runs begin with older versions, and all end with the newest. */
+/** Every run ends with the newest versions. */
 export function generate(build: Loose, seed: number, execute: Execute): Generator {
   const g = new Generator(build, seed, execute);
-  const act = actorOf(g);
+  const [kv, locks, jobs] = [kvCalls(g), lockCalls(g), jobCalls(g)];
+  const groups = [kv, locks, jobs, systemCalls(g, { kv, locks, jobs }), { actions: primaryActions(g) }];
+  (seed % TOUR_EVERY === 0 ? tour : stress)(
+    g,
+    build,
+    groups.map(({ actions }) => Object.values(actions)),
+  );
+  g.entry("snapshot");
+  return g;
+}
+
+/** Takes every action in every version, with many optional fields. */
+function tour(g: Generator, build: Loose, groups: Actions[string][][]): void {
+  const rounds = (countOf: (weight: number) => number) => {
+    const acts = groups.flat().flatMap(([weight, act]) => Array(countOf(weight)).fill(act));
+    for (const act of g.random.shuffle(acts)) take(g, act);
+  };
+  const next = (versions, name) => versions.find((one) => one > g.versions[name]) ?? g.versions[name];
+  g.rareChance = 0.3;
+  g.calendarOffset = FIRST_DATE;
+  setVersions(
+    g,
+    "begin",
+    versionsOf(build, ([oldest]) => oldest),
+  );
+  while (differenceOf(g.versions, versionsOf(build))) {
+    rounds((weight) => Math.ceil(weight / 2));
+    setVersions(g, "upgrade", versionsOf(build, next));
+  }
+  rounds((weight) => Math.ceil(2 * weight));
+}
+
+/** Stresses some actions and leaves others out, which reaches states that an even mix would not. */
+function stress(g: Generator, build: Loose, groups: Actions[string][][]): void {
+  // The shares of kv, locks, jobs, the system machine and the primary.
+  const shares = g.pick([0, 0, 1, 0, 1], [0, 0, 1, 0.4, 1], [0, 2, 0, 0.5, 0.5], [2, 0.5, 0.3, 2, 1]);
+  const actions = groups.flatMap((group, index) =>
+    group.map(([weight, act]) => [shares[index] * weight * g.pick(weight > 5 ? 1 : 0, 1, 1, 3), act] as const),
+  );
+  const act = (entries: number) => {
+    for (const end = g.seqno + entries; g.seqno < end; ) take(g, g.random.weighted(actions));
+  };
   const newest = versionsOf(build);
-  setVersions(g, "begin", g.chance(0.5) ? newest : versionsOf(build, (versions) => g.pick(...versions)));
+  const later = (versions, name) => g.pick(newest[name], ...versions.filter((one) => one > g.versions[name]));
+  setVersions(g, "begin", g.chance(0.6) ? newest : versionsOf(build, (versions) => g.pick(...versions)));
   // The cluster has not agreed on the date yet.
   if (g.chance(0.1)) act(5);
   g.calendarOffset = FIRST_DATE;
-  act(g.pick(150, 300, 600));
-  const later = (versions, name) => g.pick(newest[name], ...versions.filter((one) => one > g.versions[name]));
+  act(g.pick(100, 250, 600));
   while (differenceOf(g.versions, newest)) {
     setVersions(g, "upgrade", versionsOf(build, later));
     act(100);
   }
-  g.entry("snapshot");
-  return g;
+}
+
+function take(g: Generator, act: () => unknown): void {
+  g.session = g.pick(...g.sessions);
+  act();
 }

@@ -58,7 +58,8 @@ export function jobCalls(g: Generator) {
     data: value(),
     ...runOptions(),
     ...maybe({ id: pick(...IDS) }),
-    ...seldom({ delayMs: 70 }, { at: g.date + 9 }, { at: 5 }, { trace: "t" }),
+    ...seldom({ delayMs: 70 }, { at: g.date + 9 }, { at: 5 }),
+    ...seldom({ trace: "t" }),
   });
   const debounce = () => ({ id: pick("d", "e"), ms: pick(0, 60), maxMs: maybe(200) });
   const job = () => (chance(0.15) ? { data: value(), ...runOptions(), debounce: debounce() } : child());

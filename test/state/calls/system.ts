@@ -12,14 +12,18 @@ export function systemCalls(g: Generator, { kv, locks, jobs }: Loose) {
     name: keyName(),
     fingerprint: seldom("g") ?? "f",
     ttlMs: pick(1, 3000),
-    ...maybe({
-      budgetBytes: pick(600, 99_999),
-      acks: some(2, () => ({ name: keyName(), isOnlyAttempt: chance(0.5) })),
-    }),
+    ...pick(
+      {},
+      {
+        budgetBytes: pick(600, 99_999),
+        acks: some(3, () => ({ name: keyName(), isOnlyAttempt: chance(0.5) })),
+      },
+    ),
   });
   const gateway = (type, fields) =>
-    run("gateway", { type, subject: pick("", "s", "s", "t"), key: maybe(key()), ...fields });
+    run("gateway", { type, subject: pick("", "s", "s", "t"), key: pick(undefined, key()), ...fields });
   const lease = () => ({ ticket: ticket(), ttlMs: pick(150, 5000), maxLeases: seldom(1) ?? 9 });
+  const newLease = () => gateway("create", { ...lease(), subject: "", key: undefined })?.lease ?? ticket();
   const acquire = () =>
     gateway("acquire", {
       ...lease(),
@@ -37,7 +41,7 @@ export function systemCalls(g: Generator, { kv, locks, jobs }: Loose) {
   });
   const commitUnderLeases = () => {
     const input = commit();
-    const created = gateway("create", { ...lease(), subject: "", key: undefined })?.lease ?? ticket();
+    const created = newLease();
     g.relay = (_, body) =>
       gateway("commit", { body, holding: pick([], [created], [created, ticket()]), release: chance(0.5) });
     run("commit", input);
@@ -56,13 +60,13 @@ export function systemCalls(g: Generator, { kv, locks, jobs }: Loose) {
   };
 
   const actions: Actions = {
-    commit: [6, () => run("commit", commit())],
+    commit: [9, () => run("commit", commit())],
     commitUnderLeases: [2, commitUnderLeases],
     relay: [8, relay],
     acquire: [6, acquire],
     create: [2, () => gateway("create", lease())],
     leave: [2, () => gateway("leave", { ticket: ticket() })],
-    renew: [3, () => gateway(pick("renew", "release"), { lease: ticket() })],
+    renew: [3, () => gateway(pick("renew", "release"), { lease: pick(ticket, newLease)() })],
   };
   return { actions };
 }
