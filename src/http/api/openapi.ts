@@ -4,11 +4,12 @@
  */
 
 import { STATUSES } from "../../client/http/statuses.ts";
-import type { RunOptions } from "../../jobs/machine/calls.ts";
 import { MAX_BATCH } from "../../jobs/machine/limits.ts";
-import type { JobOption } from "../../jobs/machine/options.ts";
+import { viewstampJobs } from "../../jobs/machine/machine.ts";
+import { JOB_OPTIONS, type JobOption, SCHEDULE_FIELDS } from "../../jobs/machine/options.ts";
+import { ANY_VALUE, type Json, jsonSchemaOf } from "./json-schema.ts";
 
-type Json = Readonly<Record<string, unknown>>;
+type JobsCommand = keyof typeof viewstampJobs.commands;
 
 const TEXT = { type: "string" };
 const WHOLE = { type: "integer", format: "int64", minimum: 0 };
@@ -26,19 +27,19 @@ const VALUE_CONTENT = {
   "text/plain": { schema: TEXT },
   "application/octet-stream": { schema: { type: "string", format: "binary" } },
 };
-const ANY_VALUE = {
-  description:
-    "Any JSON. An object whose only property is $bytes, $bigint, $undefined, $number, $date, $map, $set or $object stands for a value that JSON lacks.",
-};
 const ADDED = object({ id: TEXT, added: FLAG });
-const RUN_FIELDS: Readonly<Record<"data" | keyof RunOptions, Json>> = {
-  data: ANY_VALUE,
-  key: { ...TEXT, description: "Jobs with the same key run one at a time, in order." },
-  attempts: { ...WHOLE, minimum: 1, default: 3 },
-  backoffMs: { ...WHOLE, default: 1000, description: "The first delay between attempts. It doubles." },
-  priority: { type: "integer", description: "A higher one runs first. Without it, the priority is 0." },
-  group: { ...TEXT, description: "Groups take turns." },
-  timeLimitMs: { ...WHOLE, minimum: 1, description: "An attempt that takes longer fails." },
+/** What the machine's schemas do not say. */
+const OPTION_NOTES: Readonly<Record<JobOption, Json>> = {
+  id: { description: "An id is added once while its job is retained." },
+  delayMs: { description: "The job is due after this many milliseconds." },
+  at: { description: "The job is due at this date." },
+  debounce: { description: "Replaces the series' pending job." },
+  key: { description: "Jobs with the same key run one at a time, in order." },
+  attempts: { default: 3 },
+  backoffMs: { default: 1000, description: "The first delay between attempts. It doubles." },
+  priority: { description: "A higher one runs first. Without it, the priority is 0." },
+  group: { description: "Groups take turns." },
+  timeLimitMs: { description: "An attempt that takes longer fails." },
 };
 /** The statuses that every route can give. */
 const COMMON_ERRORS = [400, 401, 403, 404, 500, 501, 503];
@@ -168,16 +169,8 @@ function lockPaths(): Json {
 }
 
 function jobPaths(): Json {
-  const fields: Readonly<Record<"data" | JobOption, Json>> = {
-    ...RUN_FIELDS,
-    id: { ...TEXT, description: "An id is added once while its job is retained." },
-    delayMs: { ...WHOLE, description: "The job is due after this many milliseconds." },
-    at: { oneOf: [WHOLE, { ...TEXT, format: "date-time" }], description: "The job is due at this date." },
-    debounce: {
-      ...object({ id: TEXT, ms: WHOLE }, { maxMs: WHOLE }),
-      description: "Replaces the series' pending job.",
-    },
-  };
+  const at = { oneOf: [WHOLE, { ...TEXT, format: "date-time" }], ...OPTION_NOTES.at };
+  const fields = { ...fieldsOf("add", ["data", ...JOB_OPTIONS]), at };
   const job = { type: "object", properties: fields, additionalProperties: false };
   const batch = { type: "array", items: { ...job, properties: { ...fields, at: WHOLE } }, maxItems: MAX_BATCH };
   const list = (items: Json, description: string): Json => ({ type: "array", items, maxItems: 1000, description });
@@ -205,64 +198,54 @@ function jobPaths(): Json {
         ok: json(ADDED),
       }),
     },
-    ...jobsCommand("addMany", "Add jobs, all or none", object({ queue: TEXT, jobs: batch }), {
-      type: "array",
-      items: ADDED,
-    }),
+    ...jobsCommand(
+      "addMany",
+      "Add jobs, all or none",
+      { type: "array", items: ADDED },
+      object({ queue: TEXT, jobs: batch }),
+    ),
   };
 }
 
 function controlPaths(): Json {
-  const word = (...words: string[]): Json => ({ ...TEXT, enum: words });
-  const nullable = (schema: Json): Json => ({ ...schema, nullable: true });
-  const kept = { type: "object", properties: { count: WHOLE, ms: WHOLE } };
-  const limits = {
-    concurrency: nullable(WHOLE),
-    groupConcurrency: nullable(WHOLE),
-    rate: nullable(object({ limit: WHOLE, perMs: WHOLE })),
-    maxWaiting: nullable(WHOLE),
-    retention: nullable({ type: "object", properties: { done: kept, failed: kept, cancelled: kept } }),
-  };
-  const timing = {
-    cron: TEXT,
-    timeZone: TEXT,
-    everyMs: WHOLE,
-    missed: word("once", "skip"),
-    overlap: word("allow", "skip"),
-  };
-  const [queue, job] = [{ queue: TEXT }, { queue: TEXT, id: TEXT }];
-  const schedule = object({ ...queue, name: TEXT });
-  const batchOf = (...states: string[]): Json =>
-    object({ ...queue, state: word(...states) }, { limit: { ...WHOLE, minimum: 1, maximum: MAX_BATCH } });
   return {
     "/v1/schedules/{name}": {
       parameters: [parameter("path", "name", TEXT, "The schedule's name. It may contain slashes.")],
       put: operation("putSchedule", "Declare a schedule, with cron or everyMs", [408, 409, 413, 415, 507], {
-        requestBody: json({ ...object(queue, { ...timing, ...RUN_FIELDS }), additionalProperties: false }),
+        requestBody: json({
+          ...object({ queue: TEXT }, fieldsOf("schedule", SCHEDULE_FIELDS)),
+          additionalProperties: false,
+        }),
         ok: json(object({ nextAt: WHOLE })),
       }),
     },
-    ...jobsCommand("configure", "Set limits; null removes one", object(queue, limits), {
-      type: "object",
-      properties: limits,
-    }),
-    ...jobsCommand("pause", "Pause the queue of this name", TEXT, FLAG),
-    ...jobsCommand("resume", "Resume the queue of this name", TEXT, FLAG),
-    ...jobsCommand("retry", "Retry a failed or cancelled job", object(job), FLAG),
-    ...jobsCommand("cancel", "Cancel an unfinished job", object(job), FLAG),
-    ...jobsCommand("retryAll", "Retry a batch of jobs", batchOf("failed", "cancelled"), WHOLE),
-    ...jobsCommand("cancelAll", "Cancel a batch of jobs", batchOf("waiting", "delayed", "blocked", "running"), WHOLE),
-    ...jobsCommand("send", "Send a message to a job", object({ ...job, name: TEXT }, { value: ANY_VALUE }), FLAG),
-    ...jobsCommand("runSchedule", "Add a job of a schedule now", schedule, nullable(ADDED)),
-    ...jobsCommand("unschedule", "Delete a schedule", schedule, FLAG),
+    ...jobsCommand("configure", "Set limits; null removes one", inputOf("configure", "queue")),
+    ...jobsCommand("pause", "Pause the queue of this name", FLAG),
+    ...jobsCommand("resume", "Resume the queue of this name", FLAG),
+    ...jobsCommand("retry", "Retry a failed or cancelled job", FLAG),
+    ...jobsCommand("cancel", "Cancel an unfinished job", FLAG),
+    ...jobsCommand("retryAll", "Retry a batch of jobs", WHOLE),
+    ...jobsCommand("cancelAll", "Cancel a batch of jobs", WHOLE),
+    ...jobsCommand("send", "Send a message to a job", FLAG),
+    ...jobsCommand("runSchedule", "Add a job of a schedule now", { ...ADDED, nullable: true }),
+    ...jobsCommand("unschedule", "Delete a schedule", FLAG),
   };
 }
 
 /** One case of `callMachine`, with its types. */
-function jobsCommand(name: string, summary: string, input: Json, result: Json): Json {
+function jobsCommand(name: JobsCommand, summary: string, result: Json, input: Json = inputOf(name)): Json {
   const details = { parameters: retryParameters(), requestBody: json(input), ok: json(result) };
   const post = operation(`jobs_${name}`, summary, [...WRITE_ERRORS, 409, 413, 507], details);
   return { [`/v1/machines/viewstampJobs/${name}`]: { post } };
+}
+
+function inputOf(name: JobsCommand, ...hidden: string[]): Json {
+  return jsonSchemaOf(viewstampJobs.commands[name].schema, ["buffers", ...hidden]);
+}
+
+function fieldsOf(command: JobsCommand, names: readonly string[]): Json {
+  const fields = inputOf(command)["properties"] as Record<string, Json>;
+  return Object.fromEntries(names.map((name) => [name, { ...fields[name], ...OPTION_NOTES[name as JobOption] }]));
 }
 
 function callPaths(): Json {
