@@ -3,14 +3,14 @@
  * @module
  */
 import * as v from "valibot";
-import { withMeasure } from "../machine/account.ts";
+import { withAccount } from "../machine/account.ts";
 import { builtIn } from "../machine/built-in.ts";
 import { command, defineMachine, query } from "../machine/define.ts";
 import type { CommandContext, Machine, QueryContext, Touched, VersionedInput } from "../machine/definition.ts";
 import { withShortcut } from "../machine/input.ts";
 import { type Operations, withOperations } from "../machine/participants.ts";
 import { encodeValue } from "../protocol/codec/values.ts";
-import { VersionedMap } from "../util/versioned-map.ts";
+import type { VersionedMap } from "../util/versioned-map.ts";
 import type {
   KvChangesAfter,
   KvCommands,
@@ -29,11 +29,11 @@ import type {
   KvTransaction,
 } from "./calls.ts";
 import { type KvClientParts, methodsOf } from "./client/methods.ts";
-import { measureStore } from "./measure.ts";
+import { EntryMap } from "./counted-map.ts";
 import { listSchema, MAX_PAGE_ENTRIES, pageOf } from "./pages.ts";
 import { readableEntries } from "./ranges.ts";
 import { errorOf, refusal } from "./refusals.ts";
-import { changedKeys, MAX_DELETES, type Store, storeOf } from "./state.ts";
+import { account, changedKeys, MAX_DELETES, type Store, storeOf } from "./state.ts";
 import { StoreRestoration, snapshotOf } from "./state-snapshot.ts";
 import { kvVersion1 } from "./v1.ts";
 import {
@@ -134,7 +134,7 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
   version: 2,
   previous: kvVersion1,
   migrate: (state) => state,
-  init: (): KvState => new VersionedMap(),
+  init: (): KvState => new EntryMap(),
   commands: {
     put: command(
       putSchema,
@@ -215,10 +215,7 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
     { name: "keys", value: state.size },
     { name: "deleted_fences", value: storeOf(state).deletedFences.size },
   ],
-  snapshot: withMeasure(
-    (state: KvState) => snapshotOf(storeOf(state)),
-    (state) => measureStore(storeOf(state)),
-  ),
+  snapshot: withAccount((state: KvState) => snapshotOf(storeOf(state)), account),
   restore: () => new StoreRestoration(),
   changedNames: changedKeys,
   client: { lowestVersion, errorOf, methods: methodsOf },

@@ -6,7 +6,7 @@
 import type { StateRestoration } from "../machine/definition.ts";
 import { badMessage, Writer } from "../protocol/codec/bytes.ts";
 import { writeValue } from "../protocol/codec/values.ts";
-import { VersionedMap } from "../util/versioned-map.ts";
+import { EntryMap } from "./counted-map.ts";
 import {
   entryBytes,
   isValue,
@@ -41,9 +41,10 @@ export function* entrySlices(entries: Iterable<[string, KvKept]>): Generator<unk
 }
 
 export class EntryRestoration implements StateRestoration<KvState> {
-  readonly #state: KvState = new VersionedMap();
+  readonly #state: EntryMap = new EntryMap();
   /** The pack that is being filled. */
   readonly #keys: string[] = [];
+  readonly #values: KvValue[] = [];
   readonly #starts: number[] = [];
   readonly #writer = new Writer();
 
@@ -73,6 +74,7 @@ export class EntryRestoration implements StateRestoration<KvState> {
     this.#starts.push(this.#writer.length);
     writeValue(this.#writer, version);
     writeValue(this.#writer, value);
+    this.#values.push(value);
     if (this.#keys.push(key) === PACKED_ENTRIES) this.#pack();
   }
 
@@ -80,6 +82,7 @@ export class EntryRestoration implements StateRestoration<KvState> {
     if (this.#keys.length === 0) return;
     const pack: KvPack = { keys: this.#keys.splice(0), starts: this.#starts.splice(0), bytes: this.#writer.finish() };
     this.#writer.reset();
-    for (const key of pack.keys) this.#state.set(key, pack);
+    for (const [at, value] of this.#values.splice(0).entries())
+      this.#state.add(pack.keys[at]!, pack, { value, version: 0 });
   }
 }

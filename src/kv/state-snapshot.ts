@@ -1,8 +1,6 @@
 /**
  * The snapshot format of `kv` version 2: the entry slices of version 1, then `{ table, rows }` slices for the side
  * tables, then `{ version }`.
- *
- * The quota measures these values. Each row is a list of its own, which makes the estimate cover the index entries too.
  * @module
  */
 import type { StateRestoration } from "../machine/definition.ts";
@@ -10,24 +8,21 @@ import { badMessage } from "../protocol/codec/bytes.ts";
 import { History } from "./history.ts";
 import { EntryRestoration, entrySlices, SLICE_BYTES } from "./slices.ts";
 import { type Store, storeOf } from "./state.ts";
-import type { KvKept, KvState } from "./values.ts";
+import type { KvState } from "./values.ts";
 
 /** The bytes that a row adds to the size of a slice, besides its key. */
 const ROW_BYTES = 48;
 
 type Table = "attributes" | "deletedFences" | "endedSessions";
 
-export function snapshotOf(
-  store: Store,
-  entries: Iterable<[string, KvKept]> = store.entries.snapshot(),
-): Generator<unknown> {
+export function snapshotOf(store: Store): Generator<unknown> {
   const { attributes, deletedFences, endedSessions, version } = store;
   // Every table is frozen here, before the first slice is taken.
   return chained([
-    entrySlices(entries),
-    rowSlices("attributes", attributes.snapshot(), ({ expiresAt, session, fence }) => [expiresAt, session, fence]),
-    rowSlices("deletedFences", deletedFences.snapshot(), (fence) => [fence]),
-    rowSlices("endedSessions", endedSessions.snapshot(), () => []),
+    entrySlices(store.entries.snapshot()),
+    rowSlices("attributes", attributes.snapshot(), attributes.fieldsOf),
+    rowSlices("deletedFences", deletedFences.snapshot(), deletedFences.fieldsOf),
+    rowSlices("endedSessions", endedSessions.snapshot(), endedSessions.fieldsOf),
     [{ version }],
   ]);
 }

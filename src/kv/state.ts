@@ -3,9 +3,11 @@
  * none of the side tables, so it costs what it did in version 1.
  * @module
  */
+import type { Account } from "../machine/account.ts";
 import type { StepContext } from "../machine/definition.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { VersionedMap } from "../util/versioned-map.ts";
+import { EntryMap, SideTable } from "./counted-map.ts";
 import { History } from "./history.ts";
 import { PinnedScans } from "./pinned-scans.ts";
 import { type KvKept, type KvState, type KvValue, packed } from "./values.ts";
@@ -34,11 +36,15 @@ const MAX_EXPIRY_LAG_MS = 1000;
 export class Store {
   readonly entries: KvState;
   /** Only keys that are in `entries` and have at least one attribute. */
-  readonly attributes: VersionedMap<string, Attributes> = new VersionedMap();
+  readonly attributes: SideTable<Attributes> = new SideTable(({ expiresAt, session, fence }) => [
+    expiresAt,
+    session,
+    fence,
+  ]);
   /** The highest tokens of keys that are not in `entries`. A delete must not let a stale writer recreate the key. */
-  readonly deletedFences: VersionedMap<string, bigint> = new VersionedMap();
+  readonly deletedFences: SideTable<bigint> = new SideTable((fence) => [fence]);
   /** Sessions that have ended and still own keys. These keys count as expired. */
-  readonly endedSessions: VersionedMap<SessionId, true> = new VersionedMap();
+  readonly endedSessions: SideTable<true> = new SideTable(() => []);
   /** The log index of the last change. It is 0 between the migration from version 1 and the next tick or change. */
   version = 0;
   history: History = new History(0);
@@ -189,6 +195,15 @@ export function storeOf(state: KvState): Store {
   if (store === undefined) stores.set(state, (store = new Store(state)));
   return store;
 }
+
+export const account: Account<KvState> = {
+  covers: (state) => state instanceof EntryMap,
+  bytes: (state) => {
+    const { attributes, deletedFences, endedSessions } = storeOf(state);
+    return (state as EntryMap).bytes + attributes.bytes + deletedFences.bytes + endedSessions.bytes;
+  },
+  valueBytes: (state) => (state as EntryMap).valueBytes,
+};
 
 /** The keys that changed after a log index, or `undefined` if the history does not reach back that far. */
 export function changedKeys(state: KvState, after: number): readonly string[] | undefined {

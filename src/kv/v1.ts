@@ -4,18 +4,20 @@
  * @module
  */
 import * as v from "valibot";
+import { withAccount } from "../machine/account.ts";
 import { command, defineMachine, query } from "../machine/define.ts";
 import type { PreviousMachine } from "../machine/definition.ts";
-import { VersionedMap } from "../util/versioned-map.ts";
+import { EntryMap } from "./counted-map.ts";
 import { listSchema, pageOf } from "./pages.ts";
 import { readableEntries } from "./ranges.ts";
 import { EntryRestoration, entrySlices } from "./slices.ts";
+import { account } from "./state.ts";
 import { type KvState, keySchema, packed, unpacked, valueSchema, versionOf, versionSchema } from "./values.ts";
 
 export const kvVersion1: PreviousMachine<KvState> = defineMachine({
   name: "kv",
   version: 1,
-  init: (): KvState => new VersionedMap(),
+  init: (): KvState => new EntryMap(),
   commands: {
     put: command(
       v.strictObject({ key: keySchema, value: valueSchema }),
@@ -53,6 +55,6 @@ export const kvVersion1: PreviousMachine<KvState> = defineMachine({
       { names: () => [] },
     ),
   },
-  snapshot: (state) => entrySlices(state.snapshot()),
+  snapshot: withAccount((state: KvState) => entrySlices(state.snapshot()), account),
   restore: () => new EntryRestoration(),
 });

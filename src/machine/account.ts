@@ -1,12 +1,16 @@
 /**
- * A built-in machine's running count of its memory. The quota uses it instead of measuring what `snapshot` yields.
+ * A machine's running count of its memory. The quota uses it instead of measuring what `snapshot` yields.
  * @module
  */
-import type { Measured, Shortage, Work } from "../protocol/machine-memory.ts";
+import type { Shortage, Work } from "../protocol/machine-memory.ts";
 import type { StepContext } from "./definition.ts";
 
 /** All figures are upper estimates. The primary reads them after every entry, so only `parts` may take a loop. */
 export interface Account<State> {
+  /** False for a state that a borrowing machine has built itself. Such a state is measured. */
+  readonly covers?: (state: State) => boolean;
+  /** See `Counted.valueBytes`. */
+  readonly valueBytes?: (state: State) => number;
   /** The whole state, with its indexes. */
   readonly bytes: (state: State) => number;
   /** The part of `bytes` that lies outside the heap, and so has the larger budget. */
@@ -33,13 +37,6 @@ export interface Account<State> {
 }
 
 type Snapshot<State> = (state: State) => Iterator<unknown>;
-
-export type Measure<State> = (state: State) => Iterable<Measured>;
-
-/** For a machine without an account that knows more about its memory than the values of its snapshot show. */
-export function withMeasure<State>(snapshot: Snapshot<State>, measure: Measure<NoInfer<State>>): Snapshot<State> {
-  return Object.assign((state: State) => snapshot(state), { measure });
-}
 
 /** The account travels with the `snapshot` function, so a machine that borrows one gets both. */
 export function withAccount<State>(snapshot: Snapshot<State>, account: Account<NoInfer<State>>): Snapshot<State> {

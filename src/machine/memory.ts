@@ -4,6 +4,7 @@
  */
 import { calleeOf } from "../protocol/calls.ts";
 import {
+  type Callee,
   type Claim,
   type Counted,
   type MachineMemory,
@@ -56,6 +57,7 @@ export class CombinedMemory implements MachineMemory {
       const droppableOutsideBytes = account.droppableOutsideBytes?.(state) ?? 0;
       sum.outsideBytes += (account.outsideBytes?.(state) ?? 0) - droppableOutsideBytes;
       sum.droppableOutsideBytes += droppableOutsideBytes;
+      sum.valueBytes += account.valueBytes?.(state) ?? 0;
       sum.idBytes += account.idBytes?.(state) ?? 0;
       sum.workerBytes += account.workerBytes?.(state) ?? 0;
       sum.followBytes += account.followBytes?.(state) ?? 0;
@@ -64,6 +66,17 @@ export class CombinedMemory implements MachineMemory {
       sum.backlogBytes += account.backlogBytes?.(state) ?? 0;
     }
     return sum;
+  }
+
+  bytes(): number {
+    return this.machines().reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  calleeOf(command: Uint8Array): Callee | undefined {
+    const outer = calleeOf(command);
+    const content = outer?.machine === this.#intercepting?.name ? this.#contentOf(command) : 0;
+    const callee = typeof content === "number" ? outer : calleeOf(content);
+    return callee && this.#router.find(callee.machine)?.callee(callee.name);
   }
 
   backlogOf(queue: string): number {

@@ -5,7 +5,7 @@
 
 import type { SessionId } from "../protocol/session.ts";
 import type { Viewstamp } from "../protocol/view.ts";
-import type { Account, Measure } from "./account.ts";
+import type { Account } from "./account.ts";
 import type {
   AnyMachine,
   CommandContext,
@@ -77,7 +77,6 @@ export interface Parts extends Omit<AnyMachine, Typed> {
   readonly changedNames?: (state: object, after: number) => readonly string[] | undefined;
   readonly snapshot?: ((state: object) => Iterator<unknown>) & {
     readonly account?: Account<object>;
-    readonly measure?: Measure<object>;
   };
   readonly migrate?: (state: object) => object;
 }

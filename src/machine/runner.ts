@@ -6,7 +6,7 @@
 import { type Call, encodeAnswer, encodeNotice, encodeReply, isOkReply } from "../protocol/calls.ts";
 import { assert, MachineError, ViewstampError } from "../protocol/errors.ts";
 import type { Applied, EntryContext, Exception, Gauge, Notice } from "../protocol/machine.ts";
-import { type Measured, measureValue } from "../protocol/machine-memory.ts";
+import { type Callee, type Measured, measureValue } from "../protocol/machine-memory.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 import { queryContext } from "./access.ts";
@@ -60,6 +60,7 @@ export class MachineRunner {
   /** The replicated time of the last call of `tick`. */
   #tickedAt = 0;
   #state: object;
+  readonly #callees: ReadonlyMap<string, { isCounted: boolean }>;
   /** The exception of the last command or query, if it threw one. */
   #thrown: Exception | undefined;
 
@@ -78,6 +79,7 @@ export class MachineRunner {
     this.#maxReplyBytes = hooks.maxReplyBytes ?? DEFAULT_MAX_REPLY_BYTES;
     this.#step = new ReusableContext(machine.name, this.#maxReplyBytes);
     this.#state = emptyState(this.#parts);
+    this.#callees = new Map(commands.map(([name]) => [name, { isCounted: this.account !== undefined }]));
   }
 
   get state(): object {
@@ -216,7 +218,13 @@ export class MachineRunner {
   }
 
   get account(): Account<object> | undefined {
-    return this.#tables === undefined ? this.#parts.snapshot?.account : TABLES_ACCOUNT;
+    if (this.#tables !== undefined) return TABLES_ACCOUNT;
+    const account = this.#parts.snapshot?.account;
+    return account?.covers?.(this.#state) === false ? undefined : account;
+  }
+
+  callee(command: string): Callee | undefined {
+    return this.#callees.get(command);
   }
 
   #makeRoom(context: EntryContext): readonly Notice[] {
@@ -233,8 +241,6 @@ export class MachineRunner {
 
   /** Measures the values that a snapshot would hold. @throws whatever the machine's `snapshot` throws */
   *measure(): Generator<Measured, undefined, undefined> {
-    const own = this.#parts.snapshot?.measure;
-    if (own !== undefined) return yield* own(this.#state);
     const values = this.#parts.snapshot?.(this.#state) ?? [this.#state].values();
     for (const value of { [Symbol.iterator]: () => values }) yield* measureValue(value);
     return undefined;
@@ -415,6 +421,7 @@ export class MachineRunner {
     this.#parts = this.#partsOf(version);
     this.#state = state;
     this.#failures.clear();
+    for (const callee of this.#callees.values()) callee.isCounted = this.account !== undefined;
   }
 
   #partsOf(version: number): Parts {

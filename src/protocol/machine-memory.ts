@@ -22,8 +22,6 @@ const STEP_WORK = 32 * 1024;
 export interface Measured {
   /** The memory of the values that this step visited. */
   readonly bytes: number;
-  /** The part of `bytes` that lies outside the heap. */
-  readonly outsideBytes?: number;
   /** What the step cost, comparable to the bytes of an executed entry. */
   readonly work: number;
   /** Whether the values count towards the locks' reserve. */
@@ -43,6 +41,8 @@ export interface Counted {
   /** The parts of `bytes` and of `droppableBytes` that lie outside the heap. */
   readonly outsideBytes: number;
   readonly droppableOutsideBytes: number;
+  /** The part of `bytes` that long values of keys take outside the heap. It is not in `outsideBytes`. */
+  readonly valueBytes: number;
   /** The part of `bytes` that the ids of finished jobs take. */
   readonly idBytes: number;
   /** About what workers with their queues take, and what waits for results take. */
@@ -68,6 +68,7 @@ export const NOTHING_COUNTED: Counted = {
   droppableBytes: 0,
   outsideBytes: 0,
   droppableOutsideBytes: 0,
+  valueBytes: 0,
   idBytes: 0,
   workerBytes: 0,
   followBytes: 0,
@@ -100,12 +101,22 @@ export interface MemoryUse {
   readonly bytes: number;
 }
 
+/** A command of a machine. Every call of that command has the same object. */
+export interface Callee {
+  /** Whether the machine counts its own memory, so that the command's effect is known without a measurement. */
+  readonly isCounted: boolean;
+}
+
 /** The memory of the running machines. No method throws or changes the state. */
 export interface MachineMemory {
   /** The current figures of the machines that count their own memory. */
   counted(): Counted;
   /** Measures the other machines in steps; entries may be executed meanwhile. */
   measure(): Iterator<Measured>;
+  /** The size of all machines, as counted or as last measured. */
+  bytes(): number;
+  /** `undefined` if no running machine has the command. */
+  calleeOf(command: Uint8Array): Callee | undefined;
   backlogOf(queue: string): number;
   /** How much a command is assumed to add until the state is measured again. */
   expectedBytes(command: Uint8Array): number;

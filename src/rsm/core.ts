@@ -500,7 +500,7 @@ export class Core {
 
   #maybeSaveSnapshot(now: number): void {
     if (this.#receiver.position !== undefined || this.#primary?.leadership.retainsLog(now) === true) return;
-    if (this.#node.results.maySave) this.#node.snapshots.saveIfDue();
+    if (this.#node.results.maySave) this.#node.snapshots.saveIfDue(now);
   }
 
   #measureState(at: number): void {

@@ -1,17 +1,21 @@
 // The budget for bytes outside the heap.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { measureStore } from "../../src/kv/measure.ts";
-import { storeOf } from "../../src/kv/state.ts";
+import { EntryMap } from "../../src/kv/counted-map.ts";
+import { kv } from "../../src/kv/machine.ts";
+import { account, storeOf } from "../../src/kv/state.ts";
 import { snapshotOf } from "../../src/kv/state-snapshot.ts";
 import { packed } from "../../src/kv/values.ts";
+import { defineMachine } from "../../src/machine/define.ts";
 import { measureValue } from "../../src/protocol/machine-memory.ts";
 import { Slice } from "../../src/rsm/scheduler.ts";
 import { quotaGauges } from "../../src/rsm/state/quota.ts";
 import { StateMeter } from "../../src/rsm/state/state-meter.ts";
 import { coreOptionsOf } from "../../src/setup/core-options.ts";
+import { SeededRandom } from "../../src/util/random.ts";
 import { VersionedMap } from "../../src/util/versioned-map.ts";
 import { read } from "../house/figures.ts";
+import { drain, Host } from "../machine/support.ts";
 import { Driver } from "./driver.ts";
 import { sizingTables } from "./sizing.ts";
 
@@ -55,7 +59,7 @@ test("the smallest budget among the nodes applies", () => {
 test("a store counts no more than the values of its snapshot, as in earlier releases, and hardly less", () => {
   const sum = (steps) => steps.reduce((total, { bytes }) => total + bytes, 0);
   for (let seed = 1; seed <= 10; seed++) {
-    const [random, entries] = [new Driver("mixed", seed), new VersionedMap()];
+    const [random, entries] = [new Driver("mixed", seed), new EntryMap()];
     for (let n = 0; n < 40; n++) {
       const length = random.size(0, 20_000);
       entries.set(
@@ -64,9 +68,44 @@ test("a store counts no more than the values of its snapshot, as in earlier rele
       );
     }
     const reference = sum([...snapshotOf(storeOf(entries))].flatMap((slice) => [...measureValue(slice)]));
-    const measured = sum([...measureStore(storeOf(entries))]);
+    const measured = account.bytes(entries);
     assert.ok(measured <= reference && measured > 0.99 * reference, `seed ${seed}: ${measured}, not ${reference}`);
   }
+});
+
+test("the running count of a store equals that of its restored copy, through generated changes", () => {
+  const random = new SeededRandom(1);
+  const pick = (...items) => items[Math.floor(random.next() * items.length)];
+  let host = new Host(kv);
+  for (let step = 1; step <= 3000; step++) {
+    const key = pick("k", "\u20ac").repeat(1 + random.next() * 10);
+    const length = pick(0, 5, 1024, 1025, 3000);
+    const value = pick("a".repeat(length), "\u20ac".repeat(length), new Uint8Array(length));
+    const more = pick({}, { ttlMs: 40 }, { ephemeral: true }, { fence: BigInt(step) });
+    const put = () => assert.is.not(host.run("kv", "put", { key, value, ...more }).type, "failed");
+    host.now++;
+    pick(
+      put,
+      put,
+      put,
+      () => host.run("kv", "delete", key),
+      () => host.tick(),
+      () => host.endSession("1.1"),
+    )();
+    if (step % 20 > 0) continue;
+    const restored = new Host(kv).restore(drain(host.machine.snapshot()));
+    assert.equal(host.machine.memory.counted(), restored.machine.memory.counted());
+    host = step % 200 === 0 ? new Host(kv) : pick(host, Object.assign(restored, { now: host.now, seqno: host.seqno }));
+  }
+});
+
+test("a machine that gives the snapshot of kv a map of its own is measured", () => {
+  const { snapshot, restore } = kv;
+  const init = () => new VersionedMap().set("k", packed("v".repeat(5000), 1));
+  const { memory } = new Host(defineMachine({ name: "own", version: 1, init, commands: {}, snapshot, restore }))
+    .machine;
+  drain(memory.measure());
+  assert.ok(memory.bytes() > 5000);
 });
 
 test("the manual has the tables that test/bench/capacity.ts prints", () => {

@@ -36,10 +36,9 @@ const ITEMS = [
 ];
 
 function figuresOf({ machine: { memory } }) {
-  const measured = { bytes: 0, outsideBytes: 0, lockBytes: 0 };
-  for (const { bytes, outsideBytes = 0, isLocks } of memory.measure()) {
+  const measured = { bytes: 0, lockBytes: 0 };
+  for (const { bytes, isLocks } of memory.measure()) {
     measured.bytes += bytes;
-    measured.outsideBytes += outsideBytes;
     if (isLocks) measured.lockBytes += bytes;
   }
   return [memory.counted(), measured];

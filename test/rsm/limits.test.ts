@@ -7,8 +7,10 @@ import { locks } from "../../src/locks/machine/machine.ts";
 import { withAccount } from "../../src/machine/account.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import { replicated } from "../../src/machine/replicated.ts";
+import { Table } from "../../src/machine/table.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import type { CoreOptions } from "../../src/protocol/options.ts";
+import { StateMeter } from "../../src/rsm/state/state-meter.ts";
 import { CoreCluster } from "./core-cluster.ts";
 import { answer, answers, loseNode, open } from "./kit.ts";
 
@@ -264,7 +266,7 @@ test("a full session table refuses with the name of the limit", () => {
 
 for (const [title, bytes, options, min, max] of [
   ["a small state keeps the interval between snapshots", 0, {}, 16, 17],
-  ["the interval between snapshots grows with the packed state", 160_000, {}, 35, 42],
+  ["the interval between snapshots grows with the state", 80_000, {}, 35, 42],
   ["the interval between snapshots grows at most fourfold", 1e9, {}, 64, 65],
   ["a longer interval between snapshots stays within the log's memory", 1e9, { maxLogBytes: 30_000 }, 26, 32],
   ["an interval between snapshots that the user has set is kept", 1e9, { scalesSnapshots: false }, 16, 17],
@@ -275,7 +277,7 @@ for (const [title, bytes, options, min, max] of [
       version: 1,
       init: () => ({}),
       commands: { ignore: command(v.string(), () => {}) },
-      snapshot: withAccount(() => [0].values(), { bytes: () => bytes, outsideBytes: () => bytes }),
+      snapshot: withAccount(() => [0].values(), { bytes: () => bytes }),
       restore: () => ({ chunk() {}, finish: () => ({}) }),
     });
     const all = { snapshotEveryEntries: 16, scalesSnapshots: true, ...options };
@@ -288,6 +290,52 @@ for (const [title, bytes, options, min, max] of [
     assert.ok(log.end <= max + 17, "the log keeps at most one further interval");
   });
 }
+
+test("deleting much of the state soon drops the log on every node, and deleting little does not", () => {
+  const world = start({ snapshotEveryBytes: 1_000_000 });
+  const client = sessionAt(world, "a");
+  const logs = ["a", "b", "c"].map((id) => world.node(id).core.log);
+  for (let index = 0; index < 30; index++) client.call("kv.put", put(index));
+  const remove = (from: number, to: number) => {
+    for (let index = from; index < to; index++) client.call("kv.delete", `k${index}`);
+    world.run(7000);
+    return logs.map(({ base, end }) => base.seqno === end);
+  };
+  assert.equal(remove(0, 8), [false, false, false]);
+  assert.equal(remove(8, 20), [true, true, true]);
+  assert.equal(remove(20, 21), [false, false, false]);
+});
+
+for (const when of ["the first", "a later"])
+  test(`keys and tables are written up to the quota while ${when} measurement does not end`, () => {
+    const rows = defineMachine({
+      name: "rows",
+      version: 1,
+      init: () => ({ rows: new Table<number, Uint8Array>() }),
+      commands: { add: command(v.number(), ({ rows }, key) => void rows.set(key, new Uint8Array(100_000))) },
+    });
+    const { advance } = StateMeter.prototype;
+    const stall = () => void (StateMeter.prototype.advance = () => false);
+    try {
+      if (when === "the first") stall();
+      const world = new CoreCluster(["a", "b", "c"], { maxStateBytes: QUOTA }, undefined, {}, () =>
+        replicated([kv, own, rows]),
+      );
+      world.until("a is active", () => world.node("a").core.isTaking);
+      stall();
+      const [user, client] = [1, 2].map(() => sessionAt(world, "a"));
+      let number = 1;
+      while (user.once(number, "own.keep", "x".repeat(100_000)) === "ok") number++;
+      assert.match(answer(world, "a", "requestRefused").text, "is measuring");
+      for (let at = 1; at < 10; at += 2) {
+        assert.is(client.once(at, "kv.put", put(at)), "ok");
+        assert.is(client.once(at + 1, "rows.add", at), "ok");
+      }
+      assert.is(client.once(11, "rows.add", 0), "QUOTA_EXCEEDED");
+    } finally {
+      StateMeter.prototype.advance = advance;
+    }
+  });
 
 test("many small entries cause a snapshot", () => {
   const world = start({ snapshotEveryEntries: 16 });

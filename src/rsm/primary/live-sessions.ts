@@ -23,6 +23,8 @@ export class LiveSession {
   ending = false;
   /** The seqno of its last command in this view. */
   lastCommandAt = 0;
+  /** The same for machines that do not count their memory. */
+  lastUncountedAt = 0;
   /** The numbers that were refused with `QUOTA_EXCEEDED` and are not yet filled by a skip. */
   overQuota: Set<number> | undefined;
 

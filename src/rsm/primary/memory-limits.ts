@@ -8,7 +8,7 @@ import type { CallAccess } from "../../protocol/access.ts";
 import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { RESERVES } from "../../protocol/heap-shares.ts";
-import type { MemoryUse, RoomTick } from "../../protocol/machine-memory.ts";
+import type { Callee, MemoryUse, RoomTick } from "../../protocol/machine-memory.ts";
 import { ID_ADVICE, isReadable, largestUseText } from "../../protocol/memory-uses.ts";
 import { Queue } from "../../util/queue.ts";
 import type { Uses } from "../components.ts";
@@ -22,7 +22,6 @@ import {
   type Usage,
 } from "../state/quota.ts";
 import { retainedBytes } from "../state/sessions.ts";
-import type { Growth } from "../state/state-meter.ts";
 import { FirstRecordWait } from "./first-record-wait.ts";
 import type { LiveSession } from "./live-sessions.ts";
 import { RoomTicks } from "./room-ticks.ts";
@@ -31,7 +30,7 @@ import { UnmeasuredCommands } from "./unmeasured-commands.ts";
 type Dependencies = Uses<"state" | "meter" | "log">;
 
 /** The kinds of commands that take room. Each is refused at another level. */
-type Kind = "jobs" | "writes" | "work" | "firstRecord" | "worker" | "follow" | "locks";
+type Kind = "jobs" | "writes" | "countedWrites" | "work" | "firstRecord" | "worker" | "follow" | "locks";
 
 /**
  * The part of the quota that a kind without a reserve may take between two measurements, regardless of the others.
@@ -41,6 +40,12 @@ const OWN_SHARE = 1 / 32;
 
 /** The expected size of a reply rises at once and falls by this factor with each smaller one. */
 const REPLY_DECAY = 15 / 16;
+
+interface PendingCommand {
+  readonly callee: Callee | undefined;
+  readonly inputBytes: number;
+  readonly allowance: number;
+}
 
 export interface Refusal {
   readonly code: RefusalCode;
@@ -65,9 +70,9 @@ const SESSION_MAYBE_FULL: Refusal = {
 export class MemoryLimits {
   readonly #node: Dependencies;
   /** The commands that are appended and not yet executed. */
-  readonly #pending: Growth = { commands: 0, bytes: 0 };
+  readonly #pending = { commands: 0, bytes: 0 };
   /** The memory that each of them is expected to add, in the order of the log. */
-  readonly #inputs: Queue<number> = new Queue();
+  readonly #inputs: Queue<PendingCommand> = new Queue();
   /** The first command that this view appended. `#inputs` does not cover earlier ones. */
   #firstSeqno: number | undefined;
   #expectedReplyBytes = 0;
@@ -78,6 +83,7 @@ export class MemoryLimits {
   #uses: { readonly usage: Usage | undefined; readonly list: readonly MemoryUse[] } = { usage: undefined, list: [] };
   readonly #unmeasured: Readonly<Record<Kind, UnmeasuredCommands>> = {
     jobs: new UnmeasuredCommands(),
+    countedWrites: new UnmeasuredCommands(),
     writes: new UnmeasuredCommands(),
     firstRecord: new UnmeasuredCommands(),
     work: new UnmeasuredCommands(),
@@ -115,22 +121,25 @@ export class MemoryLimits {
     live.overQuota?.delete(entry.number);
     if (entry.kind !== "command") return;
     live.lastCommandAt = entry.seqno;
-    const { options, state } = this.#node;
+    const { options, state, meter } = this.#node;
+    const callee = state.machine.memory?.calleeOf(entry.body);
+    if (callee?.isCounted !== true) live.lastUncountedAt = entry.seqno;
+    const allowance = meter.allowanceOf(callee);
     const bytes = options.maxStateBytes === undefined ? 0 : (state.machine.memory?.expectedBytes(entry.body) ?? 0);
     this.#firstSeqno ??= entry.seqno;
-    this.#inputs.push(bytes);
+    this.#inputs.push({ callee, inputBytes: bytes, allowance });
     this.#pending.commands++;
-    this.#pending.bytes += bytes;
+    this.#pending.bytes += bytes + allowance;
     if (this.#checked === "firstRecord") this.#firstRecords.appended(entry.body.length);
     if (this.#checked !== undefined) this.#unmeasured[this.#checked].add(entry.seqno, bytes);
   }
 
   executed(entry: Entry, reply: Uint8Array | undefined): void {
     if (entry.kind !== "command" || this.#firstSeqno === undefined || entry.seqno < this.#firstSeqno) return;
-    const bytes = this.#inputs.shift() as number;
+    const { callee, inputBytes, allowance } = this.#inputs.shift() as PendingCommand;
     this.#pending.commands--;
-    this.#pending.bytes -= bytes;
-    this.#node.meter.correct(entry, bytes);
+    this.#pending.bytes -= inputBytes + allowance;
+    this.#node.meter.correct(entry, callee, inputBytes);
     this.#expectedReplyBytes = Math.max(reply?.length ?? 0, this.#expectedReplyBytes * REPLY_DECAY);
   }
 
@@ -142,59 +151,70 @@ export class MemoryLimits {
   }
 
   #memoryRefusal(live: LiveSession, request: Request): Refusal | undefined {
-    const { meter, config, state, options } = this.#node;
-    const usage = meter.usage(config.view);
-    const growth = meter.growth(this.#pending);
+    const { meter, config, state } = this.#node;
+    const usage = meter.knownUsage(config.view);
+    const isMeasured = meter.usage(config.view) !== undefined;
+    const growth = meter.growth + this.#pending.bytes;
     const overReplies = this.#replyRefusal(live, request);
     // No command has less room than a job for the longest queue. Well below that, the input need not be decoded.
-    const fitsAny = usage
-      ? growth + usage.quota * OWN_SHARE < roomForJobs(usage, usage.counted.backlogBytes, true)
-      : options.maxStateBytes === undefined;
+    const fitsAny =
+      usage === undefined ||
+      (isMeasured && growth + usage.quota * OWN_SHARE < roomForJobs(usage, usage.counted.backlogBytes, true));
     this.#checked = undefined;
     if (fitsAny && overReplies === undefined) return undefined;
     const access = state.machine.access("command", request.body);
     const ifItFits = access.grows && access.reserve !== "heldLocks" ? overReplies : undefined;
     if (fitsAny) return ifItFits;
-    const kind = this.#kindOf(access, live, request, usage);
+    const callee = state.machine.memory?.calleeOf(request.body);
+    const isCounted = callee?.isCounted === true;
+    const kind = this.#kindOf(access, live, request, usage, isCounted);
     this.#checked = kind;
     if (kind === undefined) return ifItFits;
-    this.#unmeasured[kind].measured(meter.through);
-    const room = usage === undefined ? 0 : this.#roomFor(kind, access, usage, request);
-    if (growth < room) return ifItFits;
+    if (kind === "writes" && !isMeasured) return MEASURING;
+    // What a counted command adds is known once it is executed, so it waits only for pending commands.
+    this.#unmeasured[kind].measured(isCounted && kind !== "locks" ? state.appliedSeqno : meter.through);
+    const room = this.#roomFor(kind, access, usage, request);
+    if ((isCounted ? this.#pending.bytes : growth) < room) return ifItFits;
     meter.hurry();
-    if (usage !== undefined && this.#fitsOwnShare(kind, access, usage.quota, room)) return ifItFits;
+    if (this.#fitsOwnShare(kind, access, usage.quota, room, meter.allowanceOf(callee))) return ifItFits;
     if (kind === "firstRecord" && this.#firstRecords.letsPass(request.body.length, this.#now)) return ifItFits;
     // The estimate of the growth may be too high, so it only makes the client wait.
-    if (usage === undefined || room > 0) return MEASURING;
+    if (room > 0) return MEASURING;
     // The session's last command may have been a delete that made room. A backlog is counted and needs no measurement,
     // and waiting for one would hold up the handlers that share the session.
     const isBacklog =
       2 * (usage.counted.backlogBytes + usage.counted.idBytes) > usage.bytes && access.addsTo !== undefined;
-    return isBacklog || kind === "firstRecord" || meter.through >= live.lastCommandAt
-      ? this.#quotaExceeded(request, access)
-      : MEASURING;
+    const isCurrent = state.appliedSeqno >= live.lastCommandAt && meter.through >= live.lastUncountedAt;
+    return isBacklog || kind === "firstRecord" || isCurrent ? this.#quotaExceeded(request, access) : MEASURING;
   }
 
-  #kindOf(access: CallAccess, { session }: LiveSession, { body }: Request, usage: Usage | undefined): Kind | undefined {
+  #kindOf(
+    access: CallAccess,
+    { session }: LiveSession,
+    { body }: Request,
+    usage: Usage,
+    isCounted: boolean,
+  ): Kind | undefined {
     const { grows, reserve, addsTo = [], invalid } = access;
     const claim = invalid === undefined ? this.#node.state.machine.memory?.claimOf(body, session.id) : undefined;
     if (!grows) return claim === "worker" || claim === "follow" ? claim : undefined;
     // Once the machine knows of the shortage, it bounds records itself.
-    const isShort = usage?.counted.work?.shortage !== undefined;
+    const isShort = usage.counted.work?.shortage !== undefined;
     if (isShort && claim === "record") return undefined;
     if (isShort && claim === "firstRecord") return claim;
     if (reserve !== undefined) return reserve === "work" ? "work" : "locks";
-    return addsTo.length === 0 ? "writes" : "jobs";
+    if (addsTo.length > 0) return "jobs";
+    return isCounted ? "countedWrites" : "writes";
   }
 
   /**
    * Deletes, results and locks go on during a measurement, so the growth assumed for all commands may never fall below
    * the room. A command therefore waits only for those of its own kind.
    */
-  #fitsOwnShare(kind: Kind, { reserve }: CallAccess, quota: number, room: number): boolean {
+  #fitsOwnShare(kind: Kind, { reserve }: CallAccess, quota: number, room: number, allowance: number): boolean {
     const own = this.#unmeasured[kind];
     if (reserve !== undefined) return own.growth(0) < Math.min(room, quota * RESERVES[reserve]);
-    return own.growth(this.#node.meter.allowance) < Math.min(room, quota * OWN_SHARE);
+    return own.growth(allowance) < Math.min(room, quota * OWN_SHARE);
   }
 
   #roomFor(kind: Kind, { reserve, addsTo = [], keepsIds }: CallAccess, usage: Usage, { body }: Request): number {
@@ -223,7 +243,7 @@ export class MemoryLimits {
 
   #quotaExceeded({ scope }: Request, { reserve, addsTo, keepsIds }: CallAccess): Refusal {
     const { meter, config, state } = this.#node;
-    const usage = meter.usage(config.view);
+    const usage = meter.knownUsage(config.view);
     if (this.#uses.usage !== usage) this.#uses = { usage, list: state.machine.memory?.uses() ?? [] };
     const largest = largestUseText(this.#uses.list.filter((use) => isReadable(use, scope)));
     // A number for maxStateBytes would end the larger budget outside the heap.

@@ -24,10 +24,7 @@ export class SnapshotManager {
   #newest: SnapshotInfo | undefined;
 
   constructor(node: Dependencies, newest: SnapshotInfo | undefined, restorePauseMs: number) {
-    this.policy = new SnapshotPolicy(node.options, node.output, () => {
-      const counted = node.state.machine.memory?.counted();
-      return counted === undefined ? 0 : counted.outsideBytes + counted.droppableOutsideBytes;
-    });
+    this.policy = new SnapshotPolicy(node.options, node.output, () => node.state.machine.memory?.bytes() ?? 0);
     this.longestPauseMs = { copy: 0, restore: restorePauseMs };
     this.#node = node;
     this.#newest = newest;
@@ -42,9 +39,13 @@ export class SnapshotManager {
     this.longestPauseMs[work] = Math.max(this.longestPauseMs[work], pauseMs);
   }
 
-  saveIfDue(): void {
-    if (this.policy.isLogTooLarge) this.#node.log.compact(this.#newest?.at ?? ORIGIN);
-    if (this.policy.isDue(this.#newest?.at.seqno ?? 0)) this.save();
+  saveIfDue(now: number): void {
+    const { log, state } = this.#node;
+    const { policy } = this;
+    const at = this.#newest?.at ?? ORIGIN;
+    policy.sampleState(state.appliedSeqno, now);
+    if (policy.isLogTooLarge || log.base.seqno < policy.shrunkAt) log.compact(at);
+    if (policy.isDue(at.seqno)) this.save();
   }
 
   save(): void {

@@ -1,5 +1,5 @@
 /**
- * Decides when a node takes a snapshot, from how much its log has grown and how the last attempt went.
+ * Decides when a node takes a snapshot, from the sizes of its log and state, and from how the last attempt went.
  * @module
  */
 
@@ -12,16 +12,33 @@ import type { Output } from "../output.ts";
 const OTHER_RECORD_BYTES = 256;
 
 /**
- * A snapshot rewrites the whole state, so by default it waits until the log has grown by this share of the packed state.
+ * A snapshot rewrites the whole state, so by default it waits until the log has grown by this share of the state.
  * A starting node holds its log as objects and executes it, which limits the wait to a few intervals.
  */
-const LOG_PER_STATE_BYTE = 1 / 4;
+const LOG_PER_STATE_BYTE = 1 / 2;
 const MAX_INTERVALS = 4;
+
+/**
+ * Deleted data stays on disk until a snapshot replaces it. One is taken when the state has lost this share of its peak,
+ * and half an interval. The delay lets a bulk delete end first, and spares a state that soon grows again.
+ */
+const SHRUNK_SHARE = 1 / 3;
+const SHRUNK_FOR_MS = 5000;
+
+/** The state's size is read after this time, or this part of an interval. */
+const SAMPLE_MS = 1000;
+const SAMPLE_INTERVALS = 1 / 32;
 
 export class SnapshotPolicy {
   readonly #options: CoreOptions;
   readonly #output: Output;
-  readonly #packedBytes: () => number;
+  readonly #stateBytes: () => number;
+  #sample = { at: Number.NEGATIVE_INFINITY, executedBytes: 0, stateBytes: 0 };
+  /** The largest size of the state since it last counted as shrunk. */
+  #peakBytes: number;
+  #nearPeakAt: number | undefined;
+  /** The log through this seqno holds much deleted data, so it is dropped as soon as a snapshot covers it. */
+  shrunkAt = 0;
   /** The size of the entries executed since the newest snapshot, or since a later attempt that failed. */
   #sinceSnapshot = 0;
   /** `#sinceSnapshot` when the snapshot in progress began. */
@@ -40,10 +57,11 @@ export class SnapshotPolicy {
   /** The log is retained for a learner until this time. */
   retainUntil: number = Number.NEGATIVE_INFINITY;
 
-  constructor(options: CoreOptions, output: Output, packedBytes: () => number) {
+  constructor(options: CoreOptions, output: Output, stateBytes: () => number) {
     this.#options = options;
     this.#output = output;
-    this.#packedBytes = packedBytes;
+    this.#stateBytes = stateBytes;
+    this.#peakBytes = stateBytes();
   }
 
   /** How many bytes the log has grown since the newest snapshot or the last compaction. */
@@ -67,7 +85,7 @@ export class SnapshotPolicy {
     const intervals = this.grown / snapshotEveryBytes;
     if (scalesSnapshots !== true || this.#isSaving || intervals < 1 || intervals >= MAX_INTERVALS) return false;
     const logBytes = this.#executedBytes - this.#executedBefore[1];
-    return logBytes < Math.min(maxLogBytes, this.#packedBytes() * LOG_PER_STATE_BYTE);
+    return logBytes < Math.min(maxLogBytes, this.#sample.stateBytes * LOG_PER_STATE_BYTE);
   }
 
   get isSaving(): boolean {
@@ -86,6 +104,24 @@ export class SnapshotPolicy {
     this.#executedBytes += entry.bytes.length;
     // A snapshot after an upgrade lets later builds drop the older machine versions.
     if (entry.kind === "upgrade") this.#dueThrough = entry.seqno;
+  }
+
+  /** Call before asking what is due. */
+  sampleState(applied: number, now: number): void {
+    const { snapshotEveryBytes } = this.#options;
+    const executedBytes = this.#executedBytes;
+    const intervals = (executedBytes - this.#sample.executedBytes) / snapshotEveryBytes;
+    if (now - this.#sample.at < SAMPLE_MS && intervals < SAMPLE_INTERVALS) return;
+    const stateBytes = this.#stateBytes();
+    this.#sample = { at: now, executedBytes, stateBytes };
+    this.#peakBytes = Math.max(this.#peakBytes, stateBytes);
+    const isNearPeak = this.#peakBytes - stateBytes < Math.max(this.#peakBytes * SHRUNK_SHARE, snapshotEveryBytes / 2);
+    if (isNearPeak || this.#nearPeakAt === undefined) this.#nearPeakAt = now;
+    if (now - this.#nearPeakAt < SHRUNK_FOR_MS) return;
+    this.#peakBytes = stateBytes;
+    this.#nearPeakAt = now;
+    this.#dueThrough = applied;
+    this.shrunkAt = applied;
   }
 
   /**
@@ -147,6 +183,7 @@ export class SnapshotPolicy {
 
   /** A snapshot from a peer has replaced the state. */
   installed(): void {
+    this.#peakBytes = 0;
     this.#failure = "";
     this.#sinceSnapshot = 0;
     this.#grownWhileSaved = 0;

@@ -34,11 +34,11 @@ export function usageOf(
   quota: number,
   outsideWeight: number,
   counted: Counted,
-  measured: Pick<Counted, "bytes" | "outsideBytes" | "lockBytes">,
+  measured: Pick<Counted, "bytes" | "lockBytes">,
 ): Usage {
   const bytes = counted.bytes + measured.bytes;
   const valueWeight = Math.min(1, outsideWeight / LONG_VALUES_SHARE);
-  const charge = bytes - (1 - outsideWeight) * counted.outsideBytes - (1 - valueWeight) * measured.outsideBytes;
+  const charge = bytes - (1 - outsideWeight) * counted.outsideBytes - (1 - valueWeight) * counted.valueBytes;
   const jobWeight = weightOf(counted.backlogBytes + counted.idBytes, counted.outsideBytes, outsideWeight);
   return { quota, bytes, lockBytes: counted.lockBytes + measured.lockBytes, charge, outsideWeight, jobWeight, counted };
 }

@@ -1,17 +1,24 @@
 /**
- * Tracks how much memory the machines' state takes. Most machines declare nothing about their size, so every node measures
- * them from time to time, in slices. Between measurements each command is assumed to keep its whole input.
+ * Tracks how much memory the machines' state takes. Keys, jobs and tables count their own. Every node measures the other
+ * machines from time to time, in slices, and estimates their growth in between.
  * Execution never consults these figures.
  * @module
  */
 
 import type { Entry } from "../../protocol/entry.ts";
 import { RESERVES } from "../../protocol/heap-shares.ts";
-import { type Counted, type Measured, NOTHING_COUNTED, VISIT_WORK } from "../../protocol/machine-memory.ts";
+import {
+  type Callee,
+  type Counted,
+  type Measured,
+  NOTHING_COUNTED,
+  VISIT_WORK,
+} from "../../protocol/machine-memory.ts";
 import { hasFeature } from "../../protocol/machine-versions.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { NodeId, View } from "../../protocol/view.ts";
 import type { Slice } from "../scheduler.ts";
+import { GrowthEstimate } from "./growth-estimate.ts";
 import { roomForWrites, type Usage, usageOf } from "./quota.ts";
 import type { ReplicatedState } from "./state.ts";
 
@@ -30,30 +37,15 @@ const EARLY_REST_FACTOR = 10;
 /** The memory that an entry is assumed to add besides its body. Only the primary measures the real input. */
 const ENTRY_BYTES = 256;
 
-/**
- * A measurement that finds no unexplained growth divides the allowance (the growth assumed per command) by the number
- * of commands that it covers, and at least by this.
- */
-const ALLOWANCE_DECAY = 8;
-
-/** Commands, and the memory that their inputs take. */
-export interface Growth {
-  commands: number;
-  bytes: number;
-}
-
 type Quotas = Pick<CoreOptions, "maxStateBytes" | "maxOutsideBytes">;
 
 interface Measurement {
   readonly steps: Iterator<Measured> | undefined;
   readonly startedAt: number;
   readonly through: number;
-  /** The part of `#unmeasured` that this measurement covers. */
-  readonly covers: Growth;
   /** What the machines that are not measured had counted at the start. */
   readonly counted: Counted;
   bytes: number;
-  outsideBytes: number;
   lockBytes: number;
   work: number;
 }
@@ -75,24 +67,27 @@ export class StateMeter {
   #isComparable = false;
   /** How long the last measurement took. A step cannot see its own duration, so the next step sets this. */
   #tookMs: number | undefined;
-  readonly #unmeasured: Growth = { commands: 0, bytes: 0 };
+  readonly #unmeasured: GrowthEstimate;
   /** The last executed entry that may have changed the state. */
   #changedAt = 0;
-  /** How much a command is assumed to add beyond its input. It starts high and follows the measurements. */
-  #allowance: number;
 
   constructor(state: ReplicatedState, options: CoreOptions) {
     this.#state = state;
     this.#ownQuota = options.maxStateBytes;
     this.#ownOutsideQuota = options.maxOutsideBytes;
-    this.#allowance = options.maxBodyBytes;
+    this.#unmeasured = new GrowthEstimate(options.maxBodyBytes);
   }
 
   /** The last measurement plus the machines' own counts; `undefined` without a quota, and before the first measurement. */
   usage(view: View | undefined): Usage | undefined {
-    const last = this.#last;
+    return this.#last && this.knownUsage(view);
+  }
+
+  /** Like `usage`, but during the first measurement it has what that has found so far. */
+  knownUsage(view: View | undefined): Usage | undefined {
+    const last = this.#last ?? this.#running ?? NOTHING_COUNTED;
     const quota = this.quota(view);
-    if (last === undefined || quota === undefined) return undefined;
+    if (quota === undefined) return undefined;
     if (this.#usage?.quota === quota) return this.#usage;
     this.#outsideWeight = Math.min(1, quota / (this.#outsideQuota(view) ?? quota));
     this.#usage = usageOf(quota, this.#outsideWeight, this.#counted(), last);
@@ -125,8 +120,9 @@ export class StateMeter {
     return this.#last?.through ?? 0;
   }
 
-  get allowance(): number {
-    return this.#allowance;
+  /** How much a command is assumed to add beyond its input. It starts high and follows the measurements. */
+  allowanceOf(callee: Callee | undefined): number {
+    return this.#unmeasured.allowanceOf(callee);
   }
 
   /** The smallest quota among the nodes of the view, including those that are down for now. */
@@ -143,31 +139,31 @@ export class StateMeter {
     this.#usage = undefined;
   }
 
-  /** How much the state may have grown since the last measurement, once `pending` is executed too. */
-  growth(pending: Growth): number {
-    const { commands, bytes } = this.#unmeasured;
-    return bytes + pending.bytes + (commands + pending.commands) * this.#allowance;
+  /** How much the executed entries may have added beyond `usage`. */
+  get growth(): number {
+    return this.#unmeasured.bytes;
   }
 
   executed({ kind, seqno, body }: Entry): void {
     if (kind === "open" || kind === "skip") return;
     this.#changedAt = seqno;
     this.#usage = undefined;
-    this.#unmeasured.commands++;
-    this.#unmeasured.bytes += body.length + ENTRY_BYTES;
+    const callee = kind === "command" ? this.#state.machine.memory?.calleeOf(body) : undefined;
+    this.#unmeasured.add(callee, 1, body.length + ENTRY_BYTES);
     // The last measurement stays in use until the new one ends. Otherwise every upgrade would stop writes for a whole
     // measurement.
     if (kind === "upgrade") this.#restartMeasuring();
   }
 
   /** Replaces the assumed size of the command that was just executed with the size that the primary measured. */
-  correct({ body }: Entry, inputBytes: number): void {
-    this.#unmeasured.bytes += Math.max(0, inputBytes - body.length - ENTRY_BYTES);
+  correct({ body }: Entry, callee: Callee | undefined, inputBytes: number): void {
+    this.#unmeasured.add(callee, 0, Math.max(0, inputBytes - body.length - ENTRY_BYTES));
   }
 
   stateReplaced(): void {
     this.#restartMeasuring();
     this.#last = undefined;
+    this.#usage = undefined;
   }
 
   #restartMeasuring(): void {
@@ -184,6 +180,7 @@ export class StateMeter {
     if (this.#ownQuota === undefined) return false;
     if (this.#running === undefined && !this.#isDue(now, enforced)) return false;
     const running = (this.#running ??= this.#begin(now));
+    this.#usage = undefined;
     for (const slice = newSlice(); !slice.isFull; ) {
       const step = running.steps?.next();
       if (step === undefined || step.done === true) {
@@ -191,7 +188,6 @@ export class StateMeter {
         return false;
       }
       running.bytes += step.value.bytes;
-      running.outsideBytes += step.value.outsideBytes ?? 0;
       if (step.value.isLocks === true) running.lockBytes += step.value.bytes;
       running.work += step.value.work;
       slice.add(step.value.work);
@@ -210,14 +206,14 @@ export class StateMeter {
     const room = roomForWrites(usageOf(enforced, this.#outsideWeight, last.counted, last));
     // Locks go on in a full cluster, and must not keep its primary measuring all the time.
     const margin = room > 0 ? room : enforced * RESERVES.lockRequests;
-    if (this.#isAwaited || 2 * this.growth({ commands: 0, bytes: 0 }) >= margin) return true;
+    if (this.#isAwaited || 2 * this.growth >= margin) return true;
     const isRested = restedMs >= EARLY_REST_FACTOR * (tookMs - QUICK_MS);
     return isRested && (room <= 0 || this.#unmeasured.commands >= MIN_COMMANDS + last.work / VISIT_WORK);
   }
 
   #begin(startedAt: number): Measurement {
     const { machine, applied } = this.#state;
-    const covers = { ...this.#unmeasured };
+    this.#unmeasured.measuring();
     const steps = machine.memory?.measure();
     const counted = this.#counted();
     this.#isAwaited = false;
@@ -225,35 +221,20 @@ export class StateMeter {
       steps,
       startedAt,
       through: applied.seqno,
-      covers,
       counted,
       bytes: 0,
-      outsideBytes: 0,
       lockBytes: 0,
       work: 0,
     };
   }
 
   #finish(done: Measurement): void {
-    const { commands, bytes } = done.covers;
-    if (this.#last !== undefined && this.#isComparable)
-      this.#learn(totalOf(done) - totalOf(this.#last) - bytes, commands);
-    // A first measurement derives the allowance from the whole history. Otherwise a restarted node would assume the
-    // largest size for every command.
-    else this.#learn(Math.min(totalOf(done), this.#allowance * done.through), done.through);
-    this.#unmeasured.commands -= commands;
-    this.#unmeasured.bytes -= bytes;
+    if (this.#last !== undefined && this.#isComparable) this.#unmeasured.measured(totalOf(done) - totalOf(this.#last));
+    else this.#unmeasured.measuredFirst(totalOf(done), done.through);
     this.#last = done;
-    this.#usage = undefined;
     this.#running = undefined;
     this.#tookMs = undefined;
     this.#isComparable = true;
-  }
-
-  #learn(unexplainedBytes: number, commands: number): void {
-    if (commands === 0) return;
-    const decayed = this.#allowance / Math.max(ALLOWANCE_DECAY, commands);
-    this.#allowance = Math.floor(Math.max(unexplainedBytes / commands, decayed));
   }
 }
 

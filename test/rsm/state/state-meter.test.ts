@@ -6,6 +6,7 @@ import { Slice } from "../../../src/rsm/scheduler.ts";
 import { StateMeter } from "../../../src/rsm/state/state-meter.ts";
 
 const QUOTA = 400e6;
+const CALLEES = [{ isCounted: false }, { isCounted: false }, { isCounted: true }];
 
 /** A state of 100 MB at log index `seqno`, which has been measured once. */
 function measured(seqno: number) {
@@ -15,6 +16,7 @@ function measured(seqno: number) {
     machine: {
       memory: {
         counted: () => NOTHING_COUNTED,
+        calleeOf: (body) => CALLEES[body[0]],
         *measure() {
           self.measurements++;
           yield { bytes: self.bytes, work: 32 };
@@ -24,11 +26,12 @@ function measured(seqno: number) {
   };
   const meter = new StateMeter(state, { maxStateBytes: QUOTA, maxBodyBytes: 256 * 1024 });
   const advance = (now: number) => meter.advance(now, QUOTA, () => new Slice(100));
-  const execute = (count: number, kind = "command") => {
+  const execute = (count: number, kind = "command", callee = 0) => {
     for (let done = 0; done < count; done++)
-      meter.executed({ kind, seqno: ++state.applied.seqno, body: new Uint8Array(20) });
+      meter.executed({ kind, seqno: ++state.applied.seqno, body: new Uint8Array(20).fill(callee) });
   };
-  const hasRoomFor = (commands: number) => meter.usage().bytes + meter.growth({ commands, bytes: 0 }) < QUOTA;
+  const hasRoomFor = (commands: number, callee = 0) =>
+    meter.usage().bytes + meter.growth + commands * meter.allowanceOf(CALLEES[callee]) < QUOTA;
   advance(0);
   return Object.assign(self, { meter, advance, execute, hasRoomFor });
 }
@@ -54,6 +57,28 @@ test("one measurement of many small commands ends the caution that a bulk load h
   node.execute(200);
   node.advance(2002);
   assert.ok(node.hasRoomFor(20_000));
+});
+
+test("a bulk load's growth is not expected of another command, even one that runs beside it", () => {
+  const node = measured(1_000_000);
+  for (const [now, others] of [
+    [2000, 0],
+    [4000, 200],
+  ]) {
+    node.advance(now - 1999);
+    node.execute(10);
+    node.execute(others, "command", 1);
+    node.bytes += 10e6;
+    node.advance(now);
+    assert.not.ok(node.hasRoomFor(1000));
+    assert.ok(node.hasRoomFor(1_000_000, 1));
+  }
+});
+
+test("commands of a machine that counts its memory add nothing to the estimate", () => {
+  const node = measured(0);
+  node.execute(10_000, "command", 2);
+  assert.is(node.meter.growth, 0);
 });
 
 test("writes go on after an upgrade, and the migrated state is measured at once", () => {

@@ -1,0 +1,83 @@
+/**
+ * Maps that count their memory for the quota as they change. The total is what measuring their snapshot's values would
+ * give. The map does the counting, because a machine that builds on `kv` may write to it directly.
+ * @module
+ */
+import { measureLeaf } from "../protocol/machine-memory.ts";
+import { VersionedMap } from "../util/versioned-map.ts";
+import { type KvKept, type KvLongText, type KvPack, type KvVersioned, SHORT_VALUE, unpacked } from "./values.ts";
+
+/** What the heap holds for a long text beyond what a string would take. */
+const ARRAY_BYTES = 200;
+/** The most that an encoding adds to ASCII text. */
+const HEADER_BYTES = 5;
+
+abstract class CountedMap<Value> extends VersionedMap<string, Value> {
+  bytes = 0;
+  /** The part of `bytes` that long values take outside the heap. */
+  valueBytes = 0;
+
+  protected abstract count(key: string, value: Value, sign: 1 | -1): void;
+
+  override set(key: string, value: Value): this {
+    const old = this.get(key);
+    this.add(key, value, value);
+    if (old !== undefined) this.count(key, old, -1);
+    return this;
+  }
+
+  /** Sets a key that the map lacks. `equivalent` is the same value in a form that is quicker to count. */
+  add(key: string, value: Value, equivalent: Value): void {
+    super.set(key, value);
+    if (equivalent !== undefined) this.count(key, equivalent, 1);
+  }
+
+  override delete(key: string): boolean {
+    const old = this.get(key);
+    if (old !== undefined) this.count(key, old, -1);
+    return super.delete(key);
+  }
+
+  override clear(): void {
+    super.clear();
+    this.bytes = 0;
+    this.valueBytes = 0;
+  }
+}
+
+export class EntryMap extends CountedMap<KvKept> {
+  protected count(key: string, kept: KvKept, sign: 1 | -1): void {
+    // Counting must not throw, whatever another machine has stored.
+    const { value, text, length, starts } = Object(kept) as Partial<KvVersioned & KvLongText & KvPack>;
+    let bytes = measureLeaf(key) + measureLeaf(0);
+    if (text instanceof Uint8Array) {
+      const units = length ?? text.length;
+      const textBytes = text.length > units + HEADER_BYTES ? 2 * units : units;
+      bytes += measureLeaf("") + textBytes;
+      // Text that takes three bytes a character counts as two, so it gets less of the larger budget.
+      this.valueBytes += sign * (textBytes - Math.max(0, text.length - textBytes) - ARRAY_BYTES);
+    } else {
+      const isPack = Array.isArray(starts) && "keys" in kept;
+      bytes += measureLeaf(isPack ? unpacked(key, kept).value : value);
+      if (value instanceof Uint8Array && value.length > SHORT_VALUE) this.valueBytes += sign * value.length;
+    }
+    this.bytes += sign * bytes;
+  }
+}
+
+/** Each row counts as a list of its own, which makes the estimate cover its index entries too. */
+export class SideTable<Value> extends CountedMap<Value> {
+  /** A row of the snapshot, without its key. */
+  readonly fieldsOf: (value: Value) => readonly unknown[];
+
+  constructor(fieldsOf: (value: Value) => readonly unknown[]) {
+    super();
+    this.fieldsOf = fieldsOf;
+  }
+
+  protected count(key: string, value: Value, sign: 1 | -1): void {
+    const fields = this.fieldsOf(value);
+    this.bytes += sign * (measureLeaf(fields) + measureLeaf(key));
+    for (const field of fields) this.bytes += sign * measureLeaf(field);
+  }
+}

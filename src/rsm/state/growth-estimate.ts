@@ -1,0 +1,98 @@
+/**
+ * Estimates what the entries since the last measurement have added to the state. Each is assumed to keep its input, and
+ * an allowance besides. Each handler has its own allowance, so a bulk load does not make cheap commands wait.
+ * @module
+ */
+import type { Callee } from "../../protocol/machine-memory.ts";
+
+/**
+ * A measurement that finds no unexplained growth divides an allowance by the number of commands that it covers, and at
+ * least by this.
+ */
+const ALLOWANCE_DECAY = 8;
+
+/** Entries, and the memory that their inputs take. */
+interface Growth {
+  commands: number;
+  bytes: number;
+}
+
+interface Tally extends Growth {
+  allowance: number;
+  /** The part that the running measurement covers. */
+  covered: Growth;
+}
+
+export class GrowthEstimate {
+  /** At most one for each command of this build, and one for all other entries. */
+  readonly #tallies: Map<Callee | undefined, Tally> = new Map();
+  /** The allowance of a handler that has not run yet. */
+  #firstAllowance: number;
+  /** The entries that no finished measurement covers. */
+  commands = 0;
+  /** What they may have added to the machines that do not count their memory. */
+  bytes = 0;
+
+  constructor(firstAllowance: number) {
+    this.#firstAllowance = firstAllowance;
+  }
+
+  allowanceOf(callee: Callee | undefined): number {
+    return this.#tallies.get(callee)?.allowance ?? this.#firstAllowance;
+  }
+
+  add(callee: Callee | undefined, commands: number, bytes: number): void {
+    let tally = this.#tallies.get(callee);
+    if (tally === undefined) {
+      tally = { commands: 0, bytes: 0, allowance: this.#firstAllowance, covered: { commands: 0, bytes: 0 } };
+      this.#tallies.set(callee, tally);
+    }
+    tally.commands += commands;
+    tally.bytes += bytes;
+    this.commands += commands;
+    if (callee?.isCounted !== true) this.bytes += bytes + commands * tally.allowance;
+  }
+
+  measuring(): void {
+    for (const tally of this.#tallies.values()) tally.covered = { commands: tally.commands, bytes: tally.bytes };
+  }
+
+  /** The allowances shrink in proportion if they were too high together. Growth beyond them is spread evenly. */
+  measured(grownBytes: number): void {
+    const ran = [...this.#tallies.values()].filter(({ covered }) => covered.commands > 0);
+    const sum = (of: (tally: Tally) => number): number => ran.reduce((total, tally) => total + of(tally), 0);
+    const commands = sum(({ covered }) => covered.commands);
+    if (commands === 0) return;
+    const beyondInputs = grownBytes - sum(({ covered }) => covered.bytes);
+    const allowed = sum(({ covered, allowance }) => covered.commands * allowance);
+    const decay = 1 / Math.max(ALLOWANCE_DECAY, commands);
+    const factor = beyondInputs >= allowed ? 1 : Math.max(decay, beyondInputs / allowed);
+    const excess = Math.max(0, beyondInputs - allowed) / commands;
+    for (const tally of ran) tally.allowance = Math.floor(tally.allowance * factor + excess);
+    this.#firstAllowance = Math.floor(this.#firstAllowance * decay);
+    this.#dropCovered();
+  }
+
+  /**
+   * A first measurement derives the allowances from the whole history. Otherwise a restarted node would assume the
+   * largest size for every command.
+   */
+  measuredFirst(stateBytes: number, entries: number): void {
+    if (entries === 0) return;
+    const lowered = (allowance: number): number =>
+      Math.floor(Math.max(Math.min(stateBytes / entries, allowance), allowance / Math.max(ALLOWANCE_DECAY, entries)));
+    for (const tally of this.#tallies.values()) tally.allowance = lowered(tally.allowance);
+    this.#firstAllowance = lowered(this.#firstAllowance);
+    this.#dropCovered();
+  }
+
+  #dropCovered(): void {
+    this.bytes = 0;
+    for (const [callee, tally] of this.#tallies) {
+      this.commands -= tally.covered.commands;
+      tally.commands -= tally.covered.commands;
+      tally.bytes -= tally.covered.bytes;
+      if (callee?.isCounted !== true) this.bytes += tally.bytes + tally.commands * tally.allowance;
+    }
+  }
+}
