@@ -2,6 +2,8 @@
  * How much memory this process can use for long-lived data.
  * @module
  */
+import { cgroupLimitBytes } from "./cgroup.ts";
+import { hasEveryPermission } from "./runtime.ts";
 
 const MIB = 1024 * 1024;
 
@@ -30,7 +32,9 @@ function containerBytes(): number {
   const isDeno = process.versions["deno"] !== undefined;
   // On Deno this would need a further permission.
   const machineBytes = isDeno ? undefined : process.getBuiltinModule?.("node:os").totalmem();
-  return Math.min(process.constrainedMemory?.() || Infinity, machineBytes || Infinity);
+  const fs = process.platform === "linux" && hasEveryPermission() ? process.getBuiltinModule?.("node:fs") : undefined;
+  const groupBytes = fs === undefined ? Infinity : cgroupLimitBytes((path) => fs.readFileSync(path, "utf8"));
+  return Math.min(groupBytes, process.constrainedMemory?.() || Infinity, machineBytes || Infinity);
 }
 
 function engineLimitBytes(youngBytes: number): number | undefined {

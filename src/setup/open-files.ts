@@ -2,23 +2,18 @@
  * The process's limit on open files.
  * @module
  */
+import { hasEveryPermission } from "./runtime.ts";
 
-/** The module's name is in a variable, so that a bundler for browsers does not try to resolve the import. */
+/** A module's name is in a variable, so that a bundler for browsers does not try to resolve the import. */
 const fsModule: string = "node:fs";
+const childModule: string = "node:child_process";
 const LIMITS_FILE = "/proc/self/limits";
-
-interface DenoGlobal {
-  readonly permissions: { querySync(permission: { name: string }): { readonly state: string } };
-}
-
-interface DiagnosticReport {
-  readonly userLimits?: { readonly open_files?: { readonly soft?: unknown } };
-}
 
 /** The soft limit (`ulimit -n`), or `undefined` if there is none or the runtime does not reveal it. */
 export async function maxOpenFiles(): Promise<number | undefined> {
   try {
-    const limit = Number(process.platform === "linux" ? await fromProc() : fromReport());
+    if (process.platform === "win32" || !hasEveryPermission()) return undefined;
+    const limit = Number(await (process.platform === "linux" ? fromProc() : fromShell()));
     return Number.isSafeInteger(limit) && limit > 0 ? limit : undefined;
   } catch {
     // A sandbox may hide the limit. The node then runs with `maxClients` as given.
@@ -27,24 +22,16 @@ export async function maxOpenFiles(): Promise<number | undefined> {
 }
 
 async function fromProc(): Promise<unknown> {
-  // Deno would stop and prompt for the permission.
-  const deno = (globalThis as { Deno?: DenoGlobal }).Deno;
-  const needed = ["read", "write", "net", "env", "sys", "run", "ffi"];
-  if (needed.some((name) => deno !== undefined && deno.permissions.querySync({ name }).state !== "granted"))
-    return undefined;
   const fs: typeof import("node:fs") = await import(/* webpackIgnore: true */ /* @vite-ignore */ fsModule);
   return /^Max open files\s+(\d+)/m.exec(fs.readFileSync(LIMITS_FILE, "utf8"))?.[1];
 }
 
-function fromReport(): unknown {
-  if ("Deno" in globalThis || process.report === undefined) return undefined;
-  // Otherwise the report looks up the name of every open socket, which blocks.
-  const report = process.report as typeof process.report & { excludeNetwork?: boolean | undefined };
-  const before = report.excludeNetwork;
-  report.excludeNetwork = true;
-  try {
-    return (report.getReport() as DiagnosticReport).userLimits?.open_files?.soft;
-  } finally {
-    report.excludeNetwork = before ?? false;
-  }
+/** A child inherits the limit. `process.report` has it too, but can block for seconds. */
+async function fromShell(): Promise<unknown> {
+  const { execFile }: typeof import("node:child_process") = await import(
+    /* webpackIgnore: true */ /* @vite-ignore */ childModule
+  );
+  return new Promise((resolve) =>
+    execFile("/bin/sh", ["-c", "ulimit -n"], { timeout: 1000 }, (_, text) => resolve(text)),
+  );
 }

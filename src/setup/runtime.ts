@@ -39,3 +39,14 @@ function isOlder(version: string, than: string): boolean {
   const differences = version.split(".", 3).map((part, index) => Number.parseInt(part, 10) - needed[index]!);
   return (differences.find((difference) => difference !== 0) ?? 0) < 0;
 }
+
+interface DenoGlobal {
+  readonly permissions: { querySync(permission: { name: string }): { readonly state: string } };
+}
+
+/** Otherwise Deno stops and prompts when `/proc` or `/sys` is read. */
+export function hasEveryPermission(): boolean {
+  const deno = (globalThis as { Deno?: DenoGlobal }).Deno;
+  const needed = ["read", "write", "net", "env", "sys", "run", "ffi"];
+  return deno === undefined || needed.every((name) => deno.permissions.querySync({ name }).state === "granted");
+}
