@@ -3,6 +3,7 @@
  * and then renamed.
  * @module
  */
+
 import { existsSync } from "node:fs";
 import {
   access,
@@ -10,6 +11,7 @@ import {
   chown,
   constants,
   copyFile,
+  lchown,
   lstat,
   open,
   readdir,
@@ -25,6 +27,9 @@ import { ViewstampError } from "../protocol/errors.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import type { ClusterId, Member } from "../protocol/view.ts";
 import { systemEnvironment } from "../setup/environment.ts";
+import { retrying } from "../storage/exhaustion.ts";
+import { isOpenElsewhere } from "../storage/file/calls.ts";
+import { userOf } from "../storage/file/user.ts";
 import { fileStorage } from "../storage/file.ts";
 import { firstBeside, newBeside } from "../storage/names.ts";
 import { done, got } from "./promisify.ts";
@@ -174,7 +179,8 @@ async function inherit(directory: string, old: string): Promise<void> {
   await chmod(directory, mode & 0o777);
   // Only root can give files away.
   if (process.getuid?.() !== 0) return;
-  for (const name of await readdir(directory)) await chown(join(directory, name), uid, gid);
+  const user = userOf(old);
+  for (const name of await readdir(directory)) await lchown(join(directory, name), user.uid, user.gid);
   await chown(directory, uid, gid);
 }
 
@@ -253,7 +259,17 @@ async function renameDirectory(from: string, to: string, renamed: () => void = (
     await rmdir(to).catch((error: { code?: string }) => {
       if (error.code !== "ENOENT") throw error;
     });
-    await rename(from, to);
+    await done((ended) =>
+      retrying(
+        isOpenElsewhere,
+        (tried) =>
+          rename(from, to).then(
+            () => tried(undefined, undefined),
+            (error) => tried(error, undefined),
+          ),
+        ended,
+      ),
+    );
     renamed();
   } catch (error) {
     const { code, path = to } = error as NodeJS.ErrnoException;

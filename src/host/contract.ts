@@ -17,6 +17,10 @@ export interface NodeSettings {
   /** An absolute path. */
   readonly data: string;
   readonly dataWaitMs: number;
+  /** Whether another process may ask for the node. */
+  readonly shared: boolean;
+  /** Absent at a fresh start. */
+  readonly takeover?: Takeover | undefined;
   /** `undefined` for a single node. */
   readonly cluster: readonly GivenAddress[] | undefined;
   readonly id: string | undefined;
@@ -40,6 +44,18 @@ export interface NodeSettings {
   };
 }
 
+/** How a node's port is protected. */
+export interface Guard {
+  /** Hashes of the secrets. Empty if they are not known, as of release 0.5.0. */
+  readonly secrets: readonly string[];
+  readonly allowAnonymous: boolean;
+}
+
+export interface Takeover {
+  /** The last that this process has seen on the node. */
+  readonly guard: Guard | undefined;
+}
+
 export interface NodeAddress {
   readonly id: string;
   /** Where the node listens, if it has a port. */
@@ -57,6 +73,8 @@ export interface RunningNode extends NodeAddress {
   /** Connects without a socket. */
   dial(handler: ConnectionHandler): Connection;
   status(): Promise<NodeStatus>;
+  /** From now on the node is not handed to another process, because a handle without `shared` depends on it. */
+  pin(): void;
   stop(): Promise<void>;
 }
 
@@ -65,6 +83,8 @@ export interface ThreadStart {
   /** The release that started the thread. A bundle may find the files of another one. */
   readonly viewstampRelease: string;
   readonly settings: NodeSettings;
+  /** The scope of the kernel's lock, which the parent holds for this thread. */
+  readonly kernelScope: string | undefined;
   readonly tls: TlsOptions | undefined;
   /** Carries `ToThread` and `FromThread`. The worker's own port cannot, because watch modes and preloads post on it. */
   readonly port: MessagePort;
@@ -76,11 +96,12 @@ export type ToThread =
   | ChannelMessage
   | { readonly type: "tls"; readonly tls: TlsOptions }
   | { readonly type: "askStatus"; readonly xid: number }
+  | { readonly type: "pin" }
   | { readonly type: "stop" };
 
 export type FromThread =
   | ChannelMessage
-  /** All code has loaded. Until then the directory is untouched, and the main thread can take over. */
+  /** All code has loaded. Until then the data is untouched, and the main thread can take over. */
   | { readonly type: "loaded" }
   | { readonly type: "unusable"; readonly reason: string }
   | { readonly type: "started"; readonly address: NodeAddress }

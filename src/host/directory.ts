@@ -2,17 +2,24 @@
  * Opens a data directory before its node starts, because the data decides which node that is.
  * @module
  */
-import { readdir, writeFile } from "node:fs/promises";
+
+import { mkdirSync } from "node:fs";
+import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { assert, hasCode, ViewstampError } from "../protocol/errors.ts";
 import type { DurableState, Storage } from "../protocol/storage.ts";
 import type { View } from "../protocol/view.ts";
 import { systemClock, wait } from "../setup/clock.ts";
-import { FILE_MODE } from "../storage/file/calls.ts";
+import { retrying } from "../storage/exhaustion.ts";
+import { leftByRecovery, unusable } from "../storage/file/advice.ts";
+import { DIRECTORY_MODE, isOpenElsewhere } from "../storage/file/calls.ts";
+import type { KernelLock } from "../storage/file/kernel-lock.ts";
+import { claimDirectory } from "../storage/file/lock.ts";
+import { createSmallFile } from "../storage/file/user.ts";
 
 const RETRY_MS = 100;
 const SHARING = "To use one directory from several processes, pass shared: true to open";
-const OF_NEW_DIRECTORY = /^((lock|log|mark|snapshot|local)-\d+.*|lost\+found)$/;
+const OF_NEW_DIRECTORY = /^((lock|owner|log|mark|snapshot|local)-\d+.*|lost\+found)$/;
 
 export class Directory {
   readonly #storage: Storage;
@@ -32,21 +39,8 @@ export class Directory {
   }
 
   /** @throws {ViewstampError} `DataInUse` after `waitMs`, `StorageFailed` */
-  async open(waitMs: number, warn: (text: string) => void): Promise<void> {
-    const text = `${this.#storage.place} is in use; waiting up to ${waitMs} ms (dataWaitMs) for the other process to leave. ${SHARING}`;
-    const began = systemClock.now();
-    let hasWarned = false;
-    for (;;) {
-      try {
-        return await this.#openOnce();
-      } catch (error) {
-        if (!hasCode(error, "DataInUse")) throw error;
-        if (systemClock.now() - began >= waitMs) throw withAdviceToShare(error as ViewstampError);
-        if (!hasWarned) warn(text);
-        hasWarned = true;
-      }
-      await wait(RETRY_MS);
-    }
+  open(waitMs: number, warn: (text: string) => void): Promise<void> {
+    return onceFree(`${this.#storage.place}`, waitMs, warn, () => this.#openOnce());
   }
 
   /** Stores a newer view. That is one record, so a crash leaves the old view or the new one. */
@@ -74,6 +68,7 @@ export class Directory {
         this.#onLoss = failed;
         void Promise.resolve().then(() => done(this.#loss, this.#loss === undefined ? state : undefined));
       },
+      mayAnswer: storage.mayAnswer.bind(storage),
       write: storage.write.bind(storage),
       recordResult: storage.recordResult.bind(storage),
       writeSnapshot: storage.writeSnapshot.bind(storage),
@@ -98,6 +93,47 @@ export class Directory {
   }
 }
 
+/**
+ * Takes the kernel's lock for a node's thread, so that only the winner of a directory starts one.
+ * @throws {ViewstampError} `DataInUse` after `waitMs`, `StorageFailed`
+ */
+export function claim(directory: string, waitMs: number, warn: (text: string) => void): Promise<KernelLock> {
+  const once = (): Promise<KernelLock> =>
+    new Promise<KernelLock>((resolve, reject) => {
+      const left = leftByRecovery(directory);
+      if (left !== undefined) throw new ViewstampError("StorageFailed", left);
+      mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE });
+      retrying<KernelLock>(
+        isOpenElsewhere,
+        (done) => claimDirectory(directory, done),
+        (error, lock) => (lock ? resolve(lock) : reject(error)),
+      );
+    }).catch((error) => {
+      throw error instanceof ViewstampError ? error : unusable(directory, error);
+    });
+  return onceFree(directory, waitMs, warn, once);
+}
+
+async function onceFree<T>(
+  directory: string,
+  waitMs: number,
+  warn: (text: string) => void,
+  attempt: () => Promise<T>,
+): Promise<T> {
+  const text = `${directory} is in use; waiting up to ${waitMs} ms (dataWaitMs) for the other process to leave. ${SHARING}`;
+  const began = systemClock.now();
+  for (let isFirst = true; ; isFirst = false) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!hasCode(error, "DataInUse")) throw error;
+      if (systemClock.now() - began >= waitMs) throw withAdviceToShare(error as ViewstampError);
+      if (isFirst) warn(text);
+    }
+    await wait(RETRY_MS);
+  }
+}
+
 /** The storage advises another directory, which would split an application's data. */
 function withAdviceToShare({ code, data }: ViewstampError): ViewstampError {
   const { directory, holder = "another process" } = data as { directory: string; holder?: string };
@@ -108,7 +144,7 @@ function withAdviceToShare({ code, data }: ViewstampError): ViewstampError {
 export async function hideFromGit(directory: string): Promise<void> {
   try {
     if ((await readdir(directory)).every((name) => OF_NEW_DIRECTORY.test(name)))
-      await writeFile(join(directory, ".gitignore"), "*\n", { flag: "wx", mode: FILE_MODE });
+      createSmallFile(join(directory, ".gitignore"), () => "*\n");
   } catch {
     // The node works without the file, and reports a failing disk itself.
   }

@@ -2,14 +2,16 @@
  * The handle on a directory: of the process that has it alone, or of one that shares it.
  * @module
  */
+
 import type { App } from "../app/app.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { CORE_DEFAULTS } from "../protocol/options.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { type AppOptions, type DirectoryNode, startApp } from "../setup/app-client.ts";
 import type { AppNode } from "../setup/open-options.ts";
-import type { NodeSettings, RunningNode } from "./contract.ts";
+import type { NodeSettings, RunningNode, Takeover } from "./contract.ts";
 import { waitForDrainingCopies } from "./leaving.ts";
+import { offerOf } from "./offer.ts";
 import { credentialFrom, routesOf } from "./reach.ts";
 import { noteSession } from "./session-notes.ts";
 import type { NodeShare } from "./shared-nodes.ts";
@@ -21,7 +23,7 @@ export interface HandleSetup {
   readonly settings: NodeSettings;
   readonly client: AppOptions & { readonly transport: Transport };
   /** Starts the node, or shares the one that this process has. `undefined` if this process is only a client. */
-  readonly take: (dataWaitMs: number) => Promise<NodeShare | undefined>;
+  readonly take: (dataWaitMs: number, takeover?: Takeover) => Promise<NodeShare | undefined>;
   readonly warn: (text: string) => void;
 }
 
@@ -30,6 +32,7 @@ export async function openAlone({ settings, client: given, take }: HandleSetup):
   const share = await take(settings.dataWaitMs);
   if (share === undefined) return undefined;
   const { node } = share;
+  node.pin();
   const client = { ...given, ...routesOf(node, cluster, node.dial, given.transport) };
   const app = await startOn(data, cluster, client, {
     clusterId: cluster && node.clusterId,
@@ -43,7 +46,12 @@ export async function openAlone({ settings, client: given, take }: HandleSetup):
 
 export async function openShared({ settings, client: given, take, warn }: HandleSetup): Promise<Handle | undefined> {
   const { data } = settings;
-  const sharing = new Sharing({ directory: data, take: () => take(0), warn });
+  const sharing = new Sharing({
+    directory: data,
+    offer: offerOf(settings),
+    take: (takeover) => take(0, takeover),
+    warn,
+  });
   const role = await sharing.join(settings.dataWaitMs);
   if (role === undefined) return undefined;
   const address = role.kind === "client" ? role.contact.about : role.share.node;

@@ -2,10 +2,12 @@
  * What a node does for the processes of its directory: it accepts their connections, and ends the sessions of dead ones.
  * @module
  */
+
 import { readdir } from "node:fs/promises";
 import process from "node:process";
 import { appCredential } from "../auth/app-credential.ts";
 import { parseSecrets } from "../auth/secrets.ts";
+import type { Connection } from "../protocol/transport.ts";
 import type { Replica } from "../replica/replica.ts";
 import { systemClock } from "../setup/clock.ts";
 import type { LockName } from "../storage/file/lock.ts";
@@ -13,7 +15,7 @@ import type { Accept } from "./channel.ts";
 import type { NodeAddress, NodeSettings } from "./contract.ts";
 import { dashboardService } from "./dashboard-requests.ts";
 import { LocalListener } from "./local-socket.ts";
-import type { About } from "./reach.ts";
+import { type About, HAND_OVER } from "./reach.ts";
 import { endAbandonedSessions } from "./session-notes.ts";
 
 const SCAN_MS = 500;
@@ -22,6 +24,7 @@ export interface LocalServiceOptions {
   readonly settings: NodeSettings;
   readonly lock: LockName;
   readonly address: NodeAddress;
+  readonly terms: () => Pick<About, "guard" | "offer" | "shared">;
   readonly replica: Replica;
   readonly maxClients: number;
   /** Resolves when the node first serves as the primary. */
@@ -57,23 +60,35 @@ export async function serveDirectory(options: LocalServiceOptions): Promise<() =
   };
 }
 
-function aboutService({ settings, address, replica }: LocalServiceOptions): Accept {
+function aboutService({ settings, address, terms, replica }: LocalServiceOptions): Accept {
   const { secret } = settings.replica;
   const describe = async (): Promise<About> => ({
     ...address,
+    ...terms(),
     // A new directory gets its cluster after the node has started.
     clusterId: address.clusterId || (await replica.status()).clusterId || undefined,
     cluster: settings.cluster,
     uid: process.getuid?.(),
     credential: secret === undefined ? undefined : await appCredential(parseSecrets(secret)[0], systemClock.wallNow()),
   });
+  const contacts = new Set<Connection>();
+  let successor: Connection | undefined;
+  const send = (connection: Connection, text: string): void => connection.send(new TextEncoder().encode(text));
   return (connection) => ({
-    opened: () =>
-      void describe().then(
-        (about) => connection.send(new TextEncoder().encode(JSON.stringify(about))),
+    opened() {
+      contacts.add(connection);
+      if (successor !== undefined) send(connection, HAND_OVER);
+      describe().then(
+        (about) => send(connection, JSON.stringify(about)),
         () => connection.close("the node could not describe itself"),
-      ),
-    received: () => {},
-    closed: () => {},
+      );
+    },
+    received(frame) {
+      if (new TextDecoder().decode(frame) !== HAND_OVER || !terms().shared || successor !== undefined) return;
+      successor = connection;
+      for (const other of contacts) if (other !== successor) send(other, HAND_OVER);
+      void replica.stop();
+    },
+    closed: () => void contacts.delete(connection),
   });
 }

@@ -10,20 +10,22 @@
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
-import { closeSync, existsSync, openSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, openSync, rmSync } from "node:fs";
 import { readdir, unlink } from "node:fs/promises";
 import { createServer, type Server, Socket } from "node:net";
 import { basename, dirname, join } from "node:path";
 import process from "node:process";
 import type { Connection, ConnectionHandler } from "../protocol/transport.ts";
 import { systemClock } from "../setup/clock.ts";
-import { FILE_MODE } from "../storage/file/calls.ts";
 import { currentLock, type LockName } from "../storage/file/lock.ts";
 import { ownSocketScope } from "../storage/file/owner.ts";
+import { createSmallFile, giveToUser } from "../storage/file/user.ts";
 import type { Accept } from "./channel.ts";
 import { SocketConnection } from "./socket-connection.ts";
 
 const GREETING_MS = 3000;
+/** A younger lock's owner may not be listening yet. A lock's number is the time at which it was taken. */
+const STARTED_MS = 1000;
 /** A hanging disk must not keep the node from stopping. */
 const CLEAN_UP_MS = 1000;
 /** A further connection replaces the oldest that has proved nothing. */
@@ -39,6 +41,10 @@ function outerAddress(lock: LockName): string {
   const name = `viewstamp-${digest(lock, "socket")}`;
   if (process.platform === "linux") return `\0${name}`;
   return process.platform === "win32" ? `\\\\.\\pipe\\${name}` : `/tmp/${name}`;
+}
+
+function isFile(address: string): boolean {
+  return address.startsWith("/");
 }
 
 function fileOf(directory: string, { number }: LockName, suffix: string): string {
@@ -71,7 +77,7 @@ export function dialDirectory(directory: string, service: string, handler: Conne
   };
   const answer = (frame: Uint8Array): void => {
     proof = proofOf(directory, lock, new TextDecoder().decode(frame));
-    writeFileSync(proof, "", { flag: "wx", mode: FILE_MODE });
+    createSmallFile(proof);
     connection.greet(service);
   };
   // Anyone can listen at a dead owner's address, and its successor removes the proofs that were made for it.
@@ -97,9 +103,17 @@ export function dialDirectory(directory: string, service: string, handler: Conne
     if (current === undefined) throw new Error("no process has the directory open");
     if (current.owner.sockets === undefined) throw new Error("it runs a release before 0.5.0");
     lock = current;
-    if (current.owner.sockets === ownSocketScope()) return socket.connect({ path: outerAddress(lock) });
     const wanted = fileOf(directory, lock, "wanted");
-    if (!existsSync(wanted)) writeFileSync(wanted, "", { flag: "wx", mode: FILE_MODE });
+    const askForSocket = (): void => void (existsSync(wanted) || createSmallFile(wanted));
+    const { sockets } = current.owner;
+    // Without `/proc` the scope is a host name, which containers can share. A refusal then shows another network.
+    const isGuess = process.platform === "linux" && !sockets.startsWith("net:");
+    if (sockets === ownSocketScope() && !(isGuess && existsSync(wanted))) {
+      if (isGuess && systemClock.wallNow() - lock.number > STARTED_MS)
+        socket.once("error", () => attempt(askForSocket));
+      return socket.connect({ path: outerAddress(lock) });
+    }
+    askForSocket();
     return socket.connect({ path: shortened(fileOf(directory, lock, "socket"), socket) });
   });
   return connection;
@@ -126,15 +140,22 @@ export class LocalListener {
 
   async start(): Promise<void> {
     const { lock } = this.#options;
-    await this.#listen("outer", () => outerAddress(lock));
+    await this.#listen("outer", outerAddress(lock));
     await this.#removeFilesThrough(lock.number - 1);
   }
 
-  /** Opens the socket inside the directory if one of its files, which have these names, asks for that. */
+  /**
+   * Opens the socket inside the directory if one of its files, which have these names, asks for that. Also replaces a
+   * socket whose file was deleted, as by a cleaner of `/tmp`.
+   */
   async answerRequest(names: readonly string[]): Promise<void> {
     const { directory, lock } = this.#options;
-    if (this.#servers.has("inner") || !names.includes(fileOf("", lock, "wanted"))) return;
-    await this.#listen("inner", (server) => shortened(fileOf(directory, lock, "socket"), server));
+    const paths = { outer: outerAddress(lock), inner: fileOf(directory, lock, "socket") };
+    const due = [...this.#servers].flatMap(([which, { listening }]) =>
+      listening && isFile(paths[which]) && !existsSync(paths[which]) ? [which] : [],
+    );
+    if (!this.#servers.has("inner") && names.includes(fileOf("", lock, "wanted"))) due.push("inner");
+    await Promise.all(due.map((which) => this.#listen(which, paths[which])));
   }
 
   async close(): Promise<void> {
@@ -147,13 +168,14 @@ export class LocalListener {
   }
 
   /** A node that cannot listen still serves its own process. */
-  async #listen(which: "outer" | "inner", address: (server: Server) => string): Promise<void> {
+  async #listen(which: "outer" | "inner", path: string): Promise<void> {
     const { directory, warn } = this.#options;
     const server = createServer((socket) => this.#greet(socket));
+    this.#servers.get(which)?.close();
     this.#servers.set(which, server);
     await new Promise<void>((resolve, reject) => {
       // Without `exclusive`, a worker of `node:cluster` would have its primary listen.
-      server.on("error", reject).listen({ path: address(server), exclusive: true }, resolve);
+      server.on("error", reject).listen({ path: shortened(path, server), exclusive: true }, resolve);
     }).catch((error: NodeJS.ErrnoException) => {
       const who = which === "outer" ? "other processes" : "other containers";
       const why = `it cannot open a local socket (${error.code ?? error.name})`;
@@ -161,6 +183,7 @@ export class LocalListener {
         `${who} cannot reach this node by ${directory}, because ${why}: if they need to, give it a port with listen`,
       );
     });
+    if (server.listening && isFile(path)) giveToUser(directory, path);
   }
 
   #greet(socket: Socket): void {

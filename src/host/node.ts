@@ -15,8 +15,10 @@ import { fileStorage } from "../storage/file.ts";
 import type { Accept } from "./channel.ts";
 import type { NodeSettings, RunningNode } from "./contract.ts";
 import { Directory, hideFromGit } from "./directory.ts";
-import { serveDirectory } from "./local-service.ts";
+import { guardedStart, recordGuard } from "./guard.ts";
+import { type LocalServiceOptions, serveDirectory } from "./local-service.ts";
 import { builtInMachines } from "./machines.ts";
+import { offerOf } from "./offer.ts";
 import { NO_ADDRESS, placementOf } from "./placement.ts";
 import { dropNotesBeyond } from "./session-notes.ts";
 
@@ -46,7 +48,8 @@ export async function startNode(settings: NodeSettings, parts: NodeParts): Promi
   try {
     const lock = ownLock(data);
     assert(lock !== undefined, "an open directory is locked");
-    const placement = placementOf(settings, directory.state);
+    const { guard, listen } = guardedStart(settings, warn);
+    const placement = placementOf({ ...settings, listen }, directory.state);
     if (placement === undefined) return void (await directory.close());
     const { renaming, ...addresses } = placement;
     const hasPort = placement.listen !== NO_ADDRESS;
@@ -66,6 +69,7 @@ export async function startNode(settings: NodeSettings, parts: NodeParts): Promi
     const setup = setupOf(options, host);
     const { identity } = directory.state;
     if (identity === undefined) await hideFromGit(data);
+    recordGuard(data, guard);
     await dropNotesBeyond(data, directory.state);
     if (renaming !== undefined) await directory.adopt(renaming);
     const http = hasPort ? (await import("../http/app.ts")).httpRoutes : undefined;
@@ -77,13 +81,19 @@ export async function startNode(settings: NodeSettings, parts: NodeParts): Promi
       advertised: setup.advertise ?? replica.url,
     };
     const { maxClients } = setup.limits;
-    const endService = await serveDirectory({ settings, lock, address, replica, maxClients, active, warn });
+    const offer = offerOf({ ...settings, listen, machines });
+    let { shared } = settings;
+    const terms: LocalServiceOptions["terms"] = () => ({ guard, offer, shared });
+    const endService = await serveDirectory({ settings, lock, address, terms, replica, maxClients, active, warn });
     const stopped = replica.stopped.finally(endService);
     return {
       ...address,
       stopped,
       accept: (connection) => replica.accept(connection),
       status: () => replica.status(),
+      pin() {
+        shared = false;
+      },
       stop: async () => void (await Promise.all([replica.stop(), stopped])),
     };
   } catch (error) {

@@ -9,10 +9,10 @@ import { invalidOption } from "../protocol/option-checks.ts";
 import { APP_OPTION_NAMES, type AppOptions, startApp } from "../setup/app-client.ts";
 import type { OpenOptions } from "../setup/open-options.ts";
 import { watchReloads } from "./advice.ts";
-import type { NodeSettings } from "./contract.ts";
+import type { NodeSettings, Takeover } from "./contract.ts";
 import { type Handle, openAlone, openShared } from "./handles.ts";
 import { startOwnNode } from "./own-node.ts";
-import { mayHoldData } from "./reach.ts";
+import { mayHoldData, requireData } from "./reach.ts";
 import { reporterOf } from "./reporter.ts";
 import { completed, nodeSettingsOf, picked, SOCKET_NAMES } from "./settings.ts";
 import { type NodeShare, shareNode } from "./shared-nodes.ts";
@@ -38,9 +38,11 @@ async function openCompleted(options: OpenOptions): Promise<Handle> {
   if (options.data === undefined) return openClient(client);
   calledMachines(options.machines ?? []);
   const settings = nodeSettingsOf(options);
+  if (options.create === false && mayBeNode(settings))
+    requireData(settings.data, "create: false (VIEWSTAMP_NO_CREATE)");
   const warn = (text: string): void => reporterOf(options.observer)({ event: "warning", text });
-  const take = (dataWaitMs: number): Promise<NodeShare | undefined> =>
-    shareNode(settings, () => startOwnNode({ ...settings, dataWaitMs }, options, transport));
+  const take = (dataWaitMs: number, takeover?: Takeover): Promise<NodeShare | undefined> =>
+    shareNode(settings, () => startOwnNode({ ...settings, dataWaitMs, takeover }, options, transport));
   const openDirectory = options.shared === true ? openShared : openAlone;
   const handle = mayBeNode(settings) ? await openDirectory({ settings, client, take, warn }) : undefined;
   if (handle !== undefined) return handle;

@@ -54,7 +54,7 @@ function alone({ data, id: givenId, listen }: Given, stored: Stored): Placement 
     );
   }
   const id = givenId ?? single?.id ?? SINGLE_ID;
-  const url = listen === undefined ? NO_ADDRESS : listenAddress(listen, "ws://127.0.0.1");
+  const url = listen === undefined ? NO_ADDRESS : listenAddress(listen);
   return { id, cluster: { [id]: url }, listen: url, renaming: renamed(stored, id, url) };
 }
 
@@ -88,7 +88,7 @@ function namedNodes({ cluster = [] }: Given): Map<string, string> {
   );
 }
 
-function listenAddress(listen: string | number, own: string): string {
+export function listenAddress(listen: string | number, own = "ws://127.0.0.1"): string {
   return typeof listen === "string" ? listen : own.replace(/^(.*?\/\/[^/]*?)(:\d+)?(?=\/|$)/, `$1:${listen}`);
 }
 

@@ -2,20 +2,25 @@
  * Finds the running node of a directory, and gives a client its way there.
  * @module
  */
+
 import { readdirSync } from "node:fs";
 import { canonicalUrl } from "../client/connection/cluster-list.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { Connection, ConnectionHandler, Transport } from "../protocol/transport.ts";
 import { systemClock, wait } from "../setup/clock.ts";
+import { leftByRecovery } from "../storage/file/advice.ts";
 import { currentLock } from "../storage/file/lock.ts";
 import { nameOf } from "../storage/file/owner.ts";
 import { areUntouched } from "../storage/names.ts";
-import type { NodeAddress, NodeSettings } from "./contract.ts";
+import type { Guard, NodeAddress, NodeSettings } from "./contract.ts";
 import { dialDirectory } from "./local-socket.ts";
+import type { Offer } from "./offer.ts";
 
 /** Long enough for a node to open its socket for another container. */
 export const REACH_MS = 2000;
 export const RETRY_MS = 25;
+/** A process asks for the node with this frame, and the owner passes it on to the others. Release 0.5.0 needs JSON. */
+export const HAND_OVER = '"hand over"';
 
 /** What a node tells the processes of its directory, as JSON. Other releases read it, so fields may only be added. */
 export interface About extends NodeAddress, Pick<NodeSettings, "cluster"> {
@@ -23,13 +28,27 @@ export interface About extends NodeAddress, Pick<NodeSettings, "cluster"> {
   readonly uid: number | undefined;
   /** With every right, if the node has a secret. */
   readonly credential: string | undefined;
+  /** What a takeover must keep. It may be that of an earlier owner. */
+  readonly guard?: Guard | undefined;
+  /** Absent in release 0.5.0. */
+  readonly offer?: Offer;
+  /** Whether the owner hands the node over on request. */
+  readonly shared?: boolean;
 }
 
 /** An idle connection to the node. It lasts while the node's process is paused, and ends when that process does. */
 export interface Contact {
+  readonly kind: "contact";
   readonly about: About;
-  readonly ended: Promise<void>;
+  /** `promised`: the owner has left so that another process can have the node. */
+  readonly ended: Promise<"vacant" | "promised">;
+  askForNode(): void;
   close(): void;
+}
+
+export interface Unreachable {
+  readonly kind: "unreachable";
+  readonly reason: string;
 }
 
 export interface Routes {
@@ -42,10 +61,12 @@ export interface Reached extends Routes {
   readonly credential: (() => Promise<string>) | undefined;
 }
 
-/** Makes one attempt. A string says why it failed. */
-export function contactNode(directory: string): Promise<Contact | string> {
+/** Makes one attempt. */
+export function contactNode(directory: string): Promise<Contact | Unreachable> {
   return new Promise((resolve) => {
-    const ended: Promise<void> = new Promise((end) => {
+    const ended: Contact["ended"] = new Promise((end) => {
+      let ending: Awaited<Contact["ended"]> = "vacant";
+      const askForNode = (): void => connection.send(new TextEncoder().encode(HAND_OVER));
       const close = (): void => connection.close("it did not describe itself", true);
       let timer: { cancel(): void } | undefined;
       const connection = dialDirectory(directory, "about", {
@@ -54,12 +75,14 @@ export function contactNode(directory: string): Promise<Contact | string> {
         },
         received(frame) {
           timer?.cancel();
-          resolve({ about: JSON.parse(new TextDecoder().decode(frame)), ended, close });
+          const text = new TextDecoder().decode(frame);
+          if (text === HAND_OVER) ending = "promised";
+          else resolve({ kind: "contact", about: JSON.parse(text), ended, askForNode, close });
         },
         closed({ reason }) {
           timer?.cancel();
-          resolve(reason);
-          end();
+          resolve({ kind: "unreachable", reason });
+          end(ending);
         },
       });
     });
@@ -74,14 +97,14 @@ export async function reachNode(directory: string, network: Transport): Promise<
   const end = systemClock.now() + REACH_MS;
   for (;;) {
     const contact = await contactNode(directory);
-    if (typeof contact !== "string") {
+    if (contact.kind === "contact") {
       contact.close();
       const { about } = contact;
       const routes = routesOf(about, about.cluster, (handler) => dialDirectory(directory, "client", handler), network);
       return { ...routes, about, credential: credentialFrom(directory, about) };
     }
     if (lockOf(directory) === undefined || systemClock.now() >= end)
-      throw new ViewstampError("NoQuorum", unreachableText(directory, contact), { data: { directory } });
+      throw new ViewstampError("NoQuorum", unreachableText(directory, contact.reason), { data: { directory } });
     await wait(RETRY_MS);
   }
 }
@@ -104,6 +127,13 @@ export function mayHoldData(directory: string): boolean {
   }
 }
 
+/** @throws {ViewstampError} `StorageFailed` */
+export function requireData(directory: string, option: string): void {
+  if (mayHoldData(directory)) return;
+  const text = `${directory} holds no node's data. Check the path, and that its volume is mounted. For a first start or a replaced member, leave out ${option}`;
+  throw new ViewstampError("StorageFailed", leftByRecovery(directory) ?? text, { data: { directory } });
+}
+
 export function unreachableText(directory: string, reason: string): string {
   const lock = lockOf(directory);
   if (lock === undefined) return `no node can be reached by ${directory}: ${reason}`;
@@ -119,7 +149,7 @@ export function credentialFrom(directory: string, about: About): Reached["creden
   let last = about.credential;
   return async () => {
     const contact = await contactNode(directory);
-    if (typeof contact === "string") return last;
+    if (contact.kind === "unreachable") return last;
     contact.close();
     last = contact.about.credential ?? last;
     return last;

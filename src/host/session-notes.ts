@@ -3,7 +3,7 @@
  * the kernel shows that process gone. Without a readable note a session expires by its TTL, so disk errors are ignored.
  * @module
  */
-import { closeSync, openSync, unlinkSync, writeSync } from "node:fs";
+import { unlinkSync } from "node:fs";
 import { readdir, readFile, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import type { SessionChange } from "../client/contract.ts";
@@ -11,8 +11,8 @@ import { parseSessionId } from "../protocol/session.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 import type { Replica } from "../replica/replica.ts";
-import { FILE_MODE } from "../storage/file/calls.ts";
 import { isProcessGone, originOf, ownerIn, placeOf, thisProcess } from "../storage/file/owner.ts";
+import { createSmallFile } from "../storage/file/user.ts";
 
 const PREFIX = "session-";
 
@@ -21,12 +21,7 @@ export function noteSession(directory: string, change: SessionChange): void {
   try {
     if (change.type === "lost") return unlinkSync(join(directory, PREFIX + change.id));
     const path = join(directory, PREFIX + change.session.id);
-    const descriptor = openSync(path, "wx", FILE_MODE);
-    try {
-      writeSync(descriptor, JSON.stringify({ ...thisProcess(), place: placeOf(path) }));
-    } finally {
-      closeSync(descriptor);
-    }
+    createSmallFile(path, () => JSON.stringify({ ...thisProcess(), place: placeOf(path) }));
   } catch {
     // The session falls back on its TTL.
   }

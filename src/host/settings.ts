@@ -31,7 +31,7 @@ const NODE_HEAP_SHARE = 1 / 2;
 const TEXT_NAMES = ["data", "id", "listen", "advertise"] as const;
 const NUMBER_NAMES = [...CORE_NAMES, "maxClients", "idleTimeoutMs", "dataWaitMs"] as const;
 export const SOCKET_NAMES = ["tls", "origins", "server", "idleTimeoutMs"] as const;
-const OTHER_NAMES = ["machinesUrl", "allowAnonymous", "observer", "shared"];
+const OTHER_NAMES = ["machinesUrl", "allowAnonymous", "observer", "shared", "create"];
 
 /** @throws {ViewstampError} `InvalidOptions` */
 export async function completed(given: OpenOptions): Promise<OpenOptions> {
@@ -48,11 +48,12 @@ export async function completed(given: OpenOptions): Promise<OpenOptions> {
     ...Object.fromEntries(NUMBER_NAMES.map((name) => [name, numberVariable(kebab(name))])),
     machinesUrl: variable("machine"),
     allowAnonymous: booleanVariable("allow-anonymous"),
+    create: !booleanVariable("no-create"),
     origins: variable("origins")?.match(/[^\s,;"']+/g) ?? [],
     tls: given.tls ?? (await tlsFromEnvironment()),
     ...picked(given, names),
   });
-  const { data, cluster, observer, shared = false } = options;
+  const { data, cluster, observer, create, shared = false } = options;
   if (data === undefined && cluster === undefined)
     throw invalidOption(
       "data",
@@ -61,6 +62,7 @@ export async function completed(given: OpenOptions): Promise<OpenOptions> {
     );
   checkOption(observer === undefined || typeof observer === "function", "observer", "a function", observer);
   checkOption(typeof shared === "boolean", "shared", "true or false", shared);
+  checkOption(typeof create === "boolean", "create", "true or false", create);
   return options;
 }
 
@@ -79,6 +81,7 @@ export function nodeSettingsOf(options: OpenOptions): NodeSettings {
   return {
     data: realPathOf(resolve(data)),
     dataWaitMs: checkNumber("dataWaitMs", options.dataWaitMs ?? DATA_WAIT_MS, 0, MAX_TIMEOUT_MS),
+    shared: options.shared === true,
     cluster,
     id,
     hostId: cluster === undefined || id !== undefined ? "" : hostIdIn(cluster),

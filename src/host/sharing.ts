@@ -1,16 +1,28 @@
 /**
  * A handle's part in a shared directory. It is the client of the process that runs the node, and competes for the
- * directory's lock when that process leaves. The lock alone decides, so nothing here bears on safety.
+ * directory's lock when that process leaves. The lock alone decides, so nothing here bears on exclusion.
  * @module
  */
+
 import process from "node:process";
 import { hasCode, ViewstampError } from "../protocol/errors.ts";
 import type { Connection, ConnectionHandler } from "../protocol/transport.ts";
 import { systemClock, wait } from "../setup/clock.ts";
 import { backoffMs } from "../util/backoff.ts";
-import type { RunningNode } from "./contract.ts";
+import type { Guard, RunningNode, Takeover } from "./contract.ts";
+import { UNKNOWN_GUARD } from "./guard.ts";
 import { dialDirectory } from "./local-socket.ts";
-import { type Contact, contactNode, lockOf, mayHoldData, REACH_MS, RETRY_MS, unreachableText } from "./reach.ts";
+import { compare, type Offer } from "./offer.ts";
+import {
+  type Contact,
+  contactNode,
+  lockOf,
+  mayHoldData,
+  REACH_MS,
+  RETRY_MS,
+  type Unreachable,
+  unreachableText,
+} from "./reach.ts";
 import { hasNode, type NodeShare } from "./shared-nodes.ts";
 
 /** After its node has failed, a process leaves the directory to the others for a time that doubles. */
@@ -19,6 +31,10 @@ const MAX_PAUSE_MS = 30_000;
 const MAX_RETRY_MS = 250;
 /** Processes that start together wait for the owner's start, which needs no message. */
 const QUIET_MS = 5000;
+/** How long a node that was handed over is left to the process that asked for it. */
+const HEAD_START_MS = 2000;
+/** `open` waits this long for a node that it has asked for, and then returns as a client. */
+const HAND_OVER_MS = 15_000;
 
 export type Role =
   | { readonly kind: "owner"; readonly share: NodeShare }
@@ -26,8 +42,9 @@ export type Role =
 
 export interface SharingOptions {
   readonly directory: string;
+  readonly offer: Offer;
   /** Starts the node, or fails at once with `DataInUse`. `undefined` if the directory holds no node of the cluster. */
-  readonly take: () => Promise<NodeShare | undefined>;
+  readonly take: (takeover: Takeover | undefined) => Promise<NodeShare | undefined>;
   readonly warn: (text: string) => void;
 }
 
@@ -40,6 +57,10 @@ export class Sharing {
   /** From when this process may take the node over. Infinite if it never can. */
   #eligibleAt = 0;
   #failures = 0;
+  /** Ruled out once a hand-over has failed, or this process's node twice in a row. It would move back and forth. */
+  #handOver: "possible" | "asked" | "ruled out" = "possible";
+  #guard: Guard | undefined;
+  readonly #saidNeeds: Set<string> = new Set();
   #isLeaving = false;
   #search: Promise<void> | undefined;
 
@@ -60,18 +81,26 @@ export class Sharing {
     let began: number | undefined;
     let hasWarned = false;
     for (;;) {
-      const found = await this.#attempt("open");
-      if (typeof found !== "string") return found && this.#enter(found);
+      // A process that has had to wait for an owner succeeds it.
+      const found = await this.#attempt(began === undefined ? "start" : "retry");
+      if (found?.kind !== "unreachable") return found && this.#afterHandOver(this.#enter(found));
       began ??= systemClock.now();
       const waitedMs = systemClock.now() - began;
       if (waitedMs >= Math.min(QUIET_MS, Math.max(waitMs, REACH_MS))) {
-        const text = unreachableText(directory, found);
+        const text = unreachableText(directory, found.reason);
         if (waitedMs >= waitMs) throw new ViewstampError("DataInUse", text, { data: { directory } });
         if (!hasWarned) warn(`${text}. Waiting up to ${waitMs} ms (dataWaitMs)`);
         hasWarned = true;
       }
       await wait(RETRY_MS);
     }
+  }
+
+  /** A server expects its port when `open` returns. */
+  async #afterHandOver(first: Role): Promise<Role> {
+    const deadline = systemClock.now() + HAND_OVER_MS;
+    while (this.#handOver === "asked" && systemClock.now() < deadline) await wait(RETRY_MS);
+    return this.#role ?? first;
   }
 
   /** Stops competing. If this process runs the node, the caller gets its share to release. */
@@ -114,12 +143,12 @@ export class Sharing {
     };
   }
 
-  /** A string says why the node did not answer. */
-  async #attempt(purpose: "open" | "takeover"): Promise<Role | string | undefined> {
+  async #attempt(purpose: "start" | "retry" | "takeover"): Promise<Role | Unreachable | undefined> {
     const { directory, take } = this.#options;
+    const isFresh = purpose === "start" && lockOf(directory)?.verdict !== "alive";
     const contact = await contactNode(directory);
     const mayTake = !this.#isLeaving && systemClock.now() >= this.#eligibleAt;
-    if (typeof contact === "string") {
+    if (contact.kind === "unreachable") {
       if (!mayTake || (lockOf(directory)?.verdict === "alive" && !hasNode(directory))) return contact;
     } else if (mayTake && hasNode(directory)) {
       // Another handle of this process runs the node, so both own it.
@@ -129,51 +158,76 @@ export class Sharing {
     if (purpose === "takeover" && !mayHoldData(directory))
       throw new ViewstampError("StorageFailed", "its data was moved or deleted. Put it back, or restart the process");
     try {
-      const share = await take();
+      const share = await take(isFresh ? undefined : { guard: this.#guard });
       return share && { kind: "owner", share };
     } catch (error) {
       // A node that is still in this process has refused the options. Otherwise another process was faster.
       if (hasCode(error, "DataInUse") && !hasNode(directory))
-        return typeof contact === "string" ? contact : "it is starting";
+        return contact.kind === "unreachable" ? contact : { kind: "unreachable", reason: "it is starting" };
       throw error;
     }
   }
 
   #enter(role: Role): Role {
     this.#role = role;
-    // The files of a node under `sudo` would lock the application out of its own directory.
+    // Another user's node should not come to run with the rights of a script under `sudo`.
     if (role.kind === "client" && process.getuid?.() === 0 && role.contact.about.uid !== 0) this.#eligibleAt = Infinity;
+    if (this.#handOver === "asked") this.#handOver = "possible";
+    if (role.kind === "client") this.#compareWith(role.contact);
     for (const proceed of this.#waiting) proceed();
     const enteredAt = systemClock.now();
-    void (role.kind === "owner" ? role.share.node.stopped : role.contact.ended).then(() => {
+    void (role.kind === "owner" ? role.share.node.stopped : role.contact.ended).then((ending) => {
       this.#role = undefined;
       if (systemClock.now() - enteredAt > MAX_PAUSE_MS) this.#failures = 0;
-      if (role.kind === "owner") this.#pause();
+      if (typeof ending === "object") this.#pause();
+      else if (ending !== "vacant") this.#eligibleAt = Math.max(this.#eligibleAt, systemClock.now() + HEAD_START_MS);
       this.#search = this.#searchAgain();
     });
     return role;
+  }
+
+  #compareWith({ about, askForNode }: Contact): void {
+    const { directory, offer, warn } = this.#options;
+    this.#guard = about.guard ?? (about.credential === undefined ? this.#guard : UNKNOWN_GUARD);
+    const mayAsk = this.#handOver === "possible" && this.#eligibleAt !== Infinity && !this.#isLeaving;
+    const { needs, obstacle = mayAsk ? undefined : "this process cannot run it" } = compare(offer, {
+      ...about,
+      guard: this.#guard,
+    });
+    if (obstacle === undefined) {
+      this.#handOver = "asked";
+      this.#eligibleAt = 0;
+      return askForNode();
+    }
+    const unsaid = needs.filter((need) => !this.#saidNeeds.has(need));
+    for (const need of unsaid) this.#saidNeeds.add(need);
+    if (unsaid.length > 0)
+      warn(
+        `the node of ${directory} runs in another process, without this one's ${unsaid.join(", ")}. It stays there, because ${obstacle}`,
+      );
   }
 
   async #searchAgain(): Promise<void> {
     for (let tries = 0; !this.#isLeaving; tries++) {
       const found = await this.#attempt("takeover").catch((error: Error) => this.#failed(error));
       if (found === undefined) this.#eligibleAt = Infinity;
-      else if (typeof found !== "string") return void this.#enter(found);
+      else if (found.kind !== "unreachable") return void this.#enter(found);
       await wait(Math.min(RETRY_MS + tries, MAX_RETRY_MS));
     }
   }
 
-  #failed(error: Error): string {
+  #failed(error: Error): Unreachable {
     const { directory, warn } = this.#options;
     const isFinal = hasCode(error, "WrongMachine") || hasCode(error, "InvalidOptions");
+    this.#pause();
     if (isFinal) this.#eligibleAt = Infinity;
-    else this.#pause();
     const next = isFinal ? "waits for one that can" : "will try again";
     warn(`this process cannot take over the node of ${directory}, and ${next}: ${error.message}`);
-    return error.message;
+    return { kind: "unreachable", reason: error.message };
   }
 
   #pause(): void {
+    if (this.#handOver === "asked" || this.#failures > 0) this.#handOver = "ruled out";
     this.#eligibleAt = systemClock.now() + backoffMs(FIRST_PAUSE_MS, this.#failures++, { maxMs: MAX_PAUSE_MS });
   }
 }

@@ -2,6 +2,7 @@
  * A node's thread, as the application's thread sees it.
  * @module
  */
+
 import process from "node:process";
 import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
 import type { TlsOptions } from "../../transports/websocket.ts";
@@ -12,9 +13,11 @@ import { CORE_DEFAULTS } from "../protocol/options.ts";
 import { VERSION } from "../protocol/release.ts";
 import type { ReplicaEvent } from "../replica/contract.ts";
 import { systemEnvironment } from "../setup/environment.ts";
+import type { KernelLock } from "../storage/file/kernel-lock.ts";
 import { removeLocksOfThread } from "../storage/file/lock.ts";
 import { Channel } from "./channel.ts";
 import type { FromThread, NodeSettings, RunningNode, ThreadStart, ToThread } from "./contract.ts";
+import { claim } from "./directory.ts";
 import { isNode, type ThreadFlags, threadFlags } from "./thread-flags.ts";
 
 const TLS_REFRESH_MS = 1000;
@@ -56,8 +59,12 @@ export function startThread(options: ThreadOptions): Promise<Start> {
 
 async function startWith(flags: ThreadFlags, options: ThreadOptions, replace?: Replace): Promise<Start> {
   const tls = options.tls?.();
+  const { data, dataWaitMs } = options.settings;
+  const deadline = systemEnvironment.now() + dataWaitMs;
+  const kernel = await claim(data, dataWaitMs, (text) => options.observer({ event: "warning", text }));
+  const settings = { ...options.settings, dataWaitMs: Math.max(0, Math.ceil(deadline - systemEnvironment.now())) };
   const { port1, port2 } = new MessageChannel();
-  const workerData: ThreadStart = { viewstampRelease: VERSION, settings: options.settings, tls, port: port2 };
+  const workerData: ThreadStart = { viewstampRelease: VERSION, settings, kernelScope: kernel.scope, tls, port: port2 };
   let worker: Worker;
   try {
     // A file could not be the entry under an inherited `--input-type`.
@@ -71,9 +78,10 @@ async function startWith(flags: ThreadFlags, options: ThreadOptions, replace?: R
     });
   } catch (error) {
     port1.close();
+    kernel.release();
     return (error as Error).message;
   }
-  return new Promise((resolve, reject) => new NodeThread(worker, port1, options, { resolve, reject, replace }));
+  return new Promise((resolve, reject) => new NodeThread(worker, port1, options, { resolve, reject, replace, kernel }));
 }
 
 function bootstrapOf({ program, settings }: ThreadOptions, { preloads }: ThreadFlags): string {
@@ -91,6 +99,8 @@ interface Starter {
   resolve(start: Start | Promise<Start>): void;
   reject(error: ViewstampError): void;
   readonly replace: Replace | undefined;
+  /** Released when the thread has ended. */
+  readonly kernel: KernelLock;
 }
 
 class NodeThread {
@@ -110,6 +120,7 @@ class NodeThread {
   #url: string | undefined;
   /** Set once this thread has broken while its node ran. The application's `RunningNode` then stands for the new one. */
   #successor: { readonly starting: Promise<RunningNode | undefined>; node?: RunningNode | undefined } | undefined;
+  #isPinned = false;
   #lastAsked = 0;
   #tlsTimer: Timer | undefined;
 
@@ -146,6 +157,7 @@ class NodeThread {
           stopped: this.#stopped,
           dial: (handler) => (this.#successor?.node ?? this.#channel).dial(handler),
           status: () => this.#status(),
+          pin: () => this.#pin(),
           stop: () => this.#stop(),
         });
       case "event":
@@ -159,6 +171,12 @@ class NodeThread {
       default:
         return this.#channel.receive(message);
     }
+  }
+
+  #pin(): void {
+    this.#isPinned = true;
+    this.#post({ type: "pin" });
+    this.#successor?.node?.pin();
   }
 
   /** A function cannot cross to the thread, so its results do. */
@@ -222,8 +240,8 @@ class NodeThread {
       if (wasRunning) return void this.#handOver(next, error);
       return this.#start.resolve(next.then((node) => (typeof node === "string" ? unusable : node)));
     }
-    if (this.#phase === "loading") this.#start.resolve(unusable);
-    else this.#report(error);
+    if (this.#phase === "loading") return this.#start.resolve(this.#terminate(error).then(() => unusable));
+    this.#report(error);
     void this.#end(error);
   }
 
@@ -233,6 +251,7 @@ class NodeThread {
     this.#successor = { starting };
     const node = await starting;
     this.#successor.node = node;
+    if (this.#isPinned) node?.pin();
     if (node === undefined) this.#report(error);
     this.#resolveStopped(node === undefined ? error : await node.stopped);
   }
@@ -259,6 +278,7 @@ class NodeThread {
       const timer = this.#whenStuck(0, resolve);
       void Promise.resolve(this.#worker.terminate()).then(() => {
         removeLocksOfThread(this.#options.settings.data, this.#threadId);
+        this.#start.kernel.release();
         timer.cancel();
         resolve();
       });

@@ -2,18 +2,20 @@
  * The program of a node's thread. Its name is one that no file beside an application's bundle has.
  * @module
  */
+
 import { workerData } from "node:worker_threads";
 import { type TlsOptions, webSocket } from "../../transports/websocket.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { VERSION } from "../protocol/release.ts";
 import { brokenInvariant } from "../replica/failures.ts";
+import { borrowKernelLock } from "../storage/file/kernel-lock.ts";
 import { Channel } from "./channel.ts";
 import type { FromThread, ThreadStart, ToThread } from "./contract.ts";
 import { machinesIn } from "./machines.ts";
 import { type StartedNode, startNode } from "./node.ts";
 
-const { viewstampRelease, settings, tls: firstTls, port } = workerData as ThreadStart;
+const { viewstampRelease, settings, kernelScope, tls: firstTls, port } = workerData as ThreadStart;
 let tls = firstTls;
 
 function post(message: FromThread): void {
@@ -32,6 +34,7 @@ async function load(): Promise<AnyMachine[]> {
 
 async function run(machines: readonly AnyMachine[]): Promise<ViewstampError | undefined> {
   post({ type: "loaded" });
+  borrowKernelLock(settings.data, kernelScope);
   const { origins, idleTimeoutMs } = settings;
   const node = await startNode(settings, {
     machines,
@@ -43,7 +46,7 @@ async function run(machines: readonly AnyMachine[]): Promise<ViewstampError | un
   return node?.stopped;
 }
 
-function serve({ id, url, advertised, clusterId, accept, status, stop }: StartedNode): void {
+function serve({ id, url, advertised, clusterId, accept, status, pin, stop }: StartedNode): void {
   const channel = new Channel(post, accept);
   port.on("message", (message: ToThread) => {
     if (!("type" in message)) return channel.receive(message);
@@ -55,6 +58,8 @@ function serve({ id, url, advertised, clusterId, accept, status, stop }: Started
         return void status()
           .catch(() => undefined)
           .then((answer) => post({ type: "status", xid: message.xid, status: answer }));
+      case "pin":
+        return pin();
       case "stop":
         return void stop();
       default:

@@ -115,6 +115,12 @@ export interface Storage {
     done: (error: Error | undefined, state: DurableState | undefined) => void,
     failed?: (error: Error) => void,
   ): void;
+  /**
+   * Whether it is certain that no other process has taken over the data. The node asks before it sends messages. After
+   * `false` it holds them back, and the storage calls the newest `resume` when it is worth asking again. Only a storage
+   * whose lock can expire needs this method.
+   */
+  mayAnswer?(resume: () => void): boolean;
   /** Appends records. Calls `done` once they and all earlier records are durable, in the order of the calls. */
   write(records: readonly StorageRecord[], done: Done): void;
   /**

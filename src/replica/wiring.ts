@@ -59,7 +59,7 @@ export class Components {
     const diskFailed = (error: unknown): void => owner.failed(storageFailure(error));
     const { monitor } = owner;
     this.core = core;
-    this.#outgoing = new Outgoing(limits.maxQueuedBytes, () => this.#stepper.plan());
+    this.#outgoing = new Outgoing(limits.maxQueuedBytes, () => this.#stepper.plan(), storage);
     this.#intake = new Intake({
       saving: { isUnderWay: () => this.snapshots.isSaving, burstBytes: (options.maxLogBytes ?? Infinity) / 8 },
       maxPerIteration: limits.maxCommandsPerIteration,

@@ -15,8 +15,13 @@ export interface OpenOptions<Machines extends readonly AnyMachine[] = readonly A
     Partial<TuningOptions>,
     Pick<ReplicaOptions, "advertise" | "allowAnonymous" | "maxClients">,
     Pick<WebSocketOptions, "tls" | "origins" | "server" | "idleTimeoutMs"> {
-  /** The directory of this process's node. It is created if it is missing. */
+  /** The directory of this process's node. */
   readonly data?: string | undefined;
+  /**
+   * With `false`, `open` fails with `StorageFailed` if `data` holds no node's data, as when its volume is not mounted.
+   * @default true
+   */
+  readonly create?: boolean | undefined;
   /**
    * Lets several processes use `data`. One of them runs the node, the others are its clients, and one of those takes
    * the node over when its process closes or dies.

@@ -54,6 +54,12 @@ export interface Disk extends DiskReader {
   lock(done: Done, lost?: (error: Error) => void): void;
   /** Set by `lock` if the previous owner was not seen to end, so that its pending writes may still reach the files. */
   readonly isSeized?: boolean;
+  /** Reports that the log of a seized directory has moved to a new segment. */
+  fenced?(): void;
+  /** Differs for each owner of the directory. */
+  readonly lockNumber?: number | undefined;
+  /** See `Storage.mayAnswer`. */
+  mayAnswer?(resume: () => void): boolean;
   unlock(done: Done): void;
   /** Creates an empty file. Fails if the name is taken. */
   create(name: string, done: Callback<DiskFile>): void;

@@ -32,6 +32,10 @@ export function codeIn(error: unknown): string {
   return typeof error === "object" && error !== null && "code" in error ? String(error.code) : "";
 }
 
+export function isGone(error: unknown): boolean {
+  return codeIn(error) === "ENOENT";
+}
+
 export function messageOf(error: unknown): string {
   return String(typeof error === "object" && error !== null && "message" in error ? error.message : error);
 }

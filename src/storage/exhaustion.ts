@@ -19,14 +19,15 @@ export function isFull(error: unknown): boolean {
   return ["ENOSPC", "EDQUOT"].includes(codeIn(error));
 }
 
-/** Retries while file descriptors are exhausted, for ten seconds at most. */
-export function retryingOpen<T>(
+/** Retries after a transient error, for ten seconds at most. */
+export function retrying<T>(
+  isTransient: (error: unknown) => boolean,
   attempt: (done: Callback<T>) => void,
   done: Callback<T>,
   left: number = MAX_RETRIES,
 ): void {
   attempt((error, value) => {
-    if (left === 0 || !isOutOfDescriptors(error)) done(error, value);
-    else setTimeout(() => retryingOpen(attempt, done, left - 1), RETRY_MS);
+    if (left === 0 || !isTransient(error)) done(error, value);
+    else setTimeout(() => retrying(isTransient, attempt, done, left - 1), RETRY_MS);
   });
 }

@@ -27,7 +27,7 @@ export interface FileStorageOptions {
  * missing directory when it starts, with mode 0700, and creates files with mode 0600. Existing modes are not changed.
  *
  * Each replica needs its own directory. Starting fails with `DataInUse` if a running process uses the directory. If the
- * last user ran in another container, it takes three seconds to find out that it has ended. Starting fails with
+ * kernel cannot tell whether the last user has ended, it takes three seconds to find out. Starting fails with
  * `StorageFailed` if the directory is not writable or was written by a newer version of viewstamp.
  *
  * @param directory a path, relative to the working directory or absolute

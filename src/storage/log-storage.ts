@@ -84,6 +84,10 @@ class LogStorage implements Storage {
     });
   }
 
+  mayAnswer(resume: () => void): boolean {
+    return this.#options.disk.mayAnswer?.(resume) ?? true;
+  }
+
   write(records: readonly StorageRecord[], done: Done): void {
     const refusal = this.#refusal;
     if (refusal === undefined) this.#log!.write(records, done);
@@ -154,11 +158,8 @@ class LogStorage implements Storage {
   #begin({ stored, segment, watermark, snapshot, nextSnapshot }: Recovered): void {
     const { disk, randomId, defer, segmentBytes = SEGMENT_BYTES, paddingBytes = 0 } = this.#options;
     const failed = (error: Error): Error => this.#fail(error);
-    // A former owner's pending writes may still reach the old segment, where bytes after the recorded end are ignored.
-    // They cannot reach a new segment.
-    const isClosed = disk.isSeized === true;
     const sizes = { segmentBytes, paddingBytes };
-    this.#log = new LogWriter({ disk, stored, segment, isClosed, watermark, ...sizes, randomId, defer, failed });
+    this.#log = new LogWriter({ disk, stored, segment, watermark, ...sizes, randomId, defer, failed });
     this.#resultFile = new ResultFile(disk, randomId);
     this.#snapshot = snapshot;
     this.#nextSnapshot = nextSnapshot;

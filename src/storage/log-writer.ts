@@ -26,8 +26,6 @@ export interface LogWriterOptions {
   readonly disk: Disk;
   readonly stored: StoredState;
   readonly segment: OpenSegment;
-  /** If true, the first write starts a new segment. */
-  readonly isClosed: boolean;
   readonly watermark: WatermarkFile;
   /** The size at which a new segment begins. */
   readonly segmentBytes: number;
@@ -49,7 +47,6 @@ export class LogWriter {
   readonly #batch: Batch = new Batch();
   #segment: OpenSegment;
   #file: PaddedFile;
-  #isClosed: boolean;
   /** The durable length of the segment. */
   #bytes: number;
   #queue: Waiting[] = [];
@@ -64,7 +61,6 @@ export class LogWriter {
     this.#options = options;
     this.#segment = options.segment;
     this.#file = this.#fileOf(options.segment);
-    this.#isClosed = options.isClosed;
     this.#bytes = options.segment.bytes;
   }
 
@@ -109,7 +105,7 @@ export class LogWriter {
     const { segmentBytes, paddingBytes } = this.#options;
     // A segment that cannot be padded is ended early, once the log gets enough writes to benefit from padding.
     const maxBytes = !this.#segment.isPadded && this.#mayPad ? Math.min(segmentBytes, paddingBytes / 8) : segmentBytes;
-    const isFull = this.#isClosed || this.#bytes - this.#segment.from >= maxBytes;
+    const isFull = this.#bytes - this.#segment.from >= maxBytes;
     if (this.#queue.length === 0) this.#becameIdle();
     else if (isFull) this.#roll();
     else this.#commit(this.#nextBatch());
@@ -200,7 +196,6 @@ export class LogWriter {
     this.#batch.clear();
     this.#segment = segment;
     this.#file = this.#fileOf(segment);
-    this.#isClosed = false;
     this.#bytes = segment.bytes;
     this.#remove(stored.obsoleteSegments, () => this.#finished());
   }

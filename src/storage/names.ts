@@ -44,8 +44,14 @@ export function watermarkName(number: number): string {
   return `mark-${String(number).padStart(8, "0")}`;
 }
 
-export function temporaryName(name: string): string {
-  return `${name}${TEMPORARY}`;
+/** With its lock's number in the name, a former owner's late rename cannot move its successor's file. */
+export function temporaryName(name: string, lockNumber?: number): string {
+  return `${name}${lockNumber === undefined ? "" : `.by-${lockNumber}`}${TEMPORARY}`;
+}
+
+/** Whether the file only feeds a check, so that a directory is whole without it. */
+export function isDispensable(name: string): boolean {
+  return name === RESULT_NAME || numberOf(name, "mark") !== undefined;
 }
 
 export function quarantinedName(name: string, from: number): string {
@@ -109,7 +115,7 @@ function numberOf(name: string, kind: Numbered): number | undefined {
 }
 
 function isTemporary(name: string): boolean {
-  const made = name.endsWith(TEMPORARY) ? name.slice(0, -TEMPORARY.length) : "";
+  const made = name.endsWith(TEMPORARY) ? name.slice(0, -TEMPORARY.length).replace(/\.by-\d+$/, "") : "";
   if (made === NOTE_NAME || made === RESULT_NAME) return true;
   return numberOf(made, "log") !== undefined || numberOf(made, "mark") !== undefined;
 }

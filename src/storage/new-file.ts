@@ -8,7 +8,7 @@ import { inSequence, then } from "./steps.ts";
 
 /** Passes the file to the callback, still open. After an error the file is closed. */
 export function makeFile(disk: Disk, name: string, bytes: Uint8Array, done: Callback<DiskFile>): void {
-  const temporary = temporaryName(name);
+  const temporary = temporaryName(name, disk.lockNumber);
   const failed = (error: Error | undefined): void => done(error, undefined);
   disk.create(
     temporary,

@@ -106,14 +106,14 @@ class Recovery {
    * them.
    */
   #continue({ stored, last, before, end, aboveWatermark }: Replayed, snapshot: StoredSnapshot | undefined): void {
-    const added = this.#replacement(stored, snapshot, last, end);
+    const { isSeized } = this.#disk;
     const name = segmentName(last.number);
     const failed: Done = (error) => this.#fail(error);
     this.#disk.open(
       name,
       then(failed, (file) => {
         const steps = [
-          ...this.#cut(file, name, end),
+          ...(isSeized ? [] : this.#cut(file, name, end)),
           ...aboveWatermark.map(({ offset, content, watermark }) => (next: Done) => {
             file.overwrite(offset, blockOf(content, last.id, offset, watermark), next);
           }),
@@ -122,23 +122,50 @@ class Recovery {
           ...(before === undefined ? [] : [(next: Done) => this.#seal(before, last, next)]),
           // Leftovers are removed before anything is appended, because they may fill the disk.
           ...this.#leftovers(snapshot),
-          ...(added.length === 0 ? [] : [(next: Done) => file.append(added, next), (next: Done) => file.sync(next)]),
         ];
         const { number, id, from, isPadded } = last;
-        const segment = { number, id, file, from, bytes: end + added.length, isPadded };
+        const segment = { number, id, file, from, bytes: end, isPadded };
         inSequence(steps, (error) => {
-          if (error === undefined) this.#finish(stored, segment, snapshot);
-          else file.close(() => failed(error));
+          if (error !== undefined) file.close(() => failed(error));
+          else if (isSeized) file.close(() => this.#fence(stored, last, end, snapshot));
+          else this.#complete(stored, segment, snapshot);
         });
       }),
     );
+  }
+
+  /**
+   * A former owner's pending writes may still reach the old segment, where bytes after the recorded end are ignored.
+   * They cannot reach a new segment. The old one is cut only once that end is recorded, because the cut may be late too.
+   */
+  #fence(stored: StoredState, last: SegmentHead, end: number, snapshot: StoredSnapshot | undefined): void {
+    const number = last.number + 1;
+    const checkpoint = stored.checkpoint(number, end);
+    makeSegment(this.#disk, number, checkpoint, this.#randomId(), last.isPadded, (error, segment) => {
+      if (segment === undefined) return this.#fail(error);
+      stored.closeSegment(last.number);
+      this.#seal(last, { ...segment, name: segmentName(number), checkpoint }, (fault) => {
+        if (fault === undefined) this.#complete(stored, segment, snapshot);
+        else segment.file.close(() => this.#fail(fault));
+      });
+    });
+  }
+
+  #complete(stored: StoredState, segment: OpenSegment, snapshot: StoredSnapshot | undefined): void {
+    const { file, bytes } = segment;
+    const added = this.#replacement(stored, snapshot, segment, bytes);
+    if (added.length === 0) return this.#finish(stored, segment, snapshot);
+    inSequence([(next) => file.append(added, next), (next) => file.sync(next)], (error) => {
+      if (error === undefined) this.#finish(stored, { ...segment, bytes: bytes + added.length }, snapshot);
+      else file.close(() => this.#fail(error));
+    });
   }
 
   /** The `base` record that a crash prevented, if a snapshot was about to replace the log. */
   #replacement(
     stored: StoredState,
     snapshot: StoredSnapshot | undefined,
-    { id }: SegmentHead,
+    { id }: OpenSegment,
     end: number,
   ): Uint8Array {
     if (snapshot === undefined || !stored.isReplacedBy(snapshot.note.at)) return new Uint8Array(0);
@@ -193,6 +220,7 @@ class Recovery {
       this.#note === undefined ? undefined : { clusterId: this.#note.clusterId, reason: this.#note.reason };
     const state = stored.durableState(snapshot === undefined ? undefined : infoOf(snapshot), setAside);
     stored.forgetEntries();
+    this.#disk.fenced?.();
     this.#done(undefined, {
       state,
       stored,

@@ -76,7 +76,8 @@ export class ResultFile {
   #create(record: RecordedResult, done: Done): void {
     const id = fileIdOf(this.#randomId());
     const bytes = Uint8Array.from([...headOf("result", id), ...blockAround(record, id)]);
-    const failed: Done = (error) => this.#disk.remove(temporaryName(RESULT_NAME), () => done(error));
+    const failed: Done = (error) =>
+      this.#disk.remove(temporaryName(RESULT_NAME, this.#disk.lockNumber), () => done(error));
     makeFile(
       this.#disk,
       RESULT_NAME,

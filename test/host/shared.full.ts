@@ -86,7 +86,7 @@ async function checkData(data) {
   const notes = () => readdirSync(data).filter((name) => name.startsWith("session-"));
   await until("only this process's session has a note", () => notes().length <= 1, LIMIT_MS);
   await app.close();
-  const litter = readdirSync(data).filter((name) => /^(local|lock|session)-/.test(name));
+  const litter = readdirSync(data).filter((name) => /^(local|lock|owner|session)-/.test(name));
   assert.equal(litter, []);
 }
 

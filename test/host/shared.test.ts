@@ -152,7 +152,7 @@ test("a copy of a running directory opens as a node of its own", async () => {
   const app = await opened({ data, shared: true });
   await app.kv.put({ key: "k", value: "original" });
   cpSync(data, copy, { recursive: true });
-  assert.match(await contactNode(copy), "no process");
+  assert.match((await contactNode(copy)).reason, "no process");
   await (await opened({ data: copy, shared: true })).kv.put({ key: "k", value: "copy" });
   assert.is((await app.kv.get("k")).value, "original");
 });

@@ -19,7 +19,7 @@ import { type Verification, verify } from "../../src/offline/verification.ts";
 import type { Storage } from "../../src/protocol/storage.ts";
 import { blockOf, fileIdOf, headOf } from "../../src/storage/blocks.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
-import { isLockName } from "../../src/storage/file/lock.ts";
+import { isLockName } from "../../src/storage/file/lock-files.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { encodeCheckpoint } from "../../src/storage/segment.ts";
 import { StoredState } from "../../src/storage/stored-state.ts";

@@ -3,7 +3,7 @@
  * @module
  */
 import { existsSync } from "node:fs";
-import { lstat, readdir, readFile, realpath, writeFile } from "node:fs/promises";
+import { lstat, readdir, readFile, realpath, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { withSystem } from "../../gateway/system.ts";
 import { NO_ADDRESS, SINGLE_ID } from "../../host/placement.ts";
@@ -19,9 +19,9 @@ import { SYSTEM_MACHINE, sameVersions, versionsText, withoutSystem } from "../..
 import { compareIds, type Member, type Viewstamp } from "../../protocol/view.ts";
 import { viewstampOfState } from "../../rsm/state/state-chunks.ts";
 import { asStorageError, Corruption } from "../../storage/errors.ts";
-import { FILE_MODE } from "../../storage/file/calls.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
 import { holderOf } from "../../storage/file/lock.ts";
+import { createSmallFile } from "../../storage/file/user.ts";
 import { beforeRecoveryPath, quarantinedName } from "../../storage/names.ts";
 import { isOfMember } from "../../storage/stored-state.ts";
 import type { Arguments } from "../arguments.ts";
@@ -86,10 +86,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const directory = await realpath(await dataDirectory(args.positionals[0]!));
   const holder = await got<string | undefined>((held) => holderOf(directory, held));
   if (holder !== undefined)
-    throw new ViewstampError(
-      "DataInUse",
-      `${directory} is in use by ${holder}; stop that process, or if this directory is a copy, delete its lock-… file`,
-    );
+    throw new ViewstampError("DataInUse", `${directory} is in use by ${holder}; stop that process first`);
   const written = await writtenAt(directory);
   const skip = args.integer("skip", skipSince(written));
   const origin = args.has("machines") ? parseMachines(args.text("machines")) : undefined;
@@ -99,7 +96,8 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
       const found = await survey(directory, skip, terminal);
       if (found === undefined) return exitCode.damaged;
       const leave = async (): Promise<void> => {
-        await writeFile(join(directory, RECOVERED_FILE), `${written}\n`, { mode: FILE_MODE });
+        await rm(join(directory, RECOVERED_FILE), { force: true });
+        createSmallFile(join(directory, RECOVERED_FILE), () => `${written}\n`);
         await unlock();
       };
       return await createCluster(directory, withOrigin(origin, found), machines, skip, leave, args, terminal);

@@ -7,6 +7,7 @@ import { DEFAULT_LIMITS } from "../../../transports/websocket-options.ts";
 import { issueCredential } from "../../auth/credentials.ts";
 import type { Secrets } from "../../auth/secrets.ts";
 import { clusterStatus, type StatusAnswer } from "../../client/admin/admin.ts";
+import { requireData } from "../../host/reach.ts";
 import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import type { Storage } from "../../protocol/storage.ts";
 import { systemEnvironment } from "../../setup/environment.ts";
@@ -31,6 +32,10 @@ const options: OptionSpecs = {
   cluster: { type: "string", value: "LIST", required: true, help: "every node: a=ws://host:7001,b=…,c=…" },
   data: { type: "string", value: "DIR", replaces: "memory", help: "store the data in DIR, one directory per node" },
   memory: { type: "boolean", replaces: "data", help: "store the data in memory; a restarted node is empty" },
+  "no-create": {
+    type: "boolean",
+    help: "refuse a --data directory without a node's data, such as an unmounted volume",
+  },
   "no-inline-sync": {
     type: "boolean",
     help: "never sync on the event loop, so that probes answer while the disk hangs",
@@ -207,6 +212,7 @@ function listenAddress(args: Arguments, id: string, cluster: Readonly<Record<str
 
 function storageFor(args: Arguments): Storage {
   if (args.has("memory") === args.has("data")) throw new UsageError("give either --data DIR or --memory");
+  if (args.has("data") && args.has("no-create")) requireData(args.text("data"), args.label("no-create"));
   return args.has("memory")
     ? memoryStorage()
     : fileStorage(args.text("data"), { inlineSync: !args.has("no-inline-sync") });

@@ -3,6 +3,7 @@
  * its end.
  * @module
  */
+import type { Storage } from "../../protocol/storage.ts";
 import type { Connection } from "../../protocol/transport.ts";
 import type { UnreadBudget } from "./unread-budget.ts";
 
@@ -18,23 +19,36 @@ export interface Sink<M> {
   cutOff?(reason: string): void;
 }
 
+/** The most messages that wait in one outbox while the node may not answer. */
+const MAX_HELD = 20_000;
+
+type Waiting = Pick<Outbox<unknown>, "flush" | "hold" | "isClosed">;
+
 /** The outboxes that must be flushed at the end of this event-loop iteration. */
 export class Outgoing {
   readonly #maxQueuedBytes: number;
   readonly #scheduleFlush: () => void;
-  #waiting: { flush(maxQueuedBytes: number): void }[] = [];
+  readonly #storage: Pick<Storage, "mayAnswer">;
+  #waiting: Waiting[] = [];
 
-  constructor(maxQueuedBytes: number, scheduleFlush: () => void) {
+  constructor(maxQueuedBytes: number, scheduleFlush: () => void, storage: Pick<Storage, "mayAnswer"> = {}) {
+    this.#storage = storage;
     this.#maxQueuedBytes = maxQueuedBytes;
     this.#scheduleFlush = scheduleFlush;
   }
 
-  add(outbox: { flush(maxQueuedBytes: number): void }): void {
+  add(outbox: Waiting): void {
     if (this.#waiting.push(outbox) === 1) this.#scheduleFlush();
   }
 
   flush(): void {
     if (this.#waiting.length === 0) return;
+    // Asked after the messages were computed, so they date from a time at which this process owned the data.
+    if (this.#storage.mayAnswer?.(this.#scheduleFlush) === false) {
+      for (const outbox of this.#waiting) outbox.hold(this.#maxQueuedBytes);
+      this.#waiting = this.#waiting.filter(({ isClosed }) => !isClosed);
+      return;
+    }
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const outbox of waiting) outbox.flush(this.#maxQueuedBytes);
@@ -83,6 +97,11 @@ export class Outbox<M> implements Sink<M> {
     this.#messages.push(message);
     this.#bytes += bytes;
     if (bytes > SHORT_BYTES) this.#options.budget?.grew(this);
+  }
+
+  hold(maxQueuedBytes: number): void {
+    if (this.#messages.length > MAX_HELD || this.#bytes > maxQueuedBytes)
+      this.cutOff("this node cannot renew the lock of its directory: check the disk");
   }
 
   flush(maxQueuedBytes: number): void {

@@ -7,8 +7,8 @@ import { dirname } from "node:path";
 import process from "node:process";
 import type { Done } from "../../protocol/storage.ts";
 import type { Callback } from "../disk.ts";
-import { retryingOpen } from "../exhaustion.ts";
-import { isGone } from "./lease.ts";
+import { codeIn, isGone } from "../errors.ts";
+import { isOutOfDescriptors, retrying } from "../exhaustion.ts";
 
 /** Non-blocking, so that opening a named pipe fails at once instead of waiting for a writer. */
 export const READ: number = fs.constants.O_RDONLY | (fs.constants.O_NONBLOCK ?? 0);
@@ -17,8 +17,14 @@ export const READ: number = fs.constants.O_RDONLY | (fs.constants.O_NONBLOCK ?? 
 export const DIRECTORY_MODE = 0o700;
 export const FILE_MODE = 0o600;
 
+/** Windows refuses to open, rename or remove a file that another program has open, such as a virus scanner. */
+export function isOpenElsewhere(error: unknown): boolean {
+  return process.platform === "win32" && ["EBUSY", "EPERM", "EACCES"].includes(codeIn(error));
+}
+
 export function openFile(path: string, flags: number | "r+" | "wx", done: Callback<number>): void {
-  retryingOpen(
+  retrying(
+    (error) => isOutOfDescriptors(error) || isOpenElsewhere(error),
     (opened) =>
       fs.open(path, flags, FILE_MODE, (error, descriptor) =>
         opened(error ?? undefined, error === null ? descriptor : undefined),

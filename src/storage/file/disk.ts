@@ -2,6 +2,7 @@
  * `Disk` for a real directory. It uses the callback API of `node:fs`, which Node, Bun and Deno all have.
  * @module
  */
+
 import * as fs from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import process from "node:process";
@@ -9,15 +10,26 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
 import type { Callback, Disk, DiskFile, FileInfo } from "../disk.ts";
 import { codeIn, Unreadable } from "../errors.ts";
-import { retryingOpen } from "../exhaustion.ts";
-import { areUntouched } from "../names.ts";
+import { isOutOfDescriptors, retrying } from "../exhaustion.ts";
+import { areUntouched, isDispensable, temporaryName } from "../names.ts";
 import { isForbidden, leftByRecovery, unusable } from "./advice.ts";
-import { DIRECTORY_MODE, openFile, READ, readFully, sizeOf, syncDirectory, syncUpwards } from "./calls.ts";
-import { type CallDisk, onThreadPool } from "./inline-calls.ts";
+import {
+  DIRECTORY_MODE,
+  isOpenElsewhere,
+  openFile,
+  READ,
+  readFully,
+  sizeOf,
+  syncDirectory,
+  syncUpwards,
+} from "./calls.ts";
+import { type CallDisk, onEventLoop, onThreadPool } from "./inline-calls.ts";
 import type { LockTimes } from "./lease.ts";
-import { type DirectoryLock, isLockName, lockDirectory } from "./lock.ts";
+import { type DirectoryLock, lockDirectory } from "./lock.ts";
+import { isLockName } from "./lock-files.ts";
+import { giveToUser } from "./user.ts";
 
-/** `times` overrides the timing of the directory lock. `call` makes small syncs and the lock's renewals. */
+/** `times` overrides the timing of the directory lock. `call` makes small syncs. */
 export function fileDisk(directory: string, times?: LockTimes, call: CallDisk = onThreadPool): Disk {
   return new FileDisk(resolve(directory), times, call);
 }
@@ -51,7 +63,8 @@ class FileDisk implements Disk {
         lock?.onLoss(lost);
         this.#syncNames(made, (failure) => (failure === undefined ? done(failure) : this.unlock(() => done(failure))));
       };
-      lockDirectory(this.name, locked, this.#times, this.#call);
+      // Answers wait for renewals, so a node that may block keeps them out of a pool that the application can fill.
+      lockDirectory(this.name, locked, this.#times, this.#call === onThreadPool ? onThreadPool : onEventLoop);
     });
   }
 
@@ -65,10 +78,22 @@ class FileDisk implements Disk {
     return this.#lock?.isSeized === true;
   }
 
+  get lockNumber(): number | undefined {
+    return this.#lock?.number;
+  }
+
+  fenced(): void {
+    this.#lock?.fenced();
+  }
+
+  mayAnswer(resume: () => void): boolean {
+    return this.#lock?.mayAnswer(resume) === true;
+  }
+
   list(done: Callback<readonly FileInfo[]>): void {
     const read = (ended: Callback<string[]>): void =>
       fs.readdir(this.name, (error, names) => ended(error ?? undefined, names));
-    retryingOpen(read, (error, names) => {
+    retrying(isOutOfDescriptors, read, (error, names) => {
       if (error !== undefined) return done(error, undefined);
       this.#measure(names!.filter((name) => !isLockName(name)).sort(), [], done);
     });
@@ -103,6 +128,8 @@ class FileDisk implements Disk {
     this.#confirmLock((lost) => {
       if (lost !== undefined) return queueMicrotask(() => done(lost, undefined));
       openFile(this.#path(name), "wx", (error, descriptor) => {
+        // Without a lock this is no data directory, and a backup stays with the user that saved it.
+        if (descriptor !== undefined && this.#lock !== undefined) giveToUser(this.name, descriptor);
         done(error, descriptor === undefined ? undefined : this.#file(descriptor, 0));
       });
     });
@@ -118,17 +145,28 @@ class FileDisk implements Disk {
   }
 
   rename(from: string, to: string, done: Done): void {
-    this.#confirmLock((lost) => {
-      if (lost !== undefined) queueMicrotask(() => done(lost));
-      else fs.rename(this.#path(from), this.#path(to), (error) => done(error ?? undefined));
-    });
+    const target = this.#path(to);
+    this.#changeName(done, (ended) =>
+      fs.rename(this.#path(from), target, (error) => {
+        if (!isOpenElsewhere(error) || !isDispensable(to)) return ended(error);
+        // Windows never replaces an open file, but can usually move it out of the next attempt's way.
+        const old = temporaryName(target, Date.now());
+        fs.rename(target, old, () => fs.unlink(old, () => ended(error)));
+      }),
+    );
   }
 
   remove(name: string, done: Done): void {
-    this.#confirmLock((lost) => {
-      if (lost !== undefined) queueMicrotask(() => done(lost));
-      else fs.unlink(this.#path(name), (error) => done(error ?? undefined));
-    });
+    this.#changeName(done, (ended) => fs.unlink(this.#path(name), ended));
+  }
+
+  #changeName(done: Done, change: (ended: (error: Error | null) => void) => void): void {
+    const once = (ended: Callback<void>): void =>
+      this.#confirmLock((lost) => {
+        if (lost !== undefined) queueMicrotask(() => ended(lost, undefined));
+        else change((error) => ended(error ?? undefined, undefined));
+      });
+    retrying(isOpenElsewhere, once, done);
   }
 
   syncDirectory(done: Done): void {

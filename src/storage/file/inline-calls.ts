@@ -20,6 +20,15 @@ export type CallDisk = <T>(blocking: () => T, pooled: (done: FsCallback<T>) => v
 
 export const onThreadPool: CallDisk = (_, pooled, done) => pooled((error, value) => done(error ?? undefined, value));
 
+export const onEventLoop: CallDisk = (blocking, _, done) => {
+  try {
+    const value = blocking();
+    queueMicrotask(() => done(undefined, value));
+  } catch (error) {
+    queueMicrotask(() => done(error as Error, undefined));
+  }
+};
+
 /** Calls on the thread pool are timed too, so a disk that stays slow never blocks the loop again. */
 export function inlineWhileFast(now: () => number = () => performance.now()): CallDisk {
   let inlineFrom = Number.NEGATIVE_INFINITY;
@@ -35,12 +44,7 @@ export function inlineWhileFast(now: () => number = () => performance.now()): Ca
         done(error ?? undefined, value);
       });
     }
-    try {
-      const value = blocking();
-      queueMicrotask(() => done(undefined, value));
-    } catch (error) {
-      queueMicrotask(() => done(error as Error, undefined));
-    }
+    onEventLoop(blocking, pooled, done);
     ended(began);
   };
 }

@@ -1,27 +1,29 @@
 /**
  * Renews a held directory lock. The owner rewrites the lock file every half second, so that processes which cannot see
  * the owner know that it is alive. An owner that has missed renewals, because it was paused, checks that it still holds
- * the lock before it writes.
+ * the lock before it writes or answers.
  *
  * The owner first rewrites its file and then checks for a higher lock. A process that takes over first creates the
  * higher lock and then checks whether the file was rewritten. So in a race, at least one sees the other.
  * @module
  */
+
 import { readdir, readdirSync, readFile, readFileSync, unlink, writeFile, writeFileSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { clearInterval, setInterval } from "node:timers";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
-import { codeIn } from "../errors.ts";
-import { isOutOfDescriptors, MAX_RETRIES, RETRY_MS } from "../exhaustion.ts";
+import { isGone } from "../errors.ts";
+import { isOutOfDescriptors, MAX_RETRIES, RETRY_MS, retrying } from "../exhaustion.ts";
 import { then } from "../steps.ts";
+import { isOpenElsewhere } from "./calls.ts";
 import type { CallDisk } from "./inline-calls.ts";
 import type { Owner } from "./owner.ts";
 
 export interface LockTimes {
   /** How often the lock file is rewritten. */
   readonly beatMs: number;
-  /** After this long without a renewal, the owner must renew before it writes. */
+  /** After this long without a renewal, the owner must renew before it writes or answers. */
   readonly trustMs: number;
   /** A lock whose owner is not visible is stale if it does not change for this long. It must exceed `trustMs`. */
   readonly watchMs: number;
@@ -54,11 +56,13 @@ export class Lease {
   #renewing: Done[] | undefined;
   #lost: ViewstampError | undefined;
   #onLoss: ((loss: Error) => void) | undefined;
+  #onRenewal: (() => void) | undefined;
 
   constructor(
     path: string,
     owner: Owner,
     id: string,
+    began: Moment,
     times: LockTimes,
     call: CallDisk,
     isHigher: (name: string) => boolean,
@@ -69,8 +73,8 @@ export class Lease {
     this.#times = times;
     this.#call = call;
     this.#isHigher = isHigher;
-    this.#trusted = clocks();
-    this.#timer = setInterval(() => this.#renew(() => {}), times.beatMs);
+    this.#trusted = began;
+    this.#timer = setInterval(() => this.#renew(), times.beatMs);
     this.#timer.unref();
   }
 
@@ -84,6 +88,16 @@ export class Lease {
     else this.#renew(done);
   }
 
+  /** See `Storage.mayAnswer`. */
+  mayAnswer(resume: () => void): boolean {
+    if (this.#lost !== undefined || this.#isEnding) return false;
+    if (this.#isTrusted()) return true;
+    // If this renewal fails, the timer makes the next.
+    if (this.#onRenewal === undefined) this.#renew();
+    this.#onRenewal = resume;
+    return false;
+  }
+
   /** Registers a listener for the loss of the lock, which is called even if no write is pending. */
   onLoss(listener: (loss: Error) => void): void {
     this.#onLoss = listener;
@@ -95,7 +109,7 @@ export class Lease {
     this.#isEnding = true;
     clearInterval(this.#timer);
     if (this.#renewing !== undefined) this.#renewing.push(() => this.end(done));
-    else this.#remove(done);
+    else retrying(isOpenElsewhere, (ended) => this.#remove((error) => ended(error, undefined)), done);
   }
 
   /** Removes the file only if it is still this owner's. A paused owner may have lost it without noticing. */
@@ -111,18 +125,18 @@ export class Lease {
     return isWithin(this.#times.trustMs, this.#trusted);
   }
 
-  #renew(done: Done): void {
-    this.#renewing?.push(done);
-    if (this.#renewing !== undefined) return;
-    this.#renewing = [done];
-    this.#renewNow();
+  #renew(done?: Done): void {
+    const isUnderWay = this.#renewing !== undefined;
+    this.#renewing ??= [];
+    if (done !== undefined) this.#renewing.push(done);
+    if (!isUnderWay) this.#renewNow();
   }
 
   #renewNow(retries: number = MAX_RETRIES): void {
     const began = clocks();
     this.#write((error) => {
-      // Out of file descriptors, the lock's state is unknown. Writers wait while the renewal is retried.
-      if (isOutOfDescriptors(error) && retries > 0 && !this.#isEnding)
+      // After these errors the lock's state is unknown. Writers wait while the renewal is retried.
+      if ((isOutOfDescriptors(error) || isOpenElsewhere(error)) && retries > 0 && !this.#isEnding)
         return void setTimeout(() => this.#renewNow(retries - 1), RETRY_MS);
       // The process was paused during the renewal, so another may have taken and released the lock meanwhile.
       if (error === undefined && !isWithin(this.#times.watchMs / 2, began)) return this.#renewNow();
@@ -131,12 +145,17 @@ export class Lease {
       if (error === undefined) this.#trusted = began;
       else if (isGone(error) || error instanceof TakenOver) this.#lose(error);
       for (const one of waiting) one(this.#lost ?? error);
+      if (error !== undefined) return;
+      const resume = this.#onRenewal;
+      this.#onRenewal = undefined;
+      resume?.();
     });
   }
 
   #write(done: Done): void {
     const path = this.#path;
     const checkOthers = then(done, (names: string[]) => {
+      if (!names.includes(basename(path))) return done(new TakenOver("it was removed"));
       done(names.some(this.#isHigher) ? new TakenOver("another process created a newer lock file") : undefined);
     });
     const list = then<void>(done, () => {
@@ -179,10 +198,6 @@ export class Lease {
 
 class TakenOver extends Error {}
 
-export function isGone(error: unknown): boolean {
-  return codeIn(error) === "ENOENT";
-}
-
 type Moment = readonly [monotonic: number, wall: number];
 
 function isWithin(ms: number, [monotonic, wall]: Moment): boolean {
@@ -190,6 +205,6 @@ function isWithin(ms: number, [monotonic, wall]: Moment): boolean {
   return now[0] - monotonic < ms && Math.abs(now[1] - wall) < ms;
 }
 
-function clocks(): Moment {
+export function clocks(): Moment {
   return [performance.now(), Date.now()];
 }

@@ -1,42 +1,44 @@
 /**
- * The lock of a data directory is a file that names the owning process. The lock of a dead process is taken over at
- * once. If the owner is not visible, as in another container, the lock is taken over when it stops being renewed
- * (`lease.ts`).
+ * Decides which process owns a data directory. The kernel's lock comes first (`kernel-lock.ts`). Then the lock files
+ * are judged: those of a dead process are taken over at once, and those of an owner that is not visible when they stop
+ * being renewed (`lease.ts`). The argument is in docs/internals/shared-directory.md.
  *
  * Lock files have increasing numbers. To take over, a process creates a higher one and then checks that no other
- * process has done so. Only its owner or the holder of a higher lock removes a lock. So two processes that find the
- * same dead owner cannot both win.
+ * process has done so. So two processes that find the same dead owner cannot both win.
  * @module
  */
-import {
-  closeSync,
-  lstatSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  statSync,
-  unlinkSync,
-  writeSync,
-} from "node:fs";
+import { realpathSync } from "node:fs";
 import { join } from "node:path";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { setTimeout } from "node:timers";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
 import type { Callback } from "../disk.ts";
 import { codeIn } from "../errors.ts";
-import { FILE_MODE } from "./calls.ts";
+import { retrying } from "../exhaustion.ts";
+import { errorOf } from "../steps.ts";
+import { isOpenElsewhere } from "./calls.ts";
 import { type CallDisk, onThreadPool } from "./inline-calls.ts";
-import { isGone, Lease, LOCK_TIMES, type LockTimes, lockText } from "./lease.ts";
+import { type KernelLock, tryKernelLock } from "./kernel-lock.ts";
+import { clocks, Lease, LOCK_TIMES, type LockTimes, lockText } from "./lease.ts";
+import { isAmong, isLockAbove, type LockFile, locksIn, remove } from "./lock-files.ts";
 import { nameOf, type Owner, originOf, ownerIn, placeOf, thisProcess, type Verdict, verdictOn } from "./owner.ts";
+import { createSmallFile } from "./user.ts";
 
-const NAME = /^lock-(\d{1,15})$/;
 const ATTEMPTS = 100;
 const POLLS_PER_WATCH = 12;
+const FIRST_POLL_MS = 5;
+/** Bounds the files of a process that is killed during each start. */
+const MAX_UNFENCED = 16;
 
 /** A lock that is held. */
 export interface DirectoryLock {
   /** The previous owner was not seen to end, so its pending writes may still reach the directory. */
   readonly isSeized: boolean;
+  readonly number: number;
+  /** The log has a new segment, which no previous owner can reach. Until then the next owner must seize it too. */
+  fenced(): void;
+  /** See `Storage.mayAnswer`. */
+  mayAnswer(resume: () => void): boolean;
   /** Must precede every write. Calls back, usually at once, with `DataInUse` if the lock is lost. */
   confirm(done: Done): void;
   /** Calls back when the lock is found to be lost. Another process may then be acting as this node. */
@@ -60,10 +62,6 @@ const held = new Map<string, LockName>();
 /** The ids of locks that this process has released but failed to remove. */
 const givenBack = new Set<string>();
 
-export function isLockName(name: string): boolean {
-  return NAME.test(name);
-}
-
 /** Locks an existing directory, or fails with `DataInUse`. */
 export function lockDirectory(
   directory: string,
@@ -71,13 +69,63 @@ export function lockDirectory(
   times: LockTimes = LOCK_TIMES,
   call: CallDisk = onThreadPool,
 ): void {
-  attempt(directory, times, call, 0, done);
+  const once = (ended: Callback<DirectoryLock>): void =>
+    claimDirectory(
+      directory,
+      (refusal, kernel) => {
+        if (kernel === undefined) return ended(refusal, undefined);
+        attempt({ directory, kernel, times, call }, 0, (error, lock) => {
+          if (lock === undefined) kernel.release();
+          ended(error, lock);
+        });
+      },
+      times,
+    );
+  retrying(isOpenElsewhere, once, done);
+}
+
+/**
+ * Takes the kernel's lock, or fails with `DataInUse`. Changes nothing. A holder that shows no sign of life is given some
+ * time, because it may be dying, or only looking.
+ */
+export function claimDirectory(
+  directory: string,
+  done: Callback<KernelLock>,
+  { watchMs }: LockTimes = LOCK_TIMES,
+): void {
+  const refuse = (holder: string): void => done(inUse(directory, holder), undefined);
+  const poll = (waitedMs: number, before?: readonly LockFile[]): void => {
+    const seen = failing(() => ({ own: ownLock(directory), files: locksIn(directory) }), done);
+    if (seen === undefined) return;
+    const { own, files } = seen;
+    if (own !== undefined) return refuse("another replica in this process");
+    const living = files.find((file) => verdictIn(file) === "alive" || !isAmong(before ?? files, file));
+    if (living !== undefined) return refuse(holderIn(living));
+    const kernel = tryKernelLock(directory);
+    if (kernel !== "busy") return done(undefined, kernel);
+    if (waitedMs >= watchMs) return refuse(holderIn(files.findLast((file) => verdictIn(file) !== "dead")));
+    const ms = Math.min(FIRST_POLL_MS + waitedMs / 2, watchMs / POLLS_PER_WATCH);
+    setTimeout(() => poll(waitedMs + ms, files), ms);
+  };
+  poll(0);
 }
 
 /** Describes the lock's holder for a message, or gives `undefined` if there is none. Changes nothing. */
 export function holderOf(directory: string, done: Callback<string>, times: LockTimes = LOCK_TIMES): void {
-  const found = failing(() => locksIn(directory), done);
-  if (found !== undefined) judge(found, times, done);
+  const ended: Done = (error) => {
+    if (hasCode(error, "DataInUse")) done(undefined, `${(error as ViewstampError).data?.["holder"]}`);
+    else done(error, undefined);
+  };
+  claimDirectory(
+    directory,
+    (error, kernel) => {
+      if (kernel === undefined) return ended(error);
+      // `judge` has read the files when it returns, and its watch must not keep a node from starting.
+      judge({ directory, kernel, times }, (refusal) => queueMicrotask(() => ended(refusal)));
+      kernel.release();
+    },
+    times,
+  );
 }
 
 /** The lock that this thread holds on a directory. */
@@ -87,7 +135,7 @@ export function ownLock(directory: string): LockName | undefined {
 
 /** The newest lock, unless it is known to be stale. It does not wait for a renewal, and throws the disk's errors. */
 export function currentLock(directory: string): CurrentLock | undefined {
-  const lock = locksIn(directory).at(-1);
+  const lock = locksIn(directory).findLast(({ kind }) => kind === "lock");
   if (lock === undefined) return undefined;
   const [owner, verdict] = [ownerIn(lock.text), verdictIn(lock)];
   if (verdict === "dead" || typeof owner.id !== "string") return undefined;
@@ -97,6 +145,8 @@ export function currentLock(directory: string): CurrentLock | undefined {
 /** Frees the directory of a thread that has ended. Its lock names this process, and would count as held. */
 export function removeLocksOfThread(directory: string, thread: number): void {
   const { pid, home } = thisProcess();
+  // Without a scope, the same ids may be those of another container's owner.
+  if (home === undefined) return;
   try {
     for (const { path, text } of locksIn(directory)) {
       const owner = ownerIn(text);
@@ -107,123 +157,111 @@ export function removeLocksOfThread(directory: string, thread: number): void {
   }
 }
 
-function attempt(
-  directory: string,
-  times: LockTimes,
-  call: CallDisk,
-  count: number,
-  done: Callback<DirectoryLock>,
-): void {
-  const failed = (holder: string): void => done(inUse(directory, holder), undefined);
-  if (count === ATTEMPTS) return failed("other processes that keep locking it");
-  const real = failing(() => realpathSync(directory), done);
-  if (real === undefined) return;
-  if (held.has(real)) return failed("another replica in this process");
-  const found = failing(() => locksIn(directory), done);
-  if (found === undefined) return;
-  judge(found, times, (error, holder) => {
-    if (error !== undefined) return done(error, undefined);
-    const newest = found.at(-1)?.path;
-    if (holder !== undefined) return failed(`${holder} (if you are sure that it has ended, delete ${newest})`);
-    const taken = failing(() => take(directory, real, found, times, call), done);
-    if (taken === "lost a race") attempt(directory, times, call, count + 1, done);
+interface Contender {
+  readonly directory: string;
+  readonly kernel: KernelLock;
+  readonly times: LockTimes;
+  readonly call: CallDisk;
+}
+
+/** Lock files whose owners can no longer answer. */
+interface Stale {
+  readonly files: readonly LockFile[];
+  /** Those whose owners were not seen to end, including any that have vanished. */
+  readonly doubtful: readonly LockFile[];
+}
+
+function attempt(contender: Contender, count: number, done: Callback<DirectoryLock>): void {
+  if (count === ATTEMPTS) return done(inUse(contender.directory, "other processes that keep locking it"), undefined);
+  judge(contender, (error, stale) => {
+    if (stale === undefined) return done(error, undefined);
+    const taken = failing(() => take(contender, stale), done);
+    if (taken === "lost a race") attempt(contender, count + 1, done);
     else if (taken !== undefined) done(undefined, taken);
   });
 }
 
-interface FoundLock {
-  readonly number: number;
-  readonly path: string;
-  readonly text: string;
-}
-
-/** The lock files with their contents, in ascending order. */
-function locksIn(directory: string): FoundLock[] {
-  return readdirSync(directory)
-    .map((name) => NAME.exec(name)?.[1])
-    .filter((number) => number !== undefined)
-    .map(Number)
-    .sort((a, b) => a - b)
-    .flatMap((number) => {
-      const path = join(directory, `lock-${number}`);
-      const text = read(path);
-      return text === undefined ? [] : [{ number, path, text }];
-    });
-}
-
-/** Describes the live owner of any of these locks, or gives `undefined` if all are stale. */
-function judge(locks: readonly FoundLock[], { watchMs }: LockTimes, done: Callback<string>): void {
-  const verdicts = locks.map(verdictIn);
-  const alive = locks[verdicts.indexOf("alive")];
-  if (alive !== undefined) return done(undefined, nameOf(ownerIn(alive.text)));
-  const doubtful = locks.filter((_, index) => verdicts[index] === "unknown");
-  const poll = (polls: number): void => {
-    const seen = failing(() => watched(doubtful), done);
-    if (seen === undefined) return;
-    if (seen.living !== undefined) done(undefined, nameOf(ownerIn(seen.living.text)));
-    else if (polls === POLLS_PER_WATCH || !seen.isAnyLeft) done(undefined, undefined);
-    else setTimeout(() => poll(polls + 1), watchMs / POLLS_PER_WATCH);
+/** Fails with `DataInUse` if any lock file has a live owner. */
+function judge({ directory, kernel, times }: Omit<Contender, "call">, done: Callback<Stale>): void {
+  const found = failing(() => locksIn(directory), done);
+  if (found === undefined) return;
+  const poll = (files: readonly LockFile[], polls: number): void => {
+    const living = files.find((file) => !isAmong(found, file) || verdictIn(file) === "alive");
+    if (living !== undefined) return done(inUse(directory, holderIn(living)), undefined);
+    // A process that was in the middle of dying may have ended by now.
+    const doubtful = found.filter((file) => verdictIn(file, kernel) !== "dead");
+    if (doubtful.length === 0 || polls === POLLS_PER_WATCH) return done(undefined, { files, doubtful });
+    setTimeout(() => {
+      const now = failing(() => locksIn(directory), done);
+      // A file may have been renewed just before it vanished, so the watch begins again.
+      if (now !== undefined) poll(now, now.length < files.length ? 0 : polls + 1);
+    }, times.watchMs / POLLS_PER_WATCH);
   };
-  poll(0);
+  poll(found, 0);
 }
 
-function watched(locks: readonly FoundLock[]): { living: FoundLock | undefined; isAnyLeft: boolean } {
-  // A process that was in the middle of dying may have ended by now.
-  const left = locks.filter((lock) => read(lock.path) !== undefined && verdictIn(lock) !== "dead");
-  return { living: left.find(hasChanged), isAnyLeft: left.length > 0 };
-}
-
-/** Whether the owner has renewed the lock since it was read. */
-function hasChanged({ path, text }: FoundLock): boolean {
-  const now = read(path);
-  return now !== undefined && now !== text;
-}
-
-function isAmong(found: readonly FoundLock[], { path, text }: FoundLock): boolean {
-  return found.some((one) => one.path === path && one.text === text);
-}
-
-/** Requires that all the locks in `found` are stale. */
 function take(
-  directory: string,
-  real: string,
-  found: readonly FoundLock[],
-  times: LockTimes,
-  call: CallDisk,
+  { directory, kernel, times, call }: Contender,
+  { files, doubtful }: Stale,
 ): DirectoryLock | "lost a race" {
+  // The lease counts from before its file exists, because this process may be paused at any line.
+  const began = clocks();
+  const real = realpathSync(directory);
   // A name is never reused, even if no lock is left, because a paused former owner may be about to write to its own.
-  const number = Math.max((found.at(-1)?.number ?? 0) + 1, Date.now());
-  const path = join(directory, `lock-${number}`);
+  const number = Math.max((files.at(-1)?.number ?? 0) + 1, Date.now());
+  const [path, ownerPath] = [join(directory, `lock-${number}`), join(directory, `owner-${number}`)];
   const id = crypto.randomUUID();
-  const isSeized = found.some((lock) => verdictIn(lock) === "unknown");
-  // While this process waited, the watched lock may have gone and another process may have created one with any number.
-  const isOvertaken = (): boolean => locksIn(directory).some((lock) => lock.path !== path && !isAmong(found, lock));
-  const owner = isOvertaken() ? undefined : create(path, id);
-  if (owner === undefined) return "lost a race";
+  const self = { ...thisProcess(), kernel: kernel.scope };
+  const ownerAt = (file: string): Owner => ({ ...self, place: placeOf(file) });
+  const unfenced = doubtful.filter(({ kind }) => kind === "owner").slice(-MAX_UNFENCED);
+  const made: string[] = [];
+  const isUnchanged = (): boolean => {
+    const others = locksIn(directory).filter((file) => !made.includes(file.path));
+    return others.length === files.length && others.every((file) => isAmong(files, file));
+  };
+  let isTaken = false;
   try {
-    if (isOvertaken()) {
-      remove(path);
-      return "lost a race";
-    }
-    for (const old of found) remove(old.path);
+    if (!isUnchanged()) return "lost a race";
+    for (const file of [ownerPath, path])
+      createSmallFile(file, () => {
+        made.push(file);
+        return lockText(ownerAt(file), id, 0);
+      });
+    if (!isUnchanged()) return "lost a race";
+    for (const old of files) if (!isAmong(unfenced, old)) remove(old.path);
+    isTaken = true;
   } catch (error) {
-    giveBack(path, id);
+    if (codeIn(error) === "EEXIST") return "lost a race";
     throw error;
+  } finally {
+    if (!isTaken) for (const file of made) giveBack(file, id);
   }
   held.set(real, { number, id });
-  const lease = new Lease(path, owner, id, times, call, (name) => Number(NAME.exec(name)?.[1] ?? 0) > number);
+  const lease = new Lease(path, ownerAt(path), id, began, times, call, (name) => isLockAbove(number, name));
   return {
-    isSeized,
+    isSeized: doubtful.length > 0,
+    number,
+    fenced() {
+      // A file that stays only makes the next owner wait.
+      for (const old of unfenced) errorOf(() => remove(old.path));
+    },
+    mayAnswer: (resume) => lease.mayAnswer(resume),
     confirm: (done) => lease.confirm(done),
     onLoss: (listener) => lease.onLoss(listener),
     release: (done) =>
       lease.end((error) => {
         held.delete(real);
+        giveBack(ownerPath, id);
+        kernel.release();
         // A lost lock may have been moved with its directory, and come back.
         if (error !== undefined || lease.isLost) givenBack.add(id);
         done(error);
       }),
   };
+}
+
+function holderIn(file: LockFile | undefined): string {
+  return file === undefined ? "a process that holds the kernel's lock on it" : nameOf(ownerIn(file.text));
 }
 
 function giveBack(path: string, id: string): void {
@@ -234,67 +272,19 @@ function giveBack(path: string, id: string): void {
   }
 }
 
-function verdictIn({ path, text }: FoundLock): Verdict {
+/** `kernel` must have been held when the file was read. */
+function verdictIn({ path, text }: LockFile, kernel?: KernelLock): Verdict {
   const owner = ownerIn(text);
   const origin = originOf(path, owner);
   if (origin === "copy" || isGivenBack(text)) return "dead";
   const verdict = verdictOn(owner);
+  if (verdict === "unknown" && kernel?.scope !== undefined && kernel.scope === owner.kernel) return "dead";
   // The owner renews its own file, and not a copy.
   return origin === "unknown" && verdict === "alive" ? "unknown" : verdict;
 }
 
 function isGivenBack(text: string): boolean {
   return [...givenBack].some((id) => text.includes(id));
-}
-
-/** `undefined` if the file exists. */
-function create(path: string, id: string): Owner | undefined {
-  const self = thisProcess();
-  let descriptor: number;
-  try {
-    descriptor = openSync(path, "wx", FILE_MODE);
-  } catch (error) {
-    if (codeIn(error) === "EEXIST") return undefined;
-    throw error;
-  }
-  try {
-    const owner = { ...self, place: placeOf(path) };
-    writeSync(descriptor, lockText(owner, id, 0));
-    return owner;
-  } catch (error) {
-    remove(path);
-    throw error;
-  } finally {
-    closeSync(descriptor);
-  }
-}
-
-/** `undefined` if the file is gone. */
-function read(path: string): string | undefined {
-  checkKind(path);
-  try {
-    return readFileSync(path, "utf8");
-  } catch (error) {
-    if (isGone(error)) return undefined;
-    throw error;
-  }
-}
-
-/** Opening a named pipe would block, and a dangling link cannot be overwritten. */
-function checkKind(path: string): void {
-  const found = statSync(path, { throwIfNoEntry: false });
-  if (found?.isFile() === true) return;
-  if (found === undefined && lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() !== true) return;
-  const what = `${path} is named like a lock file but is not a regular file. Move it out of the data directory`;
-  throw new ViewstampError("StorageFailed", what);
-}
-
-function remove(path: string): void {
-  try {
-    unlinkSync(path);
-  } catch (error) {
-    if (!isGone(error)) throw error;
-  }
 }
 
 /** Returns the result of `work`, or passes its error to `done` and returns `undefined`. */

@@ -2,7 +2,7 @@
  * Identifies the process that holds a directory lock, also across containers and machines that share the directory.
  *
  * A process id is not enough: in most containers the only process has id 1. So an owner also records its pid namespace.
- * Whether an owner in another namespace is alive shows only in whether it renews its lock.
+ * Whether an owner in another namespace is alive shows only in the kernel's lock, or in its renewals.
  * @module
  */
 import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
@@ -26,6 +26,8 @@ export interface Owner {
   readonly task?: number | undefined;
   /** Processes with the same value reach each other's local sockets outside the directory. */
   readonly sockets?: string;
+  /** The scope of the kernel's lock that the owner holds for as long as it answers or writes. */
+  readonly kernel?: string | undefined;
   /** What the owner wrote this record into. A copy keeps the record, but is another file in another directory. */
   readonly place?: Place | undefined;
 }
@@ -57,7 +59,7 @@ export function placeOf(path: string): Place | undefined {
   return directory && file ? { path: resolve(dirname(path)), directory, file } : undefined;
 }
 
-function identityOf(path: string): string | undefined {
+export function identityOf(path: string): string | undefined {
   const stats = attempt(() => statSync(path, { bigint: true }));
   return stats && `${stats.dev}:${stats.ino}`;
 }
@@ -71,18 +73,18 @@ export function originOf(path: string, { place, home }: Partial<Owner>): "origin
   // Releases before 0.5.0 record no place. A copy of hard links shares the original's log.
   if (!place || here === undefined || place.file === here.file || place.directory === here.directory) return "original";
   const [theirs, ours] = [place, here].map(({ directory }) => `${directory}`.split(":")[0]);
-  return home === ownPidScope() && theirs === ours && identityOf(place.path) === place.directory ? "copy" : "unknown";
+  return isOwnScope(home) && theirs === ours && identityOf(place.path) === place.directory ? "copy" : "unknown";
 }
 
 /** Whether the kernel shows that the whole process has ended. */
 export function isProcessGone({ pid, began, home }: Partial<Owner>): boolean {
-  if (typeof pid !== "number" || home === undefined || home !== ownPidScope()) return false;
+  if (typeof pid !== "number" || !isOwnScope(home)) return false;
   return !exists(pid) || isZombie(pid) || (began !== undefined && began !== (startTimeOf(pid) ?? began));
 }
 
 export function verdictOn(owner: Partial<Owner>): Verdict {
   const { pid, began, home, run, task } = owner;
-  if (typeof pid !== "number" || home === undefined || home !== ownPidScope()) return "unknown";
+  if (typeof pid !== "number" || !isOwnScope(home)) return "unknown";
   if (isProcessGone(owner)) return "dead";
   if (began === undefined || startTimeOf(pid) === undefined) return "unknown";
   // A process can outlive the owner: Bun's and Deno's `--watch` restart a program within one process.
@@ -103,7 +105,7 @@ function ownTask(): number | undefined {
 /** Describes the owner for a message. */
 export function nameOf({ pid, home }: Partial<Owner>): string {
   if (typeof pid !== "number") return "another process";
-  return home === ownPidScope() ? `process ${pid}` : `process ${pid} of another container or machine`;
+  return home === undefined || isOwnScope(home) ? `process ${pid}` : `process ${pid} of another container or machine`;
 }
 
 /** A file that is still being written gives an empty owner. */
@@ -112,24 +114,34 @@ export function ownerIn(text: string): Partial<Owner> & { readonly id?: unknown 
   return typeof owner === "object" && owner !== null ? owner : {};
 }
 
-/** Linux's abstract sockets belong to a network namespace. Node before 22 pads their names, and so has its own. */
+/** Linux's abstract sockets belong to a network namespace. libuv before 1.48 pads their names, and so has its own. */
 export function ownSocketScope(): string {
   if (process.platform !== "linux") return process.platform;
-  const isPadded = Number.parseInt(process.versions.node, 10) < 22;
+  const isPadded = Number.parseInt(process.versions.node, 10) < 22 && Number(process.versions.uv.split(".")[1]) < 48;
   return `${attempt(() => readlinkSync("/proc/self/ns/net")) ?? attempt(hostname)}${isPadded ? " padded" : ""}`;
 }
 
 let cachedPidScope: { readonly scope: string | undefined } | undefined;
 
+function isOwnScope(home: string | undefined): boolean {
+  return home !== undefined && home === ownPidScope();
+}
+
+/** Containers can share a host name, so on Linux nothing stands in for a pid namespace that cannot be read. */
 function ownPidScope(): string | undefined {
-  cachedPidScope ??= { scope: attempt(linuxPidScope) ?? attempt(hostname) };
+  const onLinux = (kernel: string | undefined): string | undefined =>
+    kernel && attempt(() => `${kernel} ${readlinkSync("/proc/self/ns/pid")}`);
+  cachedPidScope ??= { scope: process.platform === "linux" ? onLinux(ownKernel()) : ownKernel() };
   return cachedPidScope.scope;
 }
 
-/** The boot id changes at each boot, and each container has its own pid namespace. */
-function linuxPidScope(): string {
-  const boot = readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
-  return `${boot} ${readlinkSync("/proc/self/ns/pid")}`;
+/** On Linux the boot id, which all containers of a host share. Otherwise the host's name. */
+export function ownKernel(): string | undefined {
+  return (
+    attempt(() =>
+      process.platform === "linux" ? readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim() : hostname(),
+    ) || undefined
+  );
 }
 
 /** A process that may not be signalled still exists. */

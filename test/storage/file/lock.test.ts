@@ -19,7 +19,7 @@ import * as assert from "uvu/assert";
 import type { ViewstampError } from "../../../src/protocol/errors.ts";
 import { fileDisk } from "../../../src/storage/file/disk.ts";
 import type { LockTimes } from "../../../src/storage/file/lease.ts";
-import { type DirectoryLock, isLockName, lockDirectory } from "../../../src/storage/file/lock.ts";
+import { type DirectoryLock, lockDirectory } from "../../../src/storage/file/lock.ts";
 import { placeOf } from "../../../src/storage/file/owner.ts";
 import { fileStorage } from "../../../src/storage/file.ts";
 import { logStorage } from "../../../src/storage/log-storage.ts";
@@ -121,7 +121,7 @@ needing(files, PATCHABLE_FS)("is given back also while too many files are open",
 
 /** The newest lock. */
 function lockOf(directory: string): string {
-  const numbers = readdirSync(directory).flatMap((name) => (isLockName(name) ? Number(name.slice(5)) : []));
+  const numbers = readdirSync(directory).flatMap((name) => (name.startsWith("lock-") ? Number(name.slice(5)) : []));
   return join(directory, `lock-${Math.max(...numbers)}`);
 }
 
@@ -133,7 +133,7 @@ function writeLater(directory: string): void {
 /** Locks without their numbers. */
 function namesIn(directory: string): string[] {
   return readdirSync(directory)
-    .map((name) => (isLockName(name) ? "lock" : name))
+    .map((name) => name.replace(/^(lock|owner)-\d+$/, "$1"))
     .sort();
 }
 
@@ -208,7 +208,7 @@ files("takes over from a lock whose owner is gone or was another process of the 
     const directory = leaveLock(lock);
     const storage = fileStorage(directory);
     await open(storage);
-    assert.equal(namesIn(directory), ["lock", "log-00000001", "mark-00000001"]);
+    assert.equal(namesIn(directory), ["lock", "log-00000001", "mark-00000001", "owner"]);
     await close(storage);
   }
 });
@@ -243,7 +243,11 @@ files("a lock of a process that cannot be seen from here holds as long as it cha
     assert.equal(readdirSync(directory), ["lock-7"], "nothing was touched");
     const storage = quickStorage(directory);
     await open(storage);
-    assert.equal(namesIn(directory), ["lock", "log-00000001", "mark-00000001"], "it stands still: its owner is gone");
+    assert.equal(
+      namesIn(directory),
+      ["lock", "log-00000001", "mark-00000001", "owner"],
+      "it stands still: its owner is gone",
+    );
     await close(storage);
     assert.equal(readdirSync(directory).sort(), ["log-00000001", "mark-00000001"]);
   }
@@ -270,11 +274,13 @@ files("no lock has the name of an earlier one, which may still be written by an 
 
 files("of those that wait for the same lock to go only one gets the directory", async () => {
   const directory = leaveLock({ ...(await ownLock()), home: "elsewhere" });
-  const late = codeOf(locked(directory, 2400));
+  const first = locked(directory, 240);
   rmSync(join(directory, "lock-7"));
-  const mine = await locked(directory, 240);
+  const late = codeOf(locked(directory, 2400));
+  const mine = await first;
+  assert.ok(mine.isSeized, "a file that vanishes is no proof that its owner has ended");
   assert.is(await late, "DataInUse");
-  assert.equal(namesIn(directory), ["lock"]);
+  assert.equal(namesIn(directory), ["lock", "owner"]);
   await new Promise((released) => mine.release(released));
 });
 
@@ -338,7 +344,7 @@ files("gives back no lock but its own, and that also when it is lost", async () 
   const refused = await codeOf(write(frightened, { kind: "identity", incarnation: "i", clusterId: undefined }));
   assert.is(refused, "DataInUse");
   await close(frightened);
-  assert.equal(namesIn(directory), ["lock", "log-00000001", "mark-00000001"]);
+  assert.equal(namesIn(directory), ["lock", "log-00000001", "log-00000002", "mark-00000001"]);
 });
 
 needing(files, LINUX)("takes over from a zombie process", async () => {

@@ -1,0 +1,73 @@
+/**
+ * Keeps a takeover from opening a port without the secret that the node had. The directory records that, because a
+ * process may succeed an owner that it never reached.
+ * @module
+ */
+import { createHash } from "node:crypto";
+import { readFileSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { parseSecrets } from "../auth/secrets.ts";
+import { invalidOption } from "../protocol/option-checks.ts";
+import { asStorageError, isGone } from "../storage/errors.ts";
+import { createSmallFile } from "../storage/file/user.ts";
+import { temporaryName } from "../storage/names.ts";
+import type { Guard, NodeSettings } from "./contract.ts";
+
+const NAME = "secured";
+
+/** Any secret keeps it. */
+export const UNKNOWN_GUARD: Guard = { secrets: [], allowAnonymous: true };
+
+export function guardOf({ secret, allowAnonymous = false }: NodeSettings["replica"]): Guard | undefined {
+  const hash = (text: string): string => createHash("sha256").update(`viewstamp guard ${text}`).digest("hex");
+  return secret === undefined ? undefined : { secrets: parseSecrets(secret).map(hash), allowAnonymous };
+}
+
+/** One secret in common is enough, so that a rotation passes. */
+export function keeps(own: Guard | undefined, had: Guard | undefined): boolean {
+  if (had === undefined) return true;
+  if (own === undefined || (own.allowAnonymous && !had.allowAnonymous)) return false;
+  return had.secrets.length === 0 || had.secrets.some((secret) => own.secrets.includes(secret));
+}
+
+/**
+ * Where the node may listen, and what the next takeover must keep. Requires the directory's lock.
+ * @throws {ViewstampError} `InvalidOptions` for a member of a cluster, which cannot do without its port
+ */
+export function guardedStart(
+  { data, cluster, listen, replica, takeover }: NodeSettings,
+  warn: (text: string) => void,
+): { readonly guard: Guard | undefined; readonly listen: NodeSettings["listen"] } {
+  const own = guardOf(replica);
+  const had = takeover && (recordedGuard(data) ?? takeover.guard);
+  if (keeps(own, had)) return { guard: own, listen };
+  const why =
+    "the node required a secret that this process does not. Give every process the same secret and allowAnonymous, or stop them all to change that";
+  if (cluster !== undefined) throw invalidOption("secret", why);
+  if (listen !== undefined) warn(`this process takes over the node of ${data} without opening its port: ${why}`);
+  return { guard: had, listen: undefined };
+}
+
+/** The file is not synced, because no process is left to take over after a power loss. */
+export function recordGuard(directory: string, guard: Guard | undefined): void {
+  const text = JSON.stringify(guard);
+  if (text === JSON.stringify(recordedGuard(directory))) return;
+  const path = join(directory, NAME);
+  try {
+    if (guard === undefined) return rmSync(path);
+    rmSync(temporaryName(path), { force: true });
+    createSmallFile(temporaryName(path), () => text);
+    renameSync(temporaryName(path), path);
+  } catch (error) {
+    throw asStorageError(error, directory);
+  }
+}
+
+function recordedGuard(directory: string): Guard | undefined {
+  try {
+    const { secrets, allowAnonymous } = JSON.parse(readFileSync(join(directory, NAME), "utf8"));
+    return { secrets: [...secrets], allowAnonymous };
+  } catch (error) {
+    return isGone(error) ? undefined : UNKNOWN_GUARD;
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * Decides whether a process of a shared directory should have the node instead of its owner. Each move gains a port, a
+ * secret or quota and gives up nothing, so the node never moves back.
+ * @module
+ */
+import type { MachineVersion } from "../protocol/machine.ts";
+import { coreMemoryDefaults } from "../setup/memory-defaults.ts";
+import type { Guard, NodeSettings } from "./contract.ts";
+import { guardOf, keeps } from "./guard.ts";
+import { listenAddress } from "./placement.ts";
+
+/** What a process gives the node that it runs. Other releases read it as JSON, so fields may only be added. */
+export interface Offer {
+  readonly listen: string | undefined;
+  readonly cluster: string | undefined;
+  readonly guard: Guard | undefined;
+  readonly quotaBytes: number;
+  readonly machines: readonly MachineVersion[];
+  readonly modules: readonly string[];
+}
+
+interface CurrentNode {
+  readonly url: string | undefined;
+  readonly guard: Guard | undefined;
+  readonly offer?: Offer;
+  readonly shared?: boolean;
+}
+
+export interface Comparison {
+  /** What this process has and the node lacks, in words. */
+  readonly needs: readonly string[];
+  /** Why the node stays where it is. `undefined` if it should move. */
+  readonly obstacle: string | undefined;
+}
+
+/** Quotas within this factor count as equal, because the versions of a runtime report slightly different heaps. */
+const QUOTA_TOLERANCE = 1.1;
+const REASONS_TO_MOVE = ["port", "secret", "larger quota"];
+
+export function offerOf({ listen, cluster, replica, heapBytes, machines, modules }: NodeSettings): Offer {
+  return {
+    listen: listen === undefined ? undefined : listenAddress(listen),
+    cluster: cluster
+      ?.map(({ id, url }) => `${id}=${url}`)
+      .sort()
+      .join(),
+    guard: guardOf(replica),
+    quotaBytes: replica.maxStateBytes ?? coreMemoryDefaults(heapBytes).maxStateBytes!,
+    machines: machines.map(({ name, version }) => ({ name, version })),
+    modules,
+  };
+}
+
+export function compare(given: Offer, { url, guard, offer, shared }: CurrentNode): Comparison {
+  // Release 0.5.0 tells only its address, and whether it has a secret.
+  const theirs = offer ?? { ...given, listen: url && given.listen, guard: guard && given.guard };
+  const own = url !== undefined && given.listen === url ? { ...given, listen: theirs.listen } : given;
+  const needs = beyond(own, theirs);
+  // A process may name its machines only by their module.
+  const hasSameModule = own.machines.length === 0 && own.modules.length > 0 && `${own.modules}` === `${theirs.modules}`;
+  const losses = beyond(hasSameModule ? { ...theirs, machines: [] } : theirs, own);
+  const stays = (obstacle: string): Comparison => ({ needs, obstacle });
+  // A port that this process would not be allowed to open gains nothing.
+  const gains = needs.filter(
+    (need) => REASONS_TO_MOVE.includes(need) && (need === "larger quota" || keeps(own.guard, guard)),
+  );
+  if (losses.length > 0) return stays(`this process lacks the owner's ${losses.join(", ")}`);
+  if (gains.length === 0 && !keeps(own.guard, guard)) return stays("this process lacks the secret that the node had");
+  if (gains.length === 0 || own.cluster !== theirs.cluster) return stays("such a change waits until the owner leaves");
+  if (shared !== true) return stays(offer ? "the owner does not pass shared: true" : "the owner runs release 0.5.0");
+  return { needs, obstacle: undefined };
+}
+
+/** What `one` has that `other` lacks. */
+function beyond(one: Offer, other: Offer): string[] {
+  const has = {
+    port: one.listen !== undefined && one.listen !== other.listen,
+    secret:
+      !keeps(other.guard, one.guard) || one.guard?.secrets.some((secret) => !other.guard?.secrets.includes(secret)),
+    "larger quota": one.quotaBytes > other.quotaBytes * QUOTA_TOLERANCE,
+    "cluster list": one.cluster !== undefined && one.cluster !== other.cluster,
+  };
+  const machines = one.machines
+    .filter(({ name, version }) => !other.machines.some((its) => its.name === name && its.version >= version))
+    .map(({ name, version }) => `version ${version} of the machine "${name}"`);
+  return [...Object.entries(has).flatMap(([what, isSo]) => (isSo ? [what] : [])), ...machines];
+}

@@ -1,0 +1,71 @@
+/**
+ * The files that name a directory's owner: `lock-N`, which it renews, and `owner-N`, which it does not. The second shows
+ * that a missing lock file was deleted and not released. Releases up to 0.5.0 know only the first.
+ * @module
+ */
+import { lstatSync, readdirSync, readFileSync, statSync, unlinkSync } from "node:fs";
+import { join } from "node:path";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { isGone } from "../errors.ts";
+
+const NAME = /^(lock|owner)-(\d{1,15})$/;
+
+export interface LockFile {
+  readonly kind: "lock" | "owner";
+  readonly number: number;
+  readonly path: string;
+  readonly text: string;
+}
+
+export function isLockName(name: string): boolean {
+  return NAME.test(name);
+}
+
+export function isLockAbove(number: number, name: string): boolean {
+  return Number(NAME.exec(name)?.[2]) > number;
+}
+
+/** In ascending order. */
+export function locksIn(directory: string): LockFile[] {
+  return readdirSync(directory)
+    .flatMap((name) => {
+      const [, kind, digits] = NAME.exec(name) ?? [];
+      const path = join(directory, name);
+      const text = kind && read(path);
+      return text === undefined ? [] : [{ kind: kind as LockFile["kind"], number: Number(digits), path, text }];
+    })
+    .sort((a, b) => a.number - b.number);
+}
+
+export function isAmong(files: readonly LockFile[], { path, text }: LockFile): boolean {
+  return files.some((one) => one.path === path && one.text === text);
+}
+
+/** `undefined` if the file is gone. */
+function read(path: string): string | undefined {
+  checkKind(path);
+  try {
+    // An empty file may still belong to root, if that was killed while it created the file.
+    return statSync(path).size === 0 ? "" : readFileSync(path, "utf8");
+  } catch (error) {
+    if (isGone(error)) return undefined;
+    throw error;
+  }
+}
+
+/** Opening a named pipe would block, and a dangling link cannot be overwritten. */
+function checkKind(path: string): void {
+  const found = statSync(path, { throwIfNoEntry: false });
+  if (found?.isFile() === true) return;
+  if (found === undefined && lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() !== true) return;
+  const what = `${path} is named like a lock file but is not a regular file. Move it out of the data directory`;
+  throw new ViewstampError("StorageFailed", what);
+}
+
+export function remove(path: string): void {
+  try {
+    unlinkSync(path);
+  } catch (error) {
+    if (!isGone(error)) throw error;
+  }
+}

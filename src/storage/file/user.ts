@@ -1,0 +1,52 @@
+/**
+ * Gives the files that root creates in a data directory to the directory's user, who could not open them otherwise.
+ * @module
+ */
+import {
+  closeSync,
+  fchownSync,
+  fstatSync,
+  lchownSync,
+  lstatSync,
+  openSync,
+  readdirSync,
+  statSync,
+  writeSync,
+} from "node:fs";
+import { dirname, join } from "node:path";
+import process from "node:process";
+import { FILE_MODE } from "./calls.ts";
+
+/** A volume often belongs to root and is writable by others. Its log then shows the user. */
+export function userOf(directory: string): { readonly uid: number; readonly gid: number } {
+  const own = statSync(directory);
+  if (own.uid !== 0) return own;
+  const log = readdirSync(directory).find((name) => /^log-\d+$/.test(name));
+  return log === undefined ? own : lstatSync(join(directory, log));
+}
+
+/** `file` is the descriptor of a new file, or the path of a socket. Links are not followed. */
+export function giveToUser(directory: string, file: number | string): void {
+  try {
+    if (process.platform === "win32" || (typeof file === "number" ? fstatSync(file) : lstatSync(file)).uid !== 0)
+      return;
+    const { uid, gid } = userOf(directory);
+    if (uid === 0) return;
+    if (typeof file === "number") fchownSync(file, uid, gid);
+    else lchownSync(file, uid, gid);
+  } catch {
+    // Some mounts and containers do not let root change owners, and a node must still run there.
+  }
+}
+
+/** Fails if the file exists. `text` is called once it does. The file has its user before it has any content. */
+export function createSmallFile(path: string, text: () => string = () => ""): void {
+  const descriptor = openSync(path, "wx", FILE_MODE);
+  try {
+    giveToUser(dirname(path), descriptor);
+    const bytes = new TextEncoder().encode(text());
+    for (let written = 0; written < bytes.length; ) written += writeSync(descriptor, bytes, written);
+  } finally {
+    closeSync(descriptor);
+  }
+}

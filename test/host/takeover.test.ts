@@ -1,0 +1,190 @@
+// Law: a takeover never opens a port without the node's secret, and a hand-over loses nothing and is never undone.
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import fs, { chownSync, existsSync, lstatSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { generateSecret } from "../../mod.ts";
+import { guardedStart, recordGuard, UNKNOWN_GUARD } from "../../src/host/guard.ts";
+import { compare, offerOf } from "../../src/host/offer.ts";
+import { LOCK_TIMES } from "../../src/storage/file/lease.ts";
+import { SeededRandom } from "../../src/util/random.ts";
+import { webSocket } from "../../transports/websocket.ts";
+import { needing, PATCHABLE_FS, POSIX, ROOT } from "../harness/needs.ts";
+import { commandFor } from "../harness/program.ts";
+import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
+import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { root, thisRuntime } from "../runtimes.ts";
+import { closeAll, clusterOf, newDirectory, opened as openedAnywhere } from "./support.ts";
+
+const opened = (options) => openedAnywhere({ transport: webSocket(), ...options });
+const [secret, other] = [generateSecret(), generateSecret()];
+const children = [];
+test.after.each(async () => {
+  await Promise.all(children.splice(0).map((child) => child.kill("SIGKILL") && once(child, "exit")));
+  await closeAll();
+});
+
+async function startMember(options) {
+  const [binary, ...args] = commandFor(thisRuntime(), join(root, "test/host/member.ts"));
+  const child = spawn(binary, [...args, JSON.stringify(options)], { stdio: ["pipe", "pipe", "inherit"] });
+  children.push(child);
+  const lines = createInterface(child.stdout);
+  const ask = async () => {
+    child.stdin.write("\n");
+    return JSON.parse(await within(PROCESS_START_MS, "the member answers", once(lines, "line")));
+  };
+  await ask();
+  return ask;
+}
+
+test("a worker without the secret opens no port, and hands the node back to the server", async () => {
+  const options = { data: newDirectory(), shared: true, listen: (await clusterOf("a")).a };
+  await opened({ ...options, secret });
+  const worker = await startMember(options);
+  await closeAll();
+  const { role, url, warnings } = await worker();
+  assert.equal([role, url], ["node", undefined]);
+  assert.match(warnings.join(), "without opening its port");
+  const late = await opened(options);
+  assert.is(late.role, "client");
+  await late.close();
+  assert.is((await opened({ ...options, secret })).node.url, options.listen);
+  assert.is((await worker()).role, "client");
+  await rejection((await opened({ cluster: options.listen })).kv.get("k", { timeoutMs: 3000 }), "Unauthorized");
+});
+
+test("a larger quota gets the node, but not from a handle without shared", async () => {
+  const options = { data: newDirectory(), maxStateBytes: 8 << 20 };
+  await opened({ ...options, shared: true });
+  await opened(options);
+  const { role, warnings } = await (await startMember({ ...options, maxStateBytes: 16 << 20 }))();
+  assert.is(role, "client");
+  assert.is(warnings.filter((text) => /larger quota.*shared: true/.test(text)).length, 1);
+  await closeAll();
+  assert.is((await opened({ data: options.data, shared: true })).role, "node");
+});
+
+test("a process that cannot open its port asks for the node only once", async () => {
+  const data = newDirectory();
+  const listen = (await opened({ data: newDirectory(), listen: 0 })).node.url;
+  const script = await opened({ data, shared: true });
+  const server = await startMember({ data, listen });
+  await until("the need is said", async () => /without this one's port/.test((await server()).warnings.join()));
+  assert.is(script.role, "node");
+  assert.is(script.events.filter(({ event }) => event === "stopped").length, 1);
+});
+
+test("among generated processes, the node never returns to an owner, and never loses what it had", () => {
+  const [random, data] = [new SeededRandom(1), newDirectory()];
+  mkdirSync(data);
+  const pick = (...list) => list[Math.floor(random.next() * list.length)];
+  const generate = () => ({
+    ...{ data, modules: [], listen: pick(undefined, 1, 1, 2), heapBytes: pick(100, 105, 200, 400) << 20 },
+    machines: pick([], [], [{ name: "m", version: pick(1, 2) }]),
+    replica: pick({}, { secret: pick([secret], [other], [other, secret]), allowAnonymous: pick(false, false, true) }),
+  });
+  let moves = 0;
+  for (let round = 0; round < 200; round++) {
+    let protection: object | undefined;
+    const start = (settings, takeover) => {
+      const { guard, listen } = guardedStart({ ...settings, takeover }, () => {});
+      recordGuard(data, guard);
+      const { secret: own = [], allowAnonymous } = settings.replica;
+      const isKept =
+        !protection?.secret ||
+        (own.some((one) => protection.secret.includes(one)) && allowAnonymous <= protection.allowAnonymous);
+      assert.is(listen, isKept ? settings.listen : undefined);
+      if (isKept) protection = settings.replica;
+      return { settings, listen, guard, offer: offerOf({ ...settings, listen }), shared: true };
+    };
+    start(generate());
+    const all = Array.from({ length: 6 }, generate);
+    for (const owners = [start(all[0], {})]; ; moves++) {
+      const last = owners.at(-1);
+      const next = all.find((one) => compare(offerOf(one), last).obstacle === undefined);
+      if (next === undefined) break;
+      assert.not(owners.some(({ settings }) => settings === next));
+      owners.push(start(next, {}));
+      if (last.listen !== undefined) assert.is(owners.at(-1).listen, last.listen);
+      assert.ok(next.heapBytes >= 0.9 * last.settings.heapBytes);
+      assert.ok((next.machines[0]?.version ?? 0) >= (last.settings.machines[0]?.version ?? 0));
+    }
+  }
+  assert.ok(moves > 50, `${moves} moves`);
+});
+
+test("a member of a cluster does not take over without a secret, also from an earlier release", () => {
+  const settings = { data: newDirectory(), cluster: [], replica: {}, takeover: { guard: UNKNOWN_GUARD } };
+  assert.throws(() => guardedStart(settings, assert.unreachable), /same secret/);
+});
+
+needing(test, PATCHABLE_FS)(
+  "a node whose lease has run out answers no read until it has renewed the lease",
+  async () => {
+    const app = await opened({ data: newDirectory() });
+    await app.kv.put({ key: "k", value: "v" });
+    const [{ readFile }, stalled] = [fs, []];
+    try {
+      fs.readFile = (...args) => stalled.push(args);
+      syncBuiltinESMExports();
+      await until("a renewal hangs", () => stalled.length > 0);
+      await new Promise((resolve) => setTimeout(resolve, LOCK_TIMES.trustMs));
+      await rejection(app.kv.get("k", { timeoutMs: 200 }));
+    } finally {
+      fs.readFile = readFile;
+      syncBuiltinESMExports();
+    }
+    for (const args of stalled) readFile(...args);
+    assert.is((await app.kv.get("k")).value, "v");
+  },
+);
+
+needing(
+  test,
+  POSIX,
+  ROOT,
+)("every file of root's node belongs to the directory's user, and a deleted socket returns", async () => {
+  const data = newDirectory();
+  mkdirSync(data);
+  chownSync(data, 4242, 4242);
+  const app = await opened({ data, secret });
+  await app.locks.acquire("held");
+  const local = join(
+    data,
+    readdirSync(data)
+      .find((name) => name.startsWith("lock-"))
+      .replace("lock", "local"),
+  );
+  writeFileSync(`${local}-wanted`, "");
+  await until("the socket", () => existsSync(`${local}-socket`));
+  for (const suffix of ["wanted", "socket"]) rmSync(`${local}-${suffix}`);
+  await until("the socket again", () => existsSync(`${local}-socket`));
+  const ofRoot = () =>
+    readdirSync(data).filter((name) => lstatSync(join(data, name), { throwIfNoEntry: false })?.uid === 0);
+  await until(
+    () => `root keeps none of ${ofRoot()}`,
+    () => ofRoot().length === 0,
+  );
+  await app.close();
+  assert.equal(ofRoot(), []);
+});
+
+test("create: false refuses a directory without a node's data, and leaves it as it is", async () => {
+  const data = newDirectory();
+  await rejection(opened({ data, create: "no" }), "InvalidOptions");
+  await rejection(opened({ data, create: false }), "StorageFailed");
+  assert.not(existsSync(data));
+  mkdirSync(join(data, "lost+found"), { recursive: true });
+  await rejection(opened({ data, create: false, shared: true }), "StorageFailed");
+  assert.equal(readdirSync(data), ["lost+found"]);
+  await (await opened({ data })).kv.put({ key: "k", value: "v" });
+  await closeAll();
+  assert.is((await (await opened({ data, create: false })).kv.get("k")).value, "v");
+});
+
+test.run();
