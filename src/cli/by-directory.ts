@@ -2,27 +2,42 @@
  * `--data DIR` in place of `--cluster`: a client command reaches the application that runs on that directory.
  * @module
  */
+
 import { resolve } from "node:path";
-import { reachNode } from "../host/reach.ts";
+import { mayHoldData, reachNode } from "../host/reach.ts";
 import { hasCode } from "../protocol/errors.ts";
 import { wait } from "../setup/clock.ts";
+import { holderOf } from "../storage/file/lock.ts";
 import type { Arguments } from "./arguments.ts";
 import { existingDirectory } from "./commands/log.ts";
 import { timeoutOf, transportOf, WAIT_TIMEOUT_MS } from "./connection.ts";
 import { messageOf, UsageError } from "./exit-codes.ts";
 import type { Terminal } from "./output/terminal.ts";
+import { got } from "./promisify.ts";
 
 const POLL_MS = 250;
 
+/** A flag wins over a variable. A node's environment has both variables, and there the cluster wins. */
+function choosesDirectory(args: Arguments): boolean {
+  if (args.hasFlag("data") && args.hasFlag("cluster"))
+    throw new UsageError("--data and --cluster cannot be used together; remove one");
+  return args.hasFlag("data") || (args.has("data") && !args.has("cluster"));
+}
+
+/** The directory that the arguments choose, if it has data and no owner. */
+export async function stoppedDirectory(args: Arguments): Promise<string | undefined> {
+  if (!choosesDirectory(args)) return undefined;
+  const directory = await existingDirectory(args.text("data"));
+  const holder = await got<string | undefined>((held) => holderOf(directory, held));
+  return holder === undefined && mayHoldData(directory) ? directory : undefined;
+}
+
 /**
- * Adds the way to the directory's node, if the arguments choose one. A flag wins over a variable. A node's environment
- * has both variables, and there the cluster wins.
+ * Adds the way to the directory's node, if the arguments choose one.
  * @throws {UsageError | ViewstampError}
  */
 export async function withDirectory(args: Arguments, terminal: Terminal): Promise<Arguments> {
-  if (args.hasFlag("data") && args.hasFlag("cluster"))
-    throw new UsageError("--data and --cluster cannot be used together; remove one");
-  if (!args.has("data") || (args.has("cluster") && !args.hasFlag("data"))) return args;
+  if (!choosesDirectory(args)) return args;
   // `status --wait` may run before the application has created its directory.
   const waits = args.has("wait");
   const directory = waits ? resolve(args.text("data")) : await existingDirectory(args.text("data"));

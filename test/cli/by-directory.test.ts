@@ -1,4 +1,5 @@
 // The CLI with nothing but the directory of an application.
+
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
 import { join } from "node:path";
@@ -7,6 +8,7 @@ import * as assert from "uvu/assert";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { counter } from "../host/counter.ts";
 import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "../host/support.ts";
+import { root } from "../runtimes.ts";
 import { cleanUp, folder, freeUrl, saysOnly, start, viewstamp, viewstampWith } from "./support.ts";
 
 test.after.each(closeAll);
@@ -103,6 +105,33 @@ test("a schedule outlasts a restart, and its backup is restored to a single node
   assert.is((await (await node(restored)).kv.get("k")).value, "v");
   await closeAll();
   assert.is((await (await grown(restored)).apps[2].kv.get("k")).value, "v");
+});
+
+test("a stopped directory is saved with its own machines, and never if it is corrupt", async () => {
+  const [data, restored] = [newDirectory(), newDirectory()];
+  await (await opened({ data, machines: [counter] })).machines.counter.add(7);
+  await closeAll();
+  const save = (file, ...more) => viewstamp("snapshot", "save", `${data}.${file}`, "--data", data, ...more);
+  assert.match((await save("backup")).err, "--machine FILE");
+  const { code, err } = await save("backup", "--machine", join(root, "test/host/counter.ts"));
+  assert.equal([code, err], [0, ""]);
+  await output("snapshot", "restore", `${data}.backup`, "--data", restored);
+  assert.is(await (await opened({ data: restored, machines: [counter] })).machines.counter.add(1), 8);
+  writeFileSync(join(data, "log-00000001"), "corrupt");
+  assert.match((await save("second")).err, "is corrupt");
+});
+
+test("serve --no-create refuses a directory without data", async () => {
+  const { code, err } = await viewstamp(
+    "serve",
+    "--id=a",
+    `--cluster=a=${await freeUrl()}`,
+    "--data",
+    newDirectory(),
+    "--no-create",
+  );
+  assert.is.not(code, 0);
+  assert.match(err, "holds no node's data");
 });
 
 test("restore takes a directory in which only .gitignore is left, but none that has data", async () => {

@@ -1,5 +1,5 @@
 // Data directories and a backup file written by each earlier release open with nothing lost. See make-fixture.ts.
-import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
@@ -193,9 +193,22 @@ function testFixtureOf(release: ReleaseName): void {
     });
   }
 
-  test(`${release}: the backup file restores whole`, async () => {
+  test(`${release}: the backup file restores whole`, () => restoresWhole(join(fixture, "state.backup")));
+
+  test(`${release}: a stopped directory is saved whole, and is not changed`, async () => {
+    const [data, file] = [join(folder, "stopped"), join(folder, "backup")];
+    cpSync(join(fixture, "a"), data, { recursive: true });
+    const times = () => [".", ...readdirSync(data)].map((name) => statSync(join(data, name)).mtimeMs);
+    const before = times();
+    const { code, err } = await viewstamp("snapshot", "save", file, "--data", data);
+    assert.is(code, 0, err);
+    assert.match(err, "may be stale");
+    assert.equal(times(), before);
+    await restoresWhole(file);
+  });
+
+  async function restoresWhole(file: string): Promise<void> {
     const data = listOf(Object.fromEntries(ids.map((id) => [id, join(folder, id)])));
-    const file = join(fixture, "state.backup");
     const { code, err } = await viewstamp(
       "snapshot",
       "restore",
@@ -207,7 +220,7 @@ function testFixtureOf(release: ReleaseName): void {
     );
     assert.is(code, 0, err);
     await withNodes(ids, hasEverything);
-  });
+  }
 }
 
 for (const release of RELEASE_NAMES) testFixtureOf(release);

@@ -20,8 +20,16 @@ export interface BackupSource extends ClusterAccess {
   readonly timeoutMs: number;
 }
 
+/** Passes each chunk of a state to `take`. */
+export type CopyState = (take: (chunk: Uint8Array) => Promise<void>, signal?: AbortSignal) => Promise<DownloadedState>;
+
+export function runningState(source: BackupSource): CopyState {
+  return (take, signal) =>
+    downloadState({ ...source, environment: systemEnvironment, take, ...(signal && { signal }) });
+}
+
 /** The file appears only once it is complete and durable. */
-export async function saveToFile(file: string, source: BackupSource, signal: AbortSignal): Promise<DownloadedState> {
+export async function saveToFile(file: string, copy: CopyState, signal: AbortSignal): Promise<DownloadedState> {
   const savedAt = Date.now();
   const writer = new BackupWriter(fileDisk(dirname(resolve(file))), basename(file), systemEnvironment.randomId());
   const written = (part: (done: Done) => void): Promise<void> =>
@@ -35,7 +43,7 @@ export async function saveToFile(file: string, source: BackupSource, signal: Abo
   };
   try {
     await written((next) => writer.begin(next));
-    const copied = await downloadState({ ...source, environment: systemEnvironment, take, signal });
+    const copied = await copy(take, signal);
     const { at, clusterId, machines } = copied;
     await written((next) => writer.finish({ clusterId, at, savedAt, machines }, next));
     return copied;
@@ -50,7 +58,7 @@ export async function saveToFile(file: string, source: BackupSource, signal: Abo
 /** Writes nothing before the first chunk arrives. A stream that breaks off lacks its end block, so it never verifies. */
 export async function saveToStream(
   write: (bytes: Uint8Array) => void,
-  source: BackupSource,
+  copy: CopyState,
 ): Promise<DownloadedState & { readonly bytes: number }> {
   const savedAt = Date.now();
   const encoder = new BackupEncoder(systemEnvironment.randomId());
@@ -62,7 +70,7 @@ export async function saveToStream(
     }
   };
   const take = async (chunk: Uint8Array): Promise<void> => append(encoder.chunk(chunk));
-  const copied = await downloadState({ ...source, environment: systemEnvironment, take });
+  const copied = await copy(take);
   const { at, clusterId, machines } = copied;
   append(encoder.end({ clusterId, at, savedAt, machines }));
   return { ...copied, bytes };

@@ -14,7 +14,7 @@ import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import { systemEnvironment } from "../../setup/environment.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import { exitCode, exitCodeOf } from "../exit-codes.ts";
-import { type BackupSource, saveToFile, verifyFile } from "./file.ts";
+import { type BackupSource, runningState, saveToFile, verifyFile } from "./file.ts";
 import type { BackupStore } from "./store.ts";
 
 const MIN_RETRY_MS = 1000;
@@ -95,7 +95,7 @@ export class BackupSchedule {
     const { source, store, clusterId, observer } = this.#options;
     const staged = await this.#stagingFile();
     try {
-      await saveToFile(staged, source, signal);
+      await saveToFile(staged, runningState(source), signal);
       const { info, bytes } = await verifyFile(staged);
       if (info.clusterId !== clusterId)
         throw new ViewstampError("WrongCluster", `cluster ${clusterId} was replaced by ${info.clusterId}; start again`);

@@ -6,17 +6,22 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, sep } from "node:path";
+import { withSystem } from "../../gateway/system.ts";
+import { replicated } from "../../machine/replicated.ts";
 import type { Backup } from "../../offline/backup.ts";
 import { withoutSystem } from "../../protocol/machine-versions.ts";
+import { CORE_DEFAULTS } from "../../protocol/options.ts";
 import { Corruption } from "../../storage/errors.ts";
 import type { Arguments } from "../arguments.ts";
-import { saveToFile, saveToStream, sizeOf, verifyFile } from "../backup/file.ts";
+import { type CopyState, runningState, saveToFile, saveToStream, sizeOf, verifyFile } from "../backup/file.ts";
 import { isS3, s3Options, s3StoreOf } from "../backup/s3.ts";
-import { withDirectory } from "../by-directory.ts";
+import { stoppedState } from "../backup/stopped.ts";
+import { stoppedDirectory, withDirectory } from "../by-directory.ts";
 import { type Command, jsonOption } from "../command.ts";
 import { accessOf, clientOptions, clusterOption, dataOption, timeoutOf, timeoutOption } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
 import { interruptible } from "../interruption.ts";
+import { machineOption, machinesOf } from "../machine-option.ts";
 import { viewstampText } from "../output/log-report.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { existingDirectory } from "./log.ts";
@@ -39,7 +44,16 @@ export const snapshot: Command = {
     ...s3Options,
     data: {
       ...dataOption,
-      help: "save, schedule: the directory of a running application; restore: the new directory, or for a cluster a=DIR,b=DIR,… (one is enough)",
+      help: "save: the directory of an application, running or stopped; schedule: of a running one; restore: the new directory, or for a cluster a=DIR,b=DIR,… (one is enough)",
+    },
+    machine: {
+      ...machineOption,
+      help: "save: the file of your own machines, if the directory is stopped; may be repeated",
+    },
+    "max-body-bytes": {
+      type: "string",
+      value: "N",
+      help: "save: the value that a stopped node had, if not the default",
     },
     skip: {
       type: "string",
@@ -54,6 +68,8 @@ export const snapshot: Command = {
   details: [
     "save copies the state from the primary while the cluster keeps serving. The backup includes every write that was " +
       "acknowledged before the command began. FILE must not exist; it appears once it is complete, with mode 0600.",
+    "With --data DIR of a stopped node, save reads the files instead, whichever release wrote them, and changes none. " +
+      "The copy of a cluster's member may be stale.",
     "verify reads all of FILE and checks every block. It needs no cluster. The exit code is 6 if FILE is corrupt.",
     "schedule takes a directory or s3://BUCKET/PREFIX in place of FILE, and runs until it is stopped. It saves, verifies " +
       "and stores a backup every --every-ms, then deletes all but the newest --keep of its own backups of this cluster. " +
@@ -75,6 +91,8 @@ export const snapshot: Command = {
 /** The options that only some actions take. */
 const ACTIONS_OF: Readonly<Record<string, readonly string[]>> = {
   stdout: ["save"],
+  machine: ["save"],
+  "max-body-bytes": ["save"],
   "timeout-ms": ["save", "schedule"],
   data: ["save", "schedule", "restore"],
   skip: ["restore"],
@@ -86,24 +104,33 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   for (const [name, actions] of Object.entries(ACTIONS_OF))
     if (args.hasFlag(name) && !actions.includes(action))
       throw new UsageError(`--${name} applies only to snapshot ${actions.join(" and ")}`);
-  if (args.has("stdout")) return await saveToOutput(await withDirectory(args, terminal), terminal);
+  if (args.has("stdout")) return await saveToOutput(args, terminal);
   if (file === undefined)
     throw new UsageError(`${action === "schedule" ? "DIR or s3://BUCKET/PREFIX" : "FILE"} is missing`);
   if (file === "") throw new UsageError("FILE is an empty string; give a file name");
   const s3Option = Object.keys(s3Options).find((name) => args.has(name));
   if (s3Option !== undefined && !isS3(file)) throw new UsageError(`--${s3Option} applies only to an s3:// address`);
-  if (action === "save") return await save(file, await withDirectory(args, terminal), terminal);
+  if (action === "save") return await save(file, args, terminal);
   if (action === "schedule") return await schedule(file, await withDirectory(args, terminal), terminal);
   if (action === "restore") return await withBackup(file, args, terminal, restorerOf(args, terminal));
   return await withBackup(file, args, terminal, async (backup) => printVerified(file, backup, args, terminal));
 }
 
+async function sourceOf(args: Arguments, terminal: Terminal): Promise<CopyState> {
+  const timeoutMs = timeoutOf(args);
+  const stopped = await stoppedDirectory(args);
+  if (stopped === undefined) return runningState({ ...accessOf(await withDirectory(args, terminal)), timeoutMs });
+  const maxReplyBytes = args.integer("max-body-bytes", CORE_DEFAULTS.maxBodyBytes);
+  const machine = replicated(withSystem(await machinesOf(args, "all")), { maxReplyBytes });
+  return await stoppedState(stopped, machine, (text) => terminal.message(`viewstamp: ${text}`));
+}
+
 async function save(file: string, args: Arguments, terminal: Terminal): Promise<number> {
-  const source = { ...accessOf(args), timeoutMs: timeoutOf(args) };
   if (isS3(file)) throw new UsageError("snapshot save writes a local file; for S3 use snapshot schedule, or --stdout");
   if ((await sizeOf(file)) !== undefined) throw new UsageError(`${file} already exists; choose another name`);
   if (file.endsWith("/") || file.endsWith(sep)) throw new UsageError(`${file} names a directory; give a file name`);
   await existingDirectory(dirname(file));
+  const source = await sourceOf(args, terminal);
   const { at, chunks, clusterId } = await interruptible((interrupted) => saveToFile(file, source, interrupted));
   const bytes = await sizeOf(file);
   if (args.has("json")) terminal.data(JSON.stringify({ file, clusterId, at, chunks, bytes }));
@@ -114,10 +141,7 @@ async function save(file: string, args: Arguments, terminal: Terminal): Promise<
 async function saveToOutput(args: Arguments, terminal: Terminal): Promise<number> {
   if (args.positionals.length > 1) throw new UsageError("give either FILE or --stdout");
   if (args.has("json")) throw new UsageError("--json and --stdout cannot be used together; remove one");
-  const { at, clusterId, bytes } = await saveToStream(terminal.binary(), {
-    ...accessOf(args),
-    timeoutMs: timeoutOf(args),
-  });
+  const { at, clusterId, bytes } = await saveToStream(terminal.binary(), await sourceOf(args, terminal));
   terminal.message(`viewstamp: wrote the state of cluster ${clusterId} at ${viewstampText(at)}, ${bytes} bytes`);
   return exitCode.ok;
 }
