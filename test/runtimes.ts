@@ -95,8 +95,11 @@ export function npm(
   return spawnSync(file, [...before, ...args], { cwd: root, env, encoding: "utf8", timeout: timeoutMs });
 }
 
+/** Under Wine, the installed esbuild is for another system, so Node runs the sources by itself. */
+export const STRIPS_TYPES: boolean = process.platform === "win32" && Boolean(process.features.typescript);
+
 const flags: Record<RuntimeName, () => string[]> = {
-  node: () => ["--import", tsxLoader()],
+  node: () => (STRIPS_TYPES ? [] : ["--import", tsxLoader()]),
   lts: () => ["--import", tsxLoader()],
   current: () => ["--import", tsxLoader()],
   bun: () => [],

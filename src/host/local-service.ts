@@ -19,6 +19,8 @@ import { type About, HAND_OVER } from "./reach.ts";
 import { endAbandonedSessions } from "./session-notes.ts";
 
 const SCAN_MS = 500;
+/** After a takeover, other containers soon ask for their socket. */
+const FIRST_SCAN_MS = 20;
 
 export interface LocalServiceOptions {
   readonly settings: NodeSettings;
@@ -46,13 +48,13 @@ export async function serveDirectory(options: LocalServiceOptions): Promise<() =
     if (!isClosed) await listener.answerRequest(names);
     await endAbandonedSessions(directory, names, replica);
   };
-  const scanRegularly = async (): Promise<void> => {
+  const scanRegularly = async (delayMs: number): Promise<void> => {
     if (isClosed) return;
     await scan();
-    systemClock.setTimer(SCAN_MS, scanRegularly, true);
+    systemClock.setTimer(delayMs, () => scanRegularly(Math.min(2 * delayMs, SCAN_MS)), true);
   };
   await listener.start();
-  void scanRegularly();
+  void scanRegularly(FIRST_SCAN_MS);
   void active.then(scan);
   return () => {
     isClosed = true;

@@ -1,5 +1,6 @@
 // Processes on one directory, from the tarball: a second process's puts beside the owner's, and the time from a kill of
-// the owner until all three others have had a put answered. `--runtime=bun` or `deno` chooses where they run.
+// the owner until all three others have had a put answered. `--runtime=bun` or `deno` chooses where they run, and
+// `--containers` gives each its own pid and network namespace.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync } from "node:fs";
@@ -9,7 +10,9 @@ import { parseArgs } from "node:util";
 import { Project } from "../package/project.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
-const { values } = parseArgs({ options: { runtime: { type: "string", default: "node" } } });
+const { values } = parseArgs({
+  options: { runtime: { type: "string", default: "node" }, containers: { type: "boolean" } },
+});
 const { command, version } = getRuntime(values.runtime);
 const project = new Project();
 project.installPackage();
@@ -17,7 +20,9 @@ copyFileSync(join(root, "test/bench/shared-program.mjs"), join(project.folder, "
 
 async function start(data) {
   const args = [...(values.runtime === "deno" ? command.slice(1) : []), "program.mjs", data];
-  const child = spawn(command[0], args, { cwd: project.folder, stdio: ["pipe", "pipe", "inherit"] });
+  const container = values.containers ? ["unshare", "-Urfpn", "--mount-proc", "--kill-child"] : [];
+  const [binary, ...rest] = [...container, command[0], ...args];
+  const child = spawn(binary, rest, { cwd: project.folder, stdio: ["pipe", "pipe", "inherit"] });
   const lines = createInterface(child.stdout);
   const ask = async (task) => {
     child.stdin.write(`${task}\n`);

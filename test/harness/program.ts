@@ -3,7 +3,7 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import { type BuildOptions, buildSync } from "esbuild";
-import { isNewerNode, type Runtime, root } from "../runtimes.ts";
+import { isNewerNode, type Runtime, root, STRIPS_TYPES } from "../runtimes.ts";
 
 /** Inside the checkout, so that packages are found from there. */
 const cacheFolder = join(root, "node_modules", ".cache", "viewstamp");
@@ -27,7 +27,7 @@ export function isNode({ name }: Runtime): boolean {
 
 export function commandFor(runtime: Runtime, file: string): readonly string[] {
   const [binary = ""] = runtime.command;
-  if (isNode(runtime) && file.endsWith(".js")) return [binary, file];
+  if (isNode(runtime) && (STRIPS_TYPES || file.endsWith(".js"))) return [binary, file];
   return isNode(runtime) ? [binary, bundleOf(file)] : [...runtime.command, file];
 }
 

@@ -56,8 +56,8 @@ test("a client takes over from a killed owner, keeps its own lock, and gets the 
   const observer = ({ text }) => warnings.push(text);
   const refusal = await rejection(opened({ data, machines, dataWaitMs: 2000, observer }), "DataInUse");
   for (const text of [refusal.message, warnings.find((one) => /in use/.test(one))]) assert.match(text, "shared: true");
-  // The owner has no secret, so the session has no ticket.
-  const app = await opened({ data, machines, shared: true, secret: generateSecret() });
+  // The owner has no secret, so the session has no ticket. The small quota prevents a hand-over.
+  const app = await opened({ data, machines, shared: true, maxStateBytes: 16 << 20, secret: generateSecret() });
   assert.is(app.role, "client");
   assert.is(app.node, undefined);
   const lock = await app.locks.acquire("mine");

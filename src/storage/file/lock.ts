@@ -69,6 +69,9 @@ export function lockDirectory(
   times: LockTimes = LOCK_TIMES,
   call: CallDisk = onThreadPool,
 ): void {
+  const real = failing(() => realpathSync(directory), done);
+  if (real === undefined) return;
+  if (held.has(real)) return done(inUse(directory, "another replica in this process"), undefined);
   const once = (ended: Callback<DirectoryLock>): void =>
     claimDirectory(
       directory,
@@ -95,10 +98,8 @@ export function claimDirectory(
 ): void {
   const refuse = (holder: string): void => done(inUse(directory, holder), undefined);
   const poll = (waitedMs: number, before?: readonly LockFile[]): void => {
-    const seen = failing(() => ({ own: ownLock(directory), files: locksIn(directory) }), done);
-    if (seen === undefined) return;
-    const { own, files } = seen;
-    if (own !== undefined) return refuse("another replica in this process");
+    const files = failing(() => locksIn(directory), done);
+    if (files === undefined) return;
     const living = files.find((file) => verdictIn(file) === "alive" || !isAmong(before ?? files, file));
     if (living !== undefined) return refuse(holderIn(living));
     const kernel = tryKernelLock(directory);
