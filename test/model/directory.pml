@@ -69,7 +69,8 @@ active [N] proctype process() {
   atomic { beginRenewal() };
 #endif
   atomic { endRenewal() };
-  /* Recovery. A late rename of the new segment fails, because the successor has removed its temporary file. */
+  /* Recovery, which may fail. A late rename of the new segment fails, because the successor has removed its temporary file. */
+  if :: skip :: goto release fi;
 #ifdef KEEP_SEGMENT
   doubtful = 0;
 #endif
