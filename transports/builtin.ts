@@ -9,6 +9,7 @@ interface Builtins {
   readonly fs: typeof import("node:fs");
   readonly http: typeof import("node:http");
   readonly net: typeof import("node:net");
+  readonly os: typeof import("node:os");
   readonly tls: typeof import("node:tls");
 }
 

@@ -74,7 +74,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   readonly #keeper: SessionKeeper;
   readonly #deadlines: Deadlines;
   readonly #pause: SendPause;
-  readonly #questions: Questions = new Questions();
+  readonly #questions: Questions = new Questions(() => this.#keeper.check());
   readonly #subscriptions: ClientSubscriptions;
   readonly #connecting: WaitingCalls = new WaitingCalls();
   readonly #opening: WaitingCalls = new WaitingCalls();
@@ -298,6 +298,10 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#pause.cancel();
     for (const call of this.#connecting.takeAll()) call.answered(undefined);
     this.#tryAgain();
+  }
+
+  retire(link: ClientLink): boolean {
+    return this.#questions.listenOn(link);
   }
 
   connectionLost(): void {

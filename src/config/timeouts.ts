@@ -46,6 +46,8 @@ const TIMEOUTS = {
   renewalUptime: 4,
   /** An operator's change may have to wait for a shrink, and then for distant acceptors. */
   operatorChange: 4,
+  /** After a pause, a node has reconnected and learned of the views that it missed within this time. */
+  blameQuery: 10,
 
   // Catching up
   /** A learner first repeats its request for a chunk after `suspectMs`. After twice that, it is probed again. */

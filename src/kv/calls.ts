@@ -49,6 +49,8 @@ export interface KvCheck {
 export interface KvCompareAndSet extends KvCheck {
   /** The new value. Without one, the key is deleted. */
   readonly value?: KvValue | undefined;
+  /** The new value expires after this many milliseconds, as with `put`. Default: never. */
+  readonly ttlMs?: number | undefined;
 }
 
 /** The result of `compareAndSet`. */

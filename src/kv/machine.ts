@@ -4,7 +4,7 @@
  */
 import * as v from "valibot";
 import { withAccount } from "../machine/account.ts";
-import { builtIn } from "../machine/built-in.ts";
+import { builtIn, withDowntime } from "../machine/built-in.ts";
 import { command, defineMachine, query } from "../machine/define.ts";
 import type { CommandContext, Machine, QueryContext, Touched, VersionedInput } from "../machine/definition.ts";
 import { withShortcut } from "../machine/input.ts";
@@ -79,7 +79,7 @@ const putSchema: v.GenericSchema<KvPut> = withShortcut(
 );
 const deleteSchema: v.GenericSchema<KvDelete> = v.strictObject({ key, delete: v.literal(true), fence });
 const writeSchema = v.lazy((write) => ("delete" in Object(write) ? deleteSchema : putSchema));
-const compareSchema: v.GenericSchema<KvCompareAndSet> = v.strictObject({ key, version, value: v.optional(value) });
+const compareFields = { key, version, value: v.optional(value) };
 type Field<Name extends keyof KvTransaction> = v.OptionalSchema<
   v.GenericSchema<NonNullable<KvTransaction[Name]>>,
   undefined
@@ -116,20 +116,7 @@ const changesSchema: v.GenericSchema<KvChangesAfter> = v.strictObject({
   steady: v.optional(v.boolean()),
 });
 
-/**
- * A key-value map with versions, expiring keys, transactions and fencing. Keys are any JavaScript strings of up to 4096
- * UTF-16 code units. Values are up to 128 KiB of bytes, or strings of up to 65,536 code units.
- *
- * @example
- * ```ts
- * const app = await open({ data: "./data" });
- * const { version } = await app.kv.put({ key: "config/color", value: "green" });
- * await app.kv.compareAndSet({ key: "config/color", version, value: "blue" });
- * await app.kv.put({ key: "login/42", value: "ada", ttlMs: 60_000 });
- * const { entries, next } = await app.kv.list({ prefix: "config/", limit: 50 });
- * ```
- */
-export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts = defineMachine({
+const kvVersion2 = defineMachine({
   name: "kv",
   version: 2,
   previous: kvVersion1,
@@ -150,10 +137,7 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
       names: (name) => [name],
       grows: false,
     }),
-    compareAndSet: command(compareSchema, (state, wanted, ctx) => compareAndSet(storeOf(state), wanted, ctx), {
-      names: (wanted) => [wanted.key],
-      grows: (wanted) => wanted.value !== undefined,
-    }),
+    compareAndSet: compareCommand(v.strictObject(compareFields)),
     transact: withOperations(
       command(transactionSchema, (state: KvState, transaction, ctx) => transact(storeOf(state), transaction, ctx), {
         names: touchedBy,
@@ -219,9 +203,49 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
   restore: () => new StoreRestoration(),
   changedNames: changedKeys,
   client: { lowestVersion, errorOf, methods: methodsOf },
-}) as typeof kv;
+});
 
-builtIn(kv, 2);
+const { kind: _, ...partsOfVersion2 } = kvVersion2;
+
+/**
+ * A key-value map with versions, expiring keys, transactions and fencing. Keys are any JavaScript strings of up to 4096
+ * UTF-16 code units. Values are up to 128 KiB of bytes, or strings of up to 65,536 code units.
+ *
+ * @example
+ * ```ts
+ * const app = await open({ data: "./data" });
+ * const { version } = await app.kv.put({ key: "config/color", value: "green" });
+ * await app.kv.compareAndSet({ key: "config/color", version, value: "blue" });
+ * await app.kv.put({ key: "login/42", value: "ada", ttlMs: 60_000 });
+ * const { entries, next } = await app.kv.list({ prefix: "config/", limit: 50 });
+ * ```
+ */
+export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts = withDowntime(
+  defineMachine({
+    ...partsOfVersion2,
+    version: 3,
+    previous: kvVersion2,
+    migrate: (state) => state,
+    commands: { ...kvVersion2.commands, compareAndSet: compareCommand(v.strictObject({ ...compareFields, ttlMs })) },
+    client: { lowestVersion: lowestOfThree, errorOf, methods: methodsOf },
+  }),
+  (state, ms) => void (storeOf(state).downtimeMs += ms),
+) as typeof kv;
+
+builtIn(kv, 2, { hasSameState: true });
+
+function compareCommand(schema: v.GenericSchema<KvCompareAndSet>): KvCommands["compareAndSet"] {
+  return command(schema, (state: KvState, wanted, ctx) => compareAndSet(storeOf(state), wanted, ctx), {
+    names: (wanted) => [wanted.key],
+    grows: (wanted) => wanted.value !== undefined,
+  });
+}
+
+function lowestOfThree(name: string, input: unknown): VersionedInput {
+  if (name !== "compareAndSet" || !("ttlMs" in Object(input))) return lowestVersion(name, input);
+  const { ttlMs, ...plain } = input as KvCompareAndSet;
+  return ttlMs === undefined ? { version: 1, input: plain } : { version: 3, input };
+}
 
 /** Version 1 refuses unknown fields even if they are `undefined`, so a plain `put` is sent without them. */
 function lowestVersion(name: string, input: unknown): VersionedInput {
@@ -257,11 +281,11 @@ function checkFence(store: Store, { key, fence: token }: KvPut | KvDelete): void
 function write(store: Store, { key, value, ttlMs, ephemeral, fence }: KvPut, ctx: CommandContext): void {
   const session = ephemeral === true ? ctx.session : undefined;
   const isPlain = (ttlMs ?? session ?? fence) === undefined;
-  store.write(key, value, isPlain ? undefined : { expiresAt: expiryOf(ttlMs, ctx), session, fence }, ctx);
+  store.write(key, value, isPlain ? undefined : { expiresAt: expiryOf(store, ttlMs, ctx), session, fence }, ctx);
 }
 
-function expiryOf(ttlMs: number | undefined, { now }: CommandContext): number | undefined {
-  return ttlMs === undefined ? undefined : now + ttlMs;
+function expiryOf(store: Store, ttlMs: number | undefined, { now }: CommandContext): number | undefined {
+  return ttlMs === undefined ? undefined : store.ttlTime(now) + ttlMs;
 }
 
 function compareAndSet(store: Store, wanted: KvCompareAndSet, ctx: CommandContext): KvCompared {
@@ -271,7 +295,7 @@ function compareAndSet(store: Store, wanted: KvCompareAndSet, ctx: CommandContex
     store.remove(wanted.key, ctx);
     return { done: true, version: 0 };
   }
-  store.write(wanted.key, wanted.value, undefined, ctx);
+  write(store, { key: wanted.key, value: wanted.value, ttlMs: wanted.ttlMs }, ctx);
   return { done: true, version: ctx.viewstamp.seqno };
 }
 
@@ -298,9 +322,9 @@ function increment(store: Store, { key, by = 1, ttlMs }: KvIncrement, ctx: Comma
   const value = Number(text) + by;
   if (!Number.isSafeInteger(value)) throw refusal({ code: "CounterOverflow", key });
   const attributes = found && store.attributes.get(key);
-  const expiresAt = attributes?.expiresAt ?? expiryOf(ttlMs, ctx);
+  const expiresAt = attributes?.expiresAt ?? expiryOf(store, ttlMs, ctx);
   store.write(key, `${value}`, { expiresAt, session: attributes?.session, fence: undefined }, ctx);
-  return { value, version: ctx.viewstamp.seqno, ...remaining(expiresAt, ctx.now) };
+  return { value, version: ctx.viewstamp.seqno, ...remaining(expiresAt, store.ttlTime(ctx.now)) };
 }
 
 function deleteUnder(map: VersionedMap<string, unknown>, prefix: string, remove: (key: string) => boolean): KvDeleted {
@@ -327,7 +351,7 @@ function get(store: Store, key: string, now: number): KvVersioned | undefined {
 
 function getWithTtl(store: Store, key: string, now: number): KvExpiring | undefined {
   const found = get(store, key, now);
-  return found && { ...found, ...remaining(store.attributes.get(key)?.expiresAt, now) };
+  return found && { ...found, ...remaining(store.attributes.get(key)?.expiresAt, store.ttlTime(now)) };
 }
 
 function remaining(expiresAt: number | undefined, now: number): { readonly expiresInMs?: number } {

@@ -1,6 +1,6 @@
 /**
  * The snapshot format of `kv` version 2: the entry slices of version 1, then `{ table, rows }` slices for the side
- * tables, then `{ version }`.
+ * tables, then `{ version }`. Version 3 adds `downtimeMs` to that, once there is any.
  * @module
  */
 import type { StateRestoration } from "../machine/definition.ts";
@@ -16,14 +16,14 @@ const ROW_BYTES = 48;
 type Table = "attributes" | "deletedFences" | "endedSessions";
 
 export function snapshotOf(store: Store): Generator<unknown> {
-  const { attributes, deletedFences, endedSessions, version } = store;
+  const { attributes, deletedFences, endedSessions, version, downtimeMs } = store;
   // Every table is frozen here, before the first slice is taken.
   return chained([
     entrySlices(store.entries.snapshot()),
     rowSlices("attributes", attributes.snapshot(), attributes.fieldsOf),
     rowSlices("deletedFences", deletedFences.snapshot(), deletedFences.fieldsOf),
     rowSlices("endedSessions", endedSessions.snapshot(), endedSessions.fieldsOf),
-    [{ version }],
+    [{ version, ...(downtimeMs > 0 && { downtimeMs }) }],
   ]);
 }
 
@@ -55,8 +55,9 @@ export class StoreRestoration implements StateRestoration<KvState> {
   chunk(slice: unknown): void {
     if (Array.isArray(slice)) return this.#entries.chunk(slice);
     const store = storeOf(this.#entries.finish());
-    const { table, rows, version } = Object(slice) as Readonly<Record<string, unknown>>;
-    if (typeof version === "number") {
+    const { table, rows, version, downtimeMs = 0 } = Object(slice) as Readonly<Record<string, unknown>>;
+    if (typeof version === "number" && typeof downtimeMs === "number") {
+      store.downtimeMs = downtimeMs;
       store.version = version;
       store.history = new History(version);
     } else if (!Array.isArray(rows) || !rows.every((row) => Array.isArray(row) && restoreRow(store, table, row))) {

@@ -1,5 +1,5 @@
 /**
- * The state of `kv` version 2: the map of version 1, and side tables for expiry, ownership and fencing. A plain key is in
+ * The state of `kv` from version 2: the map of version 1, and side tables for expiry, ownership and fencing. A plain key is in
  * none of the side tables, so it costs what it did in version 1.
  * @module
  */
@@ -14,7 +14,7 @@ import { type KvKept, type KvState, type KvValue, packed } from "./values.ts";
 
 /** What a key has besides its value. Snapshots share these objects, so they are replaced and never changed. */
 export interface Attributes {
-  /** The replicated time from which the key is expired. */
+  /** The `ttlTime` from which the key is expired. */
   readonly expiresAt: number | undefined;
   /** The session that the key ends with. */
   readonly session: SessionId | undefined;
@@ -47,6 +47,8 @@ export class Store {
   readonly endedSessions: SideTable<true> = new SideTable(() => []);
   /** The log index of the last change. It is 0 between the migration from version 1 and the next tick or change. */
   version = 0;
+  /** All downtime so far. It stays 0 before version 3. */
+  downtimeMs = 0;
   history: History = new History(0);
   readonly pins: PinnedScans;
   /** Indexes over `attributes`. */
@@ -58,6 +60,11 @@ export class Store {
   constructor(entries: KvState) {
     this.entries = entries;
     this.pins = new PinnedScans(entries);
+  }
+
+  /** The clock of TTLs, at the replicated time `now`. */
+  ttlTime(now: number): number {
+    return now + this.downtimeMs;
   }
 
   /** The entry of a key, unless it has expired. */
@@ -116,7 +123,8 @@ export class Store {
 
   get deadline(): number | undefined {
     // `migrate` does not know its log index, so a tick supplies the first version.
-    return this.#lacksVersion || this.endedSessions.size > 0 ? 0 : this.#nextExpiry;
+    if (this.#lacksVersion || this.endedSessions.size > 0) return 0;
+    return this.#nextExpiry === undefined ? undefined : this.#nextExpiry - this.downtimeMs;
   }
 
   tick(step: Step): void {
@@ -155,13 +163,16 @@ export class Store {
   #firstExpired(now: number): string | undefined {
     if (this.endedSessions.size > 0) return this.#firstKeyOf(firstKey(this.endedSessions)!);
     const first = firstKey(this.#byExpiry);
-    return first !== undefined && first[0] <= now ? first[1] : undefined;
+    return first !== undefined && first[0] <= this.ttlTime(now) ? first[1] : undefined;
   }
 
   #isOver(attributes: Attributes | undefined, now: number): boolean {
     if (attributes === undefined) return false;
     const { expiresAt, session } = attributes;
-    return (expiresAt !== undefined && expiresAt <= now) || (session !== undefined && this.endedSessions.has(session));
+    return (
+      (expiresAt !== undefined && expiresAt <= this.ttlTime(now)) ||
+      (session !== undefined && this.endedSessions.has(session))
+    );
   }
 
   #moveExpiry(key: string, from: number | undefined, to: number | undefined): void {

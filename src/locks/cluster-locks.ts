@@ -109,9 +109,8 @@ export class ClusterLocks extends LockClient {
   }
 
   /**
-   * Runs the callback unless any client has claimed this key within the last `ttlMs`. Time is the cluster's replicated
-   * time, which stops while no node can serve. Up to ten more minutes go uncounted if all nodes stop at once, or if the
-   * primary restarts before another node replaces it.
+   * Runs the callback unless any client has claimed this key within the last `ttlMs`. A claim never ends early. It ends
+   * late after an outage whose length the cluster cannot prove, such as a reboot (docs/guides/kv.md).
    *
    * The guarantee is at most once. The key is claimed before the callback runs, and stays claimed even if the callback
    * throws or its process dies.

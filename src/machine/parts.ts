@@ -79,6 +79,8 @@ export interface Parts extends Omit<AnyMachine, Typed> {
     readonly account?: Account<object>;
   };
   readonly migrate?: (state: object) => object;
+  /** See `withDowntime`. */
+  readonly countDowntime?: (state: object, ms: number) => void;
 }
 
 /** Whether the value has a `then` method. If so, its rejection is suppressed, so that it cannot end the process. */

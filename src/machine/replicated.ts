@@ -15,6 +15,7 @@ import type {
   MachineVersion,
   Notice,
   ReplicatedMachine,
+  Stopwatch,
   SupportedVersions,
 } from "../protocol/machine.ts";
 import type { SessionId } from "../protocol/session.ts";
@@ -97,6 +98,14 @@ export class Combination implements ReplicatedMachine {
   /** A machine's state, for the simulator's checks. */
   stateOf(name: string): object | undefined {
     return this.#router.all.get(name)?.view();
+  }
+
+  get countsDowntime(): boolean {
+    return this.#router.running.some((runner) => runner.countsDowntime) && this.#router.hasFeature("downtime");
+  }
+
+  timeWith(stopwatch: Stopwatch): void {
+    for (const runner of this.#router.all.values()) runner.stopwatch = stopwatch;
   }
 
   begin(versions: readonly MachineVersion[]): void {

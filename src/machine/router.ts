@@ -13,18 +13,19 @@ import { asynchronousIssue, issueText } from "./input.ts";
 import type { Executor, QueryRequest } from "./interceptor.ts";
 import { CARRIERS, type Operations, type Participant, type Participants } from "./participants.ts";
 import type { MachineHooks, Parts } from "./parts.ts";
-import { MachineRunner } from "./runner.ts";
+import type { MachineRunner } from "./runner.ts";
+import { TimedRunner } from "./timed-runner.ts";
 
 const NO_CALL = encodeReply({ type: "failed", code: "InvalidInput", text: "the bytes are no call of a machine" });
 
 export class Router implements Executor, Participants {
   /** Every machine of this build by name, including those that the cluster has not added yet. */
-  readonly all: ReadonlyMap<string, MachineRunner>;
+  readonly all: ReadonlyMap<string, TimedRunner>;
   #running: readonly MachineRunner[];
 
   /** `machines` must be sorted by name, so that every replica runs them in the same order. */
   constructor(machines: readonly AnyMachine[], hooks: MachineHooks) {
-    const runners = machines.map((machine) => new MachineRunner(machine, hooks, this));
+    const runners = machines.map((machine) => new TimedRunner(machine, hooks, this));
     this.all = new Map(runners.map((runner) => [runner.name, runner]));
     this.#running = runners;
   }

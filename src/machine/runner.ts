@@ -217,6 +217,10 @@ export class MachineRunner {
     return this.#guard("gauges", undefined, named) ?? [];
   }
 
+  get countsDowntime(): boolean {
+    return this.#parts.countDowntime !== undefined;
+  }
+
   get account(): Account<object> | undefined {
     if (this.#tables !== undefined) return TABLES_ACCOUNT;
     const account = this.#parts.snapshot?.account;
@@ -341,6 +345,7 @@ export class MachineRunner {
   /** A tick entry reaches every machine, so this does nothing unless the deadline of this machine has passed. */
   tick(context: EntryContext): readonly Notice[] {
     if (context.keepBytes !== undefined || context.shortage !== undefined) return this.#makeRoom(context);
+    if (context.downtimeMs !== undefined) this.#parts.countDowntime?.(this.#state, context.downtimeMs);
     const due = this.#ownDeadline(context.calendarOffset);
     if (due === undefined || due > context.now) return [];
     const step = this.#step.begin(context, this.#dateAt(context), "");

@@ -11,7 +11,7 @@
  */
 import { badMessage, Reader, Writer } from "../protocol/codec/bytes.ts";
 import { decodeValue, encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";
-import { type CheckedRestoration, MAX_CHUNK_BYTES, type MachineVersion } from "../protocol/machine.ts";
+import { type CheckedRestoration, MAX_CHUNK_BYTES, type MachineVersion, type Stopwatch } from "../protocol/machine.ts";
 import { cannotRun, canRun } from "../protocol/machine-versions.ts";
 import type { StateRestoration } from "./definition.ts";
 
@@ -102,6 +102,7 @@ export interface Restorable {
   readonly name: string;
   /** The versions that this build can run, oldest first. */
   readonly versions: readonly number[];
+  readonly stopwatch?: Stopwatch;
   restoration(version: number): StateRestoration<object>;
   replaceState(version: number, state: object): void;
 }
@@ -206,7 +207,7 @@ class Incoming {
 
   finish(count: number | undefined): object {
     if (this.#pieces.length > 0 || this.#count !== count) throw badMessage("the snapshot has a gap");
-    const state = this.#restoration.finish();
+    const state = this.#timed(() => this.#restoration.finish());
     if (typeof state !== "object" || state === null) throw badMessage("the snapshot has no state");
     return state;
   }
@@ -214,7 +215,12 @@ class Incoming {
   #value(bytes: Uint8Array): void {
     this.#pieces = [];
     this.#count++;
-    this.#restoration.chunk(decodeValue(bytes, STATE_DEPTH));
+    this.#timed(() => this.#restoration.chunk(decodeValue(bytes, STATE_DEPTH)));
+  }
+
+  #timed<Result>(run: () => Result): Result {
+    const { name, stopwatch } = this.machine;
+    return stopwatch === undefined ? run() : stopwatch.time(name, "restore", run);
   }
 }
 

@@ -384,6 +384,8 @@ export interface NodeStatus {
   readonly recent?:
     | { readonly snapshotPauseMs: number; readonly restorePauseMs: number; readonly diverged: boolean }
     | undefined;
+  /** The part of `trouble` that names the handlers, snapshots and restores that blocked the node in the last ten minutes. */
+  readonly slowHandlers?: string | undefined;
   /** The machines of its build that the cluster does not run yet. Absent if there are none. */
   readonly pendingMachines?: readonly string[] | undefined;
   /** The peers and clients that are connected without proof, while a node with a secret allows that. */

@@ -32,6 +32,8 @@ export const FEATURE_LEVELS = {
   shortages: 4,
   outsideBudget: 4,
   datesInAddJob: 4,
+  downtime: 5,
+  slowQueries: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURE_LEVELS;

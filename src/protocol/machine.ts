@@ -21,7 +21,17 @@ export interface EntryContext {
   readonly keepBytes?: number | undefined;
   /** Set in a tick that says how short room is; `null` if it no longer is. */
   readonly shortage?: Shortage | null | undefined;
+  /** Set in a tick that logs the uptime: how much more time has passed than `now` has counted, since the last such tick. */
+  readonly downtimeMs?: number | undefined;
 }
+
+/** The driver's timer for the machines' code. Its times show in no state, and in no reply to a command. */
+export interface Stopwatch {
+  /** `name` is that of a command or query. */
+  time<Result>(machine: string, work: MachineWork, run: () => Result, name?: string): Result;
+}
+
+export type MachineWork = "command" | "query" | "tick" | "sessionEnded" | "snapshot" | "restore" | "migrate";
 
 /** A message from the machine to a session. */
 export interface Notice {
@@ -104,6 +114,9 @@ export interface ReplicatedMachine {
   readonly versions: readonly MachineVersion[];
   /** The versions that this build supports, sorted by name. A snapshot, `begin` and `upgrade` choose among them. */
   readonly supported: readonly SupportedVersions[];
+  /** Whether a running machine has TTLs that count downtime, and every member can execute the ticks for that. */
+  readonly countsDowntime?: boolean | undefined;
+  timeWith?(stopwatch: Stopwatch): void;
   /** Resets to the empty state of these versions, where a log begins. The caller has checked `canRun`. */
   begin(versions: readonly MachineVersion[]): void;
   /**

@@ -121,6 +121,16 @@ export interface Slow {
   readonly majorityMs: number;
 }
 
+/** Any node -> the members, from feature level 5: the sender's strikes against a query. 0 if it has now run fast. */
+export interface SlowQuery {
+  readonly type: "slowQuery";
+  /** The fingerprint of the query with its input. */
+  readonly query: string;
+  readonly strikes: number;
+  /** The time of its last run. */
+  readonly ms: number;
+}
+
 /** Primary of `vid` -> member or learner: asks for a `located`. Sent when a view starts and on each new connection. */
 export interface Locate {
   readonly type: "locate";
@@ -330,6 +340,7 @@ export type PeerMessage =
   | JoinRefused
   | Leaving
   | Slow
+  | SlowQuery
   | Locate
   | Located
   | Invoke

@@ -18,6 +18,7 @@ import type { CoreEvent, Effect, NodeEvent } from "../rsm/events.ts";
 import type { ReplicatedState } from "../rsm/state/state.ts";
 import type { CoreProgress } from "./metrics.ts";
 import type { HttpRoutes } from "./monitor.ts";
+import type { HostUptime } from "./uptime-watch.ts";
 
 /** A node's id and the address at which other nodes reach it. */
 export interface Address {
@@ -131,6 +132,8 @@ export interface ReplicaSetup {
   /** Without routes, the transport answers HTTP requests itself. */
   readonly http?: HttpRoutes | undefined;
   readonly environment: Environment;
+  /** Without it, TTLs do not count downtime. */
+  readonly uptime?: HostUptime | undefined;
   /** Named in `status`: `"node 20.20.2"`. */
   readonly runtime: string;
   /** See `NodeStatus.thread`. */

@@ -15,6 +15,7 @@ import type { Connection, ConnectionHandler, Listener, ListenOptions, Transport 
 import type { NodeId } from "../protocol/view.ts";
 import type { CoreEvent, Effect } from "../rsm/events.ts";
 import type { Session } from "../rsm/state/sessions.ts";
+import type { HandlerWatch } from "./handler-watch.ts";
 import { type CoreProgress, Metrics } from "./metrics.ts";
 import { Readiness } from "./readiness.ts";
 import { RecentProblems } from "./recent-problems.ts";
@@ -76,6 +77,7 @@ export type HttpRoutes = (node: HttpNode) => NonNullable<ListenOptions["fetch"]>
 export class Monitor {
   readonly metrics: Metrics = new Metrics();
   readonly recent: RecentProblems = new RecentProblems();
+  readonly handlers: HandlerWatch;
   /** The requests of the HTTP API that are in progress. */
   httpRequests = 0;
   /** Set once the node listens, if it serves TLS itself. */
@@ -83,7 +85,8 @@ export class Monitor {
   readonly #readiness: Readiness;
   readonly #views: ViewHistory = new ViewHistory();
 
-  constructor(options: CoreOptions) {
+  constructor(options: CoreOptions, handlers: HandlerWatch) {
+    this.handlers = handlers;
     this.#readiness = new Readiness(options);
   }
 
@@ -95,7 +98,18 @@ export class Monitor {
   }
 
   /** Adds what the node has measured outside the core. */
-  completed(status: NodeStatus): NodeStatus {
+  completed(ofCore: NodeStatus): NodeStatus {
+    const status = this.#withGauges(ofCore);
+    const slowHandlers = this.handlers.problem;
+    if (slowHandlers === "") return status;
+    return {
+      ...status,
+      slowHandlers,
+      trouble: status.trouble === "" ? slowHandlers : `${status.trouble}; ${slowHandlers}`,
+    };
+  }
+
+  #withGauges(status: NodeStatus): NodeStatus {
     const gauges = [...(status.gauges ?? []), ...this.#commitGauges()];
     const certificate = this.certificate?.();
     if (certificate === undefined) return { ...status, gauges };

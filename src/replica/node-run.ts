@@ -18,6 +18,7 @@ import { type Booted, boot } from "./boot.ts";
 import { closeDown } from "./closing.ts";
 import type { CoreFactory, CoreLike, ReplicaEvent, ReplicaSetup } from "./contract.ts";
 import { brokenInvariant, haltReason, listenFailure, storageFailure } from "./failures.ts";
+import { HandlerWatch } from "./handler-watch.ts";
 import { type LocalState, Monitor } from "./monitor.ts";
 import { OWN_CLIENT } from "./net/clients.ts";
 import { handshakeLimits } from "./net/connection-limits.ts";
@@ -67,8 +68,12 @@ export class NodeRun {
     this.#setup = setup;
     this.#listenAt = listenAt;
     this.#owner = owner;
-    this.monitor = new Monitor(setup.options);
+    const handlers = new HandlerWatch(setup.environment, setup.options, (text) =>
+      owner.emit({ event: "warning", text }),
+    );
+    this.monitor = new Monitor(setup.options, handlers);
     this.#machine = setup.machine();
+    this.#machine.timeWith?.(handlers);
     this.#coreFactory = setup.makeCoreFactory(this.#machine);
     this.#open();
   }
@@ -221,7 +226,7 @@ export class NodeRun {
     const now = environment.now();
     const found = { durable, upgrades, mayBootstrap, restorePauseMs };
     const start = { self, cluster, options, seed, now, runtime, sliceEntries, sliceSessions, ...found };
-    const core: CoreLike = this.#coreFactory.createCore(start);
+    const core: CoreLike = this.#coreFactory.createCore({ ...start, handlerTime: this.monitor.handlers });
     this.#createCoreMs = environment.now() - now;
     this.monitor.recent.paused("restore", restorePauseMs, now);
     return new Components(this.#setup, core, self, this.#machine, {

@@ -6,7 +6,7 @@
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import type { CoreEvent, StateWork } from "../rsm/events.ts";
 
-const RECENT_MS = 600_000;
+export const RECENT_MS = 600_000;
 
 export class RecentProblems {
   /** For each kind of work, the recent pauses that no later one has exceeded. The first is the longest. */

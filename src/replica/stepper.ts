@@ -6,12 +6,14 @@
 import type { Environment, Timer } from "../protocol/environment.ts";
 import type { CoreEvent, Effect } from "../rsm/events.ts";
 import type { CoreLike } from "./contract.ts";
+import type { HandlerWatch } from "./handler-watch.ts";
 
 export interface StepperOptions {
   readonly core: CoreLike;
   readonly environment: Environment;
   /** Sliced work continues within one event-loop iteration for about this long. */
   readonly sliceMs: number;
+  readonly handlers: HandlerWatch;
   /** Sees each step before its effects are performed. */
   readonly stepped: (event: CoreEvent, effects: readonly Effect[], now: number) => void;
   /** `steppedAt` is the time at which the step that returned the effect began. */
@@ -38,6 +40,8 @@ export class Stepper {
   #isFlushScheduled = false;
   /** A timer that runs while the batch holds only commands whose commit can wait. */
   #wait: Timer | undefined;
+  /** A timer that runs after slow handlers. Until it fires, the node runs no others, and attends to peers and sessions. */
+  #rest: Timer | undefined;
   /** The time of the first step in this event-loop iteration. */
   #iterationBegan: number | undefined;
   /** The core needs a `continue` event in the next event-loop iteration. */
@@ -86,15 +90,17 @@ export class Stepper {
    * I/O.
    */
   scheduleContinue(mayBeInThisIteration: boolean): void {
-    const { environment, sliceMs } = this.#options;
+    const { environment, sliceMs, handlers } = this.#options;
     const now = environment.now();
-    if (mayBeInThisIteration && now - (this.#iterationBegan ?? now) < sliceMs) this.accept(CONTINUE);
+    const hasTime = now - (this.#iterationBegan ?? now) < sliceMs && !handlers.isUsedUp;
+    if (mayBeInThisIteration && hasTime) this.accept(CONTINUE);
     else this.#continuesLater = true;
   }
 
   /** Stops stepping and performing effects, including the remaining effects of the current step. */
   end(): void {
     this.#over = true;
+    this.#rest?.cancel();
     this.#stopWaiting();
     this.#queue = [];
   }
@@ -111,6 +117,14 @@ export class Stepper {
       this.#options.failed(error);
     }
     this.#iterationBegan = undefined;
+    const { handlers, environment } = this.#options;
+    if (handlers.isUsedUp) this.#rest ??= environment.setTimer(handlers.restMs, this.#resume);
+    else this.#resume();
+  };
+
+  readonly #resume = (): void => {
+    this.#rest = undefined;
+    this.#options.handlers.spentMs = 0;
     if (!this.#continuesLater) return;
     this.#continuesLater = false;
     this.#options.environment.afterIteration(() => this.accept(CONTINUE));

@@ -24,6 +24,7 @@ import { resultRecorder } from "./result-recorder.ts";
 import { Snapshots } from "./snapshots.ts";
 import { Stepper } from "./stepper.ts";
 import { Ticker } from "./ticker.ts";
+import { UptimeWatch } from "./uptime-watch.ts";
 import { WriteBatcher } from "./write-batcher.ts";
 
 /** Receives what the components produce, apart from network and storage I/O. */
@@ -54,7 +55,12 @@ export class Components {
     const { environment, storage, limits, options, tap } = setup;
     const credentials = localNodeOf(setup, core, self, machine);
     const emit = (event: ReplicaEvent): void => owner.emit(event);
-    const accept = (event: CoreEvent): void => this.#stepper.accept(event);
+    const uptime =
+      setup.uptime && new UptimeWatch(environment, setup.uptime, (reading) => accept({ type: "uptime", reading }));
+    const accept = (event: CoreEvent): void => {
+      if (event.type === "tick" || event.type === "client") uptime?.check();
+      this.#stepper.accept(event);
+    };
     const failed = (error: unknown): void => owner.failed(brokenInvariant(error));
     const diskFailed = (error: unknown): void => owner.failed(storageFailure(error));
     const { monitor } = owner;
@@ -126,6 +132,7 @@ export class Components {
         this.#ticker.follow(now);
       },
       perform,
+      handlers: monitor.handlers,
       canWait: (command) => machine.canWait?.(command) === true,
       flush: () => this.#flush(),
       failed,

@@ -16,6 +16,11 @@ export class AwakeClock {
     this.#unnoticedPauseMs = unnoticedPauseMs;
   }
 
+  /** The sum of the pauses so far. */
+  get pausedMs(): number {
+    return this.#pausedMs;
+  }
+
   /** Records an event at the monotonic time `now`, and returns its awake time. The next tick was due at the awake time `dueAt`. */
   at(now: number, dueAt: number): number {
     const lateMs = now - Math.max(this.#steppedAt + this.#tickMs, this.monotonic(dueAt));

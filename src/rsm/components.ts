@@ -10,6 +10,7 @@ import { WallClock } from "./calendar/wall-clock.ts";
 import type { Context } from "./context.ts";
 import type { LogDurability } from "./log/durability.ts";
 import { ReplicatedLog } from "./log/replicated-log.ts";
+import { SlowQueries } from "./reads/slow-queries.ts";
 import { ResultCheck } from "./results/result-check.ts";
 import { ResultExchange } from "./results/result-exchange.ts";
 import { SnapshotManager } from "./snapshots/manager.ts";
@@ -26,6 +27,7 @@ export interface Components extends Context {
   readonly durability: LogDurability;
   readonly state: ReplicatedState;
   readonly applier: Applier;
+  readonly clock: AwakeClock;
   readonly time: ReplicatedTime;
   readonly wallClock: WallClock;
   readonly meter: StateMeter;
@@ -35,6 +37,7 @@ export interface Components extends Context {
   readonly machinesRecord: MachinesRecord;
   readonly results: ResultCheck;
   readonly resultExchange: ResultExchange;
+  readonly slowQueries: SlowQueries;
 }
 
 /** The context and the named components. A class declares with this type which components it depends on. */
@@ -76,7 +79,9 @@ export function createComponents(context: Context, stored: StoredNode, clock: Aw
     applier,
     versions,
     durability: log.durability,
+    clock,
     time: new ReplicatedTime(clock),
+    slowQueries: new SlowQueries({ ...context, state }),
     wallClock: new WallClock(clock),
     resultExchange: new ResultExchange({ ...context, log, results, versions }),
   };

@@ -340,6 +340,9 @@ export class Core {
       case "tick":
         if (event.wallNow !== undefined) this.#node.wallClock.ticked(event.wallNow, now);
         return this.#onTick(now);
+      case "uptime":
+        this.#node.time.hostUptime = event.reading;
+        return;
       case "stop":
         this.#primary?.leadership.announceResults(now);
         this.#recordResult(now, true);
@@ -367,6 +370,8 @@ export class Core {
         const reply = config.confirm(from, message, now);
         return reply && this.output.send(from.id, reply, config.viewWrite);
       }
+      case "slowQuery":
+        return this.#node.slowQueries.onReport(from.id, message);
       case "joinRefused":
         return this.#joinAndLeave.joinRefused(from, message, now);
       default:
@@ -420,6 +425,7 @@ export class Core {
 
   #onLinkUp(peer: Identity, now: number): void {
     this.config.linkUp(peer);
+    this.#node.slowQueries.share();
     const role = this.#role;
     if (role.kind === "primary") role.leadership.linkUp(peer, now);
     if (role.kind !== "follower" || !sameIdentity(primaryOf(role.view), peer)) return;
@@ -428,6 +434,7 @@ export class Core {
   }
 
   #onTick(now: number): void {
+    this.#node.slowQueries.tick(now);
     this.#enterView(this.config.tick(now), now);
     if (this.#role.kind !== "idle") this.#role.tick(now, now - this.#ticks.dueAt);
     this.#changes.tick(now);
@@ -460,13 +467,16 @@ export class Core {
   /** Takes the role that a newly adopted view assigns. The old role is dropped, so nothing more is acknowledged in its view. */
   #enterView(view: View | undefined, now: number): void {
     if (view === undefined) return;
-    const { config, output, applier, resultExchange } = this.#node;
+    const { config, output, applier, resultExchange, slowQueries } = this.#node;
     const old = this.#role;
     const oldView = old.kind === "primary" ? old.leadership.view : this.#follower?.view;
     assert(view === config.view && view.vid > (oldView?.vid ?? 0), "views only go forward");
     const hasServed = this.activeVid !== undefined;
     applier.initializeState();
     if (old.kind === "primary") old.end();
+    const isRemoved = includesIdentity(oldView?.members ?? [], config.self) && !config.isMember();
+    slowQueries.share();
+    if (isRemoved || (old.kind === "primary" && !config.leads)) slowQueries.unseated(isRemoved);
     output.happened({ event: "view", view });
     if (config.leads) {
       this.#receiver.giveUp();
@@ -475,7 +485,7 @@ export class Core {
       this.#follow(view, 0).sendLocated();
     } else {
       this.#follow(view, 0);
-      if (includesIdentity(oldView?.members ?? [], config.self)) output.happened({ event: "removed", vid: view.vid });
+      if (isRemoved) output.happened({ event: "removed", vid: view.vid });
       this.#joinAndLeave.joinSoon(now);
       // The other nodes may not know the last results that this node served as primary. A member would send them with
       // `located`.

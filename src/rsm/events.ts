@@ -10,10 +10,11 @@ import type { MachineVersion } from "../protocol/machine.ts";
 import type { PeerMessage } from "../protocol/messages.ts";
 import type { RecordedResult } from "../protocol/results.ts";
 import type { SnapshotInfo, StorageRecord } from "../protocol/storage.ts";
+import type { UptimeReading } from "../protocol/uptime.ts";
 import type { Identity, Member, NodeId, View, Viewstamp } from "../protocol/view.ts";
 
 /** The peer messages that are valid in one view only. The node's role handles them. */
-export type ViewMessage = Exclude<PeerMessage, ConfigMessage | { type: "confirm" | "joinRefused" }>;
+export type ViewMessage = Exclude<PeerMessage, ConfigMessage | { type: "confirm" | "joinRefused" | "slowQuery" }>;
 
 /**
  * Work on the whole state that can pause the process. `restore` is restoring a snapshot or a migration dry run; `copy`
@@ -67,6 +68,8 @@ export type CoreEvent =
   | { readonly type: "continue" }
   /** Sent at `Core.nextTickAt`, with the wall time. It also flushes the batches, as `iterationEnd` does. */
   | { readonly type: "tick"; readonly wallNow?: number }
+  /** Sent before the first tick, and before any tick or call for which the last reading no longer holds. */
+  | { readonly type: "uptime"; readonly reading: UptimeReading | undefined }
   /** The event-loop iteration ends, so the batched entries and acknowledgements are written and sent. */
   | { readonly type: "iterationEnd" }
   /** Leave the view and stop. The effect `stopped` follows within `suspectMs`, or after a single node's last snapshot. */

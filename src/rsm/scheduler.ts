@@ -8,7 +8,17 @@ import type { Output } from "./output.ts";
 /** The most bytes that one step executes or answers. */
 const SLICE_BYTES = 128 * 1024;
 
+/** What the machines' code has taken of this event-loop iteration, as the driver has measured it. */
+export interface HandlerTime {
+  readonly spentMs: number;
+  /** Further handlers must wait for a `continue`, or together they would keep the node from its heartbeats. */
+  readonly isUsedUp: boolean;
+}
+
+const UNTIMED: HandlerTime = { spentMs: 0, isUsedUp: false };
+
 export interface SliceLimits {
+  readonly handlerTime?: HandlerTime;
   /** The most entries that one step executes, and the most reads that it answers. */
   readonly sliceEntries: number;
   /** The most sessions that one scan for expired sessions visits before it yields. */
@@ -18,15 +28,17 @@ export interface SliceLimits {
 /** The work budget of one step. */
 export class Slice {
   readonly #maxCount: number;
+  readonly #time: HandlerTime;
   #count = 0;
   #bytes = 0;
 
-  constructor(maxCount: number) {
+  constructor(maxCount: number, time: HandlerTime = UNTIMED) {
+    this.#time = time;
     this.#maxCount = maxCount;
   }
 
   get isFull(): boolean {
-    return this.#count >= this.#maxCount || this.#bytes >= SLICE_BYTES;
+    return this.#count >= this.#maxCount || this.#bytes >= SLICE_BYTES || this.#time.isUsedUp;
   }
 
   add(bytes: number): void {
@@ -37,10 +49,12 @@ export class Slice {
 
 export class SliceScheduler {
   readonly limits: SliceLimits;
+  readonly handlerTime: HandlerTime;
   readonly #output: Output;
   #isContinuePending = false;
 
-  constructor({ sliceEntries, sliceSessions }: SliceLimits, output: Output) {
+  constructor({ sliceEntries, sliceSessions, handlerTime = UNTIMED }: SliceLimits, output: Output) {
+    this.handlerTime = handlerTime;
     this.limits = { sliceEntries, sliceSessions };
     this.#output = output;
   }
@@ -51,6 +65,11 @@ export class SliceScheduler {
 
   newSlice(): Slice {
     return new Slice(this.limits.sliceEntries);
+  }
+
+  /** A slice of commands or queries. It may be full from the start. */
+  newHandlerSlice(): Slice {
+    return new Slice(this.limits.sliceEntries, this.handlerTime);
   }
 
   /** Asks the driver for a `continue` event. One event serves every component that has work left. */

@@ -5,7 +5,9 @@
 import { builtin } from "../../transports/builtin.ts";
 import { parseSecrets, type Secrets } from "../auth/secrets.ts";
 import { makeSecurity, type Security } from "../auth/security.ts";
+import type { HostUptime } from "../replica/uptime-watch.ts";
 import { maxOpenFiles } from "./open-files.ts";
+import { loadUptime } from "./uptime.ts";
 
 export interface Host {
   /** `undefined` without a secret. */
@@ -13,6 +15,7 @@ export interface Host {
   /** Doubts about the text of the secret. */
   readonly warnings?: readonly string[];
   readonly maxOpenFiles?: number | undefined;
+  readonly uptime?: HostUptime | undefined;
   /** The memory that the node divides into shares, if that is less than the heap limit. */
   readonly heapBytes?: number | undefined;
   /** The memory of the container, if the node runs in a thread that cannot tell. */
@@ -30,7 +33,7 @@ export async function loadHost(options: { secret?: unknown; allowAnonymous?: unk
   const warnings: string[] = [];
   const secrets = secret === undefined ? undefined : parseSecrets(secret, "secret", (text) => warnings.push(text));
   const security = secrets && (await loadSecurity(secrets, allowAnonymous === true));
-  return { security, warnings, maxOpenFiles: await maxOpenFiles() };
+  return { security, warnings, maxOpenFiles: await maxOpenFiles(), uptime: await loadUptime() };
 }
 
 /** Loads jose now, so that a broken installation fails at the start and not at the first client. */

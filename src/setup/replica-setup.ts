@@ -107,7 +107,7 @@ const CLUSTER_EXAMPLE = '{ a: "ws://host:7001", … }';
  */
 export function setupOf(
   given: ReplicaOptions,
-  { security, maxOpenFiles, heapBytes = heapLimitBytes(), memoryBytes = memoryLimitBytes(), thread }: Host = {},
+  { security, maxOpenFiles, heapBytes = heapLimitBytes(), memoryBytes = memoryLimitBytes(), thread, uptime }: Host = {},
 ): ReplicaSetup {
   const options = withStandardAddresses(given);
   checkShape(options);
@@ -164,6 +164,7 @@ export function setupOf(
     environment: systemEnvironment,
     runtime: runtimeName(),
     thread,
+    uptime,
     makeCoreFactory: realCoreFactory,
     observer,
     tap: undefined,

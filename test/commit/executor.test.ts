@@ -91,7 +91,7 @@ test("a commit needs the feature level, and only the machines and the date that 
     [kv],
     [locks, viewstampJobs],
     [kv, viewstampJobs.previous.previous],
-    [kv.previous, viewstampJobs],
+    [kv.previous.previous, viewstampJobs],
   ])
     assert.is(new SteppedMachines(list).commit({ writes, jobs: [mail] }), "~NoParticipant");
   const undated = Object.assign(new SteppedMachines(), { calendarOffset: undefined });

@@ -5,6 +5,7 @@ import * as v from "valibot";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import { builtIn } from "../../src/machine/built-in.ts";
+import { chainOf } from "../../src/machine/chain.ts";
 import { command, defineMachine } from "../../src/machine/define.ts";
 import { throwsCode } from "./support.ts";
 
@@ -29,21 +30,29 @@ function sameParts(actual, expected): void {
 }
 
 for (const machine of [kv, locks]) {
+  const [version1, version2] = chainOf(machine);
+
   test(`a user's version 2 of ${machine.name}, and its successor, build on version 1`, () => {
     const second = borrowing(machine, { version: 2, previous: machine });
-    assert.is(second.previous, machine.previous);
+    assert.is(second.previous, version1);
     assert.is(second.commands.own, own);
-    sameParts(second, machine.previous);
-    sameParts(borrowing(machine, { version: 3, previous: second }), machine.previous);
+    sameParts(second, version1);
+    sameParts(borrowing(machine, { version: 3, previous: second }), version1);
     throwsCode(() => borrowing(machine, { version: 1, previous: machine }), "InvalidOptions", /is not older/);
   });
 
   test(`the machines that 0.2.0 accepted keep the parts of ${machine.name} version 2`, () => {
-    sameParts(borrowing(machine, { version: 3, previous: machine }), machine);
-    sameParts(borrowing(machine, { version: 2, previous: machine.previous }), machine);
-    sameParts(borrowing(machine, { name: "other", version: 1 }), machine);
+    sameParts(borrowing(machine, { version: 3, previous: machine }), version2);
+    sameParts(borrowing(machine, { version: 2, previous: machine.previous }), version2);
+    sameParts(borrowing(machine, { name: "other", version: 1 }), version2);
   });
 }
+
+test("a user's version above that of kv can succeed every version of kv", () => {
+  const machine = borrowing(kv, { version: 4, previous: kv });
+  assert.is(machine.previous, kv);
+  sameParts(machine, kv.previous);
+});
 
 test("a later version of a built-in machine changes none of them", () => {
   const release = (version: number, previous?: object) =>

@@ -10,6 +10,7 @@ import type { ViewstampError } from "../../protocol/errors.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { launch, type Replica } from "../../replica/replica.ts";
 import { setupOf } from "../../setup/replica-setup.ts";
+import { loadUptime } from "../../setup/uptime.ts";
 import { fileStorage } from "../../storage/file.ts";
 import { memoryStorage } from "../../storage/memory.ts";
 import type { Arguments } from "../arguments.ts";
@@ -98,7 +99,7 @@ async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-function startOne(
+async function startOne(
   id: NodeId,
   cluster: Readonly<Record<NodeId, string>>,
   machines: readonly AnyMachine[],
@@ -109,7 +110,10 @@ function startOne(
   const observer = eventLogger(id, args.has("json"), terminal);
   const transport = transportOf(args, ["localhost", ...originsOf(args)]);
   return launch({
-    ...setupOf({ id, cluster, machines, storage, transport, observer, ...coreOptionsOf(args) }),
+    ...setupOf(
+      { id, cluster, machines, storage, transport, observer, ...coreOptionsOf(args) },
+      { uptime: await loadUptime() },
+    ),
     http: httpRoutes,
   });
 }

@@ -75,10 +75,12 @@ async function waitUntilHealthy(args: Arguments, terminal: Terminal): Promise<As
 
 /**
  * A restarted member that is catching up is not reported as a problem. But stopping the next node meanwhile could stop
- * the cluster.
+ * the cluster. A past pause is no reason to wait: a slow restore would hold up each step of an upgrade for minutes.
  */
 export function reasonsToWait({ problems, members, nodes, vid }: ClusterReport): readonly string[] {
-  if (problems.length > 0) return problems;
+  const pauses = nodes.flatMap(({ id, status }) => (status?.slowHandlers ? `${id}: ${status.slowHandlers}` : []));
+  const present = problems.filter((problem) => !pauses.includes(problem));
+  if (present.length > 0) return present;
   const isCaughtUp = (id: string): boolean =>
     nodes.some(({ status }) => status?.id === id && status.active && status.vid === vid);
   return members.filter((id) => !isCaughtUp(id)).map((id) => `${id}: catching up`);

@@ -36,6 +36,8 @@ export interface LinkOwner {
   isWaiting?(link: ClientLink): boolean;
   /** The node has owed an answer and sent nothing for half of `silenceMs`. */
   overdue?(link: ClientLink): void;
+  /** Called before a silent link ends. If the result is `true`, the link has been handed over and stays open. */
+  retire?(link: ClientLink): boolean;
 }
 
 export interface LinkOptions {
@@ -57,7 +59,7 @@ export class ClientLink implements ConnectionHandler {
   credential: string | undefined;
   credentialExpiresAt: number = Number.POSITIVE_INFINITY;
   readonly #environment: Environment;
-  readonly #owner: LinkOwner;
+  #owner: LinkOwner;
   readonly #options: LinkOptions;
   readonly #connection: Connection;
   #unsent: (ClientMessage | ConnectionMessage)[] = [];
@@ -117,6 +119,12 @@ export class ClientLink implements ConnectionHandler {
     if (this.#flushing) return;
     this.#flushing = true;
     this.#environment.afterIteration(() => this.#flush());
+  }
+
+  /** From now on the link only listens, for another owner and without a time limit. */
+  handOver(owner: LinkOwner): void {
+    this.#owner = owner;
+    this.#quiet();
   }
 
   /** Closes the link without notifying the owner. */
@@ -229,13 +237,17 @@ export class ClientLink implements ConnectionHandler {
 
   #end(end: LinkEnd): void {
     if (this.#over) return;
-    this.#stop();
-    this.#connection.close(end.reason, true);
-    this.#owner.ended(this, end);
+    const owner = this.#owner;
+    if (end.kind !== "silent" || owner.retire?.(this) !== true) this.drop(end.reason, true);
+    owner.ended(this, end);
   }
 
   #stop(): void {
     this.#over = true;
+    this.#quiet();
+  }
+
+  #quiet(): void {
     this.#unsent = [];
     this.settled();
     this.#silenceTimer?.cancel();

@@ -28,6 +28,8 @@ export interface PrimaryFinderOwner {
   connectionGained(): void;
   /** The current connection is gone, so unanswered messages must be sent again. */
   connectionLost(): void;
+  /** The client is about to leave a connection that is still open. Returns whether the owner has taken it over. */
+  retire(link: ClientLink): boolean;
   /** The current node is the primary and worth another try, even if it refused a moment ago. */
   primaryConfirmed(): void;
   /** Receives the messages of the current connection, except cluster info. */
@@ -227,6 +229,10 @@ export class PrimaryFinder implements LinkOwner {
     this.#candidates.drop("failover");
     this.#owner.frameDone();
     this.#moveIfDrained();
+  }
+
+  retire(link: ClientLink): boolean {
+    return link === this.link && this.#owner.retire(link);
   }
 
   isWaiting(link: ClientLink): boolean {
@@ -501,8 +507,9 @@ export class PrimaryFinder implements LinkOwner {
       if (current.direct.urls.length > 0) this.#dialDirect(current);
     } else if (this.isAtPrimary && canonicalUrl(link.url) === canonicalUrl(info.primaryUrl)) this.#route = "direct";
     if (former !== undefined) {
+      const isKept = this.#owner.retire(former);
       this.#owner.connectionLost();
-      former.drop("moving to another node");
+      if (!isKept) former.drop("moving to another node");
     }
     this.#owner.connectionGained();
   }

@@ -4,6 +4,8 @@
  */
 import type { Change, Query } from "../../protocol/client-messages.ts";
 import { Queue } from "../../util/queue.ts";
+import { LateAnswers } from "../connection/late-answers.ts";
+import type { ClientLink } from "../connection/link.ts";
 import type { Call, Holder } from "./call.ts";
 
 export type Asked = Query | Change;
@@ -48,6 +50,15 @@ export class Questions {
   /** Local queries that were refused and wait for the back-off to end. */
   readonly #refused: Queue<Question> = new Queue();
   #inFlight = 0;
+  readonly #late: LateAnswers;
+
+  /** `beforeLateAnswer` is called when an answer comes on a connection that the client has left. */
+  constructor(beforeLateAnswer: () => void) {
+    this.#late = new LateAnswers((xid, body, thrown) => {
+      beforeLateAnswer();
+      this.answered(xid)?.answered(body, thrown);
+    });
+  }
 
   get size(): number {
     return this.#all.size;
@@ -125,6 +136,12 @@ export class Questions {
     for (const question of this.#refused.takeAll()) this.#forAny.push(question);
   }
 
+  /** Call before `resendAll`. Returns whether the connection is kept open for the queries in flight on it. */
+  listenOn(link: ClientLink): boolean {
+    const xids = [...this.#all].flatMap(([xid, { sent, message }]) => (sent && message.type === "query" ? xid : []));
+    return this.#late.keep(link, xids);
+  }
+
   /** Queues every unanswered question again, because the connection has ended. */
   resendAll(): void {
     this.#inFlight = 0;
@@ -159,6 +176,7 @@ export class Questions {
       this.#removals = 0;
     }
     question.isOver = true;
+    this.#late.queryEnded(question.message.xid);
     if (question.sent) this.#inFlight--;
   }
 

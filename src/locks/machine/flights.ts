@@ -85,12 +85,12 @@ export class FlightTable {
    * Adds a caller to the key's flight, or begins a flight. Repeating it returns the caller's state.
    * @throws {MachineError} `TooManyFlights`
    */
-  join({ name, xid, retry }: FlightJoin, ctx: CommandContext): FlightStatus {
+  join({ name, xid, retry }: FlightJoin, ctx: CommandContext, now: number = ctx.now): FlightStatus {
     const { session, viewstamp } = ctx;
     const known = this.#callers.get([session, xid]);
     if (known !== undefined && known.name !== name) throw new MachineError("NumberInUse", { xid });
     if (known !== undefined) return known.state;
-    const current = this.#current(name, ctx.now);
+    const current = this.#current(name, now);
     checkRoom("session", this.#counts.get(session), MAX_REQUESTS_PER_SESSION);
     if (current === undefined) checkRoom("cluster", this.size, MAX_FLIGHTS);
     else checkRoom("key", this.#counts.get(current.id), MAX_CALLERS_PER_FLIGHT);
@@ -103,12 +103,12 @@ export class FlightTable {
   }
 
   /** Stores the result if the caller is the runner, and returns whether its flight has a result. */
-  finish({ name, xid, value, ttlMs }: FlightFinish, ctx: CommandContext): boolean {
+  finish({ name, xid, value, ttlMs }: FlightFinish, ctx: CommandContext, now: number = ctx.now): boolean {
     const runner = this.#callers.get([ctx.session, xid]);
     if (runner?.name !== name) return false;
     if (runner.state.status !== "running") return runner.state.status === "done";
     const id = runner.flight;
-    this.putFlight({ name, id, result: { value, until: ctx.now + ttlMs } });
+    this.putFlight({ name, id, result: { value, until: now + ttlMs } });
     for (const caller of [...under(this.#queues, id)]) this.#setState(caller, { status: "done", flight: id }, ctx);
     return true;
   }

@@ -4,7 +4,7 @@
  */
 
 import * as v from "valibot";
-import { builtIn } from "../../machine/built-in.ts";
+import { builtIn, withDowntime } from "../../machine/built-in.ts";
 import { command, defineMachine, query } from "../../machine/define.ts";
 import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../machine/definition.ts";
 import { withHints } from "../../machine/hints.ts";
@@ -145,11 +145,17 @@ function defineVersion2(): LockMachine {
     commands: {
       ...previous.commands,
       joinFlight: withHints(
-        command(joinSchema, (table: LockTable, join, ctx) => table.flights.join(join, ctx), { names }),
+        command(joinSchema, (table: LockTable, join, ctx) => table.flights.join(join, ctx, ttlTime(table, ctx)), {
+          names,
+        }),
         { reserve: "lockData" },
       ),
       finishFlight: withHints(
-        command(finishSchema, (table: LockTable, finish, ctx) => table.flights.finish(finish, ctx), { names }),
+        command(
+          finishSchema,
+          (table: LockTable, finish, ctx) => table.flights.finish(finish, ctx, ttlTime(table, ctx)),
+          { names },
+        ),
         { reserve: "lockData" },
       ),
       leaveFlight: command(leaveSchema, (table, leave, ctx) => table.flights.leave(leave, ctx), RELEASES),
@@ -158,7 +164,9 @@ function defineVersion2(): LockMachine {
       ...previous.queries,
       leader: query(nameSchema, exclusiveHolder, { names: (name) => [shownName(name)] }),
       revision: query(v.undefined(), (table) => table.revision, { names: () => [] }),
-      flightResult: query(lookupSchema, (table, lookup, { now }) => table.flights.result(lookup, now), { names }),
+      flightResult: query(lookupSchema, (table, lookup, ctx) => table.flights.result(lookup, ttlTime(table, ctx)), {
+        names,
+      }),
     },
     gauges: (table) => [
       ...previous.gauges!(table),
@@ -170,15 +178,17 @@ function defineVersion2(): LockMachine {
       previous.sessionEnded!(table, session, ctx);
       table.flights.endSession(session, ctx);
     },
-    deadline: (table) => earlier(previous.deadline!(table), table.flights.deadline),
+    deadline: (table) => earlier(previous.deadline!(table), dueAt(table, table.flights.deadline)),
     tick: (table, ctx) => {
       previous.tick!(table, ctx);
-      table.flights.tick(ctx.now);
+      table.flights.tick(ttlTime(table, ctx));
     },
     snapshot: sliceWithRevision,
     restore: restoreTable,
   });
-  return builtIn(machine as LockMachine, 2);
+  // Only ticks of feature level 5 bring downtime, so this version executes every older log as it was released.
+  const counting = withDowntime(machine as LockMachine, (table, ms) => void (table.downtimeMs += ms));
+  return builtIn(counting, 2);
 }
 
 /** The released version. Its replies, notifications and snapshots must never change. */
@@ -228,7 +238,7 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
         CONTINUES,
       ),
       once: withHints(
-        command(onceSchema, (table: LockTable, claim, ctx) => table.once.claim(claim, ctx.now), {
+        command(onceSchema, (table: LockTable, claim, ctx) => table.once.claim(claim, ttlTime(table, ctx)), {
           names: ({ key }) => [key],
         }),
         { reserve: "lockData" },
@@ -250,9 +260,9 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
     ],
     notices: outstandingNotices,
     sessionEnded: (table, session, ctx) => endSession(table, session, ctx.isLost, at(ctx)),
-    deadline: (table) => earlier(table.once.deadline, table.deadline),
+    deadline: (table) => earlier(dueAt(table, table.once.deadline), table.deadline),
     tick: (table, ctx) => {
-      table.once.tick(ctx.now);
+      table.once.tick(ttlTime(table, ctx));
       expireDue(table, at(ctx));
     },
     snapshot: sliceTable,
@@ -270,6 +280,16 @@ function operationsOf(table: LockTable): Operations["locks"] {
 function groupOverhead(_: LockTable, input: unknown): number {
   const { names } = Object(input);
   return Array.isArray(names) ? names.length * REQUEST_MEMORY : 0;
+}
+
+/** The clock of claims and results. Unlike that of locks, it counts downtime. */
+function ttlTime(table: LockTable, { now }: { readonly now: number }): number {
+  return now + table.downtimeMs;
+}
+
+/** Converts a `ttlTime` to replicated time. */
+function dueAt(table: LockTable, time: number | undefined): number | undefined {
+  return time === undefined ? undefined : time - table.downtimeMs;
 }
 
 function earlier(one: number | undefined, other: number | undefined): number | undefined {

@@ -1,5 +1,5 @@
 /**
- * The claims of `runOnce`. The first claim of a key holds it until its TTL ends, in replicated time. A claim belongs to no
+ * The claims of `runOnce`. The first claim of a key holds it until its TTL ends, downtime included. A claim belongs to no
  * session, so it outlives a client that dies.
  * @module
  */

@@ -49,6 +49,7 @@ const partSchema: v.GenericSchema<Part> = v.strictTuple([
 ]);
 const sliceSchema = v.array(partSchema);
 const revisionSchema = v.strictObject({ revision: v.number() });
+const downtimeSchema = v.strictObject({ downtimeMs: v.number() });
 
 const BYTES_PER_REQUEST = 40;
 const REQUESTS_PER_PART = 512;
@@ -68,8 +69,9 @@ export function* sliceTable(table: LockTable): Generator<unknown, void> {
 
 /** Version 2 ends with the revision, which replaces what the restoration itself has counted. */
 export function* sliceWithRevision(table: LockTable): Generator<unknown, void> {
-  const { revision } = table;
+  const { revision, downtimeMs } = table;
   yield* sliceTable(table);
+  if (downtimeMs > 0) yield { downtimeMs };
   if (revision > 0) yield { revision };
 }
 
@@ -97,6 +99,7 @@ export function restoreTable(): StateRestoration<LockTable> {
         if ("flights" in slice) for (const flight of slice.flights) table.flights.putFlight(flight);
         else for (const caller of slice.callers) table.flights.putCaller(caller);
       } else if (v.is(revisionSchema, slice)) revision = slice.revision;
+      else if (v.is(downtimeSchema, slice)) table.downtimeMs = slice.downtimeMs;
       else for (const row of v.parse(onceSliceSchema, slice).once) table.once.put(row);
     },
     finish: () => {

@@ -210,6 +210,7 @@ const status: Schema<NodeStatus> = v.object({
   notes: v.optional(v.array(text)),
   recent: v.optional(v.object({ snapshotPauseMs: quantity, restorePauseMs: quantity, diverged: flag })),
   slow: v.optional(v.array(v.object({ id, ackMs: quantity, majorityMs: quantity }))),
+  slowHandlers: v.optional(text),
   pendingMachines: v.optional(v.array(name)),
   anonymous: v.optional(v.array(text)),
   lag: v.optional(v.array(v.object({ id, entries: count }))),

@@ -201,6 +201,11 @@ export const peerCodecs: CodecTable<PeerMessage> = {
   ),
   leaving: checked(43, "leaving", vidOnly),
   slow: checked(52, "slow", v.strictObject({ vid: count, ackMs: quantity, majorityMs: quantity })),
+  slowQuery: checked(
+    53,
+    "slowQuery",
+    v.strictObject({ query: v.pipe(v.string(), v.maxLength(64)), strikes: count, ms: count }),
+  ),
   locate: checked(44, "locate", vidOnly),
   level: checked(45, "level", vidAndThrough),
   leveled: checked(46, "leveled", vidAndThrough),

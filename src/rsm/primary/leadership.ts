@@ -46,6 +46,7 @@ type Dependencies = Uses<
   | "durability"
   | "state"
   | "time"
+  | "clock"
   | "snapshots"
   | "versions"
   | "readiness"
@@ -86,6 +87,8 @@ export class Leadership {
   /** Since when this primary's state has been known to be diverged, with no member that could lead instead. */
   #withoutSuccessorSince: number | undefined;
   #deadlock = "";
+  /** `AwakeClock.pausedMs` at the last tick. */
+  #pausedMs: number;
 
   constructor(node: Dependencies, view: View, now: number) {
     assert(view.primary === node.config.self.id, "a node leads only a view that names it as primary");
@@ -93,6 +96,7 @@ export class Leadership {
     this.view = view;
     this.start = node.log.end;
     this.#waitingSince = now;
+    this.#pausedMs = node.clock.pausedMs;
     this.#repairs = new Repairs(node, view);
     this.#verdicts = new Verdicts(node, view, this.#progress);
     this.admission = new Admission(node, view.vid);
@@ -351,9 +355,12 @@ export class Leadership {
   tick(now: number, lateMs: number, impaired: boolean): void {
     this.#dropSilentLearners(now);
     this.#verdicts.tick(now, lateMs, this.isActive);
+    // `now` leaves out this node's pauses, but its followers count them as silence.
+    const wasPaused = this.#node.clock.pausedMs > this.#pausedMs;
+    this.#pausedMs = this.#node.clock.pausedMs;
     for (const progress of this.#progress.values()) {
       const isDue = now - progress.heartbeatAt >= this.#node.options.heartbeatMs;
-      if (isDue || progress.commitSent < this.#node.log.commit) this.#heartbeat(progress, now, impaired);
+      if (isDue || wasPaused || progress.commitSent < this.#node.log.commit) this.#heartbeat(progress, now, impaired);
       if (isDue) this.#reprobeIfStalled(progress, now);
     }
     this.#heartbeatIdleAcceptors(now, impaired);

@@ -27,7 +27,7 @@ import { type LiveSession, LiveSessions } from "./live-sessions.ts";
 import { MemoryLimits, type Refusal } from "./memory-limits.ts";
 import { TimeEntries } from "./time-entries.ts";
 
-type Dependencies = Uses<"log" | "state" | "time" | "meter" | "versions">;
+type Dependencies = Uses<"log" | "state" | "time" | "meter" | "versions" | "slowQueries">;
 
 const EMPTY = new Uint8Array(0);
 
@@ -106,10 +106,11 @@ export class Serving {
       this.#leadership.isActive && !isBlocked && !this.#isSealed && !this.#leadership.admission.blocksAppends;
     if (mayAppend) {
       this.timeEntries.correctCalendar(now);
+      this.timeEntries.logUptime(now);
       this.#makeRoom(now);
     }
-    // A calendar correction at the start of the view must be executed first, or a query could see the date from before
-    // an outage.
+    // A correction at the start of the view must be executed first, or a query could see the date from before an
+    // outage, or a key that has expired in it.
     const isTaking = mayAppend && (this.#wasTaking || !this.timeEntries.isCorrectionPending);
     if (this.#wasTaking && !isTaking) this.#cancelReads();
     if (isBlocked && !this.#isBlocked) this.#refuseUncommitted();
@@ -479,7 +480,7 @@ export class Serving {
   /** Answers one slice of the confirmed reads, and runs one slice of the subscriptions. */
   answerReads(now: number): void {
     const { scheduler } = this.#node;
-    const slice = scheduler.newSlice();
+    const slice = scheduler.newHandlerSlice();
     while (this.#confirmation.hasReadable && !slice.isFull) {
       slice.add(this.#answer(this.#confirmation.takeReadable() as Read, now));
     }
@@ -503,7 +504,9 @@ export class Serving {
     // so a query never runs past a machine's deadline before the log does. Otherwise an expired key could come back.
     const { state, time, log } = this.#node;
     const present = time.at(now);
-    const isPastDeadline = state.time < present && (state.nextDeadline ?? Infinity) <= present;
+    // A pending correction may bring a deadline forward.
+    const isPastDeadline =
+      this.timeEntries.isCorrectionPending || (state.time < present && (state.nextDeadline ?? Infinity) <= present);
     if (read.subscriber !== undefined && (!isPastDeadline || read.isDeferred === true)) {
       this.#subscriptions.confirmed(read.subscriber, now);
       return read.body.length;

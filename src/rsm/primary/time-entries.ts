@@ -1,8 +1,9 @@
 /**
- * The `tick` entries with which a primary brings time into the log: for the machines' deadlines, and for the calendar.
+ * The `tick` entries with which a primary brings time into the log: for the machines' deadlines, the calendar and downtime.
  * @module
  */
 import { encodeValue } from "../../protocol/codec/values.ts";
+import { downtimeBetween, type UptimeReading, type UptimeTick } from "../../protocol/uptime.ts";
 import type { ClockPoll } from "../calendar/clock-poll.ts";
 import type { Uses } from "../components.ts";
 
@@ -24,8 +25,10 @@ export class TimeEntries {
   readonly #clocks: ClockPoll;
   readonly #append: Append;
   #lastTickSeqno = 0;
-  /** The last entry with which this view has set the calendar. */
-  #calendarSeqno = 0;
+  /** The last entry with which this view has set the calendar or counted downtime. */
+  #correctionSeqno = 0;
+  /** The host's reading that this view has logged last. */
+  #loggedUptime: UptimeReading | undefined | "nothing" = "nothing";
   /** The machines' next deadline in replicated time, as of this executed entry. */
   #deadline: { readonly seqno: number; readonly time: number | undefined } = { seqno: -1, time: undefined };
 
@@ -48,12 +51,27 @@ export class TimeEntries {
   }
 
   get isCorrectionPending(): boolean {
-    return this.#calendarSeqno > this.#node.state.appliedSeqno;
+    return this.#correctionSeqno > this.#node.state.appliedSeqno;
   }
 
   correctCalendar(now: number): void {
     const offset = this.isCorrectionPending ? undefined : this.#clocks.takeCorrection(now);
-    if (offset !== undefined) this.#calendarSeqno = this.#append(encodeValue(offset), now);
+    if (offset !== undefined) this.#correctionSeqno = this.#append(encodeValue(offset), now);
+  }
+
+  /**
+   * A logged reading must hold for every command after it. Replicated time loses ground between views, so each view
+   * replaces the reading before its first command.
+   */
+  logUptime(now: number): void {
+    const { state, time } = this.#node;
+    if (this.#loggedUptime === time.hostUptime || state.machine.countsDowntime !== true) return;
+    const { uptime } = time;
+    const hasNothingToReplace = this.#loggedUptime === "nothing" && state.uptime === undefined;
+    this.#loggedUptime = time.hostUptime;
+    if (uptime === undefined && hasNothingToReplace) return;
+    const seqno = this.#append(encodeValue({ uptime: uptime ?? null } satisfies UptimeTick), now);
+    if (downtimeBetween(state.uptime, uptime) > 0) this.#correctionSeqno = seqno;
   }
 
   appendTickIfDue(now: number): void {

@@ -10,7 +10,7 @@ import { awaitsUpgrade, UPGRADING } from "../upgrade/awaited.ts";
 import { FairQueue } from "./fair-queue.ts";
 import { answerQuery, type PendingQuery, ReadBacklog } from "./queries.ts";
 
-type Dependencies = Uses<"state" | "time" | "results" | "readiness">;
+type Dependencies = Uses<"state" | "time" | "results" | "readiness" | "slowQueries">;
 
 export class LocalReads {
   readonly #node: Dependencies;
@@ -53,7 +53,7 @@ export class LocalReads {
     if (!results.isTrusted && !results.differs)
       return this.#waiting.size > 0 ? this.#node.scheduler.requestContinue() : undefined;
     const present = Math.max(state.time, time.at(now));
-    for (const slice = this.#node.scheduler.newSlice(); !slice.isFull; ) {
+    for (const slice = this.#node.scheduler.newHandlerSlice(); !slice.isFull; ) {
       const read = this.#waiting.shift();
       if (read === undefined) return;
       this.#backlog.remove(read.client, read.body.length);

@@ -7,7 +7,7 @@ import type { Exception } from "../../protocol/machine.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { Uses } from "../components.ts";
 
-type Dependencies = Uses<"state">;
+type Dependencies = Uses<"slowQueries">;
 
 /** Large enough for a query with a key or lock name of the greatest length. */
 const SMALL_QUERY_BYTES = 16 * 1024;
@@ -20,10 +20,10 @@ export interface PendingQuery {
 }
 
 /** Runs the query at replicated time `time` and sends the answer. Returns the bytes of query and answer together. */
-export function answerQuery({ state, output }: Dependencies, query: PendingQuery, time: number): number {
+export function answerQuery({ slowQueries, output }: Dependencies, query: PendingQuery, time: number): number {
   const { client, xid, scope } = query;
   const onThrown = (thrown: Exception): void => output.answer(client, { type: "thrown", ...thrown });
-  const body = state.query(query.body, time, scope, onThrown);
+  const body = slowQueries.run(query.body, time, scope, onThrown);
   output.answer(client, { type: "answer", xid, body });
   return query.body.length + body.length;
 }

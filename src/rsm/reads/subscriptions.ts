@@ -14,7 +14,7 @@ import type { Uses } from "../components.ts";
 import { FairQueue } from "./fair-queue.ts";
 import { Staleness, TIME_STEP_MS, type Tracked } from "./staleness.ts";
 
-type Dependencies = Uses<"state">;
+type Dependencies = Uses<"state" | "slowQueries">;
 
 /**
  * A result is cached this long for subscribers that arrive later. All cached results together stay within
@@ -152,7 +152,7 @@ export class Subscriptions {
     this.#forgetOldResults(now);
     if (!this.#hasWork) return;
     // Results leave before more are computed, so few are in memory at a time.
-    for (const slice = this.#node.scheduler.newSlice(); this.#hasWork; ) {
+    for (const slice = this.#node.scheduler.newHandlerSlice(); this.#hasWork; ) {
       if (slice.isFull) return this.#node.scheduler.requestContinue();
       const delivery = this.#deliveries.shift();
       slice.add(
@@ -251,7 +251,7 @@ export class Subscriptions {
     let hasReadTime = false;
     const onThrown = (exception: Exception): void => void (thrown = exception);
     const onTimeRead = (): void => void (hasReadTime = true);
-    const body = this.#node.state.query(group.body, time, group.scope, onThrown, onTimeRead);
+    const body = this.#node.slowQueries.run(group.body, time, group.scope, onThrown, onTimeRead);
     const result: Result = { body, thrown };
     const fingerprint = fingerprintOf(body);
     if (fingerprint === group.fingerprint) this.#staleness.wasted(group, body.length, now);

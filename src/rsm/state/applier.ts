@@ -48,7 +48,7 @@ export class Applier {
   execute(mayRunSlice: boolean, onApplied: (entry: Entry, applied: AppliedEntry) => void): void {
     const { log, state, snapshots, meter, results, readiness, machinesRecord, scheduler } = this.#node;
     assert(state.appliedSeqno <= log.commit, "only committed entries were executed");
-    const slice = scheduler.newSlice();
+    const slice = scheduler.newHandlerSlice();
     while (!slice.isFull && this.#hasMoreToExecute) {
       const entry = log.entry(state.appliedSeqno + 1);
       const applied = state.apply(entry, machinesRecord.outcomes);

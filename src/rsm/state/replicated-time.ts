@@ -4,9 +4,12 @@
  * never runs faster than real time.
  * @module
  */
+import type { UptimeReading } from "../../protocol/uptime.ts";
 import type { AwakeClock } from "../awake-clock.ts";
 
 export class ReplicatedTime {
+  /** This host's clocks, relative to the monotonic clock. */
+  hostUptime: UptimeReading | undefined;
   readonly #clock: AwakeClock;
   /** The latest time that an active primary has announced, in the newest view that has announced one. */
   #announced = { vid: 0, time: 0 };
@@ -30,6 +33,14 @@ export class ReplicatedTime {
   begin(vid: number, now: number, lastVid: number, lastTime: number): void {
     const announced = this.#announced.vid >= lastVid ? this.#announced.time : 0;
     this.#activation = { vid, at: this.#clock.monotonic(now), time: Math.max(announced, lastTime) };
+  }
+
+  /** On an active primary: this host's clocks, relative to the replicated time. */
+  get uptime(): UptimeReading | undefined {
+    const host = this.hostUptime;
+    if (host === undefined || this.#activation === undefined) return undefined;
+    const aheadMs = this.#activation.at - this.#activation.time;
+    return { ...host, uptimeMs: host.uptimeMs + aheadMs, wallMs: host.wallMs + aheadMs };
   }
 
   /** This primary's view has ended. */

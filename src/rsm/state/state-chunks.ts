@@ -10,6 +10,7 @@ import type { Digest } from "../../protocol/client-messages.ts";
 import { decodeValue, encodeValue } from "../../protocol/codec/values.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { CheckedRestoration, MachineDigester } from "../../protocol/machine.ts";
+import { isUptimeReading, type UptimeReading } from "../../protocol/uptime.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
 import { crc32 } from "../../util/crc32.ts";
 import { Session, type SessionsSnapshot, SessionTable } from "./sessions.ts";
@@ -20,6 +21,7 @@ export interface StateHeader {
   readonly hash: number;
   /** Absent until the calendar is set, so that the header stays as older releases write it. */
   readonly calendarOffset?: number;
+  readonly uptime?: UptimeReading;
 }
 
 const HEADER = 0;
@@ -238,16 +240,20 @@ function headerOf(value: unknown): StateHeader & { readonly sessions: number } {
     time?: unknown;
     hash?: unknown;
     calendarOffset?: unknown;
+    uptime?: unknown;
     sessions?: unknown;
   };
   const calendarOffset = header?.calendarOffset as number | undefined;
   if (calendarOffset !== undefined && !Number.isFinite(calendarOffset))
     throw badSnapshot("the calendar's offset is not a number");
+  const uptime = header?.uptime;
+  if (uptime !== undefined && !isUptimeReading(uptime)) throw badSnapshot("the uptime is malformed");
   return {
     at: { vid: numberOf(header?.at?.vid), seqno: numberOf(header?.at?.seqno) },
     time: numberOf(header?.time),
     hash: numberOf(header?.hash),
     ...(calendarOffset !== undefined && { calendarOffset }),
+    ...(uptime && { uptime }),
     sessions: numberOf(header?.sessions),
   };
 }

@@ -20,6 +20,7 @@ import type {
 import type { RoomTick } from "../../protocol/machine-memory.ts";
 import { cannotRun, canRun, isOlder, sameVersions, versionsText } from "../../protocol/machine-versions.ts";
 import type { SessionId } from "../../protocol/session.ts";
+import { downtimeBetween, type UptimeReading, type UptimeTick } from "../../protocol/uptime.ts";
 import { ORIGIN, sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
 import type { Outcomes } from "../upgrade/machines-record.ts";
 import { extendHash } from "./hash.ts";
@@ -54,6 +55,7 @@ export class ReplicatedState {
   #applied: Viewstamp = ORIGIN;
   #time = 0;
   #calendarOffset: number | undefined;
+  #uptime: UptimeReading | undefined;
   #hash = 0;
   /**
    * The versions that the log begins with, if this build cannot run them. Only a snapshot can then give this node a
@@ -82,6 +84,11 @@ export class ReplicatedState {
   /** The date minus the replicated time; `undefined` until a tick has set it. */
   get calendarOffset(): number | undefined {
     return this.#calendarOffset;
+  }
+
+  /** The clocks of the primary's host, as last logged. */
+  get uptime(): UptimeReading | undefined {
+    return this.#uptime;
   }
 
   /** The replicated time at which a machine next wants a tick. */
@@ -153,6 +160,7 @@ export class ReplicatedState {
       time: this.#time,
       hash: this.#hash,
       ...(calendarOffset !== undefined && { calendarOffset }),
+      ...(this.#uptime && { uptime: this.#uptime }),
     };
     return chunksOfState(header, this.#sessions, this.machine.snapshot());
   }
@@ -180,6 +188,7 @@ export class ReplicatedState {
         this.#time = header.time;
         this.#hash = header.hash;
         this.#calendarOffset = header.calendarOffset;
+        this.#uptime = header.uptime;
       },
     };
   }
@@ -206,7 +215,12 @@ export class ReplicatedState {
 
   #tickContext({ body }: Entry, context: EntryContext): EntryContext {
     if (body.length === 0) return context;
-    const value = decodeValue(body) as number | RoomTick;
+    const value = decodeValue(body) as number | RoomTick | UptimeTick;
+    if (typeof value === "object" && "uptime" in value) {
+      const earlier = this.#uptime;
+      this.#uptime = value.uptime ?? undefined;
+      return { ...context, downtimeMs: downtimeBetween(earlier, this.#uptime) };
+    }
     if (typeof value === "object") {
       if ("shortage" in value) return { ...context, shortage: value.shortage };
       assert(value.keepBytes >= 0, "a tick that makes room says how much to keep");

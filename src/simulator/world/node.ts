@@ -7,7 +7,7 @@ import type { PeerMessage } from "../../protocol/messages.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { Storage } from "../../protocol/storage.ts";
 import type { NodeId } from "../../protocol/view.ts";
-import type { Address, DriverLimits, MakeCoreFactory, ReplicaEvent } from "../../replica/contract.ts";
+import type { Address, DriverLimits, MakeCoreFactory, ReplicaEvent, ReplicaSetup } from "../../replica/contract.ts";
 import { Replica } from "../../replica/replica.ts";
 import type { CoreEvent, Effect } from "../../rsm/events.ts";
 import { logStorage } from "../../storage/log-storage.ts";
@@ -53,6 +53,8 @@ export class SimNode {
   #newestBuildRun = 1;
   /** Receives the replica's events. */
   watch: ((event: ReplicaEvent) => void) | undefined;
+  /** Without it, the node counts no downtime. */
+  uptime: ReplicaSetup["uptime"];
   readonly #setup: NodeSetup;
   #replica: Replica | undefined;
   #core: ObservedCore | undefined;
@@ -204,6 +206,7 @@ export class SimNode {
         options,
         limits,
         environment: proc,
+        uptime: this.uptime,
         runtime: "simulated",
         makeCoreFactory: miscomputing(makeCoreFactory, () => this.#miscomputesNow()),
         observer: (event) => this.#observe(proc, event),

@@ -37,7 +37,7 @@ export function kvCalls(g: Generator) {
   const actions: Actions = {
     put: [8, () => run("put", put(key()))],
     delete: [2, () => run("delete", key())],
-    compareAndSet: [2, () => run("compareAndSet", { ...check(key()), value: maybe(value()) })],
+    compareAndSet: [2, () => run("compareAndSet", { ...check(key()), value: maybe(value()), ttlMs: ttlMs() })],
     transact: [4, () => run("transact", transaction())],
     increment: [3, () => run("increment", { key: key(), by: maybe(5, -9), ttlMs: ttlMs() })],
     deleteUnder: [1, () => run(pick("deletePrefix", "forgetFences"), prefix())],

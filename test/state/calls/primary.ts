@@ -43,7 +43,12 @@ export function primaryActions(g: Generator): Actions {
     };
     if (g.versions[SYSTEM] >= FEATURE_LEVELS.shortages) g.entry("tick", { room: { shortage: pick(shortage, null) } });
   };
+  const countDowntime = () => {
+    if (g.versions[SYSTEM] >= FEATURE_LEVELS.downtime)
+      g.entry("tick", { room: { downtimeMs: pick(0, 70, 900, DAY_MS) } });
+  };
   return {
+    countDowntime: [1, countDowntime],
     tick: [10, tick],
     stepDate: [1, stepDate],
     endSession: [2, () => endSession(g, pick("expire", "expire", "close"))],

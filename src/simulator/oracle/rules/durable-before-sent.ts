@@ -104,6 +104,9 @@ function missingOnDisk(facts: Facts, node: NodeFacts, message: PeerMessage): str
     // An acceptor that is behind may confirm.
     case "confirmed":
       return undefined;
+    // A timing promises nothing, and belongs to no view.
+    case "slowQuery":
+      return undefined;
   }
 }
 

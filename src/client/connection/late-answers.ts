@@ -1,0 +1,49 @@
+/**
+ * Connections that the client has left while queries on them were unanswered. The node may be busy with one of those.
+ * Its answer is valid even if it has been replaced since, because the read was confirmed after the call began.
+ * @module
+ */
+import type { Thrown } from "../../protocol/client-messages.ts";
+import type { ClientLink } from "./link.ts";
+
+/** The oldest connections are kept, because the run that began first ends first. */
+const MAX_LINKS = 2;
+
+type Answered = (xid: number, body: Uint8Array, thrown: Thrown | undefined) => void;
+
+export class LateAnswers {
+  /** The xids of the queries that each connection owes an answer to. */
+  readonly #owed: Map<ClientLink, Set<number>> = new Map();
+  readonly #answered: Answered;
+
+  constructor(answered: Answered) {
+    this.#answered = answered;
+  }
+
+  /** Takes over the connection until these queries have ended. Returns `false` if the caller must close it. */
+  keep(link: ClientLink, xids: readonly number[]): boolean {
+    if (xids.length === 0 || this.#owed.size === MAX_LINKS) return false;
+    this.#owed.set(link, new Set(xids));
+    let thrown: Thrown | undefined;
+    link.handOver({
+      received: (_, message) => {
+        if (message.type === "answer") this.#answered(message.xid, message.body, thrown);
+        else if (message.type === "declined") this.#settle(link, message.xid);
+        thrown = message.type === "thrown" ? message : undefined;
+      },
+      ended: () => this.#owed.delete(link),
+    });
+    return true;
+  }
+
+  queryEnded(xid: number): void {
+    if (this.#owed.size > 0) for (const link of this.#owed.keys()) this.#settle(link, xid);
+  }
+
+  #settle(link: ClientLink, xid: number): void {
+    const xids = this.#owed.get(link);
+    if (xids?.delete(xid) !== true || xids.size > 0) return;
+    this.#owed.delete(link);
+    link.drop("its queries have ended", true);
+  }
+}

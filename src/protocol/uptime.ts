@@ -1,0 +1,34 @@
+/**
+ * Readings of a host's uptime, from which a cluster proves how long it was down (docs/internals/downtime.md).
+ * @module
+ */
+
+/** How far a host's clocks are ahead of a reference: the process's monotonic clock, or in the log the replicated time. */
+export interface UptimeReading {
+  /** Uptimes compare only if this is equal. */
+  readonly clockId: string;
+  readonly uptimeMs: number;
+  readonly wallMs: number;
+  /** Each figure is off by at most this much, for as long as this is the newest reading. */
+  readonly errorMs: number;
+}
+
+/** The body of a tick that replaces the reading in the state; `null` from a primary that has none. */
+export interface UptimeTick {
+  readonly uptime: UptimeReading | null;
+}
+
+/**
+ * The time that has certainly passed between two readings without their reference counting it. The wall clock can only
+ * lower the result, which covers an uptime that a container or a cloned virtual machine misreports.
+ */
+export function downtimeBetween(earlier: UptimeReading | undefined, later: UptimeReading | undefined): number {
+  if (earlier === undefined || earlier.clockId !== later?.clockId) return 0;
+  const lostMs = Math.min(later.uptimeMs - earlier.uptimeMs, later.wallMs - earlier.wallMs);
+  return Math.max(0, Math.floor(lostMs - earlier.errorMs - later.errorMs));
+}
+
+export function isUptimeReading(value: unknown): value is UptimeReading {
+  const { clockId, uptimeMs, wallMs, errorMs } = Object(value);
+  return typeof clockId === "string" && [uptimeMs, wallMs, errorMs].every(Number.isFinite);
+}

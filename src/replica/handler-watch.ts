@@ -1,0 +1,78 @@
+/**
+ * Times the machines' code, and reports what blocks the node for long (docs/internals/slow-handlers.md).
+ * @module
+ */
+import type { Environment } from "../protocol/environment.ts";
+import type { MachineWork, Stopwatch } from "../protocol/machine.ts";
+import type { CoreOptions } from "../protocol/options.ts";
+import type { HandlerTime } from "../rsm/scheduler.ts";
+import { RECENT_MS } from "./recent-problems.ts";
+
+const IN_SLICES = "keep large state in tables, or yield smaller slices from snapshot";
+const REMEDIES: Readonly<Record<MachineWork, string>> = {
+  command: "split the work over several commands",
+  query: "read in pages, or keep the result up to date in commands",
+  tick: "do a part of the work in each tick",
+  sessionEnded: "leave the work to ticks",
+  snapshot: IN_SLICES,
+  restore: IN_SLICES,
+  migrate: "keep large state in tables, and convert their rows in later commands",
+};
+
+const WARN_EVERY_MS = 60_000;
+/** `status` names this many handlers, the latest ones. */
+const MAX_REPORTED = 4;
+
+export class HandlerWatch implements Stopwatch, HandlerTime {
+  /** The `Stepper` resets this for each event-loop iteration. */
+  spentMs = 0;
+  readonly #environment: Environment;
+  readonly #options: CoreOptions;
+  readonly #warn: (text: string) => void;
+  /** The last long pause of each handler, oldest first. */
+  readonly #pauses: Map<string, { readonly text: string; readonly at: number; readonly warnedAt: number }> = new Map();
+
+  constructor(environment: Environment, options: CoreOptions, warn: (text: string) => void) {
+    this.#environment = environment;
+    this.#options = options;
+    this.#warn = warn;
+  }
+
+  get isUsedUp(): boolean {
+    return this.spentMs >= this.#options.heartbeatMs / 2;
+  }
+
+  /** How long to leave handlers waiting once their time is used up. It costs them at most 5 %. */
+  get restMs(): number {
+    return Math.min(this.spentMs / 20, this.#options.heartbeatMs);
+  }
+
+  time<Result>(machine: string, work: MachineWork, run: () => Result, name?: string): Result {
+    const began = this.#environment.now();
+    const result = run();
+    const ms = this.#environment.now() - began;
+    this.spentMs += ms;
+    if (ms >= this.#options.suspectMs / 2) this.#report(machine, work, name, ms);
+    return result;
+  }
+
+  /** Describes the long pauses of the last minutes; empty if there were none. */
+  get problem(): string {
+    const since = this.#environment.now() - RECENT_MS;
+    return [...this.#pauses.values()].flatMap(({ text, at }) => (at > since ? text : [])).join("; ");
+  }
+
+  #report(machine: string, work: MachineWork, name: string | undefined, ms: number): void {
+    // The name comes from a client, and need not be that of a handler.
+    const what = `${work}${name === undefined ? "" : ` "${name.slice(0, 80).replace(/\p{C}/gu, "?")}"`} of machine "${machine}"`;
+    const text = `${what} blocked this node for ${Math.round(ms)} ms (suspectMs is ${this.#options.suspectMs}): ${REMEDIES[work]}`;
+    const at = this.#environment.now();
+    const { warnedAt = Number.NEGATIVE_INFINITY } = this.#pauses.get(what) ?? {};
+    const isDue = at - warnedAt >= WARN_EVERY_MS;
+    this.#pauses.delete(what);
+    this.#pauses.set(what, { text, at, warnedAt: isDue ? at : warnedAt });
+    if (this.#pauses.size > MAX_REPORTED) this.#pauses.delete(this.#pauses.keys().next().value!);
+    // An observer may stop the node, which must not happen in the middle of a step.
+    if (isDue) this.#environment.afterIteration(() => this.#warn(text));
+  }
+}

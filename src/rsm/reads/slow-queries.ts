@@ -1,0 +1,133 @@
+/**
+ * Stops a query from unseating one node after another (docs/internals/slow-handlers.md). A node gives a query a strike if
+ * it timed a long run and then lost its role, and tells its peers. Another long run on any node is the second strike,
+ * and the query is then refused. One would not do, because a process can be paused in the middle of any query.
+ * @module
+ */
+import { timeout } from "../../config/timeouts.ts";
+import { encodeReply } from "../../protocol/calls.ts";
+import { fingerprintOf } from "../../protocol/fingerprint.ts";
+import { hasFeature } from "../../protocol/machine-versions.ts";
+import type { SlowQuery } from "../../protocol/messages.ts";
+import type { NodeId } from "../../protocol/view.ts";
+import type { Context } from "../context.ts";
+import type { ReplicatedState } from "../state/state.ts";
+
+interface Dependencies extends Context {
+  readonly state: ReplicatedState;
+}
+
+interface Suspect {
+  /** The last report of each node. */
+  readonly reports: Map<NodeId, SlowQuery>;
+  readonly at: number;
+}
+
+const MAX_STRIKES = 2;
+const MAX_SUSPECTS = 1024;
+const FORGET_MS = 600_000;
+
+export class SlowQueries {
+  readonly #node: Dependencies;
+  /** By the fingerprint of the query and its input, in the order of their last strikes. */
+  readonly #suspects: Map<string, Suspect> = new Map();
+  #lastLongRun: { readonly query: string; readonly ms: number; readonly at: number } | undefined;
+  /** The time of the last tick. */
+  #now = 0;
+
+  constructor(node: Dependencies) {
+    this.#node = node;
+  }
+
+  /** Runs a query or refuses it. The refusal is an ordinary answer, so it reaches clients of every kind and release. */
+  readonly run: ReplicatedState["query"] = (body, time, scope, onThrown, onTimeRead) => {
+    const { state, options, scheduler } = this.#node;
+    const suspect = this.#suspects.size === 0 ? undefined : this.#suspects.get(fingerprintOf(body));
+    const refusal = suspect && refusalOf([...suspect.reports.values()]);
+    if (refusal !== undefined) return refusal;
+    const before = scheduler.handlerTime.spentMs;
+    const answer = state.query(body, time, scope, onThrown, onTimeRead);
+    const ms = Math.round(scheduler.handlerTime.spentMs - before);
+    // The peers may have heard nothing for one heartbeat when the query began.
+    if (ms >= options.suspectMs - options.heartbeatMs) {
+      this.#lastLongRun = { query: fingerprintOf(body), ms, at: this.#now };
+      if (suspect !== undefined) this.#strike();
+    } else if (suspect !== undefined) this.#acquit(fingerprintOf(body), suspect, ms);
+    return answer;
+  };
+
+  /** A view has removed this node, or has only replaced it as primary, which an operator may have asked for. */
+  unseated(isRemoved: boolean): void {
+    if (isRemoved || (this.#lastLongRun?.ms ?? 0) >= this.#node.options.suspectMs) this.#strike();
+  }
+
+  onReport(from: NodeId, report: SlowQuery): void {
+    this.#record(from, report);
+    // The successor of a blocked primary usually gets the query before the report.
+    if (report.strikes > 0 && report.query === this.#lastLongRun?.query) this.#strike();
+  }
+
+  /** Repeats this node's recent strikes. Call for each new view and connection, since a long pause ends both. */
+  share(): void {
+    for (const suspect of this.#suspects.values()) {
+      const own = suspect.reports.get(this.#node.config.self.id);
+      if (own !== undefined && this.#isRecent(suspect)) this.#send(own);
+    }
+  }
+
+  tick(now: number): void {
+    this.#now = now;
+    this.#forgetOld();
+  }
+
+  #strike(): void {
+    const run = this.#lastLongRun;
+    this.#lastLongRun = undefined;
+    if (run === undefined || !this.#isRecent(run)) return;
+    const { id } = this.#node.config.self;
+    const earlier = this.#suspects.get(run.query)?.reports.get(id)?.strikes ?? 0;
+    const report: SlowQuery = { type: "slowQuery", query: run.query, strikes: earlier + 1, ms: run.ms };
+    this.#record(id, report);
+    this.#send(report);
+  }
+
+  #record(from: NodeId, report: SlowQuery): void {
+    const reports = this.#suspects.get(report.query)?.reports ?? new Map();
+    this.#suspects.delete(report.query);
+    if (report.strikes > 0) this.#suspects.set(report.query, { reports: reports.set(from, report), at: this.#now });
+    this.#forgetOld();
+  }
+
+  #forgetOld(): void {
+    for (const [query, { at }] of this.#suspects) {
+      if (this.#now - at < FORGET_MS && this.#suspects.size <= MAX_SUSPECTS) return;
+      this.#suspects.delete(query);
+    }
+  }
+
+  #isRecent({ at }: { readonly at: number }): boolean {
+    return this.#now - at <= timeout(this.#node.options, "blameQuery");
+  }
+
+  #acquit(query: string, { reports }: Suspect, ms: number): void {
+    this.#suspects.delete(query);
+    this.#send({ type: "slowQuery", query, strikes: 0, ms }, reports.keys());
+  }
+
+  /** A node that is neither a member nor a reporter may run a release that lacks this message. */
+  #send(report: SlowQuery, reporters: Iterable<NodeId> = []): void {
+    const { state, output, config } = this.#node;
+    if (!hasFeature(state.versions, "slowQueries")) return;
+    const members = config.view?.members.map(({ id }) => id) ?? [];
+    for (const id of new Set([...members, ...reporters]))
+      if (id !== config.self.id) output.send(id, report, config.viewWrite);
+  }
+}
+
+function refusalOf(reports: readonly SlowQuery[]): Uint8Array | undefined {
+  if (reports.reduce((sum, { strikes }) => sum + strikes, 0) < MAX_STRIKES) return undefined;
+  const text =
+    `the query is too slow: it took ${Math.max(...reports.map(({ ms }) => ms))} ms and caused a view change, ` +
+    "so it is refused with this input for ten minutes; make it faster, or raise suspectMs";
+  return encodeReply({ type: "failed", code: "MachineFailed", text });
+}

@@ -1,0 +1,58 @@
+// Every kind of a machine's work is timed, and named if it blocks for half of `suspectMs`.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { defineMachine } from "../../src/machine/define.ts";
+import { replicated } from "../../src/machine/replicated.ts";
+import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
+import { HandlerWatch } from "../../src/replica/handler-watch.ts";
+
+function runEverything(slowPart: string, ms: number) {
+  let now = 0;
+  const run = (part: string) => {
+    if (part === slowPart) now += ms;
+    return {};
+  };
+  const parts = {
+    name: "shop",
+    init: () => ({}),
+    commands: {},
+    sessionEnded: () => void run("sessionEnded"),
+    *snapshot() {
+      yield run("snapshot, first slice");
+      yield run("snapshot, later slice");
+    },
+    restore: () => ({ chunk: () => void run("restore, a slice"), finish: () => run("restore, the end") }),
+  };
+  const previous = defineMachine({ ...parts, version: 1 });
+  const machine = replicated(defineMachine({ ...parts, version: 2, previous, migrate: () => run("migrate") }));
+  const warnings: string[] = [];
+  const watch = new HandlerWatch({ now: () => now, afterIteration: (call) => call() }, CORE_DEFAULTS, (text) =>
+    warnings.push(text),
+  );
+  machine.timeWith(watch);
+  machine.begin([{ name: "shop", version: 1 }]);
+  machine.upgrade([{ name: "shop", version: 2 }]);
+  machine.endSession("1.1", false, { now: 0, viewstamp: { vid: 1, seqno: 2 } });
+  const restoration = machine.restore();
+  for (const chunk of { [Symbol.iterator]: () => machine.snapshot() }) restoration.chunk(chunk);
+  restoration.finish();
+  return { warnings, problem: watch.problem };
+}
+
+for (const part of [
+  "sessionEnded",
+  "migrate",
+  "snapshot, first slice",
+  "snapshot, later slice",
+  "restore, a slice",
+  "restore, the end",
+]) {
+  test(`a pause in ${part} is reported once`, () => {
+    const { warnings, problem } = runEverything(part, 250);
+    assert.match(problem, `${part.split(",")[0]} of machine "shop" blocked this node for 250 ms (suspectMs is 500): `);
+    assert.equal(warnings, [problem]);
+    assert.equal(runEverything(part, 249), { warnings: [], problem: "" });
+  });
+}
+
+test.run();

@@ -1,0 +1,145 @@
+// The law: a TTL never ends before its true time, and while the host's clocks are sound it ends on time despite restarts.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import { startCore } from "../../../src/client/core.ts";
+import { withSystem } from "../../../src/gateway/system.ts";
+import { kv } from "../../../src/kv/machine.ts";
+import { locks } from "../../../src/locks/machine/machine.ts";
+import { defineMachine, query } from "../../../src/machine/define.ts";
+import { replicated } from "../../../src/machine/replicated.ts";
+import { tally } from "../../harness/tally.ts";
+import { Stage } from "./stage.ts";
+import { PARTS } from "./visitor.ts";
+
+const SEEDS = Number(process.env["VIEWSTAMP_SCENARIO_SEEDS"] ?? 4);
+/** The errors of two readings. */
+const LOST_PER_START_MS = 62;
+
+const { kind, previous, migrate, ...borrowed } = kv;
+const queries = { ...kv.queries, now: query(v.undefined(), (_state, _input, ctx) => ctx.now) };
+const machines = [
+  tally,
+  kv,
+  locks,
+  defineMachine({ ...borrowed, name: "own", version: 1, queries, client: undefined }),
+];
+
+async function start(seed: number, nodes: number, level?: number) {
+  const { rules: _, ...parts } = PARTS;
+  const machine = () => replicated(withSystem(machines, level));
+  const stage = new Stage(seed, { nodes, core: nodes === 1 ? { minCopies: 1 } : {} }, false, {
+    ...parts,
+    machine,
+    replay: machine,
+    connect: (transport, environment, cluster) =>
+      startCore({ cluster, transport, environment, machines, sessionTtlMs: 300_000 }),
+  });
+  const host = { boots: 0, bootedAt: -5000, isHidden: false };
+  for (const node of stage.cluster.nodes) {
+    node.host.setClockRate(1);
+    node.uptime = () => {
+      const uptimeMs = Math.floor((stage.world.now - host.bootedAt) / 10) * 10;
+      return host.isHidden ? undefined : { clockId: `${node.id} ${host.boots}`, uptimeMs, errorMs: 10 };
+    };
+  }
+  await stage.begin();
+  const { core } = stage.visitor();
+  const run = (...call) => stage.within(call[1], core.execute(...call), 20_000);
+  const ask = (...call) => stage.within(call[1], core.ask(...call), 20_000);
+  const restart = async (downMs: number, meanwhile = () => {}) => {
+    if (nodes === 1 && stage.random.chance(0.5)) await stage.stop("a");
+    else stage.kill(stage.ids);
+    await stage.passes(downMs);
+    meanwhile();
+    stage.restart(stage.ids);
+  };
+  return { stage, host, run, ask, restart };
+}
+
+/** Each kind stores something with a TTL, and returns a function that tells whether it is still there. */
+function kindsOf({ run, ask }) {
+  const keyBy = (name: string, fields: object) => async (key, ttlMs) => {
+    await run("kv", name, { key, ttlMs, ...fields });
+    return async () => (await ask("kv", "get", key)) !== undefined;
+  };
+  const claim = async (key, ttlMs) => {
+    await run("locks", "once", { key, id: "first", ttlMs });
+    return async () => !(await run("locks", "once", { key, id: "second", ttlMs: 1 }));
+  };
+  const flight = async (name, ttlMs) => {
+    await run("locks", "joinFlight", { name, xid: 1, retry: true });
+    await run("locks", "finishFlight", { name, xid: 1, value: new Uint8Array(1), ttlMs });
+    await run("locks", "leaveFlight", { name, xid: 1 });
+    return async () => (await ask("locks", "flightResult", { name })) !== undefined;
+  };
+  return [
+    keyBy("put", { value: "v" }),
+    keyBy("increment", {}),
+    keyBy("compareAndSet", { version: 0, value: "v" }),
+    claim,
+    flight,
+  ];
+}
+
+async function play(seed: number, nodes: number, areClocksSound: boolean): Promise<void> {
+  const rig = await start(seed, nodes);
+  const { stage, host, restart } = rig;
+  const { random, world } = stage;
+  const anyHost = () => random.pick(stage.cluster.nodes).host;
+  const setDate = () => anyHost().jumpWall(random.pick([-1e8, -3000, 3000, 1e8]));
+  const suspend = async (ms: number) => {
+    const one = anyHost();
+    one.pause(true);
+    await stage.passes(ms);
+    one.resume();
+  };
+  const moveToOtherHost = () => {
+    Object.assign(host, { boots: host.boots + 1, bootedAt: random.pick([world.now, host.bootedAt - 1e8]) });
+    setDate();
+  };
+  const sound = [restart, restart, suspend, (ms) => stage.passes(ms)];
+  const unsound = [setDate, moveToOtherHost, () => (host.isHidden = !host.isHidden)].map(
+    (act) => (ms) => restart(ms, act),
+  );
+  const stored = new Set();
+  for (let step = 0; step < 25; step++) {
+    const [ttlMs, sentAt] = [random.integer(500, 12_000), world.now];
+    const isThere = await random.pick(kindsOf(rig))(`key ${step}`, ttlMs);
+    stored.add({ isThere, step, earliest: sentAt + ttlMs, latest: world.now + ttlMs });
+    await random.pick(areClocksSound ? sound : [...sound, ...unsound, setDate])(random.integer(10, 3000));
+    for (const one of stored) {
+      const lateMs = world.now - one.latest - LOST_PER_START_MS * (step - one.step + 1);
+      if (await one.isThere()) assert.ok(!areClocksSound || lateMs < 0, `seed ${seed}: ${lateMs} ms late`);
+      else
+        assert.ok(
+          stored.delete(one) && world.now >= one.earliest - 1,
+          `seed ${seed}: ${one.earliest - world.now} ms early`,
+        );
+    }
+  }
+}
+
+test("TTLs on a single node end on time through stops, kills and suspensions", async () => {
+  for (let seed = 1; seed <= SEEDS; seed++) await play(seed, 1, true);
+});
+
+test("no TTL ends early through wrong dates, other hosts, a hidden uptime and other primaries", async () => {
+  for (let seed = 1; seed <= SEEDS; seed++) await play(seed, seed % 4 === 0 ? 3 : 1, false);
+});
+
+test("ctx.now and a machine that builds on kv count no downtime", async () => {
+  const { run, ask, restart } = await start(1, 1);
+  for (const machine of ["kv", "own"]) await run(machine, "put", { key: "k", value: "v", ttlMs: 100_000 });
+  await restart(60_000);
+  const [counted, own] = [await ask("kv", "getWithTtl", "k"), await ask("own", "getWithTtl", "k")];
+  assert.is(Math.round((own.expiresInMs - counted.expiresInMs) / 1000), 60);
+  assert.ok((await ask("own", "now")) < 30_000);
+});
+
+test("no uptime is logged below feature level 5", async () => {
+  const { stage } = await start(1, 1, 4);
+  assert.is(stage.node("a").core.state.uptime, undefined);
+});
+
+test.run();

@@ -1,0 +1,72 @@
+// A stage whose machine has handlers that block their node, in simulated time.
+import * as v from "valibot";
+import { startCore } from "../../../src/client/core.ts";
+import { withSystem } from "../../../src/gateway/system.ts";
+import { command, defineMachine, query } from "../../../src/machine/define.ts";
+import { replicated } from "../../../src/machine/replicated.ts";
+import { tally } from "../../harness/tally.ts";
+import { Stage } from "./stage.ts";
+import { PARTS } from "./visitor.ts";
+
+const work = v.object({ ms: v.number(), tag: v.optional(v.number()) });
+
+function shopWith(block: (ms: number) => void) {
+  const after = (ms: number, result: number) => {
+    block(ms);
+    return result;
+  };
+  return defineMachine({
+    name: "shop",
+    version: 1,
+    init: () => ({ count: 0, tickMs: 0 }),
+    commands: {
+      add: command(work, (state, { ms }) => after(ms, ++state.count)),
+      plan: command(work, (state, { ms }) => void (state.tickMs = ms)),
+    },
+    queries: { report: query(work, (state, { ms }) => after(ms, state.count)) },
+    deadline: (state) => (state.tickMs > 0 ? 0 : undefined),
+    tick: (state) => void (state.tickMs = after(state.tickMs, 0)),
+  });
+}
+
+export async function slowStage(seed: number, nodes: number, level?: number) {
+  /** `runs` has the node of each handler that blocked. `stallMs` is added to the next handler, as a paused process would. */
+  const seen = { runs: [] as string[], warnings: [] as string[], stallMs: 0 };
+  const blockedUntil = new Map<string, number>();
+  const block = (id: string, ownMs: number) => {
+    const ms = ownMs + seen.stallMs;
+    seen.stallMs = 0;
+    if (ms === 0) return;
+    seen.runs.push(id);
+    const { host } = stage.node(id);
+    const until = host.now() + ms;
+    blockedUntil.set(id, until);
+    host.pause();
+    const trueNow = Object.getPrototypeOf(host).now.call(host);
+    stage.world.after(until - trueNow, () => blockedUntil.get(id) === until && host.resume());
+  };
+  const machineWith = (block: (ms: number) => void) => replicated(withSystem([tally, shopWith(block)], level));
+  const { rules: _, ...parts } = PARTS;
+  const stage = new Stage(
+    seed,
+    { nodes, core: nodes === 1 ? { minCopies: 1 } : {} },
+    process.env["VIEWSTAMP_VERBOSE"] !== undefined,
+    {
+      ...parts,
+      machine: (_, id) => machineWith((ms) => block(id, ms)),
+      replay: () => machineWith(() => {}),
+      connect: (transport, environment, cluster) => startCore({ cluster, transport, environment, machines: [tally] }),
+    },
+  );
+  for (const node of stage.cluster.nodes) {
+    // The handler returns at once, but its node already sees the time at which it will be resumed.
+    const now = node.host.now.bind(node.host);
+    node.host.now = () => Math.max(now(), blockedUntil.get(node.id) ?? 0);
+    node.watch = (event) => event.event === "warning" && seen.warnings.push(event.text);
+  }
+  await stage.begin();
+  const [caller, bystander] = [stage.visitor(), stage.visitor()];
+  const session = await stage.within("a session", bystander.core.openSession());
+  await stage.passes(stage.random.between(1000, 4400));
+  return { stage, seen, core: caller.core, bystander, keptSession: () => bystander.core.session?.id === session.id };
+}
