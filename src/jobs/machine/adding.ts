@@ -79,7 +79,7 @@ function addOne(execution: Execution, input: AddInput, data: Encoded, newId: () 
   if (pending === undefined) return { id, added: insert(execution, input, { id, data, at: dueAt, slot: undefined }) };
   const at = Math.min(dueAt, pending.extras.debounceUntil as number);
   const state = pending.state === "blocked" ? "blocked" : stateAt(at, date);
-  tables.writeJob(pending, { ...pending, data, at, state, extras: withExtras(pending.extras, { buffers, trace }) });
+  tables.writeJob({ ...pending, data, at, state, extras: withExtras(pending.extras, { buffers, trace }) });
   return { id: pending.id, added: false };
 }
 
@@ -103,7 +103,7 @@ export function insert(
     debounceUntil,
     parent,
   });
-  tables.writeJob(undefined, {
+  tables.insertJob({
     at,
     order: tables.nextOrder(),
     queue,

@@ -25,7 +25,7 @@ export function recordStep(execution: Execution, job: Job, input: StepValue): vo
   if (!hasRoomForStep(job, record)) throw refusal({ code: "TooManySteps", max: MAX_STEPS, maxBytes: MAX_STEP_BYTES });
   // The workers that use this command do not know `JobOutOfRoom`.
   if (failIfOutOfRoom(execution, job)) throw refusal({ code: "Fenced", queue: job.queue, id: job.id });
-  tables.writeJob(job, withStep(job, record));
+  tables.writeJob(withStep(job, record));
 }
 
 /** Returns false if the job is finished, has had a message of this name, or has stopped waiting for it. */
@@ -48,9 +48,9 @@ export function send(execution: Execution, input: JobRef & StepValue): boolean {
   if (open !== undefined) {
     journal.expire(date);
     journal.end(open, { state: "done", at: date, value: input.value, buffers: input.buffers });
-    writeAndWake(execution, job, journal.row(job));
-  } else if (awaits === name) tables.writeJob(job, { ...withStep(job, message), state: "waiting", at: date });
-  else tables.writeJob(job, { ...job, extras: withExtras(job.extras, { messages }) });
+    writeAndWake(execution, journal.row(job));
+  } else if (awaits === name) tables.writeJob({ ...withStep(job, message), state: "waiting", at: date });
+  else tables.writeJob({ ...job, extras: withExtras(job.extras, { messages }) });
   wakeForJobs(execution, queue);
   return true;
 }
@@ -80,7 +80,7 @@ export function onDue(execution: Execution, job: Job): void {
   const { awaits } = job.extras;
   const due = awaits === undefined ? job : withStep(job, { name: awaits, at: execution.date });
   const at = hasBegun(due) ? resumeAt(execution.tables, due, due.at) : due.at;
-  execution.tables.writeJob(job, { ...due, state: "waiting", at });
+  execution.tables.writeJob({ ...due, state: "waiting", at });
 }
 
 export function stepValuesOf({ extras }: Job): StepValue[] | undefined {

@@ -3,7 +3,7 @@
  * @module
  */
 import { dateOf } from "../../machine/calendar.ts";
-import type { QueryContext, StepContext } from "../../machine/definition.ts";
+import type { QueryContext } from "../../machine/definition.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { JobsNotice } from "./calls.ts";
 import type { Rules } from "./rules.ts";
@@ -17,10 +17,15 @@ export interface Execution {
   readonly date: number;
   readonly seqno: number;
   readonly notify: (session: SessionId, notice: JobsNotice) => void;
+  /** What is woken at the entry's end. Versions without `wakesAtEnd` wake at once, and have none. */
+  readonly wakeUps: WakeUps | undefined;
 }
 
-export function executionOf(tables: Tables, ctx: StepContext, rules: Rules): Execution {
-  return { tables, rules, date: wholeDateOf(ctx), seqno: ctx.viewstamp.seqno, notify: ctx.notify };
+export interface WakeUps {
+  /** By `workerKey`. */
+  readonly workers: Set<string>;
+  /** The queues in which a job may have become ready to start. */
+  readonly queues: Set<string>;
 }
 
 export function wholeDateOf(ctx: QueryContext): number {

@@ -20,7 +20,7 @@ export function cancel(execution: Execution, { queue, id }: JobRef): boolean {
   const job = execution.tables.job(queue, id);
   if (job === undefined || isFinished(job.state)) return false;
   const children = job.extras.waits === undefined ? [] : new Journal(execution.tables, job).openChildren();
-  finish(execution, job, { ...job, state: "cancelled" });
+  finish(execution, { ...job, state: "cancelled" });
   for (const child of children) cancel(execution, child);
   const worker = job.holder && execution.tables.workers.get(job.holder.worker);
   if (worker !== undefined) wake(execution, worker);
@@ -36,7 +36,7 @@ export function retry(execution: Execution, { queue, id }: JobRef): boolean {
   if (job.data === undefined) throw refusal({ code: "DataDropped", queue, id });
   const state = isKeyTaken(tables, queue, keyOf(job)) ? "blocked" : "waiting";
   const [row, children] = forgiven(execution, job);
-  tables.writeJob(job, { ...row, state, at: date, order: tables.nextOrder(), attempt: 0 });
+  tables.writeJob({ ...row, state, at: date, order: tables.nextOrder(), attempt: 0 });
   for (const child of children) {
     // A child may have been retried by itself, and be done by now.
     const unretried = retry(execution, child) ? undefined : tables.job(child.queue, child.id);
@@ -50,14 +50,14 @@ export function retry(execution: Execution, { queue, id }: JobRef): boolean {
 export function remove({ tables }: Execution, { queue, id }: JobRef): boolean {
   const job = tables.job(queue, id);
   if (job === undefined || !isFinished(job.state) || job.holder !== undefined) return false;
-  tables.writeJob(job, undefined);
+  tables.deleteJob(job);
   return true;
 }
 
 /** Deletes the oldest finished jobs of a state, up to one batch, and returns how many. */
 export function prune({ tables }: Execution, { queue, state }: PruneInput): number {
   const jobs = tables.queues.get(queue)?.jobs[state].firstJobs(MAX_BATCH, isRetained) ?? [];
-  for (const job of jobs) tables.writeJob(job, undefined);
+  for (const job of jobs) tables.deleteJob(job);
   return jobs.length;
 }
 
@@ -79,20 +79,20 @@ export function outcomeOf({ state, attempt, data, result, error, extras }: Job):
   return extras.resultBuffers === undefined ? outcome : { ...outcome, buffers: extras.resultBuffers };
 }
 
-export function finish(execution: Execution, old: Job, ended: Job): void {
+export function finish(execution: Execution, ended: Job): void {
   const { tables, date } = execution;
-  const order = ended.holder === undefined ? tables.nextOrder() : old.order;
-  const retainedMs = tables.settings.get(old.queue)?.limits.retention?.[ended.state as FinishedState]?.ms;
+  const order = ended.holder === undefined ? tables.nextOrder() : ended.order;
+  const retainedMs = tables.settings.get(ended.queue)?.limits.retention?.[ended.state as FinishedState]?.ms;
   const extras = withExtras(ended.extras, {
     retainedMs,
     debounceUntil: undefined,
     awaits: undefined,
     suspension: undefined,
   });
-  const job = tables.writeJob(old, { ...ended, at: date, order, followers: NO_FOLLOWERS, extras });
-  const isSent = old.followers.length > 0 && lengthOf(job.result) <= MAX_NOTICE_RESULT_BYTES;
+  const job = tables.writeJob({ ...ended, at: date, order, followers: NO_FOLLOWERS, extras });
+  const isSent = ended.followers.length > 0 && lengthOf(job.result) <= MAX_NOTICE_RESULT_BYTES;
   const outcome = isSent ? outcomeOf(job) : undefined;
-  for (const session of old.followers)
+  for (const session of ended.followers)
     execution.notify(session, { type: "finished", queue: job.queue, id: job.id, outcome });
   if (execution.rules.remembersLastMinute) countFinish(tables.finishCounts, date);
   // An earlier job may have had this id.
@@ -104,7 +104,7 @@ export function finish(execution: Execution, old: Job, ended: Job): void {
 export function releaseCancelled(execution: Execution, job: Job): void {
   afterRelease(
     execution,
-    execution.tables.writeJob(job, { ...job, order: execution.tables.nextOrder(), holder: undefined }),
+    execution.tables.writeJob({ ...job, order: execution.tables.nextOrder(), holder: undefined }),
   );
 }
 
@@ -114,8 +114,7 @@ function afterRelease(execution: Execution, job: Job): void {
   const queue = tables.queueOf(job);
   const next = queue.firstOfKey(keyOf(job));
   // A job that was added without a delay is due, even if the date has stepped back since.
-  if (next?.state === "blocked")
-    tables.writeJob(next, { ...next, state: stateAt(next.at, Math.max(date, next.addedAt)) });
+  if (next?.state === "blocked") tables.writeJob({ ...next, state: stateAt(next.at, Math.max(date, next.addedAt)) });
   const finished = queue.jobs[job.state];
   const count = queue.settings?.limits.retention?.[job.state as FinishedState]?.count;
   const isOver = (): boolean =>
@@ -128,14 +127,14 @@ function afterRelease(execution: Execution, job: Job): void {
     if (oldest === undefined) return;
     // The default bounds leave callers enough time, so a busy queue pays nothing for them.
     if (count !== undefined && count < RETAINED_JOBS) endRetention(execution, oldest);
-    else tables.writeJob(oldest, undefined);
+    else tables.deleteJob(oldest);
   }
 }
 
 /** Deletes a finished job. If it has only just finished, its outcome stays for the caller that added it. */
 export function endRetention({ tables, date, rules }: Execution, job: Job): void {
-  if (rules.remembersLastMinute && date < job.at + RECENT_MS) tables.recentOutcomes.keep(job, outcomeOf(job));
-  tables.writeJob(job, undefined);
+  if (rules.remembersLastMinute && date < job.at + RECENT_MS) tables.recentOutcomes.keep(job, outcomeOf(job), rules);
+  tables.deleteJob(job);
 }
 
 export function isKeyTaken(tables: Tables, queue: string, key: string | undefined): boolean {

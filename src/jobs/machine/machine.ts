@@ -45,10 +45,12 @@ import type {
 } from "./calls.ts";
 import { onDue, recordStep, send } from "./checkpoints.ts";
 import type { AddManyInput, AttemptRef, BulkInput, ConfigureInput, JournalPage, StepValue } from "./control-calls.ts";
-import { type Execution, executionOf } from "./execution.ts";
+import { execute } from "./entry.ts";
+import type { Execution } from "./execution.ts";
 import type { JournalInput } from "./journal/calls.ts";
 import { writeJournal } from "./journal/command.ts";
 import { journalInfoOf, withTimeline } from "./journal/timeline.ts";
+import { migrate } from "./legacy/migration.ts";
 import { cancel, cancelAll, endRetention, prune, remove, retry, retryAll } from "./lifecycle.ts";
 import { MAX_BATCH } from "./limits.ts";
 import { operationsOf } from "./operations.ts";
@@ -193,7 +195,8 @@ function accountOf(rules: Rules): Account<Tables> {
   return {
     ...account,
     work: workOf,
-    setShortage: (tables, shortage, ctx) => setShortage(executionOf(tables, ctx, rules), shortage),
+    setShortage: (tables, shortage, ctx) =>
+      execute(tables, ctx, rules, (execution) => setShortage(execution, shortage)),
   };
 }
 
@@ -205,7 +208,7 @@ function accountOf(rules: Rules): Account<Tables> {
  * await startReplica({ id, cluster, storage, machines: [locks, viewstampJobs] });
  * ```
  */
-export const viewstampJobs: JobsMachine = builtIn(define(3), 1) as unknown as JobsMachine;
+export const viewstampJobs: JobsMachine = builtIn(define(4), 1) as unknown as JobsMachine;
 
 function define(version: JobsVersion): AnyMachine {
   const rules = rulesOf(version);
@@ -217,7 +220,8 @@ function define(version: JobsVersion): AnyMachine {
   ): Command<Tables, Input, Output> =>
     command(
       schema,
-      (tables: Tables, input, ctx) => run(executionOf(tables, ctx, rules), input, ctx.session) as never,
+      (tables: Tables, input, ctx) =>
+        execute(tables, ctx, rules, (execution) => run(execution, input, ctx.session)) as never,
       declaration,
     );
   const adding: typeof executing = (...parts) => withHints(executing(...parts), { addsJobs: true });
@@ -260,10 +264,11 @@ function define(version: JobsVersion): AnyMachine {
     commands,
     queries,
     notices: (tables, session): JobsNotice[] => (tables.sessions.has(session) ? [{ type: "resync" }] : []),
-    sessionEnded: (tables, session, ctx) => endSession(executionOf(tables, ctx, rules), session, ctx.isLost),
+    sessionEnded: (tables, session, ctx) =>
+      execute(tables, ctx, rules, (execution) => endSession(execution, session, ctx.isLost)),
     calendar: true,
     calendarDeadline: deadlineOf,
-    tick: (tables, ctx) => tick(executionOf(tables, ctx, rules)),
+    tick: (tables, ctx) => execute(tables, ctx, rules, tick),
     gauges: (tables, ctx) => gaugesOf(tables, ctx?.date, rules),
     snapshot: withAccount((tables: Tables) => snapshotOf(tables, version), accountOf(rules)),
     restore: () => restoration(version),
@@ -273,7 +278,7 @@ function define(version: JobsVersion): AnyMachine {
   return defineMachine({
     ...common,
     previous: define((version - 1) as JobsVersion) as PreviousMachine<Tables>,
-    migrate: (tables: Tables) => tables.migrate(rules),
+    migrate: (tables: Tables) => migrate(tables, rules),
     commands: {
       ...commands,
       add: withOperations(commands.add, (tables) => operationsOf(tables, rules)),

@@ -2,12 +2,13 @@
  * What commits and `ctx.addJob` do in the jobs machine, from version 2.
  * @module
  */
+
 import { issueText, parseInput } from "../../machine/input.ts";
 import type { Operations } from "../../machine/participants.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { Additions } from "./adding.ts";
 import type { AddInput } from "./calls.ts";
-import { executionOf } from "./execution.ts";
+import { execute } from "./entry.ts";
 import { maxBacklogOfTicks } from "./quota/thresholds.ts";
 import { checkResult } from "./refusals.ts";
 import type { Rules } from "./rules.ts";
@@ -23,13 +24,13 @@ export function operationsOf(tables: Tables, rules: Rules): Operations["viewstam
       const additions = new Additions(tables);
       return {
         add: (job: AddInput) => additions.add(job),
-        insert: (ctx) => additions.insert(executionOf(tables, ctx, rules)),
+        insert: (ctx) => execute(tables, ctx, rules, (execution) => additions.insert(execution)),
       };
     },
     completion(session, outcome: Completion) {
       const job = heldJob(tables, session, outcome);
       checkResult(outcome.result);
-      return (ctx) => completeAttempt(executionOf(tables, ctx, rules), job, outcome);
+      return (ctx) => execute(tables, ctx, rules, (execution) => completeAttempt(execution, job, outcome));
     },
     maxBacklogBytes: () => (rules.heedsShortages ? maxBacklogOfTicks(tables) : undefined),
     backlogBytes: (queue) => tables.queues.get(queue)?.backlogBytes ?? 0,

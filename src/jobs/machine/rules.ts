@@ -4,7 +4,7 @@
  * @module
  */
 
-export type JobsVersion = 1 | 2 | 3;
+export type JobsVersion = 1 | 2 | 3 | 4;
 
 /** The version that introduces each rule. */
 const FIRST_VERSIONS = {
@@ -36,6 +36,10 @@ const FIRST_VERSIONS = {
   keepsJournals: 3,
   /** The machine counts the jobs of the last minute, and `follow` finds those that retention has deleted (recent.ts). */
   remembersLastMinute: 3,
+  /** A write to a worker replaces its current row, and workers are woken once, at the end of an entry. */
+  wakesAtEnd: 4,
+  /** The outcomes of the last minute may have results of any legal depth. */
+  remembersDeepResults: 4,
 } as const;
 
 export type Rules = { readonly version: JobsVersion } & Readonly<Record<keyof typeof FIRST_VERSIONS, boolean>>;

@@ -38,7 +38,7 @@ export function schedule(execution: Execution, input: ScheduleInput): number {
   const keepsSlot = old !== undefined && isSameTiming(old, input);
   const firstSlot = everyMs === undefined ? (input.nextAt as number) : multipleUpTo(date, everyMs) + everyMs;
   const nextAt = keepsSlot ? old.nextAt : firstSlot;
-  tables.writeSchedule(old, {
+  tables.writeSchedule(name, {
     ...{ name, queue, data, dataBytes, cron, timeZone, everyMs, missed, key, attempts, backoffMs, nextAt },
     lastSlot: old?.lastSlot,
     order: keepsSlot ? old.order : tables.nextOrder(),
@@ -52,7 +52,7 @@ export function schedule(execution: Execution, input: ScheduleInput): number {
 export function unschedule({ tables }: Execution, { name, queue }: ScheduleRef): boolean {
   const old = tables.schedules.get(name);
   if (old?.queue !== queue) return false;
-  tables.writeSchedule(old, undefined);
+  tables.writeSchedule(name, undefined);
   return true;
 }
 
@@ -61,16 +61,21 @@ export function onSlotTimer(execution: Execution, row: Schedule, reminded: Set<s
   const { tables, date, rules } = execution;
   const queue = tables.queueOf(row);
   if (!rules.offersSlots) {
-    tables.writeSchedule(row, { ...row, isDue: true });
+    tables.writeSchedule(row.name, { ...row, isDue: true });
     wakeAll(execution, queue);
   } else if (row.isDue) {
-    tables.writeSchedule(row, { ...row, isOffered: false, remindAt: undefined });
+    tables.writeSchedule(row.name, { ...row, isOffered: false, remindAt: undefined });
     if (!reminded.has(row.queue)) wakeAll(execution, queue);
     reminded.add(row.queue);
   } else {
     const { idle, woken, busy } = queue.workers;
     const worker = firstOf(woken) ?? firstOf(idle) ?? firstOf(busy);
-    tables.writeSchedule(row, { ...row, isDue: true, isOffered: false, remindAt: worker && date + WAKE_TIMEOUT_MS });
+    tables.writeSchedule(row.name, {
+      ...row,
+      isDue: true,
+      isOffered: false,
+      remindAt: worker && date + WAKE_TIMEOUT_MS,
+    });
     // A worker keeps calling until no schedule is due.
     if (worker !== undefined && queue.dueSchedules.size === 1) wake(execution, worker);
   }
@@ -79,7 +84,8 @@ export function onSlotTimer(execution: Execution, row: Schedule, reminded: Set<s
 /** The schedules that the calling worker should fire. */
 export function offerSchedules({ tables, date, rules }: Execution, queue: string): DueSchedule[] {
   return firstRows(tables.queues.get(queue)?.dueSchedules, MAX_DUE_PER_REPLY, () => true).map((row) => {
-    if (rules.offersSlots) tables.writeSchedule(row, { ...row, isOffered: true, remindAt: date + FIRE_TIMEOUT_MS });
+    if (rules.offersSlots)
+      tables.writeSchedule(row.name, { ...row, isOffered: true, remindAt: date + FIRE_TIMEOUT_MS });
     const { name, cron, timeZone, everyMs, order, nextAt } = row;
     return { name, cron, timeZone, everyMs, revision: order, nextAt };
   });
@@ -93,7 +99,7 @@ export function runSchedule(execution: Execution, { name, queue }: ScheduleRef):
   if (wouldOverlap(tables, row)) return { id: row.lastJob as string, added: false };
   const id = `@${seqno}`;
   insert(execution, row, { id, data: row.data, at: date, slot: undefined });
-  tables.writeSchedule(row, { ...row, lastJob: id });
+  tables.writeSchedule(row.name, { ...row, lastJob: id });
   wakeForJobs(execution, queue);
   return { id, added: true };
 }
@@ -127,7 +133,7 @@ export function fire(execution: Execution, { name, queue, revision, slots }: Fir
   const id = `${name}@${slot}`;
   if (givesJob) insert(execution, row, { id, data: row.data, at: execution.date, slot });
   const last = givesJob && { lastSlot: slot, ...(execution.rules.recordsLastJob && { lastJob: id }) };
-  tables.writeSchedule(row, { ...row, ...last, nextAt: next, order: tables.nextOrder(), isDue: false });
+  tables.writeSchedule(row.name, { ...row, ...last, nextAt: next, order: tables.nextOrder(), isDue: false });
   wakeForJobs(execution, queue);
   return true;
 }

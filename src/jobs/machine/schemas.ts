@@ -352,6 +352,7 @@ export const SCHEMAS: Readonly<Record<JobsVersion, VersionedSchemas>> = {
   },
   2: schemas2,
   3: { ...schemas2, work: workSchema3 },
+  4: { ...schemas2, work: workSchema3 },
 };
 
 export const namePageSchema: v.GenericSchema<NamePageInput | undefined> = v.optional(

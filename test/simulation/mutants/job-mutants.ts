@@ -37,8 +37,8 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     "a job that has lost its last attempt vanishes",
     [27],
     ATTEMPTS,
-    "else failAttempt(execution, job, keptApart(",
-    "else if (job.attempt >= job.attempts) execution.tables.writeJob(job, undefined); else failAttempt(execution, job, keptApart(",
+    "else failAttempt(execution, keptApart(",
+    "else if (job.attempt >= job.attempts) execution.tables.deleteJob(job); else failAttempt(execution, keptApart(",
   ),
   mutant(
     "a stale outcome is accepted",

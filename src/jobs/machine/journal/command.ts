@@ -46,7 +46,7 @@ export function writeJournal(execution: Execution, input: JournalInput, session:
     );
     isEcho &&= fits && record.kind === "step" && record.waitMs === undefined;
   }
-  if (journal.length > ownFrom) tables.writeJob(job, journal.row(withMessagesRead(journal, job, records, date)));
+  if (journal.length > ownFrom) tables.writeJob(journal.row(withMessagesRead(journal, job, records, date)));
   if (childQueue !== undefined) wakeForJobs(execution, childQueue);
   return isEcho ? undefined : journal.page(from, maxBytes, date, ownFrom)[0];
 }

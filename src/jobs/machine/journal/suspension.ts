@@ -23,20 +23,20 @@ export function suspend(execution: Execution, job: Job, released: Job, { seen, a
   const recheckAt = isUnsure && previous?.seen !== seen ? date + RECHECK_MS : Infinity;
   const at = isBehind ? date : Math.min(waits.dueAt, recheckAt);
   const suspension = { seen, token: holderOf(job).token, ...defined({ awaits }) };
-  tables.writeJob(job, dueAt(execution, { ...released, extras: withExtras(released.extras, { suspension }) }, at));
+  tables.writeJob(dueAt(execution, { ...released, extras: withExtras(released.extras, { suspension }) }, at));
 }
 
 /** The handler of a suspended run has moved on, so it was waiting for something other than its open waits. */
 export function resume(execution: Execution, job: Job | undefined, token: bigint, patienceMs: number): void {
   if (job?.extras.suspension?.token !== token || isFinished(job.state)) return;
-  writeAndWake(execution, job, { ...job, extras: withExtras(job.extras, { patienceMs }) });
+  writeAndWake(execution, { ...job, extras: withExtras(job.extras, { patienceMs }) });
 }
 
 /** Writes a job one of whose waits has ended. A job in the backoff of a failed attempt stays there. */
-export function writeAndWake(execution: Execution, old: Job, job: Job, delayMs: number = 0): void {
+export function writeAndWake(execution: Execution, job: Job, delayMs: number = 0): void {
   const { tables, date } = execution;
   const isSuspended = job.state === "delayed" && job.extras.suspension?.token !== undefined;
-  tables.writeJob(old, isSuspended ? dueAt(execution, job, Math.min(job.at, date + delayMs)) : job);
+  tables.writeJob(isSuspended ? dueAt(execution, job, Math.min(job.at, date + delayMs)) : job);
   const worker = job.holder && tables.workers.get(job.holder.worker);
   if (worker !== undefined) wake(execution, worker);
   else if (isSuspended) wakeForJobs(execution, job.queue);
@@ -92,7 +92,7 @@ export function reportToParent(execution: Execution, child: Job): void {
   const isUnseen = isFinished(parent.state) && child.state !== "done";
   const forgets = isUnseen ? (parent.extras.forgets ?? []).concat(journal.length - 1) : parent.extras.forgets;
   const row = journal.row({ ...parent, extras: withExtras(parent.extras, { forgets }) });
-  writeAndWake(execution, parent, row, wakeDelayOf(journal, date - open.at));
+  writeAndWake(execution, row, wakeDelayOf(journal, date - open.at));
 }
 
 /** The delay grows with the age of a fan-out, so the number of its replays grows only with the logarithm of its duration. */

@@ -16,7 +16,9 @@ export function drop(tables: Tables, keepBytes: number): void {
     if (tables.ledger.droppableBytes === 0) return tables.recentOutcomes.shrinkTo(keepBytes);
     const job = tables.ledger.nextToDrop() as Job;
     if (isRetained(job) && job.extras.droppedAt === undefined) tables.dropped++;
-    tables.writeJob(job, remainderOf(tables, job));
+    const remainder = remainderOf(tables, job);
+    if (remainder === undefined) tables.deleteJob(job);
+    else tables.writeJob(remainder);
   }
 }
 

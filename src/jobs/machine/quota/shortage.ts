@@ -30,7 +30,7 @@ export function setShortage(execution: Execution, shortage: Shortage | undefined
  */
 export function failIfOutOfRoom(execution: Execution, job: Job, queue: string = job.queue): boolean {
   if (!isOutOfRoom(execution.tables, queue)) return false;
-  finish(execution, job, { ...job, state: "failed", holder: undefined, error: OUT_OF_ROOM });
+  finish(execution, { ...job, state: "failed", holder: undefined, error: OUT_OF_ROOM });
   wakeForLostAttempts(execution, sessionOfWorker(holderOf(job).worker));
   return true;
 }

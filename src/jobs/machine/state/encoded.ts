@@ -22,8 +22,8 @@ export function tryEncode(value: unknown): Encoded | undefined {
   }
 }
 
-export function encode(value: unknown): Encoded {
-  return copyOf(encodeShortLived(value, MAX_VALUE_DEPTH));
+export function encode(value: unknown, maxDepth: number = MAX_VALUE_DEPTH): Encoded {
+  return copyOf(encodeShortLived(value, maxDepth));
 }
 
 export function copyOf(bytes: Uint8Array): Encoded {

@@ -3,8 +3,11 @@
  * queue's retention has deleted already. Without the outcomes, a fast job would be gone between `add` and `result`.
  * @module
  */
+
 import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
 import type { JobOutcome, JobRef } from "../calls.ts";
+import { MAX_VALUE_DEPTH } from "../limits.ts";
+import type { Rules } from "../rules.ts";
 import { decode, type Encoded, encode } from "./encoded.ts";
 import { type Job, jobKey } from "./rows.ts";
 
@@ -38,9 +41,10 @@ export class RecentOutcomes {
     return row && { outcome: decode(row.outcome) as JobOutcome, bytes: row.outcome.length };
   }
 
-  keep(job: Job, outcome: JobOutcome): void {
+  keep(job: Job, outcome: JobOutcome, { remembersDeepResults }: Rules): void {
+    const encoded = encode(outcome, MAX_VALUE_DEPTH + (remembersDeepResults ? 1 : 0));
     const expiresAt = Math.ceil((job.at + RECENT_MS) / EXPIRY_STEP_MS) * EXPIRY_STEP_MS;
-    this.insert({ key: jobKey(job.queue, job.id), order: job.order, expiresAt, outcome: encode(outcome) });
+    this.insert({ key: jobKey(job.queue, job.id), order: job.order, expiresAt, outcome: encoded });
     this.shrinkTo(MAX_RECENT_OUTCOME_BYTES);
   }
 

@@ -62,20 +62,23 @@ const CODEC_2: Codec = {
   jobs: jobsById,
 };
 
+const CODEC_3: Codec = {
+  counters: (tables) => ({
+    ...CODEC_2.counters(tables),
+    shortage: tables.shortage,
+    finishCounts: new Map(tables.finishCounts),
+    lastJournal: tables.journals.lastId,
+  }),
+  stored: CODEC_2.stored,
+  held: CODEC_2.held,
+  jobs: jobsByState,
+};
+
 const CODECS: Readonly<Record<JobsVersion, Codec>> = {
   1: { counters: ({ lastOrder }) => ({ lastOrder }), stored: decode, held: encode, jobs: jobsById },
   2: CODEC_2,
-  3: {
-    counters: (tables) => ({
-      ...CODEC_2.counters(tables),
-      shortage: tables.shortage,
-      finishCounts: new Map(tables.finishCounts),
-      lastJournal: tables.journals.lastId,
-    }),
-    stored: CODEC_2.stored,
-    held: CODEC_2.held,
-    jobs: jobsByState,
-  },
+  3: CODEC_3,
+  4: CODEC_3,
 };
 
 export function* snapshotOf(state: Tables, version: JobsVersion): Generator<unknown> {
@@ -197,10 +200,10 @@ function restoreSlice(tables: Tables, slice: Slice, codec: Codec, packed: Handle
   const held = (row: Schedule): Schedule => ({ ...row, data: codec.held(row.data) });
   if (slice.table === "sessions") for (const id of slice.rows) tables.session(id);
   else if (slice.table === "workers") for (const worker of slice.rows) tables.writeWorker(undefined, worker);
-  else if (slice.table === "schedules") for (const row of slice.rows) tables.writeSchedule(undefined, held(row));
+  else if (slice.table === "schedules") for (const row of slice.rows) tables.writeSchedule(row.name, held(row));
   else if (slice.table === "settings") for (const row of slice.rows) tables.writeSettings(row.queue, row);
   else if (slice.table === "recentOutcomes") for (const row of slice.rows) tables.recentOutcomes.insert(row);
-  else if (slice.table === "jobs") for (const fields of slice.rows) tables.writeJob(undefined, jobOf(fields, codec));
+  else if (slice.table === "jobs") for (const fields of slice.rows) tables.insertJob(jobOf(fields, codec));
   else if (slice.table === "packedJobs")
     for (const rows = new Reader(slice.rows); rows.left > 0; ) packed.push(tables.restoreJob(rows.block()));
   else if (slice.table === "ids") {

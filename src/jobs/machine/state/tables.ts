@@ -7,7 +7,7 @@ import { assert } from "../../../protocol/errors.ts";
 import type { Shortage } from "../../../protocol/machine-memory.ts";
 import type { SessionId } from "../../../protocol/session.ts";
 import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
-import type { JobState } from "../calls.ts";
+import type { JobRef, JobState } from "../calls.ts";
 import { MAX_DATE } from "../limits.ts";
 import { Ledger } from "../quota/ledger.ts";
 import {
@@ -105,11 +105,17 @@ export class Tables {
   /** The date of the first timer, cached because the replica asks after every entry. */
   #deadline: number | "unknown" = "unknown";
 
+  #rules: Rules;
+  /** Whether `writeWorker` has left an index that no snapshot would restore. Only the migration may consult this. */
+  hasCorruptIndexes = false;
+
   constructor(rules: Rules) {
+    this.#rules = rules;
     this.migrate(rules);
   }
 
   migrate(rules: Rules): this {
+    this.#rules = rules;
     if (rules.countsPackedJobs) this.#ledgers = this.#ledgers.slice(-1);
     this.owesResync = this.workers.size > 0;
     return this;
@@ -188,31 +194,40 @@ export class Tables {
     return handle === undefined ? Infinity : this.store.fieldsOf(handle).date;
   }
 
-  /** Inserts, replaces or deletes a job. `old` must equal the current row. A journal that the job no longer has is deleted. */
-  writeJob<Row extends Job | undefined>(old: Job | undefined, job: Row): Row {
-    const row = (job ?? old) as Job;
-    const queue = this.#queue(row.queue, old, job);
-    const replaced = old && (this.store.recentHandleOf(old) ?? queue.handleOf(old.id));
-    if (old !== undefined) {
-      assert(replaced !== undefined, "the job that is replaced is in the tables");
-      this.#countJob(queue, old, replaced, -1);
-      const { journal } = old.extras;
-      if (journal !== undefined && journal.id !== job?.extras.journal?.id) this.journals.truncate(journal, 0);
-      if (job === undefined) {
-        queue.ids.delete(old.id, replaced);
-        this.store.delete(replaced);
-      }
-    }
-    if (job !== undefined) {
-      const handle = this.store.write(job, replaced);
-      if (old === undefined) queue.ids.set(job.id, handle);
-      this.#countJob(queue, job, handle, 1);
-    }
-    this.#indexFollowers(row, old?.followers ?? NO_FOLLOWERS, job?.followers ?? NO_FOLLOWERS);
-    const { group = "" } = row.extras;
-    if (old !== undefined && this.turns.size > 0 && !queue.ready.hasGroup(group))
-      this.turns.delete(jobKey(row.queue, group));
+  /** The id must be free. */
+  insertJob(job: Job): void {
+    const queue = this.#queue(job.queue, undefined, job);
+    const handle = this.store.write(job, undefined);
+    queue.ids.set(job.id, handle);
+    this.#countJob(queue, job, handle, 1);
+    this.#indexFollowers(job, NO_FOLLOWERS, job.followers);
+  }
+
+  /** Replaces the job of this queue and id. A journal that the job no longer has is deleted. */
+  writeJob(job: Job): Job {
+    this.#replaceJob(job, job);
     return job;
+  }
+
+  deleteJob(ref: JobRef): void {
+    this.#replaceJob(ref, undefined);
+  }
+
+  #replaceJob(ref: JobRef, job: Job | undefined): void {
+    const queue = this.#queue(ref.queue, ref, job);
+    const handle = this.store.recentHandleOf(ref) ?? queue.handleOf(ref.id);
+    assert(handle !== undefined, "the job that is replaced is in the tables");
+    const old = this.store.read(handle);
+    this.#countJob(queue, old, handle, -1);
+    const { journal } = old.extras;
+    if (journal !== undefined && journal.id !== job?.extras.journal?.id) this.journals.truncate(journal, 0);
+    if (job === undefined) {
+      queue.ids.delete(old.id, handle);
+      this.store.delete(handle);
+    } else this.#countJob(queue, job, this.store.write(job, handle), 1);
+    this.#indexFollowers(old, old.followers, job?.followers ?? NO_FOLLOWERS);
+    const { group = "" } = (job ?? old).extras;
+    if (this.turns.size > 0 && !queue.ready.hasGroup(group)) this.turns.delete(jobKey(ref.queue, group));
   }
 
   /** Inserts a job that is packed already. The caller adds it to its queue's `ids`. */
@@ -226,9 +241,15 @@ export class Tables {
     return handle;
   }
 
-  /** Inserts, replaces or deletes a worker. `old` must be the current row, and of the same queue. */
-  writeWorker(old: Worker | undefined, worker: Worker | undefined): void {
-    const { queue: name, session, number } = (worker ?? old) as Worker;
+  /**
+   * Inserts, replaces or deletes a worker, which never changes its queue. Up to version 3 the row that leaves the indexes
+   * is the one that the caller has `read`, even if that is stale: logs of those versions must replay as they ran.
+   */
+  writeWorker(read: Worker | undefined, worker: Worker | undefined): void {
+    const { queue: name, session, number } = (worker ?? read) as Worker;
+    const current = this.workers.get(workerKey(session, number));
+    const old = this.#rules.wakesAtEnd ? current : read;
+    this.hasCorruptIndexes ||= old !== current;
     const queue = this.#queue(name, old, worker);
     this.#count(name, (worker ? workerMemory(worker) : 0) - (old ? workerMemory(old) : 0));
     if (old !== undefined) queue.workersByLevel[levelOf(old)]!--;
@@ -246,8 +267,9 @@ export class Tables {
     if (worker.state === "woken") this.#setTimer(worker.at, worker);
   }
 
-  /** Inserts, replaces or deletes a schedule. `old` must be the current row. */
-  writeSchedule(old: Schedule | undefined, schedule: Schedule | undefined): void {
+  /** Inserts, replaces or deletes a schedule. */
+  writeSchedule(name: string, schedule: Schedule | undefined): void {
+    const old = this.schedules.get(name);
     // The new row counts first, so that a queue outlives the replacement of its only row.
     const queue = schedule && this.#queue(schedule.queue, undefined, schedule);
     if (old !== undefined) {

@@ -83,9 +83,10 @@ export class JobStore {
   }
 
   /** Saves the search for a job that is written right after it was read. */
-  recentHandleOf(job: Job): Handle | undefined {
+  recentHandleOf({ queue, id }: Pick<Job, "queue" | "id">): Handle | undefined {
     const place = this.#lastRead % CACHED_JOBS;
-    return this.#cachedJobs[place] === job ? this.#cachedHandles[place] : undefined;
+    const job = this.#cachedJobs[place];
+    return job?.id === id && job.queue === queue ? this.#cachedHandles[place] : undefined;
   }
 
   /** Adds a job, or replaces the one that has the handle. */

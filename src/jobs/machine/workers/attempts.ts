@@ -37,7 +37,7 @@ export function beginAttempt(execution: Execution, job: Job, worker: string, tok
   const holder: Holder = { worker, token, dueAt: job.at };
   if (rules.rotatesGroups) tables.turns.set(jobKey(job.queue, job.extras.group ?? ""), tables.nextOrder());
   const extras = withExtras(prepared(execution, job).extras, { debounceUntil: undefined });
-  return tables.writeJob(job, { ...job, state: "running", at: date, attempt: job.attempt + 1, holder, extras });
+  return tables.writeJob({ ...job, state: "running", at: date, attempt: job.attempt + 1, holder, extras });
 }
 
 /** The job of an attempt that the session runs. @throws {MachineError} `Fenced` if it has ended or was cancelled */
@@ -74,25 +74,25 @@ export function endAttempt(execution: Execution, job: Job, outcome: AttemptOutco
   if (next === undefined || next.type === "fail") {
     const at = execution.date + backoffOf(job);
     const state = next === undefined ? stateAt(at, execution.date) : "failed";
-    return failAttempt(execution, job, { ...ended, state, at }, { error, detail, host });
+    return failAttempt(execution, { ...ended, state, at }, { error, detail, host });
   }
   if (next.type === "suspend") return suspend(execution, job, { ...ended, attempt: job.attempt - 1 }, next);
   if ("name" in next && failIfOutOfRoom(execution, job)) return;
   const later = suspended({ ...ended, attempt: job.attempt - 1 }, next, execution.date);
-  if (typeof later === "string") failAttempt(execution, job, { ...ended, state: "failed" }, { error: later, host });
-  else execution.tables.writeJob(job, later);
+  if (typeof later === "string") failAttempt(execution, { ...ended, state: "failed" }, { error: later, host });
+  else execution.tables.writeJob(later);
 }
 
 /** The job returns to its position, as if the attempt had not begun. */
 export function handBack(execution: Execution, job: Job): void {
   if (job.state === "cancelled") releaseCancelled(execution, job);
-  else execution.tables.writeJob(job, { ...requeued(job), attempt: job.attempt - 1 });
+  else execution.tables.writeJob({ ...requeued(job), attempt: job.attempt - 1 });
 }
 
 /** The worker is gone. The job gets no backoff, because it has already waited for the worker's session to end. */
 export function loseAttempt(execution: Execution, job: Job, { suspects, ...failure }: Loss): void {
   if (job.state === "cancelled") releaseCancelled(execution, job);
-  else failAttempt(execution, job, keptApart(requeued(job), suspects, execution.date - job.at), failure);
+  else failAttempt(execution, keptApart(requeued(job), suspects, execution.date - job.at), failure);
 }
 
 /**
@@ -110,7 +110,7 @@ function keptApart(job: Job, suspects: number | undefined, ranMs: number): Job {
 
 /** A retry must not hold up the others for good: it may run for days, or wait for the result of one of them. */
 export function stopKeepingApart(execution: Execution, job: Job): void {
-  execution.tables.writeJob(job, { ...job, extras: withExtras(job.extras, { maxLostTogether: undefined }) });
+  execution.tables.writeJob({ ...job, extras: withExtras(job.extras, { maxLostTogether: undefined }) });
   wakeForLostAttempts(execution, sessionOfWorker(holderOf(job).worker));
 }
 
@@ -140,21 +140,21 @@ function succeed(execution: Execution, job: Job, outcome: Pick<AttemptOutcome, "
     steps,
     messages: undefined,
   });
-  finish(execution, job, { ...job, state: "done", holder: undefined, result, error, extras });
+  finish(execution, { ...job, state: "done", holder: undefined, result, error, extras });
 }
 
 /** A job that will be retried keeps its `order`, so the later jobs of its key stay blocked. */
-function failAttempt(execution: Execution, job: Job, next: Job, failure: Omit<FailedAttempt, "attempt" | "at">): void {
+function failAttempt(execution: Execution, job: Job, failure: Omit<FailedAttempt, "attempt" | "at">): void {
   const { tables, date, rules } = execution;
-  const failed = { ...next, error: failure.error };
+  const failed = { ...job, error: failure.error };
   if (rules.keepsFailedAttempts) {
     const record = encode(defined({ attempt: job.attempt, at: date, ...failure }));
     const failures = [...(job.extras.failures ?? []), record].slice(-KEPT_FAILURES);
-    failed.extras = withExtras(next.extras, { failures });
+    failed.extras = withExtras(job.extras, { failures });
     tables.failedAttempts.set(job.queue, (tables.failedAttempts.get(job.queue) ?? 0) + 1);
   }
-  if (next.state === "failed" || job.attempt >= job.attempts) finish(execution, job, { ...failed, state: "failed" });
-  else tables.writeJob(job, failed);
+  if (job.state === "failed" || job.attempt >= job.attempts) finish(execution, { ...failed, state: "failed" });
+  else tables.writeJob(failed);
 }
 
 export function backoffOf({ backoffMs, attempt }: Pick<Job, "backoffMs" | "attempt">): number {

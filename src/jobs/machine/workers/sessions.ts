@@ -112,7 +112,7 @@ function record(execution: Execution, key: string, { queue, progress = [], outco
     const job = jobOf(report);
     const value = tryEncode(report.value);
     if (job !== undefined && value !== undefined && value.length <= MAX_PROGRESS_BYTES)
-      tables.writeJob(job, { ...job, extras: withExtras(job.extras, { progress: value }) });
+      tables.writeJob({ ...job, extras: withExtras(job.extras, { progress: value }) });
   }
   const stale: bigint[] = [];
   for (const outcome of outcomes) {
@@ -221,7 +221,7 @@ function addFollower(execution: Execution, job: Job, session: SessionId): boolea
     job.followers.length < MAX_FOLLOWERS_PER_JOB &&
     tables.follows < MAX_FOLLOWS &&
     tables.session(session).followed.size < MAX_FOLLOWS_PER_SESSION;
-  if (hasRoom) tables.writeJob(job, { ...job, followers: job.followers.concat(session) });
+  if (hasRoom) tables.writeJob({ ...job, followers: job.followers.concat(session) });
   return hasRoom;
 }
 
@@ -232,7 +232,7 @@ export function endSession(execution: Execution, session: SessionId, isLost: boo
   // The order does not matter here, because each write touches only its own job.
   for (const key of [...index.followed]) {
     const job = tables.jobByKey(key) as Job;
-    tables.writeJob(job, { ...job, followers: job.followers.filter((follower) => follower !== session) });
+    tables.writeJob({ ...job, followers: job.followers.filter((follower) => follower !== session) });
   }
   const error = isLost ? "the worker's session expired" : "the worker's client closed before the attempt ended";
   const numbers = [...index.workers.keys()].sort((a, b) => a - b);

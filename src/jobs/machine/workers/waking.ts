@@ -8,17 +8,33 @@ import type { Execution } from "../execution.ts";
 import { WAKE_TIMEOUT_MS } from "../limits.ts";
 import { firstRows } from "../state/indexes.ts";
 import type { JobQueue } from "../state/queue.ts";
-import type { Worker } from "../state/rows.ts";
+import { type Worker, workerKey } from "../state/rows.ts";
 import { nextJob, roomOf } from "./starting.ts";
 
 /**
- * Wakes one idle worker for each job that may start, the longest idle first. Every log entry that may let a job start calls this
- * last. So while an idle worker could take a job, its queue also has a woken worker with a timer.
+ * Wakes one idle worker for each job that may start, the longest idle first. Every log entry that may let a job start calls
+ * this. So while an idle worker could take a job, its queue also has a woken worker with a timer.
  */
 export function wakeForJobs(execution: Execution, name: string): void {
-  const queue = execution.tables.queues.get(name);
-  if (queue === undefined || queue.workers.idle.size === 0) return;
-  wakeIdle(execution, queue, Math.min(queue.ready.startable, roomOf(queue, execution.date)) - queue.workers.woken.size);
+  if (execution.wakeUps === undefined) wakeQueue(execution, name);
+  else execution.wakeUps.queues.add(name);
+}
+
+/** Makes the worker call `work`. */
+export function wake(execution: Execution, worker: Worker): void {
+  if (execution.wakeUps === undefined) wakeWorker(execution, worker);
+  else execution.wakeUps.workers.add(workerKey(worker.session, worker.number));
+}
+
+/** Waking changes the rows of workers, so it waits until no function of the entry holds one. */
+export function runWakeUps(execution: Execution): void {
+  const { tables, wakeUps } = execution;
+  if (wakeUps === undefined) return;
+  for (const key of wakeUps.workers) {
+    const worker = tables.workers.get(key);
+    if (worker !== undefined) wakeWorker(execution, worker);
+  }
+  for (const name of wakeUps.queues) wakeQueue(execution, name);
 }
 
 /** The session has ended the retry of a lost attempt, so its workers of any queue may take the next. */
@@ -31,13 +47,19 @@ export function wakeAll(execution: Execution, { workers }: JobQueue): void {
   for (const [, worker] of [...workers.idle, ...workers.woken, ...workers.busy]) wake(execution, worker);
 }
 
-function wakeIdle(execution: Execution, queue: JobQueue, count: number): void {
-  const canTake = (worker: Worker): boolean => nextJob(execution.tables, queue, worker) !== undefined;
-  for (const worker of firstRows(queue.workers.idle, count, canTake)) wake(execution, worker);
+function wakeQueue(execution: Execution, name: string): void {
+  const { tables, date } = execution;
+  const queue = tables.queues.get(name);
+  if (queue === undefined || queue.workers.idle.size === 0) return;
+  const count = Math.min(queue.ready.startable, roomOf(queue, date)) - queue.workers.woken.size;
+  for (const worker of idleTakers(execution, queue, count)) wakeWorker(execution, worker);
 }
 
-/** Makes the worker call `work`. */
-export function wake({ tables, date, notify }: Execution, worker: Worker): void {
+function idleTakers({ tables }: Execution, queue: JobQueue, count: number): Worker[] {
+  return firstRows(queue.workers.idle, count, (worker) => nextJob(tables, queue, worker) !== undefined);
+}
+
+function wakeWorker({ tables, date, notify }: Execution, worker: Worker): void {
   notify(worker.session, { type: "wake", worker: worker.number });
   if (worker.state === "idle") tables.writeWorker(worker, { ...worker, state: "woken", at: date + WAKE_TIMEOUT_MS });
 }
@@ -46,5 +68,6 @@ export function wake({ tables, date, notify }: Execution, worker: Worker): void 
 export function onWakeTimeout(execution: Execution, worker: Worker): void {
   execution.tables.writeWorker(worker, { ...worker, state: "busy" });
   const queue = execution.tables.queueOf(worker);
-  if (roomOf(queue, execution.date) > 0) wakeIdle(execution, queue, Infinity);
+  if (roomOf(queue, execution.date) > 0)
+    for (const idle of idleTakers(execution, queue, Infinity)) wake(execution, idle);
 }

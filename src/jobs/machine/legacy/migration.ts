@@ -1,0 +1,27 @@
+/**
+ * Migrates the tables, and repairs what version 3 may have corrupted (docs/internals/jobs.md).
+ * @module
+ */
+import type { JobsVersion, Rules } from "../rules.ts";
+import { restoration, snapshotOf } from "../state/snapshot.ts";
+import type { Tables } from "../state/tables.ts";
+
+/** The only version that can corrupt its indexes. */
+const CORRUPTING_VERSION: JobsVersion = 3;
+
+export function migrate(old: Tables, rules: Rules): Tables {
+  if (rules.version !== CORRUPTING_VERSION + 1) return old.migrate(rules);
+  // Intact indexes equal rebuilt ones already, so a full node need not pause for them.
+  const tables = (old.hasCorruptIndexes ? rebuilt(old) : old).migrate(rules);
+  // A stale timer may have brought back a worker whose session has ended. A live one enrols again at the resync.
+  for (const [key, worker] of [...tables.workers])
+    if (worker.state === "busy" && tables.heldBy(key).length === 0) tables.writeWorker(worker, undefined);
+  return tables;
+}
+
+/** Exactly what a replica has that was restored from this one. */
+function rebuilt(tables: Tables): Tables {
+  const copy = restoration(CORRUPTING_VERSION);
+  for (const slice of snapshotOf(tables, CORRUPTING_VERSION)) copy.chunk(slice);
+  return copy.finish();
+}
