@@ -145,10 +145,8 @@ function accessOf(input: CommitInput): CallAccess {
     ...queues.concat(outcome?.queue ?? []).map((queue) => need("viewstampJobs", "write", queue)),
   ];
   const grows = jobs.length > 0 || transactionGrows(input);
-  // A backlog must not stop the commits that finish its jobs.
-  if (outcome !== undefined) return { needs, grows, reserve: "work" };
-  if (jobs.length === 0) return { needs, grows };
-  return { needs, grows, addsTo: queues, ...(keepsIds({ jobs }) && { keepsIds: true }) };
+  const access: CallAccess = { needs, grows, ...(outcome && { reserve: "work", finishesIn: outcome.queue }) };
+  return jobs.length === 0 ? access : { ...access, addsTo: queues, ...(keepsIds({ jobs }) && { keepsIds: true }) };
 }
 
 function need(machine: keyof Operations, mode: "read" | "write", name: string): Need {

@@ -55,7 +55,8 @@ function declared(kind: CallKind, call: Call, handler: Handler<never>): CallAcce
       grows: whole.grows && (typeof grows === "function" ? grows(parsed.value) : grows) !== false,
       ...(reserve && { reserve }),
       ...(keepsIds?.(parsed.value) && { keepsIds: true }),
-      ...(addsJobs && { addsTo: needs.flatMap((need) => (need === "admin" ? [] : need.name)) }),
+      ...(typeof addsJobs === "function" && { addsTo: addsJobs(parsed.value) }),
+      ...(addsJobs === true && { addsTo: needs.flatMap((need) => (need === "admin" ? [] : need.name)) }),
     };
   } catch {
     // If `names` or `grows` throws, the call needs the admin right.

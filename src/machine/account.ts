@@ -19,6 +19,8 @@ export interface Account<State> {
   readonly droppableOutsideBytes?: (state: State) => number;
   /** The part of `bytes` that finished jobs keep after `drop`, so that their ids stay taken. */
   readonly idBytes?: (state: State) => number;
+  /** See `Counted.failedBytes`. */
+  readonly failedBytes?: (state: State) => number;
   /** The part of `bytes` that counts towards the locks' reserve. */
   readonly lockBytes?: (state: State) => number;
   /** See `Counted.workerBytes`. */
@@ -26,7 +28,7 @@ export interface Account<State> {
   readonly followBytes?: (state: State) => number;
   /** The unfinished jobs of one queue, or of all. */
   readonly backlogBytes?: (state: State, queue?: string) => number;
-  readonly parts?: (state: State) => Iterable<readonly [queue: string, bytes: number]>;
+  readonly parts?: (state: State) => Iterable<readonly [queue: string, bytes: number, isHeldBack: boolean]>;
   /** The part of `bytes` that `drop` can free. Execution depends on it, so a change needs a new machine version. */
   readonly droppableBytes?: (state: State) => number;
   /** Frees one batch, and stops when `droppableBytes` is at most `keepBytes`. Every replica runs it at the same entry. */

@@ -59,6 +59,7 @@ export class CombinedMemory implements MachineMemory {
       sum.droppableOutsideBytes += droppableOutsideBytes;
       sum.valueBytes += account.valueBytes?.(state) ?? 0;
       sum.idBytes += account.idBytes?.(state) ?? 0;
+      sum.failedBytes += account.failedBytes?.(state) ?? 0;
       sum.workerBytes += account.workerBytes?.(state) ?? 0;
       sum.followBytes += account.followBytes?.(state) ?? 0;
       sum.work ??= account.work?.(state);
@@ -122,9 +123,16 @@ export class CombinedMemory implements MachineMemory {
 
   uses(): MemoryUse[] {
     const queues = this.#router.running.flatMap(({ name: machine, account, state }) =>
-      Array.from(account?.parts?.(state) ?? [], ([queue, bytes]) => ({ machine, queue, bytes })),
+      Array.from(account?.parts?.(state) ?? [], ([queue, bytes, isHeldBack]) => ({
+        machine,
+        queue,
+        bytes,
+        ...(isHeldBack && { isHeldBack }),
+      })),
     );
-    return [...this.machines().sort(largestFirst), ...queues.sort(largestFirst).slice(0, LISTED_QUEUES)];
+    const largest = queues.sort(largestFirst).splice(0, LISTED_QUEUES);
+    const heldBack = queues.filter(({ isHeldBack }) => isHeldBack).slice(0, LISTED_QUEUES);
+    return [...this.machines().sort(largestFirst), ...largest, ...heldBack];
   }
 }
 

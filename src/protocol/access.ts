@@ -28,6 +28,8 @@ export interface CallAccess {
   readonly reserve?: Reserve | undefined;
   /** The queues whose backlog the call lengthens. Such a call is refused before the quota is reached. */
   readonly addsTo?: readonly string[] | undefined;
+  /** The queue of the job that the call finishes. `addsTo` then has one item for each new job. */
+  readonly finishesIn?: string | undefined;
   /** Whether one of those jobs has a caller's id, which stays taken after the job has finished. */
   readonly keepsIds?: boolean | undefined;
   /**

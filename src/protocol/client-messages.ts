@@ -367,7 +367,12 @@ export interface NodeStatus {
   readonly gauges?: readonly Gauge[] | undefined;
   /** The memory of each machine, and then of the largest queues that the caller may read; each with the largest first. */
   readonly memory?:
-    | readonly { readonly machine: string; readonly queue?: string | undefined; readonly bytes: number }[]
+    | readonly {
+        readonly machine: string;
+        readonly queue?: string | undefined;
+        readonly bytes: number;
+        readonly isHeldBack?: boolean | undefined;
+      }[]
     | undefined;
   /** For a node inside an application: `"own thread"`, or `"main thread: "` and the reason. */
   readonly thread?: string | undefined;

@@ -8,6 +8,12 @@ type Shares<Name extends string> = Readonly<Record<Name, number>>;
 
 const WORK_UNDER_WAY = 1 / 16;
 
+/**
+ * A backlog may take this many times the room that it leaves for its handlers. So may the ids of finished jobs. The jobs
+ * machine reads this in execution, so a change needs a new version of it.
+ */
+export const BACKLOG_PER_FREE = 3;
+
 /** Room above the quota, as parts of the quota. The three reserves of the locks overlap, so they cost only the largest. */
 export const RESERVES: Shares<Reserve | "droppable"> = {
   /** Steps, commits, messages and workers, without which a full cluster could not finish its jobs. */

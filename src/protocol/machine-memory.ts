@@ -45,6 +45,8 @@ export interface Counted {
   readonly valueBytes: number;
   /** The part of `bytes` that the ids of finished jobs take. */
   readonly idBytes: number;
+  /** The part of `idBytes` that is kept only because the jobs have failed. Any new job may add to it. */
+  readonly failedBytes: number;
   /** About what workers with their queues take, and what waits for results take. */
   readonly workerBytes: number;
   readonly followBytes: number;
@@ -70,6 +72,7 @@ export const NOTHING_COUNTED: Counted = {
   droppableOutsideBytes: 0,
   valueBytes: 0,
   idBytes: 0,
+  failedBytes: 0,
   workerBytes: 0,
   followBytes: 0,
   work: undefined,
@@ -99,6 +102,8 @@ export interface MemoryUse {
   readonly machine: string;
   readonly queue?: string | undefined;
   readonly bytes: number;
+  /** Whether the queue starts no fresh jobs for lack of room. */
+  readonly isHeldBack?: boolean | undefined;
 }
 
 /** A command of a machine. Every call of that command has the same object. */
@@ -121,7 +126,7 @@ export interface MachineMemory {
   /** How much a command is assumed to add until the state is measured again. */
   expectedBytes(command: Uint8Array): number;
   claimOf(command: Uint8Array, session: SessionId): Claim | undefined;
-  /** All machines and then the largest queues, each with the largest first. */
+  /** All machines and then the largest queues and those that are held back, each with the largest first. */
   uses(): readonly MemoryUse[];
 }
 

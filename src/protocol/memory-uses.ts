@@ -18,6 +18,10 @@ export const THRESHOLDS: readonly (readonly [gauge: string, label: string, atLim
 
 export const ID_ADVICE = "shorten the queue's retention with jobs.configure(queue, { retention })";
 
+export function heldBackText(queue: string): string {
+  return `queue ${JSON.stringify(queue)} starts no fresh jobs, because its begun jobs and their children take too much of the quota; let those finish or cancel some, add urgent jobs to another queue, or give the nodes more memory`;
+}
+
 export function isReadable({ machine, queue }: MemoryUse, scope: ReadScope | undefined): boolean {
   if (queue === undefined || scope === undefined) return true;
   return scope(machine).some((granted) => covers(granted, { name: queue, isPrefix: false }));

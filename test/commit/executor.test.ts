@@ -9,6 +9,7 @@ import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import { command, defineMachine } from "../../src/machine/define.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
+import { jobsVersion } from "../jobs/versions.ts";
 import { SteppedMachines } from "./support.ts";
 
 const writes = [{ key: "k", value: "v" }];
@@ -87,12 +88,7 @@ test("a lease commits for its subject until it expires, even if no tick has ende
 test("a commit needs the feature level, and only the machines and the date that it uses", () => {
   assert.is(new SteppedMachines(undefined, 2).commit({ writes }), "WrongMachine");
   assert.ok(new SteppedMachines([kv]).commit({ writes, jobs: [], holding: [] }).done);
-  for (const list of [
-    [kv],
-    [locks, viewstampJobs],
-    [kv, viewstampJobs.previous.previous],
-    [kv.previous.previous, viewstampJobs],
-  ])
+  for (const list of [[kv], [locks, viewstampJobs], [kv, jobsVersion(1)], [kv.previous.previous, viewstampJobs]])
     assert.is(new SteppedMachines(list).commit({ writes, jobs: [mail] }), "~NoParticipant");
   const undated = Object.assign(new SteppedMachines(), { calendarOffset: undefined });
   assert.is(undated.commit({ writes, jobs: [mail] }), "CalendarNotReady");

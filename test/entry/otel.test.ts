@@ -1,4 +1,5 @@
 // `viewstamp/otel` with OpenTelemetry's SDK, against a cluster in this process.
+
 import { context, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
 import { test } from "uvu";
@@ -11,6 +12,7 @@ import { instrument } from "../../src/entry/otel.ts";
 import { rejection } from "../harness/rejection.ts";
 import { HANG_MS, within } from "../harness/within.ts";
 import { gate } from "../jobs/support.ts";
+import { jobsVersion } from "../jobs/versions.ts";
 
 const exporter = new InMemorySpanExporter();
 // An application may well instrument before its SDK has started.
@@ -148,7 +150,7 @@ traced(
     await jobs.result("q", "j");
     assert.equal(spans("process q")[0].links, []);
   },
-  viewstampJobs.previous.previous,
+  jobsVersion(1),
 );
 
 for (const [conventionalNames, names] of [

@@ -1,4 +1,5 @@
 // Jobs in the HTTP API, the edge client and the metrics.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
@@ -7,6 +8,7 @@ import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { gate } from "../jobs/support.ts";
+import { jobsVersion } from "../jobs/versions.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster, seriesOf } from "./cluster.ts";
@@ -142,7 +144,7 @@ test("metrics name a bounded number of readable queues, and still show a hung or
 });
 
 test("on version 1 of the machine the released calls work, and the others ask for an upgrade", async () => {
-  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs.previous.previous] });
+  const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(1)] });
   const api = new Api(cluster.urls[0]!);
   const { jobs } = edgeClient({ cluster: cluster.urls });
   await api.ok("POST /v1/jobs/q");

@@ -1,4 +1,5 @@
 // Many adds at once, bulk calls, and a cluster that runs version 1 of the machine.
+
 import { Buffer } from "node:buffer";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -6,6 +7,7 @@ import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { rejection } from "../harness/rejection.ts";
 import { start, story } from "./cluster.ts";
 import type { Loose } from "./support.ts";
+import { jobsVersion } from "./versions.ts";
 
 const range = (length: number) => Array.from({ length }, (_, n) => n);
 const codes = (calls: Promise<unknown>[]) =>
@@ -20,7 +22,7 @@ story("thousands of adds at once share log entries", async () => {
   assert.equal([(await jobs.counts("q")).waiting, new Set(added.map(entryOf)).size], [3000, 4]);
 });
 
-for (const machine of [viewstampJobs, (viewstampJobs as Loose).previous.previous])
+for (const machine of [viewstampJobs, jobsVersion(1)])
   story(`on version ${machine.version}, calls that wait their turn keep their order and their data`, async () => {
     await using world = await start({ machine });
     const jobs = await world.connect({ maxOutstanding: 4 });
@@ -36,7 +38,7 @@ for (const machine of [viewstampJobs, (viewstampJobs as Loose).previous.previous
   });
 
 story("version 1 refuses the new features with WrongMachine", async () => {
-  await using world = await start({ machine: (viewstampJobs as Loose).previous.previous });
+  await using world = await start({ machine: jobsVersion(1) });
   const jobs = await world.connect();
   const adds = [{}, { priority: 1 }, {}].map((options) => jobs.add("other", 0, options));
   assert.equal(await codes([...adds, jobs.pause("q")]), ["ok", "WrongMachine", "ok", "WrongMachine"]);

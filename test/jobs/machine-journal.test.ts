@@ -1,7 +1,7 @@
 // The `journal` command, on the machine alone.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { journalSchema3 } from "../../src/jobs/machine/schemas.ts";
+import { SCHEMAS } from "../../src/jobs/machine/schemas.ts";
 import { parseInFull, parseInput } from "../../src/machine/input.ts";
 import { done, Replica } from "./support.ts";
 
@@ -72,12 +72,12 @@ test("a session that ends with a parent and its child's last attempt keeps the c
 test("the shortcut for a plain step accepts only what the schema accepts", () => {
   const record = { name: "s", kind: "step", ms: 1, isNested: undefined, value: 1, buffers: undefined };
   const input = { queue: "q", id: "j", token: 1n, from: 0, records: [record], maxBytes: 100 };
-  assert.is(Object(parseInput(journalSchema3, input)).value, input);
+  assert.is(Object(parseInput(SCHEMAS[4].journal, input)).value, input);
   const values = [undefined, null, "", "a\0", "x".repeat(700), "sleep", -1, 0, 0.5, 1e16, 1n, [], [null], {}];
   const changed = (fields) =>
     [...Object.keys(fields), "extra"].flatMap((name) => values.map((value) => ({ ...fields, [name]: value })));
   for (const each of [...changed(input), ...changed(record).map((one) => ({ ...input, records: [one] }))])
-    assert.equal(parseInput(journalSchema3, each), parseInFull(journalSchema3, each));
+    assert.equal(parseInput(SCHEMAS[4].journal, each), parseInFull(SCHEMAS[4].journal, each));
 });
 
 test.run();

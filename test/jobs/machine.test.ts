@@ -187,13 +187,14 @@ test("finished jobs are retained up to a count, a size and an age, and then noth
   assert.is(replica.ask("counts", "q").done, RETAINED_JOBS);
   assert.equal([replica.stateOf("@5"), replica.stateOf("@6")], [undefined, "done"]);
   finish(140, new Uint8Array(128_000));
-  assert.is(replica.ask("counts", "q").done, 130);
+  assert.is(replica.ask("counts", "q").done, RETAINED_JOBS);
+  assert.is([...replica.state.queues.get("q").jobs.done].filter(({ data }) => data !== undefined).length, 130);
   replica.endSession(A);
   replica.advance(RETAINED_MS.done);
   assert.equal([replica.ask("queues").items, replica.deadline, replica.snapshot().length], [[], undefined, 1]);
 });
 
-test("after the date steps back, retention still deletes the jobs that finished first", () => {
+test("after the date steps back, retention still drops the data of the jobs that finished first", () => {
   const replica = new Replica();
   const finish = (id) => {
     replica.add(id, { data: new Uint8Array(128_000) });
@@ -207,7 +208,7 @@ test("after the date steps back, retention still deletes the jobs that finished 
   let after: string | undefined;
   do {
     const page = replica.restored().ask("list", { queue: "q", after });
-    listed.push(...ids(page));
+    listed.push(...ids({ jobs: page.jobs.filter(({ isDropped }) => !isDropped) }));
     after = page.next;
   } while (after !== undefined && listed.length < 2);
   assert.equal(listed, ["old 11", "old 12"]);

@@ -1,4 +1,5 @@
 // The law of packing: while there is room, every call has the answer that it has in version 2. Argument: the number of runs.
+
 import { deepStrictEqual } from "node:assert";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -6,6 +7,7 @@ import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
 import { act, listings } from "./generated-calls.ts";
 import { done, Replica } from "./support.ts";
+import { jobsVersion } from "./versions.ts";
 
 const RUNS = Number(process.argv[2] ?? 4);
 /** These report the version, or came with version 3. */
@@ -26,7 +28,7 @@ function replyOf(replica, seed) {
 
 test("version 3 answers generated calls as version 2 does, and counts no more memory", () => {
   for (let run = 0; run < RUNS; run++) {
-    const [old, packed] = [new Replica(viewstampJobs.previous), new Replica()];
+    const [old, packed] = [new Replica(jobsVersion(2)), new Replica(jobsVersion(3))];
     for (let seed = 1000 * run; seed < 1000 * run + 400; seed++) {
       const [expected, actual] = [old, packed].map((replica) => ({
         reply: replyOf(replica, seed),
@@ -47,7 +49,7 @@ test("a queue with only large jobs and no worker is restored", () => {
   assert.is(replica.restored().work("1.1", 1).jobs[0].data, data);
 });
 
-for (const machine of [viewstampJobs.previous, viewstampJobs]) {
+for (const machine of [jobsVersion(2), viewstampJobs]) {
   test(`a snapshot of version ${machine.version} keeps its moment while the jobs are worked off and replaced`, () => {
     const replica = new Replica(machine);
     const add = (count, letter) =>

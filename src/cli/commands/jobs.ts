@@ -142,6 +142,7 @@ async function queues(context: Context): Promise<undefined> {
 function noteOf(queue: QueueInfo): string | undefined {
   if (queue.isPaused) return "paused";
   if (jobsWithoutWorker(queue) > 0) return "no worker";
+  if (queue.isHeldBack) return "held back for lack of room";
   return queue.needNewerWorker ? "needs a newer worker" : undefined;
 }
 

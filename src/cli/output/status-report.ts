@@ -6,6 +6,7 @@
 import {
   type ClusterReport,
   clusters,
+  heldBackQueues,
   limitsReached,
   lostMajority,
   membersText,
@@ -43,7 +44,7 @@ export function reportLines(report: ClusterReport, style: Style): string[] {
     ...report.slow.map((node) => style.yellow(`${node.id}: ${slowText(node)}`)),
     ...repairs(report).map((line) => style.yellow(line)),
     ...report.notes.map((note) => style.yellow(`note: ${note}`)),
-    ...limitsReached(report).map((line) => style.red(line)),
+    ...[...limitsReached(report), ...heldBackQueues(report)].map((line) => style.red(line)),
     ...nodeProblems(report, style),
   ];
 }

@@ -5,7 +5,7 @@
 
 import type { NodeStatus, SlowNode } from "../../protocol/client-messages.ts";
 import type { ErrorCode } from "../../protocol/errors.ts";
-import { ID_ADVICE, largestUseText, sizeText, THRESHOLDS } from "../../protocol/memory-uses.ts";
+import { heldBackText, ID_ADVICE, largestUseText, sizeText, THRESHOLDS } from "../../protocol/memory-uses.ts";
 import type { Divergence } from "../../protocol/results.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { StatusAnswer } from "./admin.ts";
@@ -105,6 +105,7 @@ function problemsOf(findings: Findings): string[] {
     ...findings.slow.map((node) => `${node.id}: ${slowText(node)}`),
     ...repairs(findings),
     ...limitsReached(findings),
+    ...heldBackQueues(findings),
   ];
 }
 
@@ -203,6 +204,11 @@ export function causeText(gauge: string, status: NodeStatus | undefined): string
 function jobNotes(primary: NodeStatus | undefined): string[] {
   const count = primary?.gauges?.find(({ name }) => name === "viewstampJobs.need_newer_worker")?.value ?? 0;
   return count === 0 ? [] : [`jobs that wait for a worker of a newer release: ${count}`];
+}
+
+export function heldBackQueues({ nodes }: Findings): string[] {
+  const uses = nodes.flatMap(({ status }) => status?.memory ?? []);
+  return [...new Set(uses.flatMap(({ queue = "", isHeldBack }) => (isHeldBack ? heldBackText(queue) : [])))];
 }
 
 export function limitsReached({ nodes }: Findings): string[] {

@@ -3,8 +3,10 @@
  * so the outcomes that gather meanwhile share the next.
  * @module
  */
+
 import type { Timer } from "../../protocol/environment.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
+import { heldBackText } from "../../protocol/memory-uses.ts";
 import type { WorkInput, WorkReply } from "../machine/calls.ts";
 import { Attempt, type AttemptOwner, type Report } from "./attempt.ts";
 import { afterIteration, backOff, isWorthRetry, type JobsConnection, waitAtMost } from "./connection.ts";
@@ -259,6 +261,8 @@ export class Worker implements AttemptOwner {
     for (const [token, length] of reply.journals ?? []) attempts.get(token)?.journalGrew(length);
     for (const token of reply.cancelled)
       attempts.get(token)?.abort(new ViewstampError("JobCancelled", "the job was cancelled"));
+    if (reply.isHeldBack)
+      this.notify(new ViewstampError("QuotaExceeded", heldBackText(this.queue), { data: { queue: this.queue } }));
     this.#firing.fireAll(session, reply);
   }
 

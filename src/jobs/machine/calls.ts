@@ -168,6 +168,8 @@ export interface JobInfo<Data = unknown, Result = unknown> extends JobRef {
   readonly parent?: JobRef;
   /** Set if the cluster has dropped the data and result of this finished job to make room. */
   readonly isDropped?: true;
+  /** How many steps a failed job had finished. It takes the place of `steps` and `timeline` when they are dropped. */
+  readonly finishedSteps?: number;
   /** As in `AddInput`. */
   readonly buffers?: string;
   /** The same for `result`. */
@@ -255,6 +257,8 @@ export interface QueueInfo {
   readonly bytes?: number;
   /** Whether `pause` has stopped it. */
   readonly isPaused?: boolean;
+  /** Set while it starts no fresh jobs, because its begun jobs and their children take too much of the quota. */
+  readonly isHeldBack?: true;
   /** What `configure` has set. */
   readonly limits?: QueueLimits;
 }
@@ -433,6 +437,8 @@ export interface WorkReply {
   readonly journals?: readonly (readonly [token: bigint, length: number])[];
   /** The machine's version, from 2 on. It tells a worker that the cluster has upgraded. */
   readonly version?: number;
+  /** As in `QueueInfo`. A worker is told once in each shortage. */
+  readonly isHeldBack?: true;
   /** Whether the worker will be woken for the next job. Otherwise it must call again when it has room. */
   readonly isIdle: boolean;
   /** The tokens of the outcomes that were refused, because their attempts had ended already. */

@@ -2,8 +2,11 @@
  * Executes one log entry: first its change, and then what that has left for the end.
  * @module
  */
+
 import type { StepContext } from "../../machine/definition.ts";
 import { type Execution, wholeDateOf } from "./execution.ts";
+import { continueDeferredWork } from "./journal/deferred.ts";
+import { ENTRY_BUDGET } from "./limits.ts";
 import type { Rules } from "./rules.ts";
 import type { Tables } from "./state/tables.ts";
 import { runWakeUps } from "./workers/waking.ts";
@@ -21,9 +24,14 @@ export function execute<Result>(
     seqno: ctx.viewstamp.seqno,
     notify: ctx.notify,
     wakeUps: rules.wakesAtEnd ? { workers: new Set(), queues: new Set() } : undefined,
+    budget: rules.boundsEntries ? ENTRY_BUDGET : Infinity,
   };
+  // Earlier entries' work is left to the ticks, or every command would pay for it.
+  const wasBehind = tables.hasDeferredWork;
   try {
-    return change(execution);
+    const result = change(execution);
+    if (!wasBehind) continueDeferredWork(execution);
+    return result;
   } finally {
     // A refusal for lack of room has failed its job.
     runWakeUps(execution);

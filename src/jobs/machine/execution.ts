@@ -19,6 +19,8 @@ export interface Execution {
   readonly notify: (session: SessionId, notice: JobsNotice) => void;
   /** What is woken at the entry's end. Versions without `wakesAtEnd` wake at once, and have none. */
   readonly wakeUps: WakeUps | undefined;
+  /** What is left of `ENTRY_BUDGET`. It is infinite in versions without `boundsEntries`. */
+  budget: number;
 }
 
 export interface WakeUps {

@@ -3,23 +3,25 @@
  * @module
  */
 
-import type { FinishedState, JobOutcome, JobRef, PruneInput } from "./calls.ts";
+import type { FinishedState, JobRef, PruneInput } from "./calls.ts";
 import type { BulkInput } from "./control-calls.ts";
 import type { Execution } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
-import { forgiven, reportToParent } from "./journal/suspension.ts";
-import { MAX_BATCH, MAX_NOTICE_RESULT_BYTES, RETAINED_BYTES, RETAINED_JOBS } from "./limits.ts";
+import { forgiven, isAwaited, reportToParent } from "./journal/suspension.ts";
+import { MAX_BATCH, MAX_NOTICE_RESULT_BYTES } from "./limits.ts";
 import { refusal } from "./refusals.ts";
-import { decode, lengthOf } from "./state/encoded.ts";
-import { countFinish, RECENT_MS } from "./state/recent.ts";
-import { isFinished, isRetained, type Job, keyOf, NO_FOLLOWERS, withExtras } from "./state/rows.ts";
+import { outcomeOf, trimFinished } from "./retention.ts";
+import { lengthOf } from "./state/encoded.ts";
+import { countFinish } from "./state/recent.ts";
+import { type Cascade, isFinished, isRetained, type Job, keyOf, NO_FOLLOWERS, withExtras } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
 import { wake, wakeForJobs } from "./workers/waking.ts";
 
 export function cancel(execution: Execution, { queue, id }: JobRef): boolean {
   const job = execution.tables.job(queue, id);
   if (job === undefined || isFinished(job.state)) return false;
-  const children = job.extras.waits === undefined ? [] : new Journal(execution.tables, job).openChildren();
+  const children = execution.rules.boundsEntries ? [] : new Journal(execution.tables, job).openChildren();
+  beginCascade(execution, job, "cancel");
   finish(execution, { ...job, state: "cancelled" });
   for (const child of children) cancel(execution, child);
   const worker = job.holder && execution.tables.workers.get(job.holder.worker);
@@ -30,20 +32,32 @@ export function cancel(execution: Execution, { queue, id }: JobRef): boolean {
 
 /** Gives a failed or cancelled job a new set of attempts, after the other jobs of its key. Its steps stay. */
 export function retry(execution: Execution, { queue, id }: JobRef): boolean {
-  const { tables, date } = execution;
+  const { tables } = execution;
   const job = tables.job(queue, id);
   if ((job?.state !== "failed" && job?.state !== "cancelled") || job.holder !== undefined) return false;
   if (job.data === undefined) throw refusal({ code: "DataDropped", queue, id });
   const state = isKeyTaken(tables, queue, keyOf(job)) ? "blocked" : "waiting";
+  restart(execution, { ...job, state, order: tables.nextOrder() });
+  return true;
+}
+
+function restart(execution: Execution, job: Job): void {
+  const { tables, date, rules } = execution;
   const [row, children] = forgiven(execution, job);
-  tables.writeJob({ ...row, state, at: date, order: tables.nextOrder(), attempt: 0 });
-  for (const child of children) {
+  tables.writeJob({ ...row, at: date, attempt: 0, extras: withExtras(row.extras, { isKept: undefined }) });
+  beginCascade(execution, row, "retry");
+  for (const child of rules.boundsEntries ? [] : children) {
     // A child may have been retried by itself, and be done by now.
     const unretried = retry(execution, child) ? undefined : tables.job(child.queue, child.id);
     if (unretried !== undefined && isFinished(unretried.state)) reportToParent(execution, unretried);
   }
-  wakeForJobs(execution, queue);
-  return true;
+  wakeForJobs(execution, job.queue);
+}
+
+/** Replaces the job's earlier cascade, if that is still under way. Older versions reach all children at once instead. */
+function beginCascade({ tables, rules }: Execution, { queue, id, extras }: Job, action: Cascade["action"]): void {
+  if (rules.boundsEntries && extras.waits !== undefined && extras.waits.children > 0)
+    tables.cascades.set(extras.journal!.id, { queue, id, action, next: 0 });
 }
 
 /** Deletes a finished job, which frees its id. */
@@ -61,22 +75,15 @@ export function prune({ tables }: Execution, { queue, state }: PruneInput): numb
   return jobs.length;
 }
 
-/** Passes over the jobs whose data was dropped. */
+/** Passes over the jobs whose data was dropped. After jobs with long journals it stops before `limit`. */
 export function retryAll(execution: Execution, { queue, state, limit = MAX_BATCH }: BulkInput): number {
-  const canRun = (job: Job): boolean => isRetained(job) && job.data !== undefined;
-  const jobs = execution.tables.queues.get(queue)?.jobs[state].firstJobs(limit, canRun) ?? [];
-  return jobs.filter((job) => retry(execution, job)).length;
+  const jobs = execution.tables.queues.get(queue)?.withPayloads(state, limit) ?? [];
+  return jobs.filter((job) => execution.budget > 0 && retry(execution, job)).length;
 }
 
 export function cancelAll(execution: Execution, { queue, state, limit = MAX_BATCH }: BulkInput): number {
   const jobs = execution.tables.queues.get(queue)?.jobs[state].firstJobs(limit, () => true) ?? [];
   return jobs.filter((job) => cancel(execution, job)).length;
-}
-
-export function outcomeOf({ state, attempt, data, result, error, extras }: Job): JobOutcome {
-  const outcome = { state: state as FinishedState, attempt, result: decode(result), error };
-  if (data === undefined) return { ...outcome, error: error ?? "it was dropped to make room", isDropped: true };
-  return extras.resultBuffers === undefined ? outcome : { ...outcome, buffers: extras.resultBuffers };
 }
 
 export function finish(execution: Execution, ended: Job): void {
@@ -85,6 +92,7 @@ export function finish(execution: Execution, ended: Job): void {
   const retainedMs = tables.settings.get(ended.queue)?.limits.retention?.[ended.state as FinishedState]?.ms;
   const extras = withExtras(ended.extras, {
     retainedMs,
+    isKept: (ended.state === "failed" && execution.rules.keepsFailedJobs) || undefined,
     debounceUntil: undefined,
     awaits: undefined,
     suspension: undefined,
@@ -102,39 +110,25 @@ export function finish(execution: Execution, ended: Job): void {
 }
 
 export function releaseCancelled(execution: Execution, job: Job): void {
-  afterRelease(
-    execution,
-    execution.tables.writeJob({ ...job, order: execution.tables.nextOrder(), holder: undefined }),
-  );
+  const { tables, rules } = execution;
+  const released = { ...job, holder: undefined };
+  // Its parent was retried meanwhile. The job has held its key all along, so it keeps its order.
+  if (rules.boundsEntries && isAwaited(tables, job)) restart(execution, { ...released, state: "waiting" });
+  else afterRelease(execution, tables.writeJob({ ...released, order: tables.nextOrder() }));
 }
 
-/** Unblocks the next job of a finished job's key, and deletes the finished jobs that exceed the queue's bounds. */
+/** Unblocks the next job of a finished job's key, and applies the queue's retention. */
 function afterRelease(execution: Execution, job: Job): void {
-  const { tables, date, rules } = execution;
+  const { tables, date } = execution;
   const queue = tables.queueOf(job);
   const next = queue.firstOfKey(keyOf(job));
   // A job that was added without a delay is due, even if the date has stepped back since.
   if (next?.state === "blocked") tables.writeJob({ ...next, state: stateAt(next.at, Math.max(date, next.addedAt)) });
-  const finished = queue.jobs[job.state];
-  const count = queue.settings?.limits.retention?.[job.state as FinishedState]?.count;
-  const isOver = (): boolean =>
-    count === undefined
-      ? finished.size > RETAINED_JOBS || queue.retainedBytes[job.state] > RETAINED_BYTES
-      : finished.size > count;
-  // A lowered count can leave any number of jobs to delete.
-  for (let left = rules.deletesInBatches ? MAX_BATCH : Infinity; left > 0 && isOver(); left--) {
-    const [oldest] = finished.firstJobs(1, isRetained);
-    if (oldest === undefined) return;
-    // The default bounds leave callers enough time, so a busy queue pays nothing for them.
-    if (count !== undefined && count < RETAINED_JOBS) endRetention(execution, oldest);
-    else tables.deleteJob(oldest);
-  }
-}
-
-/** Deletes a finished job. If it has only just finished, its outcome stays for the caller that added it. */
-export function endRetention({ tables, date, rules }: Execution, job: Job): void {
-  if (rules.remembersLastMinute && date < job.at + RECENT_MS) tables.recentOutcomes.keep(job, outcomeOf(job), rules);
-  tables.deleteJob(job);
+  trimFinished(execution, job);
+  // The child may have been what held its parent's queue back.
+  const { parent } = job.extras;
+  if (parent !== undefined && tables.shortage !== undefined && execution.rules.admitsChildren)
+    wakeForJobs(execution, parent.queue);
 }
 
 export function isKeyTaken(tables: Tables, queue: string, key: string | undefined): boolean {

@@ -58,6 +58,9 @@ export const MIN_FAN_OUT_DELAY_MS = 10;
 export const MAX_FAN_OUT_DELAY_MS: number = HOUR_MS;
 /** A job whose handler may have been busy when it was suspended is replayed once after this time. */
 export const RECHECK_MS = 60_000;
+/** A parent that waits for room runs again after a quarter of the time that it has waited, within these bounds. */
+export const MIN_ROOM_RETRY_MS = 1000;
+export const MAX_ROOM_RETRY_MS = 60_000;
 /** The jobs that fill a queue may all wait to commit into it, so every this many postponements use an attempt. */
 export const MAX_CROWDED_RUNS = 60;
 
@@ -67,6 +70,11 @@ export const MAX_WORKERS_PER_SESSION = 256;
 export const MAX_CONCURRENCY = 1024;
 /** The most outcomes or ids in one command, rows in one page, and timers in one tick. */
 export const MAX_BATCH = 1024;
+/** The work after which an entry leaves the rest to later ones. Touching a record of a journal costs 1. */
+export const ENTRY_BUDGET = 16_384;
+export const JOB_WRITE_COST: number = ENTRY_BUDGET / MAX_BATCH;
+/** A journal of up to this many records is freed with its job. */
+export const SHORT_JOURNAL = 16;
 export const MAX_FOLLOWERS_PER_JOB = 256;
 export const MAX_FOLLOWS_PER_SESSION = 50_000;
 export const MAX_FOLLOWS = 250_000;
@@ -92,7 +100,7 @@ export const RETRY_PARTS = 8;
 /** The next part starts after this time at the latest. */
 export const APART_MS = 30_000;
 
-/** By default each queue retains its finished jobs of each state up to these bounds, and deletes the oldest first. */
+/** By default each queue retains its finished jobs of each state up to these bounds. The oldest give way first. */
 export const RETAINED_JOBS = 10_000;
 export const RETAINED_BYTES: number = 16 * MIB;
 export const RETAINED_MS: Readonly<Record<FinishedState, number>> = {

@@ -49,17 +49,30 @@ import { execute } from "./entry.ts";
 import type { Execution } from "./execution.ts";
 import type { JournalInput } from "./journal/calls.ts";
 import { writeJournal } from "./journal/command.ts";
+import { continueDeferredWork } from "./journal/deferred.ts";
 import { journalInfoOf, withTimeline } from "./journal/timeline.ts";
 import { migrate } from "./legacy/migration.ts";
-import { cancel, cancelAll, endRetention, prune, remove, retry, retryAll } from "./lifecycle.ts";
+import { cancel, cancelAll, prune, remove, retry, retryAll } from "./lifecycle.ts";
 import { MAX_BATCH } from "./limits.ts";
 import { operationsOf } from "./operations.ts";
 import { countsOf, findQueue, findSchedule, gaugesOf, infoOf, listJobs, listQueues, listSchedules } from "./queries.ts";
-import { followBytes, keepsIds, queueClaim, recordClaim, workClaim, workerBytes } from "./quota/claims.ts";
+import {
+  childQueues,
+  childrenKeepIds,
+  followBytes,
+  journalClaim,
+  keepsIds,
+  queueClaim,
+  recordClaim,
+  workClaim,
+  workerBytes,
+} from "./quota/claims.ts";
 import { drop } from "./quota/dropping.ts";
 import { setShortage, workOf } from "./quota/shortage.ts";
 import { batchMemory } from "./quota/tariffs.ts";
+import { isHeldBack } from "./quota/thresholds.ts";
 import { errorOf } from "./refusals.ts";
+import { endRetention } from "./retention.ts";
 import { type JobsVersion, type Rules, rulesOf } from "./rules.ts";
 import { fire, onSlotTimer, runSchedule, schedule, unschedule } from "./schedules.ts";
 import {
@@ -69,7 +82,6 @@ import {
   fireSchema,
   followSchema,
   jobRefSchema,
-  journalSchema3,
   namePageSchema,
   nameSchema,
   pruneSchema,
@@ -182,10 +194,12 @@ const ACCOUNT: Account<Tables> = {
   outsideBytes: ({ ledger }) => ledger.outsideBytes,
   droppableOutsideBytes: ({ ledger }) => ledger.droppableOutsideBytes,
   idBytes: ({ ledger }) => ledger.idBytes,
+  failedBytes: ({ ledger }) => ledger.failedBytes,
   backlogBytes: (tables, queue) => (queue === undefined ? tables : tables.queues.get(queue))?.backlogBytes ?? 0,
   workerBytes,
   followBytes,
-  parts: (tables) => Array.from(tables.queues, ([name, { bytes }]) => [name, bytes] as const),
+  parts: (tables) =>
+    Array.from(tables.queues, ([name, queue]) => [name, queue.bytes, isHeldBack(tables, queue)] as const),
 };
 
 function accountOf(rules: Rules): Account<Tables> {
@@ -307,13 +321,13 @@ function define(version: JobsVersion): AnyMachine {
         { claim: recordClaim },
       ),
       send: withHints(executing(sendSchema2, send, byQueue), { reserve: "work" }),
-      ...(rules.keepsJournals && {
+      ...(schemas.journal && {
         journal: withHints(
-          executing(journalSchema3, writeJournal, {
+          executing(schemas.journal, writeJournal, {
             names: ({ queue, records: [first] }) => (first?.job === undefined ? [queue] : [queue, first.job.queue]),
             grows: ({ records }) => records.length > 0,
           }),
-          { claim: recordClaim },
+          { claim: journalClaim, addsJobs: childQueues, keepsIds: childrenKeepIds },
         ),
       }),
     },
@@ -321,9 +335,9 @@ function define(version: JobsVersion): AnyMachine {
     client: {
       errorOf,
       lowestVersion: (name, input) =>
-        name in commands || name in queries
+        name in commands || name in queries || name === "journal"
           ? lowestVersionOfInput(name, input)
-          : { version: name === "journal" ? 3 : 2, input },
+          : { version: 2, input },
     },
   });
 }
@@ -335,8 +349,8 @@ function get(tables: Tables, { queue, id }: JobRef, rules: Rules, maxBytes = Inf
   return rules.keepsJournals ? withTimeline(tables, job, info, maxBytes) : info;
 }
 
-function deadlineOf({ owesResync, deadline = Infinity, recentOutcomes }: Tables): number | undefined {
-  const date = owesResync ? 0 : Math.min(deadline, recentOutcomes.deadline);
+function deadlineOf({ owesResync, hasDeferredWork, deadline = Infinity, recentOutcomes }: Tables): number | undefined {
+  const date = owesResync || hasDeferredWork ? 0 : Math.min(deadline, recentOutcomes.deadline);
   return date === Infinity ? undefined : date;
 }
 
@@ -346,6 +360,7 @@ function tick(execution: Execution): void {
   if (tables.owesResync) for (const [session] of tables.sessions) notify(session, { type: "resync" });
   tables.owesResync = false;
   tables.recentOutcomes.expire(date, MAX_BATCH);
+  continueDeferredWork(execution);
   const reminded = new Set<string>();
   for (let count = 0; count < MAX_BATCH; count++) {
     const row = tables.dueTimer(date);

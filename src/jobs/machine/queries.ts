@@ -20,6 +20,7 @@ import type {
 import { wholeDateOf } from "./execution.ts";
 import { journalInfoOf } from "./journal/timeline.ts";
 import { MAX_NAME_LENGTH, MAX_QUEUES, MAX_REPLY_BYTES, MAX_SCHEDULES, SHOWN_STEPS } from "./limits.ts";
+import { isHeldBack } from "./quota/thresholds.ts";
 import type { Rules } from "./rules.ts";
 import { decode } from "./state/encoded.ts";
 import { firstOf } from "./state/indexes.ts";
@@ -43,7 +44,7 @@ export function infoOf(job: Job): JobInfo {
   return {
     ...{ queue, id, state, data, key, attempt, attempts, addedAt, at, slot, result, error },
     ...defined({ priority, group, timeLimitMs, debounceId, progress, failures, steps, awaits, buffers, resultBuffers }),
-    ...(job.data === undefined && { isDropped: true }),
+    ...(job.data === undefined && { isDropped: true, ...defined({ finishedSteps: extras.finishedSteps }) }),
   };
 }
 
@@ -107,6 +108,7 @@ export function findQueue(tables: Tables, name: string, ctx: QueryContext): Queu
     bytes: queue.bytes,
     isPaused: queue.settings?.isPaused ?? false,
     limits: queue.settings?.limits ?? {},
+    ...(isHeldBack(tables, queue) && { isHeldBack: true }),
   };
 }
 

@@ -19,6 +19,7 @@ type Refusal =
   | { readonly code: "WorkerOfOtherQueue" | "ScheduleChanged" }
   | { readonly code: "QueueFull"; readonly queue: string; readonly max: number }
   | { readonly code: "TooManySteps" | "TooManyMessages"; readonly max: number; readonly maxBytes: number }
+  | { readonly code: "NoRoomForChild"; readonly queue: string }
   | { readonly code: "StepRecorded"; readonly name: string }
   | ({ readonly code: "Fenced" | "JobNotFound" | "DataDropped" | "JobOutOfRoom" } & JobRef);
 
@@ -58,7 +59,7 @@ export function errorOf({ code, data }: MachineError): Error | undefined {
     case "TooManyQueues":
       return error(
         "QuotaExceeded",
-        `the cluster has ${refused.max} queues, which is the limit; use fewer queues, and keys to order the jobs in them`,
+        `the cluster has ${refused.max} queues, which is the limit; use fewer queues, and keys to order the jobs in them. To free a queue, close its workers, unschedule its schedules, resume it, set its limits to null with configure, and cancel and prune its jobs`,
       );
     case "TooManySchedules":
       return error("QuotaExceeded", `the cluster has ${refused.max} schedules, which is the limit; unschedule some`);
@@ -68,6 +69,11 @@ export function errorOf({ code, data }: MachineError): Error | undefined {
       return error(
         "QuotaExceeded",
         `queue ${JSON.stringify(refused.queue)} would exceed its maxWaiting of ${refused.max} jobs; add later`,
+      );
+    case "NoRoomForChild":
+      return error(
+        "QuotaExceeded",
+        `the children in queue ${JSON.stringify(refused.queue)} have used up the quota and its reserve`,
       );
     case "TooManySteps":
       return error(

@@ -40,6 +40,12 @@ const FIRST_VERSIONS = {
   wakesAtEnd: 4,
   /** The outcomes of the last minute may have results of any legal depth. */
   remembersDeepResults: 4,
+  /** A limit on bytes takes the payloads of finished jobs. A failed job's row stays until its retention ends. */
+  keepsFailedJobs: 4,
+  /** An entry has a budget. Cancels and retries of children, and the freeing of journals, continue in ticks. */
+  boundsEntries: 4,
+  /** Children count against their parent's queue too, and a queue that is held back says so. */
+  admitsChildren: 4,
 } as const;
 
 export type Rules = { readonly version: JobsVersion } & Readonly<Record<keyof typeof FIRST_VERSIONS, boolean>>;

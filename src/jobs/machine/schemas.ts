@@ -195,23 +195,32 @@ const workSchema2 = v.strictObject({
 
 const recordIndex = whole(0, 2 * MAX_RECORDS);
 
-const nextRun3 = v.variant("type", [
-  ...nextRun2.options,
-  v.strictObject({ type: v.picklist(["crowded", "resume"]), ms: whole(0, MAX_TIME_LIMIT_MS) }),
-  v.strictObject({
-    type: v.literal("suspend"),
-    seen: recordIndex,
-    awaits: v.optional(stepName),
-    isUnsure: v.boolean(),
-  }),
-]);
+const postponement3 = v.strictObject({ type: v.picklist(["crowded", "resume"]), ms: whole(0, MAX_TIME_LIMIT_MS) });
+const suspension3 = v.strictObject({
+  type: v.literal("suspend"),
+  seen: recordIndex,
+  awaits: v.optional(stepName),
+  isUnsure: v.boolean(),
+});
+const nextRun3 = v.variant("type", [...nextRun2.options, postponement3, suspension3]);
 
 const forgets = v.optional(v.pipe(v.array(recordIndex), v.maxLength(MAX_RECORDS)));
 
-const workSchema3: v.GenericSchema<WorkInput> = v.strictObject({
+const workSchema3 = v.strictObject({
   ...workSchema2.entries,
   outcomes: batch(v.strictObject({ ...outcomeFields, detail, buffers: note, next: v.optional(nextRun3), forgets })),
   level: v.optional(v.literal(3)),
+});
+
+const nextRun4 = v.variant("type", [
+  ...nextRun2.options,
+  postponement3,
+  v.strictObject({ ...suspension3.entries, lacksRoom: v.optional(v.literal(true)) }),
+]);
+
+const workSchema4: v.GenericSchema<WorkInput> = v.strictObject({
+  ...workSchema3.entries,
+  outcomes: batch(v.strictObject({ ...outcomeFields, detail, buffers: note, next: v.optional(nextRun4), forgets })),
 });
 
 const record3 = v.variant("kind", [
@@ -262,24 +271,25 @@ function isPlainStep(input: unknown): boolean {
   );
 }
 
-const journalFields3 = knownSynchronous(
-  v.strictObject({
-    queue,
-    id,
-    token: v.bigint(),
-    from: recordIndex,
-    records: v.pipe(
-      batch<RecordInput>(record3),
-      v.check(
-        (records) => records.every(({ job }) => job?.queue === records[0]?.job?.queue && job?.debounce === undefined),
-        "children need a call of their own for each queue, and cannot be debounced",
-      ),
+const journalFields3 = {
+  queue,
+  id,
+  token: v.bigint(),
+  from: recordIndex,
+  records: v.pipe(
+    batch<RecordInput>(record3),
+    v.check(
+      (records) => records.every(({ job }) => job?.queue === records[0]?.job?.queue && job?.debounce === undefined),
+      "children need a call of their own for each queue, and cannot be debounced",
     ),
-    maxBytes,
-  }),
-);
+  ),
+  maxBytes,
+};
 
-export const journalSchema3: v.GenericSchema<JournalInput> = withShortcut(journalFields3, isPlainStep);
+const journalFields4 = { ...journalFields3, waitsForRoom: v.optional(v.literal(true)) };
+
+const journalSchema = (fields: v.GenericSchema<JournalInput>): v.GenericSchema<JournalInput> =>
+  withShortcut(knownSynchronous(fields), isPlainStep);
 
 export const followSchema: v.GenericSchema<FollowInput> = v.strictObject({ queue, ids: batch(id), maxBytes });
 
@@ -328,6 +338,7 @@ interface VersionedSchemas {
   readonly work: v.GenericSchema<WorkInput>;
   readonly schedule: v.GenericSchema<ScheduleInput>;
   readonly list: v.GenericSchema<ListInput>;
+  readonly journal?: v.GenericSchema<JournalInput>;
 }
 
 const schemas2: VersionedSchemas = {
@@ -351,8 +362,8 @@ export const SCHEMAS: Readonly<Record<JobsVersion, VersionedSchemas>> = {
     list: v.strictObject(listFields),
   },
   2: schemas2,
-  3: { ...schemas2, work: workSchema3 },
-  4: { ...schemas2, work: workSchema3 },
+  3: { ...schemas2, work: workSchema3, journal: journalSchema(v.strictObject(journalFields3)) },
+  4: { ...schemas2, work: workSchema4, journal: journalSchema(v.strictObject(journalFields4)) },
 };
 
 export const namePageSchema: v.GenericSchema<NamePageInput | undefined> = v.optional(

@@ -2,7 +2,9 @@
  * Which calls need a later version of the machine.
  * @module
  */
+
 import type { VersionedInput } from "../../machine/definition.ts";
+import type { WorkInput } from "./calls.ts";
 import { addedIn, JOB_OPTIONS, RUN_OPTIONS } from "./options.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -17,9 +19,16 @@ const NEW_FIELDS: Readonly<Record<string, readonly string[]>> = {
   list: ["newestFirst", "search"],
 };
 
-/** For a call that version 1 has. That version refuses unknown fields even if they are `undefined`. */
+/** For `journal`, or a call that version 1 has. A version refuses unknown fields even if they are `undefined`. */
 export function lowestVersionOfInput(name: string, input: unknown): VersionedInput {
-  if (name === "work" && Object(input).level !== undefined) return { version: 3, input };
+  if (name === "work" && Object(input).level !== undefined) {
+    const { outcomes } = input as WorkInput;
+    return {
+      version: Array.isArray(outcomes) && outcomes.some((outcome) => "lacksRoom" in Object(outcome?.next)) ? 4 : 3,
+      input,
+    };
+  }
+  if (name === "journal") return { version: "waitsForRoom" in Object(input) ? 4 : 3, input };
   const fields = NEW_FIELDS[name];
   if (fields === undefined) return { version: 1, input };
   const plain = without(fields, input);

@@ -204,7 +204,9 @@ const status: Schema<NodeStatus> = v.object({
   trouble: text,
   machines: v.array(v.strictObject({ name, version: positive, able: v.array(positive) })),
   gauges: v.optional(v.array(v.object({ name: text, value: quantity, limit: v.optional(quantity) }))),
-  memory: v.optional(v.array(v.object({ machine: name, queue: v.optional(text), bytes: quantity }))),
+  memory: v.optional(
+    v.array(v.object({ machine: name, queue: v.optional(text), bytes: quantity, isHeldBack: v.optional(v.boolean()) })),
+  ),
   thread: v.optional(text),
   release: v.optional(text),
   notes: v.optional(v.array(text)),

@@ -4,11 +4,12 @@
  * go on.
  * @module
  */
+
 import type { CallAccess } from "../../protocol/access.ts";
 import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { RESERVES } from "../../protocol/heap-shares.ts";
-import type { Callee, MemoryUse, RoomTick } from "../../protocol/machine-memory.ts";
+import type { Callee, Claim, MemoryUse, RoomTick } from "../../protocol/machine-memory.ts";
 import { ID_ADVICE, isReadable, largestUseText } from "../../protocol/memory-uses.ts";
 import { Queue } from "../../util/queue.ts";
 import type { Uses } from "../components.ts";
@@ -23,6 +24,7 @@ import {
 } from "../state/quota.ts";
 import { retainedBytes } from "../state/sessions.ts";
 import { FirstRecordWait } from "./first-record-wait.ts";
+import { roomForAddedJobs } from "./job-admission.ts";
 import type { LiveSession } from "./live-sessions.ts";
 import { RoomTicks } from "./room-ticks.ts";
 import { UnmeasuredCommands } from "./unmeasured-commands.ts";
@@ -165,15 +167,18 @@ export class MemoryLimits {
     const access = state.machine.access("command", request.body);
     const ifItFits = access.grows && access.reserve !== "heldLocks" ? overReplies : undefined;
     if (fitsAny) return ifItFits;
-    const callee = state.machine.memory?.calleeOf(request.body);
+    const { memory } = state.machine;
+    const callee = memory?.calleeOf(request.body);
     const isCounted = callee?.isCounted === true;
-    const kind = this.#kindOf(access, live, request, usage, isCounted);
+    const claim = access.invalid === undefined ? memory?.claimOf(request.body, live.session.id) : undefined;
+    const jobRoom = memory && access.grows ? roomForAddedJobs(usage, memory, access, claim) : undefined;
+    const kind = jobRoom === undefined ? this.#kindOf(access, claim, usage, isCounted) : "jobs";
     this.#checked = kind;
     if (kind === undefined) return ifItFits;
     if (kind === "writes" && !isMeasured) return MEASURING;
     // What a counted command adds is known once it is executed, so it waits only for pending commands.
     this.#unmeasured[kind].measured(isCounted && kind !== "locks" ? state.appliedSeqno : meter.through);
-    const room = this.#roomFor(kind, access, usage, request);
+    const room = jobRoom ?? this.#roomFor(kind, access, usage, request);
     if ((isCounted ? this.#pending.bytes : growth) < room) return ifItFits;
     meter.hurry();
     if (this.#fitsOwnShare(kind, access, usage.quota, room, meter.allowanceOf(callee))) return ifItFits;
@@ -182,28 +187,23 @@ export class MemoryLimits {
     if (room > 0) return MEASURING;
     // The session's last command may have been a delete that made room. A backlog is counted and needs no measurement,
     // and waiting for one would hold up the handlers that share the session.
-    const isBacklog =
-      2 * (usage.counted.backlogBytes + usage.counted.idBytes) > usage.bytes && access.addsTo !== undefined;
+    const isBacklog = 2 * (usage.counted.backlogBytes + usage.counted.idBytes) > usage.bytes && kind === "jobs";
     const isCurrent = state.appliedSeqno >= live.lastCommandAt && meter.through >= live.lastUncountedAt;
     return isBacklog || kind === "firstRecord" || isCurrent ? this.#quotaExceeded(request, access) : MEASURING;
   }
 
   #kindOf(
-    access: CallAccess,
-    { session }: LiveSession,
-    { body }: Request,
+    { grows, reserve }: CallAccess,
+    claim: Claim | undefined,
     usage: Usage,
     isCounted: boolean,
   ): Kind | undefined {
-    const { grows, reserve, addsTo = [], invalid } = access;
-    const claim = invalid === undefined ? this.#node.state.machine.memory?.claimOf(body, session.id) : undefined;
     if (!grows) return claim === "worker" || claim === "follow" ? claim : undefined;
     // Once the machine knows of the shortage, it bounds records itself.
     const isShort = usage.counted.work?.shortage !== undefined;
     if (isShort && claim === "record") return undefined;
     if (isShort && claim === "firstRecord") return claim;
     if (reserve !== undefined) return reserve === "work" ? "work" : "locks";
-    if (addsTo.length > 0) return "jobs";
     return isCounted ? "countedWrites" : "writes";
   }
 
@@ -213,17 +213,14 @@ export class MemoryLimits {
    */
   #fitsOwnShare(kind: Kind, { reserve }: CallAccess, quota: number, room: number, allowance: number): boolean {
     const own = this.#unmeasured[kind];
-    if (reserve !== undefined) return own.growth(0) < Math.min(room, quota * RESERVES[reserve]);
+    if (reserve !== undefined && kind !== "jobs") return own.growth(0) < Math.min(room, quota * RESERVES[reserve]);
     return own.growth(allowance) < Math.min(room, quota * OWN_SHARE);
   }
 
-  #roomFor(kind: Kind, { reserve, addsTo = [], keepsIds }: CallAccess, usage: Usage, { body }: Request): number {
+  #roomFor(kind: Kind, { reserve }: CallAccess, usage: Usage, { body }: Request): number {
     if (kind === "firstRecord") return roomForFirstRecords(usage, body.length);
     if (kind === "worker" || kind === "follow") return roomForClients(usage, kind);
-    if (reserve !== undefined) return roomInReserve(usage, reserve);
-    if (addsTo.length === 0) return roomForWrites(usage);
-    const { memory } = this.#node.state.machine;
-    return roomForJobs(usage, Math.max(...addsTo.map((queue) => memory?.backlogOf(queue) ?? 0)), keepsIds);
+    return reserve === undefined ? roomForWrites(usage) : roomInReserve(usage, reserve);
   }
 
   /**
@@ -254,7 +251,9 @@ export class MemoryLimits {
       cause =
         keepsIds && areIdsLarger(usage)
           ? `the ids of finished jobs have reached their part of the ${quota}: ${largest}; ${ID_ADVICE}`
-          : `the backlog of jobs has reached its part of the ${quota}: ${largest}; run or cancel jobs`;
+          : usage.counted.failedBytes > usage.counted.backlogBytes
+            ? `failed jobs have reached their part of the ${quota}: ${largest}; delete them with jobs.prune(queue, "failed")`
+            : `the backlog of jobs has reached its part of the ${quota}: ${largest}; run or cancel jobs`;
     const text = `${cause}, or raise ${isAutomatic ? "the memory" : "maxStateBytes (--max-state-bytes)"} and the heap limit on every node`;
     return { code: "QUOTA_EXCEEDED", text };
   }

@@ -5,12 +5,9 @@
  */
 import type { Reserve } from "../../protocol/access.ts";
 import { assert } from "../../protocol/errors.ts";
-import { RESERVES } from "../../protocol/heap-shares.ts";
+import { BACKLOG_PER_FREE, RESERVES } from "../../protocol/heap-shares.ts";
 import type { Gauge } from "../../protocol/machine.ts";
 import type { Counted } from "../../protocol/machine-memory.ts";
-
-/** A backlog may take this many times the room that it leaves for its handlers. So may the ids of finished jobs. */
-const BACKLOG_PER_FREE = 3;
 
 /** Long values get this much of the budget outside the heap. Watches and snapshots keep the overwritten ones alive. */
 export const LONG_VALUES_SHARE: number = 3 / 4;
@@ -49,8 +46,8 @@ function weightOf(bytes: number, outsideBytes: number, outsideWeight: number): n
 
 /** Other queues' backlogs count half, so the handlers of a full queue can still add to them. */
 export function roomForJobs(usage: Usage, ownBacklogBytes: number, keepsIds = false): number {
-  const { backlogBytes, idBytes } = usage.counted;
-  const bytes = (backlogBytes + ownBacklogBytes) / 2 + (keepsIds ? idBytes : 0);
+  const { backlogBytes, idBytes, failedBytes } = usage.counted;
+  const bytes = (backlogBytes + ownBacklogBytes) / 2 + (keepsIds ? idBytes : failedBytes);
   return roomForWrites(usage) - Math.ceil((bytes * usage.jobWeight) / BACKLOG_PER_FREE);
 }
 

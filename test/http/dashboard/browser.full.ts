@@ -8,6 +8,7 @@ import { defineMachine, generateSecret, issueCredential } from "../../../mod.ts"
 import { viewstampJobs } from "../../../src/entry/jobs.ts";
 import { launchChromium } from "../../harness/chromium.ts";
 import { until } from "../../harness/until.ts";
+import { jobsVersion } from "../../jobs/versions.ts";
 import { Cluster } from "../cluster.ts";
 import { closeAll, closedAfterwards, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
@@ -280,7 +281,7 @@ async function change(page: Page, name: string, fields: Record<string, string> =
   await page.locator("dialog").waitFor({ state: "detached" });
 }
 
-for (const machine of [viewstampJobs, viewstampJobs.previous.previous]) {
+for (const machine of [viewstampJobs, jobsVersion(1)]) {
   inBrowser(`leads from the overview to a failed job and retries it, on version ${machine.version}`, async () => {
     const cluster = await Cluster.ready(["a"], { ...CALM, machines: [machine] });
     const jobs = await jobsOf(cluster);

@@ -66,7 +66,13 @@ export function jobCalls(g: Generator) {
   const queuedJob = () => ({ queue: queue(), ...job() });
   const stepValue = () => ({ name: name(), value: value(), buffers: seldom("0") });
 
-  const suspend = ({ seen }) => ({ type: "suspend", seen, awaits: maybe(name()), isUnsure: chance(0.3) });
+  const suspend = ({ seen }) => ({
+    type: "suspend",
+    seen,
+    awaits: maybe(name()),
+    isUnsure: chance(0.3),
+    ...seldom({ lacksRoom: true }),
+  });
   const nextRun = (one) =>
     pick(
       undefined,
@@ -140,7 +146,13 @@ export function jobCalls(g: Generator) {
     );
   const append = (records) => {
     const one = attempt();
-    const input = { ...attemptRef(one), from: seldom(0) ?? one.seen, records, maxBytes: maybe(100, 99_999) };
+    const input = {
+      ...attemptRef(one),
+      from: seldom(0) ?? one.seen,
+      records,
+      maxBytes: maybe(100, 99_999),
+      ...maybe({ waitsForRoom: true }),
+    };
     one.seen = run("journal", input)?.length ?? one.seen + records.length;
     one.isWaiting ||= records.some(({ kind }) => kind !== "step");
   };

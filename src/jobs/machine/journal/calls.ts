@@ -28,6 +28,8 @@ export interface JournalInput extends JobRef {
   readonly from: number;
   readonly records: readonly RecordInput[];
   readonly maxBytes?: number | undefined;
+  /** From version 4. The worker suspends the job if these children are refused. An older one would block its slot. */
+  readonly waitsForRoom?: true | undefined;
 }
 
 /** For any input but a child. */

@@ -16,9 +16,10 @@ import {
   MAX_STEP_RESULT_BYTES,
 } from "../limits.ts";
 import { failIfOutOfRoom } from "../quota/shortage.ts";
+import { isOutOfRoom } from "../quota/thresholds.ts";
 import { checkData, refusal } from "../refusals.ts";
 import { decode, encode } from "../state/encoded.ts";
-import { type Job, withExtras } from "../state/rows.ts";
+import { isChild, type Job, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { heldJob } from "../workers/attempts.ts";
 import type { JournalPage, JournalRecord } from "../workers/reports.ts";
@@ -34,6 +35,8 @@ export function writeJournal(execution: Execution, input: JournalInput, session:
   const journal = new Journal(tables, job);
   check(journal, records);
   const childQueue = records[0]?.job?.queue;
+  if (input.waitsForRoom && childQueue !== undefined && mustWaitForRoom(tables, job, childQueue))
+    throw refusal({ code: "NoRoomForChild", queue: childQueue });
   if (records.length > 0 && failIfOutOfRoom(execution, job, childQueue))
     throw refusal({ code: "JobOutOfRoom", queue: job.queue, id: job.id });
   const ownFrom = journal.length;
@@ -49,6 +52,15 @@ export function writeJournal(execution: Execution, input: JournalInput, session:
   if (journal.length > ownFrom) tables.writeJob(journal.row(withMessagesRead(journal, job, records, date)));
   if (childQueue !== undefined) wakeForJobs(execution, childQueue);
   return isEcho ? undefined : journal.page(from, maxBytes, date, ownFrom)[0];
+}
+
+/**
+ * When the reserve is used up, a parent waits for its own children to free some, or for those of its queue. A job that is
+ * itself a child cannot count on the latter, because they may all be waiting too.
+ */
+function mustWaitForRoom(tables: Tables, parent: Job, queue: string): boolean {
+  if (!isOutOfRoom(tables, queue)) return false;
+  return (parent.extras.waits?.children ?? 0) > 0 || (!isChild(parent) && tables.ledger.childBytes.has(parent.queue));
 }
 
 function check(journal: Journal, records: readonly RecordInput[]): void {

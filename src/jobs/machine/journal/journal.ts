@@ -26,12 +26,14 @@ type Timer = readonly [until: number, index: number];
 /** Reads and changes the journal of one job. After a change, the caller must write `row` within the same log entry. */
 export class Journal {
   readonly #store: Tables["journals"];
+  readonly #cascades: Tables["cascades"];
   #ref: Job["extras"]["journal"];
   readonly #waits: { -readonly [Field in keyof Waits]: Waits[Field] };
   /** Decoded on first use, so that a step costs the same however many waits are open. */
   #timers: Timer[] | undefined;
 
-  constructor({ journals }: Tables, { extras }: Job) {
+  constructor({ journals, cascades }: Tables, { extras }: Pick<Job, "extras">) {
+    this.#cascades = cascades;
     this.#store = journals;
     this.#ref = extras.journal;
     this.#waits = { ...(extras.waits ?? NO_WAITS) };
@@ -74,10 +76,13 @@ export class Journal {
     return index === undefined ? undefined : this.head(index);
   }
 
+  *heads(from: number = 0): Generator<JournalRecord> {
+    for (let index = from; index < this.length; index++) yield this.head(index);
+  }
+
   openChildren(): JobRef[] {
     const open = new Map<string, JobRef>();
-    for (let index = 0; index < this.length && this.#waits.children > 0; index++) {
-      const { name, state, child } = this.head(index);
+    for (const { name, state, child } of this.#waits.children > 0 ? this.heads() : []) {
       if (state === "open" && child !== undefined) open.set(name, child);
       else open.delete(name);
     }
@@ -165,6 +170,10 @@ export class Journal {
         this.#ref = this.#store.truncate(this.#ref!, index);
       }
     if (kept.length === 0) return;
+    // A record that moves must not slip behind a cascade.
+    const cascade = this.#cascades.get(this.#ref!.id);
+    if (cascade !== undefined)
+      this.#cascades.set(this.#ref!.id, { ...cascade, next: Math.min(cascade.next, this.length) });
     const moved = new Map<number, number>();
     for (const [index, name, bytes] of kept.reverse()) {
       moved.set(index, this.length);

@@ -5,25 +5,50 @@
 
 import type { JobRef } from "../calls.ts";
 import type { Execution } from "../execution.ts";
-import { FAN_OUT, MAX_FAN_OUT_DELAY_MS, MIN_FAN_OUT_DELAY_MS, PROMPT_CHILDREN, RECHECK_MS } from "../limits.ts";
+import {
+  FAN_OUT,
+  MAX_FAN_OUT_DELAY_MS,
+  MAX_ROOM_RETRY_MS,
+  MIN_FAN_OUT_DELAY_MS,
+  MIN_ROOM_RETRY_MS,
+  PROMPT_CHILDREN,
+  RECHECK_MS,
+} from "../limits.ts";
 import { isOutOfRoom, OUT_OF_ROOM, resumeAt } from "../quota/thresholds.ts";
 import { decode, lengthOf } from "../state/encoded.ts";
 import { defined, holderOf, isFinished, type Job, withExtras } from "../state/rows.ts";
+import type { Tables } from "../state/tables.ts";
 import type { JournalRecord, Suspend } from "../workers/reports.ts";
 import { wake, wakeForJobs } from "../workers/waking.ts";
 import { Journal } from "./journal.ts";
 
+/** The parent, and the child's name in its journal. */
+type ParentLink = JobRef & { readonly name: string };
+
 /** `released` is the job without its attempt. */
-export function suspend(execution: Execution, job: Job, released: Job, { seen, awaits, isUnsure }: Suspend): void {
+export function suspend(
+  execution: Execution,
+  job: Job,
+  released: Job,
+  { seen, awaits, isUnsure, lacksRoom }: Suspend,
+): void {
   const { tables, date } = execution;
   const { journal, waits, suspension: previous } = job.extras;
   // A wait has ended while the report was on its way.
-  const isBehind = waits === undefined || journal?.length !== seen;
+  const isBehind = (waits === undefined && lacksRoom !== true) || (journal?.length ?? 0) !== seen;
   // If the handler was in fact busy, and its process dies before it can say so, nothing else might wake the job.
   const recheckAt = isUnsure && previous?.seen !== seen ? date + RECHECK_MS : Infinity;
-  const at = isBehind ? date : Math.min(waits.dueAt, recheckAt);
+  const retryAt = lacksRoom === true ? date + roomRetryMs(execution, job) : Infinity;
+  const at = isBehind ? date : Math.min(waits?.dueAt ?? Infinity, recheckAt, retryAt);
   const suspension = { seen, token: holderOf(job).token, ...defined({ awaits }) };
   tables.writeJob(dueAt(execution, { ...released, extras: withExtras(released.extras, { suspension }) }, at));
+}
+
+/** Only the primary knows whether there is room for a child, so the parent must run to ask. */
+function roomRetryMs({ tables, date }: Execution, job: Job): number {
+  const journal = new Journal(tables, job);
+  const since = journal.length === 0 ? job.addedAt : journal.head(journal.length - 1).at;
+  return Math.min(MAX_ROOM_RETRY_MS, Math.max(MIN_ROOM_RETRY_MS, Math.ceil((date - since) / 4)));
 }
 
 /** The handler of a suspended run has moved on, so it was waiting for something other than its open waits. */
@@ -59,40 +84,76 @@ export function prepared({ tables, date }: Execution, job: Job): Job {
  * For an operator's retry: forgets the failures that ended the job. A child that still exists keeps its own steps, so the
  * job waits for it again. The caller writes the row, and retries these children.
  */
-export function forgiven({ tables, date }: Execution, job: Job): [row: Job, children: JobRef[]] {
-  if (job.extras.forgets === undefined) return [job, []];
+export function forgiven(execution: Execution, job: Job): [row: Job, children: JobRef[]] {
+  const { tables, date } = execution;
+  const { forgets, unseenFrom } = job.extras;
+  if ((forgets ?? unseenFrom) === undefined) return [job, []];
   const journal = new Journal(tables, job);
-  const failures = job.extras.forgets.map((index) => journal.head(index));
+  const failures = forgets?.map((index) => journal.head(index)) ?? [];
+  for (const record of journal.heads(unseenFrom ?? journal.length))
+    if (record.fault === "failed" || record.fault === "cancelled") failures.push(record);
+  execution.budget -= journal.length;
   journal.forget(new Set(failures.map(({ name }) => name)));
-  const children = failures.flatMap(({ name, fault, child }) => {
-    const row = child && tables.job(child.queue, child.id);
-    const link = row?.extras.parent;
-    if (link?.queue !== job.queue || link.id !== job.id || link.name !== name || fault === "unstorable") return [];
+  const children = failures.flatMap((failure) => {
+    const { name, fault, child } = failure;
+    if (childOf(tables, job, failure) === undefined || fault === "unstorable") return [];
     journal.append({ name, kind: "child", state: "open", at: date, child });
     return [child!];
   });
-  return [journal.row({ ...job, extras: withExtras(job.extras, { forgets: undefined }) }), children];
+  return [
+    journal.row({ ...job, extras: withExtras(job.extras, { forgets: undefined, unseenFrom: undefined }) }),
+    children,
+  ];
+}
+
+/** The job that a record of the parent has added, unless it was deleted or dropped. Its id may have been reused. */
+export function childOf(tables: Tables, parent: JobRef, { name, child }: JournalRecord): Job | undefined {
+  const row = child && tables.job(child.queue, child.id);
+  const link = row?.extras.parent;
+  return link?.queue === parent.queue && link.id === parent.id && link.name === name ? row : undefined;
+}
+
+/** Whether an unfinished parent has an open record for the job. */
+export function isAwaited(tables: Tables, child: Job): boolean {
+  const call = child.extras.parent && openCallOf(tables, child.extras.parent, child);
+  return call !== undefined && !isFinished(call.parent.state);
+}
+
+function openCallOf(tables: Tables, link: ParentLink, child: JobRef): { parent: Job; open: JournalRecord } | undefined {
+  const parent = tables.job(link.queue, link.id);
+  if (parent === undefined || parent.state === "done") return undefined;
+  const open = new Journal(tables, parent).latest(link.name);
+  return open?.state === "open" && open.child?.id === child.id && open.child.queue === child.queue
+    ? { parent, open }
+    : undefined;
 }
 
 /** Copies the outcome of a finished job into its parent's journal, where the child's retention cannot reach it. */
 export function reportToParent(execution: Execution, child: Job): void {
-  const { tables, date } = execution;
-  const link = child.extras.parent;
-  const parent = link && tables.job(link.queue, link.id);
-  if (link === undefined || parent === undefined || parent.state === "done") return;
+  if (child.extras.parent !== undefined) endChild(execution, child.extras.parent, child, child);
+}
+
+/** A child without a row counts as cancelled. */
+export function endChild(execution: Execution, link: ParentLink, ref: JobRef, child: Job | undefined): void {
+  const { tables, date, rules } = execution;
+  const call = openCallOf(tables, link, ref);
+  if (call === undefined) return;
+  const { parent, open } = call;
   const journal = new Journal(tables, parent);
-  const open = journal.latest(link.name);
-  if (open?.state !== "open" || open.child?.id !== child.id || open.child.queue !== child.queue) return;
   journal.expire(date);
   // Reports of workers are never refused, so this is the only bound on the results that parents collect.
-  const isTooLarge = lengthOf(child.result) > OUT_OF_ROOM.length && isOutOfRoom(tables, parent.queue);
+  const isTooLarge =
+    child !== undefined && lengthOf(child.result) > OUT_OF_ROOM.length && isOutOfRoom(tables, parent.queue);
   const ending = endingOf(isTooLarge ? { ...child, error: OUT_OF_ROOM } : child, date);
   journal.end(open, ending.fault === undefined ? ending : { ...ending, child: open.child });
+  let { extras } = parent;
   // The handler has never seen this failure, so retrying the parent retries the child.
-  const isUnseen = isFinished(parent.state) && child.state !== "done";
-  const forgets = isUnseen ? (parent.extras.forgets ?? []).concat(journal.length - 1) : parent.extras.forgets;
-  const row = journal.row({ ...parent, extras: withExtras(parent.extras, { forgets }) });
-  writeAndWake(execution, row, wakeDelayOf(journal, date - open.at));
+  if (isFinished(parent.state) && child?.state !== "done") {
+    const index = journal.length - 1;
+    const { forgets = [], unseenFrom = index } = extras;
+    extras = withExtras(extras, rules.boundsEntries ? { unseenFrom } : { forgets: forgets.concat(index) });
+  }
+  writeAndWake(execution, journal.row({ ...parent, extras }), wakeDelayOf(journal, date - open.at));
 }
 
 /** The delay grows with the age of a fan-out, so the number of its replays grows only with the logarithm of its duration. */
@@ -101,8 +162,9 @@ function wakeDelayOf({ waits }: Journal, ageMs: number): number {
   return Math.min(MAX_FAN_OUT_DELAY_MS, Math.max(MIN_FAN_OUT_DELAY_MS, Math.ceil(ageMs / 4)));
 }
 
-function endingOf({ state, result, error, attempt, extras }: Job, at: number): Omit<JournalRecord, "name" | "kind"> {
-  if (state === "cancelled") return { state: "failed", at, fault: "cancelled" };
+function endingOf(child: Job | undefined, at: number): Omit<JournalRecord, "name" | "kind"> {
+  if (child === undefined || child.state === "cancelled") return { state: "failed", at, fault: "cancelled" };
+  const { state, result, error, attempt, extras } = child;
   if (state === "failed") return { state, at, fault: "failed", error, value: attempt };
   if (error !== undefined) return { state: "failed", at, fault: "unstorable", error };
   return { state: "done", at, value: decode(result), buffers: extras.resultBuffers };

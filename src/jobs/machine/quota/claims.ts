@@ -2,9 +2,11 @@
  * Tells the primary what a call would store (`Hints.claim`, `Hints.keepsIds`).
  * @module
  */
+
 import type { Claim } from "../../../protocol/machine-memory.ts";
 import type { SessionId } from "../../../protocol/session.ts";
 import type { AddInput, JobRef, WorkInput } from "../calls.ts";
+import type { JournalInput } from "../journal/calls.ts";
 import { hasBegun, workerKey } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { QUEUE_MEMORY, SETTINGS_MEMORY } from "./tariffs.ts";
@@ -33,6 +35,25 @@ export function recordClaim(tables: Tables, input: unknown): Claim {
   const { queue, id } = input as JobRef;
   const job = tables.job(queue, id);
   return job === undefined || hasBegun(job) ? "record" : "firstRecord";
+}
+
+/** Children are new jobs. But a parent with no unfinished child may add one as a record, so parents cannot deadlock. */
+export function journalClaim(tables: Tables, input: unknown): Claim | undefined {
+  const { queue, id, records } = input as JournalInput;
+  const children = records.length + (tables.job(queue, id)?.extras.waits?.children ?? 0);
+  return childQueues(input) !== undefined && children > 1 ? undefined : recordClaim(tables, input);
+}
+
+export function childQueues(input: unknown): string[] | undefined {
+  const {
+    records: [first],
+    waitsForRoom,
+  } = input as JournalInput;
+  return waitsForRoom && first?.job && [first.job.queue];
+}
+
+export function childrenKeepIds(input: unknown): boolean {
+  return (input as JournalInput).records.some(({ job }) => job?.id !== undefined);
 }
 
 /** For `configure` and `pause`. */

@@ -4,30 +4,44 @@
  * @module
  */
 
-import { MAX_BATCH, SHORT_ERROR_LENGTH } from "../limits.ts";
+import type { Execution } from "../execution.ts";
+import { Journal } from "../journal/journal.ts";
+import { ENTRY_BUDGET, MAX_BATCH, SHORT_ERROR_LENGTH } from "../limits.ts";
 import { decode, encode } from "../state/encoded.ts";
 import { isRetained, type Job, NO_EXTRAS, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
-import { hasGeneratedId, hasPayloadToDrop, withoutDiagnostics } from "./tariffs.ts";
+import { hasPayloadToDrop, isDisposable, withoutDiagnostics } from "./tariffs.ts";
 
 export function drop(tables: Tables, keepBytes: number): void {
-  for (let count = 0; count < 2 * MAX_BATCH && tables.droppableBytes > Math.max(0, keepBytes); count++) {
+  const execution = { tables, budget: ENTRY_BUDGET };
+  const isOver = (): boolean => tables.droppableBytes > Math.max(0, keepBytes);
+  for (let count = 0; count < 2 * MAX_BATCH && execution.budget > 0 && isOver(); count++) {
     // Recent outcomes go last, because their callers are probably about to ask.
     if (tables.ledger.droppableBytes === 0) return tables.recentOutcomes.shrinkTo(keepBytes);
     const job = tables.ledger.nextToDrop() as Job;
     if (isRetained(job) && job.extras.droppedAt === undefined) tables.dropped++;
-    const remainder = remainderOf(tables, job);
-    if (remainder === undefined) tables.deleteJob(job);
-    else tables.writeJob(remainder);
+    if (!isRetained(job)) tables.writeJob(withoutDiagnostics(job));
+    // A disposable job comes up twice: it gives up its payload, and later its row.
+    else if (isDisposable(job) && !hasPayloadToDrop(job)) tables.deleteJob(job);
+    else dropPayload(execution, job);
   }
 }
 
-/** A job with a generated id comes up twice: it gives up its payload, and later its row. */
-function remainderOf(tables: Tables, job: Job): Job | undefined {
-  if (!isRetained(job)) return withoutDiagnostics(job);
+/** Leaves a retained job its id, the start of its error and, if it has failed, the number of its finished steps. */
+export function dropPayload(execution: Pick<Execution, "tables" | "budget">, job: Job): void {
+  const { tables } = execution;
+  const { retainedMs, isKept } = job.extras;
   // A slice would keep the whole text alive, so it is copied.
   const error = job.error && (decode(encode(job.error.slice(0, SHORT_ERROR_LENGTH))) as string);
-  if (hasGeneratedId(job) && !hasPayloadToDrop(job)) return undefined;
-  const extras = withExtras(NO_EXTRAS, { retainedMs: job.extras.retainedMs, droppedAt: tables.nextOrder() });
-  return { ...job, data: undefined, result: undefined, error, extras };
+  const finishedSteps = tables.rules.keepsFailedJobs && job.state === "failed" ? countSteps(execution, job) : undefined;
+  const extras = withExtras(NO_EXTRAS, { retainedMs, droppedAt: tables.nextOrder(), isKept, finishedSteps });
+  tables.writeJob({ ...job, data: undefined, result: undefined, error, extras });
+}
+
+function countSteps(execution: Pick<Execution, "tables" | "budget">, job: Job): number {
+  const journal = new Journal(execution.tables, job);
+  let count = job.extras.steps?.length ?? 0;
+  for (const { kind, state } of journal.heads()) if (kind === "step" && state === "done") count++;
+  execution.budget -= journal.length;
+  return count;
 }

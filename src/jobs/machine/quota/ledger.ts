@@ -7,7 +7,7 @@
 import { isRetained, type Job, type Position } from "../state/rows.ts";
 import { JobIndex, type JobStore } from "../store/job-store.ts";
 import type { Handle } from "../store/records.ts";
-import type { Tariff } from "./tariffs.ts";
+import { hasGeneratedId, type Tariff } from "./tariffs.ts";
 
 /** The account of one queue, or of all. */
 export class Balance {
@@ -31,6 +31,9 @@ export class Ledger extends Balance {
   droppableBytes = 0;
   droppableOutsideBytes = 0;
   idBytes = 0;
+  failedBytes = 0;
+  /** What the unfinished children of each queue's jobs take in other queues. */
+  readonly childBytes: Map<string, number> = new Map();
   readonly #tariff: Tariff;
   readonly #store: JobStore;
   readonly #queues: Map<string, QueueBalance> = new Map();
@@ -70,13 +73,23 @@ export class Ledger extends Balance {
       index.count({ at: 0, order: job.extras.droppedAt ?? job.order }, handle, change);
     }
     const kept = change * (bytes + groupBytes - droppable);
-    if (isRetained(job)) this.idBytes += kept;
-    else {
+    if (isRetained(job)) {
+      this.idBytes += kept;
+      if (hasGeneratedId(job)) this.failedBytes += kept;
+    } else {
+      this.#countChild(job, change * begun);
       queue.backlogBytes += kept;
       this.backlogBytes += kept;
       queue.begunBytes += change * begun;
       this.begunBytes += change * begun;
     }
+  }
+
+  #countChild({ queue, extras: { parent } }: Job, bytes: number): void {
+    if (parent === undefined || parent.queue === queue) return;
+    const total = (this.childBytes.get(parent.queue) ?? 0) + bytes;
+    if (total === 0) this.childBytes.delete(parent.queue);
+    else this.childBytes.set(parent.queue, total);
   }
 
   /** The group's bytes, if this is its first or last job. A delayed job counts, since nothing can refuse it when it is due. */

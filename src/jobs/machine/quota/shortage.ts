@@ -21,7 +21,7 @@ export function setShortage(execution: Execution, shortage: Shortage | undefined
     shareBytes: Math.floor(shortage.reserveBytes / (tables.queues.size || 1)),
   };
   for (const [name, { begunBytes, ready }] of tables.queues)
-    if (begunBytes > 0 || ready.held > 0) wakeForJobs(execution, name);
+    if (execution.rules.admitsChildren || begunBytes > 0 || ready.held > 0) wakeForJobs(execution, name);
 }
 
 /**

@@ -26,6 +26,7 @@ import { ENTRY_MEMORY } from "../store/sorted-handles.ts";
 export const QUEUE_MEMORY = 6000;
 export const SETTINGS_MEMORY = 2500;
 export const SESSION_MEMORY = 700;
+export const CASCADE_MEMORY = 200;
 const JOB_MEMORY = 560;
 const KEY_MEMORY = 100;
 const HOLDER_MEMORY = 200;
@@ -42,6 +43,8 @@ const MIN_DROPPED_MEMORY = EXTRAS_MEMORY + 100;
 
 /** A dropped job's record, without its texts. */
 const ID_RECORD_BYTES = 72;
+/** What `isKept` and `finishedSteps` add to that. */
+const KEPT_RECORD_BYTES = 26;
 
 /** What a job counts, and the parts of that. */
 export interface Charge {
@@ -106,10 +109,10 @@ function objectMemory(job: Job): number {
 /** About what `drop` leaves of a retained job. */
 function idMemory(job: Job): number {
   const { queue, id, key = "", error = "", extras } = job;
-  if (hasGeneratedId(job)) return 0;
+  if (isDisposable(job)) return 0;
   if (extras.droppedAt !== undefined) return Infinity;
   const texts = textLength(queue) + textLength(id) + textLength(key) + textLength(error.slice(0, SHORT_ERROR_LENGTH));
-  return recordMemory(ID_RECORD_BYTES + texts) + 4 * ENTRY_MEMORY;
+  return recordMemory(ID_RECORD_BYTES + (extras.isKept ? KEPT_RECORD_BYTES : 0) + texts) + 4 * ENTRY_MEMORY;
 }
 
 function followersMemory({ queue, id, followers }: Job): number {
@@ -162,12 +165,17 @@ function droppableMemory(job: Job): number {
     const losesExtras = job.extras !== NO_EXTRAS && extrasWithoutDiagnostics(job.extras) === NO_EXTRAS;
     return diagnosticsMemory(job) + shortErrorMemory(job) + (losesExtras ? EXTRAS_MEMORY : 0);
   }
-  if (hasGeneratedId(job)) return jobMemory(job);
+  if (isDisposable(job)) return jobMemory(job);
   return hasPayloadToDrop(job) ? payloadMemory(job) + diagnosticsMemory(job) - EXTRAS_MEMORY : 0;
 }
 
 export function hasPayloadToDrop(job: Job): boolean {
   return payloadMemory(job) + diagnosticsMemory(job) >= MIN_DROPPED_MEMORY;
+}
+
+/** Whether `drop` may delete the row of this retained job. */
+export function isDisposable(job: Job): boolean {
+  return hasGeneratedId(job) && job.extras.isKept === undefined;
 }
 
 /** No caller relies on such an id to prevent a second run. A schedule remembers its last slot itself. */

@@ -3,12 +3,10 @@
  * and never this replica's memory.
  * @module
  */
+import { BACKLOG_PER_FREE } from "../../../protocol/heap-shares.ts";
 import type { JobQueue } from "../state/queue.ts";
 import type { Job } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
-
-/** A machine's ticks wait where `add` would be refused: at a backlog of this many times the free room. */
-const BACKLOG_PER_FREE = 3;
 
 /** A queue that is held back still runs fresh jobs singly up to this backlog, at which other queues still take jobs. */
 const MAX_BACKLOG_PER_FREE_RUNNING_SINGLY = BACKLOG_PER_FREE + 1;
@@ -20,13 +18,23 @@ export const OUT_OF_ROOM =
   "JobOutOfRoom: begun jobs have used up the quota and its reserve; store less in steps, or add memory";
 
 /** A queue stops while its begun jobs could still double in size. Jobs without steps store nothing, and never stop it. */
-export function holdsBackFreshJobs({ shortage }: Tables, { backlogBytes, begunBytes, jobs, ready }: JobQueue): boolean {
-  if (shortage === undefined || begunBytes <= Math.max(shortage.freeBytes, shortage.shareBytes / 2)) return false;
-  if (ready.held > 0) return true;
+export function holdsBackFreshJobs(tables: Tables, queue: JobQueue, running: number = queue.ready.held): boolean {
+  const { shortage, rules, ledger } = tables;
+  if (shortage === undefined) return false;
+  const { name, backlogBytes, begunBytes, jobs } = queue;
+  // Each fresh parent may add a child from the reserve, so its queue answers for its children.
+  const childBytes = rules.admitsChildren ? (ledger.childBytes.get(name) ?? 0) : 0;
+  if (begunBytes + childBytes <= Math.max(shortage.freeBytes, shortage.shareBytes / 2)) return false;
+  if (running > 0) return true;
   // The begun jobs may sleep for weeks, while the fresh ones would end at once and so end the shortage.
-  if (backlogBytes < MAX_BACKLOG_PER_FREE_RUNNING_SINGLY * shortage.freeBytes) return false;
+  if (backlogBytes + childBytes < MAX_BACKLOG_PER_FREE_RUNNING_SINGLY * shortage.freeBytes) return false;
   // A begun job may be blocked by the key of a fresh one, so those go on one at a time while writes still have room.
   return jobs.blocked.size === 0 || shortage.freeBytes <= shortage.reserveBytes;
+}
+
+/** Whether only fresh jobs wait, and would not start even if the running ones ended. */
+export function isHeldBack(tables: Tables, queue: JobQueue): boolean {
+  return tables.rules.admitsChildren && holdsBackFreshJobs(tables, queue, 0) && queue.ready.hasOnlyFreshJobs;
 }
 
 /**
@@ -49,6 +57,7 @@ export function resumeAt({ shortage }: Tables, { addedAt }: Job, at: number): nu
   return shortage === undefined ? at : Math.min(at, addedAt);
 }
 
+/** A machine's ticks wait where `add` would be refused. */
 export function maxBacklogOfTicks({ shortage }: Tables): number {
   return shortage === undefined ? Infinity : Math.max(BACKLOG_PER_FREE * shortage.freeBytes, shortage.reserveBytes);
 }

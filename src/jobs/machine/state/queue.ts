@@ -11,20 +11,24 @@ import { ReadyJobs } from "./ready.ts";
 import {
   byState,
   isFinished,
+  isRetained,
   type Job,
   keyOf,
   type Position,
+  retainedSizeOf,
   type Schedule,
   type Settings,
-  sizeOf,
   type Worker,
 } from "./rows.ts";
 
 export class JobQueue {
+  readonly name: string;
   readonly ids: JobIndex<string>;
   readonly jobs: Readonly<Record<JobState, JobIndex<Position>>>;
-  /** The `sizeOf` of the finished jobs in each state. */
+  /** The `retainedSizeOf` of the finished jobs in each state. */
   readonly retainedBytes: Record<JobState, number> = byState(() => 0);
+  /** The part of `retainedBytes` that belongs to the jobs of `withPayloads`. */
+  readonly payloadBytes: Record<JobState, number> = byState(() => 0);
   /** The jobs of each key that are unfinished or held. Only the first of a key may be in another state than `blocked`. */
   readonly keyed: JobIndex<KeyPosition>;
   /** The jobs whose data a further `add` replaces, by the id of their debounce. */
@@ -44,9 +48,17 @@ export class JobQueue {
   rows = 0;
   /** Most searches by id are for a held job, and a search of a long `ids` misses the processor's caches. */
   readonly #held: Map<string, Handle> = new Map();
+  /** No retained job before this order has its payload. It only shortens a search, so replicas may differ in it. */
+  readonly #payloadsFrom: Record<JobState, number> = byState(() => 0);
   readonly #balance: () => Readonly<Balance>;
 
-  constructor(store: JobStore, turnOf: (group: string) => number | undefined, balance: () => Readonly<Balance>) {
+  constructor(
+    name: string,
+    store: JobStore,
+    turnOf: (group: string) => number | undefined,
+    balance: () => Readonly<Balance>,
+  ) {
+    this.name = name;
     this.ids = new JobIndex(store, store.byId);
     this.jobs = byState((state) => new JobIndex(store, isFinished(state) ? store.byOrder : store.byDate));
     this.keyed = new JobIndex(store, store.byKey);
@@ -81,12 +93,24 @@ export class JobQueue {
     return job !== undefined && keyOf(job) === key ? job : undefined;
   }
 
+  /** The oldest retained jobs of a state that still have their data. */
+  withPayloads(state: JobState, limit: number): Job[] {
+    const jobs = this.jobs[state].firstJobs(limit, hasPayload, { at: 0, order: this.#payloadsFrom[state] });
+    // A job gets the newest order when it becomes retained, so none can appear before these.
+    if (jobs[0] !== undefined) this.#payloadsFrom[state] = jobs[0].order;
+    return jobs;
+  }
+
   /** Adds a job to every index but `ids`, or removes it. */
   count(job: Job, handle: Handle, change: 1 | -1): void {
     const { state, order, extras } = job;
     const key = heldKeyOf(job);
     this.jobs[state].count(positionOf(job), handle, change);
-    if (isFinished(state)) this.retainedBytes[state] += change * (sizeOf(job) + (extras.journal?.bytes ?? 0));
+    if (isFinished(state)) {
+      const bytes = change * retainedSizeOf(job);
+      this.retainedBytes[state] += bytes;
+      if (hasPayload(job)) this.payloadBytes[state] += bytes;
+    }
     if (key !== undefined) this.keyed.count({ key, order }, handle, change);
     if (extras.debounceUntil !== undefined) this.debounced.count(extras.debounceId as string, handle, change);
     this.ready.count(job, handle, change);
@@ -99,6 +123,10 @@ export class JobQueue {
 /** Finished jobs are sorted without their dates. After the date has stepped back, retention would otherwise delete the newest. */
 export function positionOf({ state, at, order }: Job): Position {
   return { at: isFinished(state) ? 0 : at, order };
+}
+
+function hasPayload(job: Job): boolean {
+  return isRetained(job) && job.data !== undefined;
 }
 
 function heldKeyOf(job: Job): string | undefined {

@@ -77,6 +77,10 @@ export class ReadyJobs {
     return Math.min(this.#waiting, heads * this.#groupLimit);
   }
 
+  get hasOnlyFreshJobs(): boolean {
+    return this.#waiting > 0 && this.#lanes.every(({ onlyBegun, jobs }) => !onlyBegun || jobs.size === 0);
+  }
+
   hasGroup(name: string): boolean {
     return this.#groups.has(name);
   }

@@ -4,7 +4,7 @@
  */
 import { assert } from "../../../protocol/errors.ts";
 import type { SessionId } from "../../../protocol/session.ts";
-import type { FinishedState, JobState, QueueLimits, RunOptions, ScheduleInfo } from "../calls.ts";
+import type { FinishedState, JobRef, JobState, QueueLimits, RunOptions, ScheduleInfo } from "../calls.ts";
 import { RETAINED_MS } from "../limits.ts";
 import type { JobsVersion } from "../rules.ts";
 import { type Encoded, lengthOf } from "./encoded.ts";
@@ -77,6 +77,10 @@ export interface Extras extends Pick<RunOptions, "priority" | "group" | "timeLim
   readonly retainedMs?: number | undefined;
   /** The order at which the job gave up its data and result. */
   readonly droppedAt?: number | undefined;
+  /** Set on a job that has failed in version 4 or later. No lack of room deletes its row. */
+  readonly isKept?: true | undefined;
+  /** What a failed job knows of its steps once they are dropped. */
+  readonly finishedSteps?: number | undefined;
   readonly journal?: JournalRef | undefined;
   /** Set while the journal has open records. */
   readonly waits?: Waits | undefined;
@@ -84,6 +88,8 @@ export interface Extras extends Pick<RunOptions, "priority" | "group" | "timeLim
   readonly suspension?: { readonly seen: number; readonly token?: bigint; readonly awaits?: string } | undefined;
   /** The indexes of the failed records that ended the last attempt. The timeline shows them until the next run begins. */
   readonly forgets?: readonly number[] | undefined;
+  /** The index of the first failure of a child that was recorded after the job had finished. */
+  readonly unseenFrom?: number | undefined;
   /** For the next run. See `NextRun`'s `resume`. */
   readonly patienceMs?: number | undefined;
   /** How many runs in a row have ended as `crowded`. */
@@ -114,6 +120,12 @@ export interface JournalRef {
   readonly bytes: number;
   /** What they count towards the quota. */
   readonly memory: number;
+}
+
+/** A cancel or retry of this job that has yet to reach its open children, from the record `next` on. */
+export interface Cascade extends JobRef {
+  readonly action: "cancel" | "retry";
+  readonly next: number;
 }
 
 /** A step or a message. */
@@ -147,6 +159,8 @@ export interface Worker extends Position {
   /** Only a worker that supports version 2 has one. */
   readonly host?: string | undefined;
   readonly level?: 3 | undefined;
+  /** Whether it has been told, during this shortage, that its queue is held back. */
+  readonly isWarned?: true | undefined;
 }
 
 export interface Schedule extends ScheduleInfo {
@@ -188,6 +202,11 @@ export function isFinished(state: JobState): state is FinishedState {
 /** Whether the job is kept only for its record. */
 export function isRetained({ state, holder }: Job): boolean {
   return isFinished(state) && holder === undefined;
+}
+
+/** What a job counts towards `RETAINED_BYTES`. */
+export function retainedSizeOf(job: Job): number {
+  return sizeOf(job) + (job.extras.journal?.bytes ?? 0);
 }
 
 /** When a retained job is deleted. */

@@ -12,6 +12,7 @@ import type { Frozen, Handle } from "../store/records.ts";
 import { decode, type Encoded, encode, lengthOf } from "./encoded.ts";
 import type { RecentOutcome } from "./recent.ts";
 import {
+  type Cascade,
   checkpointsSize,
   JOB_STATES,
   type Job,
@@ -40,6 +41,8 @@ type Slice =
   | { readonly table: "settings"; readonly rows: readonly Settings[] }
   | { readonly table: "recentOutcomes"; readonly rows: readonly RecentOutcome[] }
   | { readonly table: "turns" | "failedAttempts"; readonly rows: readonly (readonly [string, number])[] }
+  | { readonly table: "cascades"; readonly rows: readonly (readonly [number, Cascade])[] }
+  | { readonly table: "discardedJournals"; readonly rows: readonly (readonly [number, number])[] }
   | { readonly table: "jobs"; readonly rows: readonly (readonly unknown[])[] }
   /** The packed jobs in the order of their ids, each as its number among those of the snapshot. */
   | { readonly table: "ids"; readonly queue: string; readonly rows: readonly number[] }
@@ -98,6 +101,8 @@ export function* snapshotOf(state: Tables, version: JobsVersion): Generator<unkn
       row,
       SMALL_ROW_BYTES + row.outcome.length,
     ]),
+    slices("cascades", state.cascades.snapshot(), (entry) => [entry, SMALL_ROW_BYTES]),
+    slices("discardedJournals", state.discardedJournals.snapshot(), (entry) => [entry, SMALL_ROW_BYTES]),
     codec.jobs(state, records, codec),
     recordSlices("journals", readAll([state.journals.handles()], records.read)),
   ];
@@ -213,6 +218,9 @@ function restoreSlice(tables: Tables, slice: Slice, codec: Codec, packed: Handle
     for (const rows = new Reader(slice.rows); rows.left > 0; ) tables.journals.restore(rows.block());
   else if (slice.table === "turns" || slice.table === "failedAttempts")
     for (const [key, number] of slice.rows) tables[slice.table].set(key, number);
+  else if (slice.table === "cascades") for (const [id, cascade] of slice.rows) tables.cascades.set(id, cascade);
+  else if (slice.table === "discardedJournals")
+    for (const [id, length] of slice.rows) tables.discardedJournals.set(id, length);
   else if (slice.table === undefined && Number.isSafeInteger(slice.lastOrder)) {
     tables.lastOrder = slice.lastOrder;
     tables.dropped = slice.dropped ?? 0;

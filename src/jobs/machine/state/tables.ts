@@ -8,9 +8,10 @@ import type { Shortage } from "../../../protocol/machine-memory.ts";
 import type { SessionId } from "../../../protocol/session.ts";
 import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
 import type { JobRef, JobState } from "../calls.ts";
-import { MAX_DATE } from "../limits.ts";
+import { MAX_DATE, SHORT_JOURNAL } from "../limits.ts";
 import { Ledger } from "../quota/ledger.ts";
 import {
+  CASCADE_MEMORY,
   OBJECT_TARIFF,
   PACKED_TARIFF,
   QUEUE_MEMORY,
@@ -31,9 +32,11 @@ import { JobQueue } from "./queue.ts";
 import { type FinishCounts, RecentOutcomes } from "./recent.ts";
 import {
   byState,
+  type Cascade,
   expiryOf,
   isRetained,
   type Job,
+  type JournalRef,
   jobKey,
   levelOf,
   NO_FOLLOWERS,
@@ -77,6 +80,10 @@ export class Tables {
   readonly turns: VersionedMap<string, number> = new VersionedMap();
   /** By queue, while that exists. */
   readonly failedAttempts: VersionedMap<string, number> = new VersionedMap();
+  /** By the id of the parent's journal. */
+  readonly cascades: VersionedMap<number, Cascade> = new VersionedMap((a, b) => a - b);
+  /** The length of each journal that has lost its job and is not freed yet, by its id. */
+  readonly discardedJournals: VersionedMap<number, number> = new VersionedMap((a, b) => a - b);
   readonly recentOutcomes: RecentOutcomes = new RecentOutcomes();
   finishCounts: FinishCounts = new Map();
   lastOrder = 0;
@@ -105,17 +112,18 @@ export class Tables {
   /** The date of the first timer, cached because the replica asks after every entry. */
   #deadline: number | "unknown" = "unknown";
 
-  #rules: Rules;
+  /** Those of the running version. */
+  rules: Rules;
   /** Whether `writeWorker` has left an index that no snapshot would restore. Only the migration may consult this. */
   hasCorruptIndexes = false;
 
   constructor(rules: Rules) {
-    this.#rules = rules;
+    this.rules = rules;
     this.migrate(rules);
   }
 
   migrate(rules: Rules): this {
-    this.#rules = rules;
+    this.rules = rules;
     if (rules.countsPackedJobs) this.#ledgers = this.#ledgers.slice(-1);
     this.owesResync = this.workers.size > 0;
     return this;
@@ -127,7 +135,12 @@ export class Tables {
 
   /** What the machine counts towards the quota. */
   get bytes(): number {
-    return this.ledger.bytes + this.sessions.size * SESSION_MEMORY + this.recentOutcomes.bytes;
+    return (
+      this.ledger.bytes +
+      this.sessions.size * SESSION_MEMORY +
+      this.cascades.size * CASCADE_MEMORY +
+      this.recentOutcomes.bytes
+    );
   }
 
   get backlogBytes(): number {
@@ -140,6 +153,10 @@ export class Tables {
 
   get droppableBytes(): number {
     return this.ledger.droppableBytes + this.recentOutcomes.bytes;
+  }
+
+  get hasDeferredWork(): boolean {
+    return this.cascades.size > 0 || this.discardedJournals.size > 0;
   }
 
   nextOrder(): number {
@@ -220,7 +237,7 @@ export class Tables {
     const old = this.store.read(handle);
     this.#countJob(queue, old, handle, -1);
     const { journal } = old.extras;
-    if (journal !== undefined && journal.id !== job?.extras.journal?.id) this.journals.truncate(journal, 0);
+    if (journal !== undefined && journal.id !== job?.extras.journal?.id) this.#discard(journal);
     if (job === undefined) {
       queue.ids.delete(old.id, handle);
       this.store.delete(handle);
@@ -228,6 +245,12 @@ export class Tables {
     this.#indexFollowers(old, old.followers, job?.followers ?? NO_FOLLOWERS);
     const { group = "" } = (job ?? old).extras;
     if (this.turns.size > 0 && !queue.ready.hasGroup(group)) this.turns.delete(jobKey(ref.queue, group));
+  }
+
+  #discard(journal: JournalRef): void {
+    const isDeferred = this.rules.boundsEntries && (journal.length > SHORT_JOURNAL || this.cascades.has(journal.id));
+    if (isDeferred) this.discardedJournals.set(journal.id, journal.length);
+    else this.journals.truncate(journal, 0);
   }
 
   /** Inserts a job that is packed already. The caller adds it to its queue's `ids`. */
@@ -248,7 +271,7 @@ export class Tables {
   writeWorker(read: Worker | undefined, worker: Worker | undefined): void {
     const { queue: name, session, number } = (worker ?? read) as Worker;
     const current = this.workers.get(workerKey(session, number));
-    const old = this.#rules.wakesAtEnd ? current : read;
+    const old = this.rules.wakesAtEnd ? current : read;
     this.hasCorruptIndexes ||= old !== current;
     const queue = this.#queue(name, old, worker);
     this.#count(name, (worker ? workerMemory(worker) : 0) - (old ? workerMemory(old) : 0));
@@ -319,7 +342,7 @@ export class Tables {
 
   #newQueue(name: string): JobQueue {
     const turnOf = (group: string): number | undefined => this.turns.get(jobKey(name, group));
-    return new JobQueue(this.store, turnOf, () => this.ledger.of(name));
+    return new JobQueue(name, this.store, turnOf, () => this.ledger.of(name));
   }
 
   /** Adds a job to the indexes and the account, or removes it. */

@@ -145,12 +145,15 @@ export class JobIndex<Key> extends SortedHandles<Key> {
   }
 
   /** The first jobs that pass a test. They are copied out, because an index must not change while it is read. */
-  firstJobs(limit: number, test: (job: Job) => boolean): Job[] {
-    const first = this.firstJob();
+  firstJobs(limit: number, test: (job: Job) => boolean, from?: Key): Job[] {
+    const first = this.firstJob(from);
     if (first === undefined || limit <= 0) return [];
     if (limit === 1 && test(first)) return [first];
     const jobs: Job[] = [];
-    for (const job of this) if (test(job) && jobs.push(job) >= limit) break;
+    for (const handle of this.ascending(from)) {
+      const job = this.#store.read(handle);
+      if (test(job) && jobs.push(job) >= limit) break;
+    }
     return jobs;
   }
 

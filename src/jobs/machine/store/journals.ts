@@ -57,6 +57,10 @@ export class Journals {
     return copy;
   }
 
+  has({ id }: JournalRef, index: number): boolean {
+    return this.#byIndex.find({ id, index }) !== undefined;
+  }
+
   /** The index of the last record of that name. */
   find(journal: JournalRef | undefined, name: string): number | undefined {
     const handle = journal && this.#byName.first({ id: journal.id, name, index: Infinity });

@@ -62,7 +62,13 @@ export function completeAttempt(
 /** The worker has reported how the job's current attempt ended. */
 export function endAttempt(execution: Execution, job: Job, outcome: AttemptOutcome, host: string | undefined): void {
   const { ok, error = "", detail } = outcome;
-  const runs = outcome.next?.type === "crowded" ? (job.extras.crowdedRuns ?? 0) + 1 : undefined;
+  const { ledger } = execution.tables;
+  // Failing a job cannot free the room that the ids of finished jobs take.
+  const waitsForIds =
+    execution.rules.admitsChildren &&
+    execution.tables.queueOf(job).settings?.limits.maxWaiting === undefined &&
+    ledger.idBytes > ledger.backlogBytes;
+  const runs = outcome.next?.type === "crowded" && !waitsForIds ? (job.extras.crowdedRuns ?? 0) + 1 : undefined;
   const [next, crowdedRuns] = runs === MAX_CROWDED_RUNS ? [] : [outcome.next, runs];
   if (job.state === "cancelled") return releaseCancelled(execution, job);
   if (ok) return succeed(execution, job, outcome);

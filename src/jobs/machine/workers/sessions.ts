@@ -10,7 +10,6 @@ import type { ProgressReport } from "../control-calls.ts";
 import type { Execution } from "../execution.ts";
 import { Journal } from "../journal/journal.ts";
 import { resume } from "../journal/suspension.ts";
-import { outcomeOf } from "../lifecycle.ts";
 import {
   MAX_CONCURRENCY,
   MAX_FOLLOWERS_PER_JOB,
@@ -20,7 +19,9 @@ import {
   MAX_REPLY_BYTES,
   MAX_WORKERS_PER_SESSION,
 } from "../limits.ts";
+import { isHeldBack } from "../quota/thresholds.ts";
 import { checkRoomForQueue, refusal } from "../refusals.ts";
+import { outcomeOf } from "../retention.ts";
 import { offerSchedules } from "../schedules.ts";
 import { decode, lengthOf, tryEncode } from "../state/encoded.ts";
 import type { JobQueue } from "../state/queue.ts";
@@ -80,7 +81,9 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
     nextJob(tables, indexes, { session, host, level }) !== undefined;
   const isIdle = jobs.length < wanted && !hasMore();
   const state = isIdle ? "idle" : "busy";
-  if (state !== old?.state || host !== old.host || level !== old.level)
+  const warns = old?.isWarned === undefined && indexes !== undefined && isHeldBack(tables, indexes);
+  const isWarned = warns || (tables.shortage && old?.isWarned);
+  if (state !== old?.state || host !== old.host || level !== old.level || isWarned !== old.isWarned)
     tables.writeWorker(old, {
       session,
       number,
@@ -88,7 +91,7 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
       state,
       at: 0,
       order: tables.nextOrder(),
-      ...defined({ host, level }),
+      ...defined({ host, level, isWarned }),
     });
   if (retriedLost > 0) wakeForLostAttempts(execution, session);
   else wakeForJobs(execution, queue);
@@ -98,7 +101,12 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
   const journals = inOrder(held.filter(({ extras }) => extras.journal !== undefined)).map(
     (job) => [tokenOf(job), job.extras.journal!.length] as const,
   );
-  return { ...reply, version: execution.rules.version, ...(journals.length > 0 && { journals }) };
+  return {
+    ...reply,
+    version: execution.rules.version,
+    ...(journals.length > 0 && { journals }),
+    ...(warns && { isHeldBack: true }),
+  };
 }
 
 /** Records a worker's progress and outcomes, and returns the tokens of the outcomes that come too late. */

@@ -3,9 +3,11 @@
  * would wait that long and lose an attempt. A notice wakes the worker, and the worker takes the job with a command.
  * @module
  */
+
 import type { SessionId } from "../../../protocol/session.ts";
 import type { Execution } from "../execution.ts";
 import { WAKE_TIMEOUT_MS } from "../limits.ts";
+import { isHeldBack } from "../quota/thresholds.ts";
 import { firstRows } from "../state/indexes.ts";
 import type { JobQueue } from "../state/queue.ts";
 import { type Worker, workerKey } from "../state/rows.ts";
@@ -53,6 +55,10 @@ function wakeQueue(execution: Execution, name: string): void {
   if (queue === undefined || queue.workers.idle.size === 0) return;
   const count = Math.min(queue.ready.startable, roomOf(queue, date)) - queue.workers.woken.size;
   for (const worker of idleTakers(execution, queue, count)) wakeWorker(execution, worker);
+  if (!isHeldBack(tables, queue)) return;
+  // The reply to a worker's next call tells it why it gets no job.
+  for (const worker of firstRows(queue.workers.idle, Infinity, ({ isWarned }) => !isWarned))
+    wakeWorker(execution, worker);
 }
 
 function idleTakers({ tables }: Execution, queue: JobQueue, count: number): Worker[] {

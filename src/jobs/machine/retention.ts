@@ -1,0 +1,65 @@
+/**
+ * How long finished jobs stay, and what is known of them meanwhile.
+ * @module
+ */
+
+import type { FinishedState, JobOutcome } from "./calls.ts";
+import type { Execution } from "./execution.ts";
+import { JOB_WRITE_COST, MAX_BATCH, RETAINED_BYTES, RETAINED_JOBS } from "./limits.ts";
+import { dropPayload } from "./quota/dropping.ts";
+import { decode } from "./state/encoded.ts";
+import type { JobQueue } from "./state/queue.ts";
+import { RECENT_MS } from "./state/recent.ts";
+import { isRetained, type Job, retainedSizeOf } from "./state/rows.ts";
+
+/** Even without a budget, this many jobs give way to each that finishes, so an excess always shrinks. */
+const MIN_TRIMMED = 2;
+
+/** Brings the finished jobs of a queue and state back within their bounds, after `newest` has joined them. */
+export function trimFinished(execution: Execution, newest: Job): void {
+  // A lowered count can leave any number of jobs to delete.
+  const limit = execution.rules.deletesInBatches ? MAX_BATCH : Infinity;
+  const queue = execution.tables.queueOf(newest);
+  for (let count = 0; count < limit && (count < MIN_TRIMMED || execution.budget > 0); count++) {
+    if (!deleteExcess(execution, queue, newest) && !dropExcess(execution, queue, newest)) return;
+    execution.budget -= JOB_WRITE_COST;
+  }
+}
+
+function deleteExcess(execution: Execution, queue: JobQueue, { state }: Job): boolean {
+  const count = retainedCountOf(queue, state);
+  const isOverBytes =
+    !execution.rules.keepsFailedJobs && count === undefined && queue.retainedBytes[state] > RETAINED_BYTES;
+  if (queue.jobs[state].size <= (count ?? RETAINED_JOBS) && !isOverBytes) return false;
+  const [oldest] = queue.jobs[state].firstJobs(1, isRetained);
+  if (oldest === undefined) return false;
+  // The default bounds leave callers enough time, so a busy queue pays nothing for them.
+  if (count !== undefined && count < RETAINED_JOBS) endRetention(execution, oldest);
+  else execution.tables.deleteJob(oldest);
+  return true;
+}
+
+function dropExcess(execution: Execution, queue: JobQueue, { id, state }: Job): boolean {
+  if (queue.payloadBytes[state] <= RETAINED_BYTES || retainedCountOf(queue, state) !== undefined) return false;
+  const newest = execution.tables.job(queue.name, id);
+  // One huge job must not cost most of the others their data.
+  const isHuge = newest !== undefined && isRetained(newest) && retainedSizeOf(newest) > RETAINED_BYTES / 2;
+  dropPayload(execution, isHuge ? newest : queue.withPayloads(state, 1)[0]!);
+  return true;
+}
+
+function retainedCountOf({ settings }: JobQueue, state: Job["state"]): number | undefined {
+  return settings?.limits.retention?.[state as FinishedState]?.count;
+}
+
+/** Deletes a finished job. If it has only just finished, its outcome stays for the caller that added it. */
+export function endRetention({ tables, date, rules }: Execution, job: Job): void {
+  if (rules.remembersLastMinute && date < job.at + RECENT_MS) tables.recentOutcomes.keep(job, outcomeOf(job), rules);
+  tables.deleteJob(job);
+}
+
+export function outcomeOf({ state, attempt, data, result, error, extras }: Job): JobOutcome {
+  const outcome = { state: state as FinishedState, attempt, result: decode(result), error };
+  if (data === undefined) return { ...outcome, error: error ?? "it was dropped to make room", isDropped: true };
+  return extras.resultBuffers === undefined ? outcome : { ...outcome, buffers: extras.resultBuffers };
+}
