@@ -25,7 +25,7 @@ const { values: options } = parseArgs({
   },
 });
 const WORK = ["put", "lock", "job", "step", "job of 3 steps"];
-/** Each count, with the ratio above which it is marked. Two runs of the same code stay below that. */
+/** Each count, with the ratio above which it is marked. Bytes and wake-ups have some noise. */
 const COUNTS = {
   entries: ["log entries", 1.1],
   written: ["bytes written", 1.1],
@@ -45,7 +45,9 @@ async function ask(child, request = {}) {
 async function startProcess(module, settings) {
   const directory = newDirectory();
   const program = join(root, "test/bench/counts/application.mjs");
-  const child = startServer([process.execPath, program, module, JSON.stringify(settings)], directory, true);
+  // Optimised code allocates less, and the load would decide when a background thread delivers it.
+  const node = [process.execPath, "--single-threaded"];
+  const child = startServer([...node, program, module, JSON.stringify(settings)], directory, true);
   child.on("exit", () => {
     if (!child.killed) throw new Error(`a process has ended:\n${readFileSync(join(directory, "log"), "utf8")}`);
   });
