@@ -61,7 +61,10 @@ jobs:
           cache: npm
       - run: npm ci
       - run: npm run build
-      - name: Run the suites of storage, open, sharing and the CLI
+      # The suites of storage, open, sharing and the CLI.
+      - if: runner.os == 'Windows'
+        run: node --import tsx test/host/windows.full.ts
+      - if: runner.os == 'macOS'
         run: |
           status=0
           for folder in storage app host cli; do

@@ -43,7 +43,7 @@ jobs:
         if: matrix.name == 'full'
         run: |
           sudo apt-get update
-          sudo apt-get install --yes haproxy iproute2 nftables nginx postgresql prometheus spin strace wine wine64 wine
+          sudo apt-get install --yes haproxy iproute2 nftables nginx postgresql prometheus spin strace wine wine64
           echo "VIEWSTAMP_POSTGRES=$(find /usr/lib/postgresql -type d -name bin | sort | tail -n 1)" >> "$GITHUB_ENV"
       - run: npm install --global npm@11
       - run: npm ci
