@@ -3,14 +3,15 @@
  * @module
  */
 import * as v from "valibot";
-import { type Command, command, defineMachine, type Machine, MachineError } from "viewstamp";
+import { type Command, command, defineMachine, type Machine, MachineError, Table } from "viewstamp";
 
 const HOLD_MS = 2000;
 
 interface Seats {
-  /** Every hold lasts equally long, so the first in this map expires first. */
-  held: Map<string, { guest: string; until: number }>;
-  booked: Map<string, string>;
+  held: Table<string, { guest: string; until: number }>;
+  /** The guests of `held`, in the order in which their holds expire. */
+  expiries: Table<[until: number, seat: string], string>;
+  booked: Table<string, string>;
 }
 
 const request = v.object({ seat: v.string(), guest: v.string() });
@@ -22,24 +23,29 @@ const seats: Machine<"seats", Seats, Commands> = defineMachine({
   name: "seats",
   version: 1,
   queues: ["mail"],
-  init: (): Seats => ({ held: new Map(), booked: new Map() }),
+  init: (): Seats => ({ held: new Table(), expiries: new Table(), booked: new Table() }),
   commands: {
-    hold: command(request, ({ held, booked }, { seat, guest }, ctx) => {
+    hold: command(request, ({ held, expiries, booked }, { seat, guest }, ctx) => {
       if (held.has(seat) || booked.has(seat)) throw new MachineError("TAKEN", { seat });
-      held.set(seat, { guest, until: ctx.now + HOLD_MS });
+      const until = ctx.now + HOLD_MS;
+      held.set(seat, { guest, until });
+      expiries.set([until, seat], guest);
     }),
-    book: command(request, ({ held, booked }, { seat, guest }, ctx) => {
-      if (held.get(seat)?.guest !== guest) throw new MachineError("NOT_HELD", { seat });
-      // The job comes first: `addJob` can refuse, and changes of the state are not rolled back.
-      ctx.addJob("mail", { to: guest, text: `seat ${seat} is yours` });
+    book: command(request, ({ held, expiries, booked }, { seat, guest }, ctx) => {
+      const hold = held.get(seat);
+      if (hold?.guest !== guest) throw new MachineError("NOT_HELD", { seat });
       held.delete(seat);
+      expiries.delete([hold.until, seat]);
       booked.set(seat, guest);
+      // If the queue refuses the job, the booking is undone.
+      ctx.addJob("mail", { to: guest, text: `seat ${seat} is yours` });
     }),
   },
-  deadline: ({ held }) => held.values().next().value?.until,
+  deadline: ({ expiries }) => expiries.keys().next().value?.[0],
   // If more holds have expired, the next tick follows at once.
-  tick({ held }, ctx) {
-    const [seat, { guest }] = held.entries().next().value!;
+  tick({ held, expiries }, ctx) {
+    const [[until, seat], guest] = expiries.entries().next().value!;
+    expiries.delete([until, seat]);
     ctx.addJob("mail", { to: guest, text: `your hold on seat ${seat} has expired` });
     held.delete(seat);
   },

@@ -6,13 +6,13 @@
 import * as v from "valibot";
 import { command, defineMachine, query } from "viewstamp";
 import { type SimulationReport, simulate } from "viewstamp/simulator";
-import { empty, giveBack, restore, SEATS, seatOf, snapshot, type Theatre, take } from "./theatre.ts";
+import { empty, giveBack, SEATS, seatOf, type Theatre, take } from "./theatre.ts";
 
 const guest = v.object({ guest: v.number() });
 const queries = { seat: query(v.number(), (theatre: Theatre, guest) => seatOf(theatre, guest)) };
-const sit = command(guest, (theatre: Theatre, { guest }, ctx) => take(theatre, guest, ctx.now));
+const sit = command(guest, (theatre: Theatre, { guest }, ctx) => take(theatre, guest, ++theatre.lastTicket, ctx.now));
 const leave = command(guest, (theatre: Theatre, { guest }, ctx) => {
-  theatre.line.delete(guest);
+  for (const [ticket, waiting] of theatre.line) if (waiting === guest) theatre.line.delete(ticket);
   const seat = seatOf(theatre, guest);
   if (seat !== undefined) giveBack(theatre, seat, ctx.now);
 });
@@ -20,7 +20,9 @@ const leave = command(guest, (theatre: Theatre, { guest }, ctx) => {
 const right = defineMachine({ name: "seats", version: 1, init: empty, commands: { sit, leave }, queries });
 
 /** A bug: each replica executes the command at a different time, so each reads a different clock value. */
-const sitByClock = command(guest, (theatre: Theatre, { guest }) => take(theatre, guest, Date.now()));
+const sitByClock = command(guest, (theatre: Theatre, { guest }) =>
+  take(theatre, guest, ++theatre.lastTicket, Date.now()),
+);
 const byClock = defineMachine({
   name: "seats",
   version: 1,
@@ -29,15 +31,15 @@ const byClock = defineMachine({
   queries,
 });
 
-/** A bug: a replica restored from this snapshot has its queue in a different order. */
-const byNumber = defineMachine({
+/** A bug: this counter is not in the state, so it is neither replicated nor saved. */
+let lastTicket = 0;
+const sitByVariable = command(guest, (theatre: Theatre, { guest }, ctx) => take(theatre, guest, ++lastTicket, ctx.now));
+const byVariable = defineMachine({
   name: "seats",
   version: 1,
   init: empty,
-  commands: { sit, leave },
+  commands: { sit: sitByVariable, leave },
   queries,
-  snapshot,
-  restore,
 });
 
 function test(machine: typeof right): Promise<SimulationReport> {
@@ -65,13 +67,13 @@ function show(title: string, { text, failure }: SimulationReport): void {
 const clock = await test(byClock);
 show("A machine that reads the wall clock", clock);
 
-const order = await test(byNumber);
-show("A machine whose snapshot loses the order of the queue", order);
+const variable = await test(byVariable);
+show("A machine that keeps a counter outside its state", variable);
 
 const repaired = await test(right);
 show("The same machine without the bugs", repaired);
 
-const found = clock.failure?.rule === 10 && order.failure?.rule === 10;
+const found = clock.failure?.rule === 10 && variable.failure?.rule === 10;
 const [bugs, end] = [found ? "Both bugs were found" : "A bug was missed", repaired.ok ? "passed" : "failed"];
 console.log(`\n${bugs}; the correct machine ${end}.`);
 process.exitCode = found && repaired.ok ? 0 : 1;

@@ -1,5 +1,5 @@
 /**
- * A state that has tables among its fields. Each handler gets an object of its own, with the
+ * A state that has tables among its fields (docs/internals/tables.md). Each handler gets its own object, with the
  * tables and a copy of the other fields. What it does to that object counts only if it is committed.
  * @module
  */

@@ -93,6 +93,7 @@ const CLAIMS = {
     says`for every ${src("replica/net/intake")("SNAPSHOT_BYTES_PER_BYTE")} that`,
   ],
   "reference/limits": [
+    says`besides its tables | ${src("machine/table-state")("MAX_FIELD_BYTES")} together`,
     says`its reserve is used up, which is ${RESERVES.work} above`,
     says`their reserve is used up, which is ${RESERVES.lockRequests} above`,
     says`job goes on every ${src("rsm/primary/first-record-wait")("FIRST_RECORD_WAIT_MS")}.`,
