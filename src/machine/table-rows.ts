@@ -2,8 +2,8 @@
  * The storage behind a `Table`: encoded rows in the order of their keys, with their size and an undo log.
  * @module
  */
-import { Writer } from "../protocol/codec/bytes.ts";
-import { decodeValue, encodeShortLived, STATE_DEPTH } from "../protocol/codec/values.ts";
+import { Reader } from "../protocol/codec/bytes.ts";
+import { decodeValue, encodeShortLived, readValue, STATE_DEPTH } from "../protocol/codec/values.ts";
 import { assert } from "../protocol/errors.ts";
 import { measureLeaf } from "../protocol/machine-memory.ts";
 import { forkOf, VersionedMap } from "../util/versioned-map.ts";
@@ -24,7 +24,7 @@ const SHORT_ROW_BYTES = 48;
 const LONG_ROW_BYTES = 256;
 const ARRAY_BYTES = 72;
 
-const scratch: Writer = /* @__PURE__ */ new Writer(MAX_SHORT_ROW_BYTES);
+const scratch: Uint8Array = /* @__PURE__ */ new Uint8Array(MAX_SHORT_ROW_BYTES);
 
 /** Copies an encoded row. */
 export function pack(bytes: Uint8Array): Packed {
@@ -34,9 +34,8 @@ export function pack(bytes: Uint8Array): Packed {
 
 export function unpack(row: Packed): unknown {
   if (typeof row !== "string") return decodeValue(row, STATE_DEPTH);
-  scratch.reset();
-  scratch.latin1(row);
-  return decodeValue(scratch.peek(), STATE_DEPTH);
+  for (let at = 0; at < row.length; at++) scratch[at] = row.charCodeAt(at);
+  return readValue(new Reader(scratch, 0, row.length), STATE_DEPTH);
 }
 
 /** `clear` replaces the contents as a whole, which takes constant time to undo. */

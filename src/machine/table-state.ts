@@ -4,7 +4,7 @@
  * @module
  */
 import { badMessage, Reader, Writer } from "../protocol/codec/bytes.ts";
-import { decodeValue, encodeValue, readValue, STATE_DEPTH, writeValue } from "../protocol/codec/values.ts";
+import { decodeValue, encodeShortLived, readValue, STATE_DEPTH, writeValue } from "../protocol/codec/values.ts";
 import type { StateRestoration } from "./definition.ts";
 import { rowsOf, Table } from "./table.ts";
 import { type Key, pack, type Rows } from "./table-rows.ts";
@@ -78,7 +78,7 @@ export class TableState {
       tables.push({ name, table: fields[name] as TableField["table"], rows });
       fields[name] = null;
     }
-    const encoded = encodeValue(fields, STATE_DEPTH);
+    const encoded = encodeShortLived(fields, STATE_DEPTH);
     if (encoded.length > MAX_FIELD_BYTES)
       throw new RangeError(
         `the state's fields besides its tables take ${encoded.length} bytes, but at most ${MAX_FIELD_BYTES} are allowed; keep data that grows in a Table`,

@@ -153,8 +153,8 @@ export function writeValue(writer: Writer, value: unknown, levels: number = MAX_
 }
 
 /** Reads one value out of a larger message. */
-export function readValue(reader: Reader): unknown {
-  return readAny(reader, MAX_DEPTH);
+export function readValue(reader: Reader, levels: number = MAX_DEPTH): unknown {
+  return readAny(reader, levels);
 }
 
 class Encoder {
