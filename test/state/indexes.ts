@@ -16,6 +16,8 @@ const LOCAL: Record<string, string[]> = {
 /** By class: the content, where the layout depends on the order of writes. `row` reads the record of a handle. */
 const CONTENTS: Record<string, (value: Loose, row: (handle: number) => unknown) => unknown> = {
   VersionedMap: (map) => [map.size, ...map],
+  EntryMap: (map) => [map.bytes, map.valueBytes, map.size, ...map],
+  SideTable: (map) => [map.bytes, map.size, ...map],
   SortedNames: (names) => [...names],
   WaitQueue: (queue) => [queue.$count, ...queue],
   // `newest` is only an upper bound.
