@@ -1,6 +1,6 @@
 // Bundles the built-in machines of a checkout, with their private fields made readable: `#name` becomes `$name`.
 import { copyFileSync, readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
@@ -24,6 +24,9 @@ const ENTRY = `
   export { MachineError } from "./src/protocol/errors.ts";
 `;
 
+/** Releases have these files of the jobs machine in different folders. */
+const MOVED = { "starting.ts": "nextJob, roomOf", "journal.ts": "Journal", "rows.ts": "keyOf" };
+
 /** The result has a second build as `small`, with the small limits. `edit` may change the text of each source file. */
 export async function buildOf(folder = root, edit = (text: string) => text) {
   const outfile = join(bundleFolder(), "machines.mjs");
@@ -39,13 +42,14 @@ export async function buildOf(folder = root, edit = (text: string) => text) {
       })
       .replace(/^const commitSchema\b/m, "export $&"),
   });
-  // Releases differ in where this file is.
-  const starting = readdirSync(join(folder, "src/jobs"), { recursive: true }).find((file) =>
-    /\bstarting\.ts$/.test(file),
+  const files = readdirSync(join(folder, "src/jobs/machine"), { recursive: true }) as string[];
+  const moved = Object.entries(MOVED).map(
+    ([name, members]) =>
+      `export { ${members} } from "./src/jobs/machine/${files.find((file) => basename(file) === name)}";`,
   );
   await build({
     ...FOR_NODE,
-    stdin: { contents: `${ENTRY} export { nextJob, roomOf } from "./src/jobs/${starting}";`, resolveDir: folder },
+    stdin: { contents: ENTRY + moved.join("\n"), resolveDir: folder },
     outfile,
     sourcemap: true,
     banner: { js: LIMIT_FUNCTION },

@@ -1,7 +1,7 @@
 // Checks the law on one run.
 import type { Loose } from "../jobs/support.ts";
 import { checkEmptying } from "./emptying.ts";
-import { Law, type Options, ReleasedFault } from "./law.ts";
+import { Law, type Options } from "./law.ts";
 import { describe } from "./replica.ts";
 import { generate } from "./runs.ts";
 import { buildFor } from "./small-limits.ts";
@@ -11,7 +11,7 @@ export const QUICK_RUNS = 48;
 
 export interface Verdict {
   entries: number;
-  /** The name of the released fault that ended the run. */
+  /** The name of the released fault that the run met. */
   exempted?: string;
   /** With the line that replays it. */
   violation?: string;
@@ -22,17 +22,19 @@ export function check(builds: Loose, seed: number, options: Options = {}): Verdi
   const law = new Law(build, seed, options);
   try {
     const g = generate(build, seed, law.execute);
-    law.checkRestore();
-    checkEmptying(g, law.replica);
-    law.checkRestore();
-    return { entries: g.seqno };
+    if (!law.isExempt) {
+      law.checkRestore();
+      checkEmptying(g, law.replica);
+      law.checkRestore();
+    }
+    return { entries: g.seqno, exempted: law.fault?.name };
   } catch (error) {
     const entries = law.last!.seqno;
-    if (error instanceof ReleasedFault) return { entries, exempted: error.message };
     const lines = [
       error.message,
       `after ${describe(law.last!)}`,
       `in ${law.replica.machine.versions.map(({ name, version }) => `${name} ${version}`).join(", ")}`,
+      ...(law.fault ? [`since a released fault: ${law.fault.name}`] : []),
       ...(error.cause ?? error).stack.match(/^ +at .*/gm).filter((line) => !line.includes("/test/state/")),
       `replay: npm run state -- --seed ${seed} --trace --eager`,
     ];

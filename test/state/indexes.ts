@@ -9,15 +9,16 @@ const LOCAL: Record<string, string[]> = {
   Store: ["history", "pins"],
   // Metrics of this process. The revision is in the snapshot from version 2 on.
   LockTable: ["waits", "holds", "revision"],
-  // A cache, which is compared as the deadline after each entry.
-  Tables: ["$deadline"],
+  // A cache, which is compared as the deadline after each entry; and the mark that asks the migration for a rebuild.
+  Tables: ["$deadline", "hasCorruptIndexes"],
+  // A lower bound that only shortens a search.
+  JobQueue: ["$payloadsFrom"],
 };
 
 /** By class: the content, where the layout depends on the order of writes. `row` reads the record of a handle. */
 const CONTENTS: Record<string, (value: Loose, row: (handle: number) => unknown) => unknown> = {
   VersionedMap: (map) => [map.size, ...map],
-  EntryMap: (map) => [map.bytes, map.valueBytes, map.size, ...map],
-  SideTable: (map) => [map.bytes, map.size, ...map],
+  SideTable: (table) => [table.size, table.bytes, ...table],
   SortedNames: (names) => [...names],
   WaitQueue: (queue) => [queue.$count, ...queue],
   // `newest` is only an upper bound.

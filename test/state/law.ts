@@ -6,10 +6,10 @@ import { Random } from "../../src/simulator/world/random.ts";
 import type { Loose } from "../jobs/support.ts";
 import { contentOf } from "./indexes.ts";
 import type { Inputs } from "./inputs.ts";
-import { releasedFaultIn } from "./released-faults.ts";
-import { describe, drained, type Entry, JOBS, Replica, SYSTEM, same, shown } from "./replica.ts";
-import { versionsOf } from "./runs.ts";
+import { type Fault, releasedFaultIn } from "./released-faults.ts";
+import { describe, drained, type Entry, Replica, SYSTEM, same, shown } from "./replica.ts";
 import { callKey } from "./schemas.ts";
+import { checkJobs, checkWaking } from "./stranded-jobs.ts";
 
 export interface Options {
   inputs?: Inputs;
@@ -21,9 +21,6 @@ export interface Options {
   isEager?: boolean;
 }
 
-/** Ends a run, since the law does not hold from there on. The message is the fault's name. */
-export class ReleasedFault extends Error {}
-
 /** These queries read the history, which a restored replica says that it lacks. */
 const LOCAL_QUERIES = ["changes", "scan"];
 
@@ -32,6 +29,8 @@ export class Law {
   /** The chance of a restore after an entry. */
   readonly #restoreChance: number;
   last: Entry | undefined;
+  /** The released fault that the run has met. */
+  fault: Fault | undefined;
   #twin: Replica;
   /** A snapshot that was begun at the last restore and is read at the next, and the bytes that it must have. */
   #slow: [Iterator<Uint8Array>, Uint8Array[]] | undefined;
@@ -52,6 +51,7 @@ export class Law {
     const call = entry.body && tryDecodeCall(entry.body);
     this.last = entry;
     if (isTraced) console.log(describe(entry));
+    if (this.isExempt) return this.#executeAlone(entry);
     if (entry.kind === "restart") this.checkRestore();
     if (call && this.#random.chance(0.2))
       same(admissionOf(replica, entry), admissionOf(this.#twin, entry), () => "the admission on a restored replica");
@@ -62,8 +62,8 @@ export class Law {
     if (reply?.type === "ok" && call.name !== "gateway") replica.thrown.push(...thrownByHints);
     if (isTraced && call) console.log(`  ${shown(outcome.reply)}`);
 
-    const fault = isStrict ? undefined : releasedFaultIn(replica, call?.name ?? entry.kind);
-    if (fault !== undefined) this.#endAt(fault, entry);
+    if (!isStrict) this.fault = releasedFaultIn(replica, call?.name ?? entry.kind) ?? this.fault;
+    if (this.isExempt) return outcome;
     checkNothingThrown(replica);
     if (call) this.#checkReply(entry, call, reply);
     const restored = this.#twin.execute(entry);
@@ -77,6 +77,18 @@ export class Law {
     return outcome;
   };
 
+  get isExempt(): boolean {
+    return this.fault !== undefined && this.replica.router.find(this.fault.machine).version <= this.fault.lastVersion;
+  }
+
+  /** Lets the damage of a released fault spread. The law holds again from the migration that ends the fault. */
+  #executeAlone(entry: Entry) {
+    const outcome = this.replica.execute(entry);
+    if (entry.kind === "upgrade") checkNothingThrown(this.replica);
+    if (!this.isExempt) this.#restoreTwin(this.replica.snapshot());
+    return outcome;
+  }
+
   checkRestore(): void {
     const chunks = this.replica.snapshot();
     same(chunks, this.#twin.snapshot(), () => "the snapshot of a restored replica");
@@ -89,6 +101,8 @@ export class Law {
     this.#twin.restore(chunks);
     this.#compare("the state, with its indexes,", contentOf);
     this.#compare("the report", (one) => reportOf(one, this.last!));
+    // A released fault may have deleted rows, which no migration brings back.
+    if (this.fault === undefined) checkJobs(this.#twin);
   }
 
   #compare(what: string, read: (replica: Replica) => unknown): void {
@@ -111,17 +125,6 @@ export class Law {
       const text = errorOf?.(new build.MachineError(reply.code, reply.data))?.message;
       if (/undefined|NaN/.test(text ?? "")) throw new Error(`the refusal lacks a detail: ${text}`);
     }
-  }
-
-  /** The migration to a version without the fault must mend the indexes. */
-  #endAt({ name, machine, lastVersion }: Loose, entry: Entry): never {
-    const newest = versionsOf(this.replica.build);
-    if (newest[machine] > lastVersion) {
-      const versions = Object.entries(newest).map(([name, version]) => ({ name, version }));
-      this.replica.execute((this.last = { ...entry, kind: "upgrade", body: undefined, versions }));
-      this.#restoreTwin(this.replica.snapshot());
-    }
-    throw new ReleasedFault(name);
   }
 }
 
@@ -161,18 +164,4 @@ function reportOf({ machine }: Replica, { now, calendarOffset, session, seqno }:
     backlog: machine.memory.backlogOf("q"),
     problem: machine.problem(),
   };
-}
-
-/** While an idle worker could take a job, a worker of its queue is woken or a tick is due. */
-function checkWaking({ router, build, machine }: Replica, { now, calendarOffset = 0 }: Entry): void {
-  if (machine.nextDeadline(calendarOffset) <= now) return;
-  const { state } = router.find(JOBS);
-  for (const [name, queue] of state.queues) {
-    const { idle, woken } = queue.workers;
-    if (idle.size === 0 || woken.size > 0 || build.roomOf(queue, now + calendarOffset) <= 0) continue;
-    // A full state limits the running jobs of all queues together. When one ends, only its own queue is woken.
-    if (state.shortage?.freeBytes <= state.shortage?.reserveBytes / 4 && queue.ready.held > 0) continue;
-    if ([...idle].some(([, worker]) => build.nextJob(state, queue, worker)))
-      throw new Error(`no worker is woken for the jobs of queue ${shown(name)}`);
-  }
 }

@@ -3,7 +3,7 @@
 import type { Loose } from "../jobs/support.ts";
 import { JOBS, type Replica } from "./replica.ts";
 
-interface Fault {
+export interface Fault {
   name: string;
   machine: string;
   lastVersion: number;

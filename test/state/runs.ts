@@ -71,7 +71,11 @@ function stress(g: Generator, build: Loose, groups: Actions[string][][]): void {
   };
   const newest = versionsOf(build);
   const later = (versions, name) => g.pick(newest[name], ...versions.filter((one) => one > g.versions[name]));
-  setVersions(g, "begin", g.chance(0.6) ? newest : versionsOf(build, (versions) => g.pick(...versions)));
+  setVersions(
+    g,
+    "begin",
+    g.chance(0.6) ? newest : versionsOf(build, (versions) => g.pick(...versions, ...versions.slice(-2, -1))),
+  );
   // The cluster has not agreed on the date yet.
   if (g.chance(0.1)) act(5);
   g.calendarOffset = FIRST_DATE;

@@ -1,0 +1,45 @@
+// Replicas can agree on a state in which a job waits for something that will never happen. These checks find such states.
+import { type Entry, JOBS, type Replica, shown } from "./replica.ts";
+
+/** While an idle worker could take a job, a worker of its queue is woken or a tick is due. */
+export function checkWaking({ router, build, machine }: Replica, { now, calendarOffset = 0 }: Entry): void {
+  if (machine.nextDeadline(calendarOffset) <= now) return;
+  const { state } = router.find(JOBS);
+  for (const [name, queue] of state.queues) {
+    const { idle, woken } = queue.workers;
+    if (idle.size === 0 || woken.size > 0 || build.roomOf(queue, now + calendarOffset) <= 0) continue;
+    // A full state limits the running jobs of all queues together. When one ends, only its own queue is woken.
+    if (state.shortage?.freeBytes <= state.shortage?.reserveBytes / 4 && queue.ready.held > 0) continue;
+    if ([...idle].some(([, worker]) => build.nextJob(state, queue, worker)))
+      throw new Error(`no worker is woken for the jobs of queue ${shown(name)}`);
+  }
+}
+
+/** Reads every job, so it runs only on a replica that was just restored. */
+export function checkJobs({ router, build }: Replica): void {
+  const { state } = router.find(JOBS);
+  for (const [, queue] of state.queues)
+    for (const job of queue.ids) {
+      const reason = strandingOf(job, queue, state, build);
+      if (reason !== undefined) throw new Error(`a job ${reason}\n${shown(job)}`);
+    }
+}
+
+const isOver = ({ state, holder }) => ["done", "failed", "cancelled"].includes(state) && holder === undefined;
+
+function strandingOf(job, queue, state, { Journal, keyOf }): string | undefined {
+  if (isOver(job)) return undefined;
+  if (job.state === "running" && job.holder === undefined) return "runs without an attempt";
+  if (job.holder && !state.workers.has(job.holder.worker)) return "is held by a worker that is gone";
+  const isFirst = (queue.firstOfKey(keyOf(job)) ?? job).id === job.id;
+  if (isFirst === (job.state === "blocked")) return isFirst ? "is blocked by no job" : "has overtaken one of its key";
+  if (job.data === undefined) return "is unfinished and has no data";
+  const children = new Journal(state, job).openChildren();
+  if (children.length !== (job.extras.waits?.children ?? 0)) return "miscounts its open children";
+  if (state.hasDeferredWork) return undefined;
+  for (const { queue, id } of children) {
+    const child = state.job(queue, id);
+    if (child?.extras.parent?.id !== job.id || isOver(child)) return "waits for a child that has ended";
+  }
+  return undefined;
+}
