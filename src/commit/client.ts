@@ -46,7 +46,13 @@ export async function commit(
     } else {
       // The jobs must not overtake earlier adds. The input is copied, because the caller may change it while the commit waits.
       const body = encodeCall(SYSTEM_MACHINE, COMMIT_CALL, input).slice();
-      committed = (await calls.call(options, (left) => send(decodeCall(body).input, left), body.length)) as Committed;
+      const queues = added.map(({ queue }) => queue);
+      committed = (await calls.call(
+        options,
+        (left) => send(decodeCall(body).input, left),
+        body.length,
+        queues,
+      )) as Committed;
     }
   } catch (error) {
     if (error instanceof MachineError) throw errorOf(error);

@@ -37,6 +37,32 @@ for (const machine of [viewstampJobs, jobsVersion(1)])
     assert.equal(ran, range(29));
   });
 
+story(
+  "no later call about its queue overtakes `addMany`, and those about other queues do not wait for it",
+  async () => {
+    await using world = await start();
+    const jobs = await world.connect();
+    // The first list also has to open the session.
+    for (const length of [2, 2, 2500]) {
+      const list = () =>
+        jobs.addMany(
+          "q",
+          range(length).map((data) => ({ data })),
+        );
+      const calls = [list(), jobs.add("q", 0), list(), jobs.add("q", 0), jobs.add("other", 0)];
+      const late = [jobs.add("q", 0, { id: "late" }), jobs.cancel("q", "late"), jobs.remove("q", "late")];
+      const entries = (await Promise.all(calls)).flat().map(entryOf);
+      const other = entries.pop();
+      assert.ok(
+        entries.every((entry, index) => entry >= (entries[index - 1] ?? 0)),
+        `lists of ${length}`,
+      );
+      if (length > 2) assert.ok(other < entries[length - 1]);
+      assert.equal(await Promise.all(late), [{ id: "late", added: true }, true, true]);
+    }
+  },
+);
+
 story("version 1 refuses the new features with WrongMachine", async () => {
   await using world = await start({ machine: jobsVersion(1) });
   const jobs = await world.connect();

@@ -26,12 +26,12 @@ export async function addMany(
   options: CallOptions,
 ): Promise<Added[]> {
   checkOption(Array.isArray(items), "jobs", "an array of { data, …options }", items);
-  const { client } = connection;
+  const { client, closed } = connection;
   const additions = Array.from(items, (item, index) => checked(queue, item, index));
   const added: Added[] = [];
-  try {
+  const sendParts = async (first: CallOptions): Promise<void> => {
     // The session tells how large a command may be.
-    if (client.session === undefined) await client.openSession(options);
+    if (client.session === undefined) await client.openSession(first);
     while (added.length < additions.length) {
       const jobs: Addition["job"][] = [];
       let bytes = 0;
@@ -41,8 +41,17 @@ export async function addMany(
         jobs.push(next.job);
         bytes += next.bytes;
       }
-      added.push(...(await calls.call(options, (left) => client.addMany({ queue, jobs }, left), bytes)));
+      closed.throwIfAborted();
+      added.push(...(await client.addMany({ queue, jobs }, added.length === 0 ? first : options)));
     }
+  };
+  const total = additions.reduce((sum, { bytes }) => sum + bytes, 0);
+  const isOneCall = (): boolean => client.session !== undefined && fitsInBatch(connection, additions.length, total);
+  try {
+    const send = (left: CallOptions): Promise<void> =>
+      isOneCall() ? sendParts(left) : calls.reserving(queue, () => sendParts(left));
+    // A list of any length may wait, so it counts as its first part.
+    await calls.call(options, send, Math.min(total, connection.batchBytes), [queue]);
     return added;
   } catch (error) {
     throw extended(error, `after ${added.length} of ${additions.length} jobs`, { added });

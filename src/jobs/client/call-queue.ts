@@ -22,6 +22,8 @@ interface Call {
   readonly request: AddRequest | ((options: never) => Promise<unknown>);
   readonly options: CallOptions;
   readonly bytes: number;
+  /** The queues that it concerns. */
+  readonly queues: readonly unknown[];
   readonly madeAt: number;
   readonly inTrace: TracedWork["within"] | undefined;
   readonly resolve: (value: never) => void;
@@ -48,6 +50,9 @@ export class CallQueue {
   #waiting: Set<Call> = new Set();
   /** The adds of this iteration. Most are sent at its end, and never need a timer here. */
   readonly #gathered: Call[] = [];
+  /** The queues to which a list is being added in parts, and the later calls about them, in order. */
+  readonly #reserved: Set<unknown> = new Set();
+  readonly #parked: Set<Call> = new Set();
   #waitingBytes = 0;
   #inFlight = 0;
   /** A call is under way that may have to be sent again in another form, and later calls must not overtake it. */
@@ -66,30 +71,49 @@ export class CallQueue {
     options: Options | undefined,
     send: (options: Options) => Promise<Result>,
     bytes = 0,
+    queues: readonly unknown[] = [],
   ): Promise<Result> {
-    return this.#enqueue(send, options === undefined ? {} : options, bytes);
+    return this.#enqueue(send, options === undefined ? {} : options, bytes, queues);
+  }
+
+  /** For a `send` that makes several calls: later calls about this queue wait until it has ended, and the others go on. */
+  async reserving(queue: string, send: () => Promise<void>): Promise<void> {
+    this.#reserved.add(queue);
+    try {
+      await send();
+    } finally {
+      this.#reserved.delete(queue);
+      this.#waiting = new Set([...this.#parked, ...this.#waiting]);
+      this.#parked.clear();
+    }
   }
 
   /** The job must be valid, or it would fail the adds that it is merged with. */
   add(queue: string, { job, bytes }: Addition, options: CallOptions): Promise<Added> {
     // A traced add has a span of its own, under that of its caller.
     const canMerge = options.signal === undefined && options.timeoutMs === undefined && job.trace === undefined;
-    return this.#enqueue({ queue, job, canMerge }, options, bytes);
+    return this.#enqueue({ queue, job, canMerge }, options, bytes, [queue]);
   }
 
   flush(): void {
     while (this.#waiting.size > 0 && !this.#isHeld && this.#inFlight < this.#maxInFlight) {
       const isOld = !this.#connection.version.isWorthTrying(2);
       const calls = this.#takeNext(isOld);
+      if (calls.length === 0) return;
       void (calls[0]?.inTrace?.(() => this.#send(calls, isOld)) ?? this.#send(calls, isOld));
     }
   }
 
   rejectWaiting(error: unknown): void {
-    for (const call of this.#waiting) this.#remove(call).reject(error);
+    for (const call of [...this.#parked, ...this.#waiting]) this.#remove(call).reject(error);
   }
 
-  #enqueue<Result>(request: Call["request"], options: CallOptions, bytes: number): Promise<Result> {
+  #enqueue<Result>(
+    request: Call["request"],
+    options: CallOptions,
+    bytes: number,
+    queues: Call["queues"],
+  ): Promise<Result> {
     return new Promise((resolve, reject) => {
       const { timers, closed } = this.#connection;
       const canMerge = typeof request !== "function" && request.canMerge;
@@ -98,7 +122,7 @@ export class CallQueue {
       closed.throwIfAborted();
       if (this.#isFull) this.flush();
       if (this.#isFull) {
-        const message = `${this.#waiting.size} calls with ${this.#waitingBytes} bytes wait to be sent; await some, or use addMany`;
+        const message = `${this.#waiting.size + this.#parked.size} calls with ${this.#waitingBytes} bytes wait to be sent; await some, or use addMany`;
         throw new ViewstampError("Overloaded", message);
       }
       const inTrace = tracing.tracer?.capture();
@@ -106,6 +130,7 @@ export class CallQueue {
         request,
         options,
         bytes,
+        queues,
         inTrace,
         madeAt: timers.now(),
         resolve,
@@ -125,7 +150,7 @@ export class CallQueue {
   }
 
   get #isFull(): boolean {
-    return this.#waiting.size >= MAX_WAITING_CALLS || this.#waitingBytes >= MAX_WAITING_BYTES;
+    return this.#waiting.size + this.#parked.size >= MAX_WAITING_CALLS || this.#waitingBytes >= MAX_WAITING_BYTES;
   }
 
   #flushSoon(): void {
@@ -143,6 +168,11 @@ export class CallQueue {
     const calls: Call[] = [];
     let bytes = 0;
     for (const call of this.#waiting) {
+      if (call.queues.some((queue) => this.#reserved.has(queue))) {
+        this.#waiting.delete(call);
+        this.#parked.add(call);
+        continue;
+      }
       bytes += call.bytes;
       const first = calls[0];
       if (first && (isOld || !areMergeable(first, call) || !fitsInBatch(this.#connection, calls.length + 1, bytes)))
@@ -207,6 +237,7 @@ export class CallQueue {
 
   #remove(call: Call): Call {
     this.#waiting.delete(call);
+    this.#parked.delete(call);
     this.#waitingBytes -= call.bytes;
     call.unwatch?.();
     return call;
@@ -214,7 +245,7 @@ export class CallQueue {
 
   /** Lets the signal and the time limit of a call end it, if it is still waiting. */
   #watch(call: Call): void {
-    if (!this.#waiting.has(call)) return;
+    if (!this.#waiting.has(call) && !this.#parked.has(call)) return;
     call.unwatch?.();
     const { signal } = call.options;
     const leftMs = this.#timeLeft(call);

@@ -178,7 +178,9 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     options?: CallOptions,
   ): Promise<boolean> {
     const { bytes, ...message } = capture(value, "the message", MAX_MESSAGE_BYTES);
-    return this.#calls.call(options, (left) => this.#client.send({ queue, id, name, ...message }, left), bytes);
+    return this.#calls.call(options, (left) => this.#client.send({ queue, id, name, ...message }, left), bytes, [
+      queue,
+    ]);
   }
 
   /**
@@ -445,7 +447,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   ): Promise<Output> {
     // A local read must work without a primary, when the other calls wait.
     if (options?.consistency === "local") return send(input, options);
-    return this.#calls.call(options, (left) => send(input, left));
+    return this.#calls.call(options, (left) => send(input, left), 0, [Object(input).queue]);
   }
 
   /** Jobs may enter the state as fast as they leave it, so this stops at the number that it found. */

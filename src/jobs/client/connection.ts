@@ -23,7 +23,12 @@ export interface Finishing {
 /** What a commit needs of `CallQueue`. */
 export interface OrderedCalls {
   flush(): void;
-  call(options: CallOptions, send: (options: CallOptions) => Promise<unknown>, bytes: number): Promise<unknown>;
+  call(
+    options: CallOptions,
+    send: (options: CallOptions) => Promise<unknown>,
+    bytes: number,
+    queues: readonly string[],
+  ): Promise<unknown>;
 }
 
 /** Commits build on jobs, so the client is given this function and does not import it. */

@@ -106,7 +106,7 @@ export class Results {
     let answers: readonly FollowAnswer[] = [];
     try {
       const input = { queue, ids, maxBytes: batchBytes };
-      answers = await this.#calls.call({ timeoutMs: Infinity }, (options) => client.follow(input, options));
+      answers = await this.#calls.call({ timeoutMs: Infinity }, (options) => client.follow(input, options), 0, [queue]);
       awaited.retries = 0;
     } catch (error) {
       if (isWorthRetry(error)) await backOff(this.#connection, awaited.retries++, closed);
