@@ -104,7 +104,7 @@ function stateProblem({ snapshots, readiness, results, state }: Components, rece
   if (snapshots.policy.failure !== "")
     return `it cannot take a snapshot, so its log keeps growing on disk and in memory: ${snapshots.policy.failure}`;
   if (receiver.failure !== "") return `it cannot restore the snapshot that the primary sent: ${receiver.failure}`;
-  if (results.divergence?.repaired === false) return divergedText(results.divergence);
+  if (results.divergence?.repaired === false) return divergedText(results.divergence, state.versions);
   if (receiver.transfersStarted >= MANY_TRANSFERS)
     return `it has started ${receiver.transfersStarted} snapshot transfers without catching up: writes arrive faster than it can load them, or its connections keep breaking`;
   return readiness.hasFailed

@@ -416,7 +416,7 @@ export class Leadership {
     }
     this.#withoutSuccessorSince ??= now;
     if (this.#deadlock !== "" || now - this.#withoutSuccessorSince < options.suspectMs) return;
-    this.#deadlock = noLeaderText(divergence, log.end);
+    this.#deadlock = noLeaderText(divergence, log.end, this.#node.state.versions);
     output.path("noMemberHasResults");
     output.happened({ event: "warning", text: this.#deadlock });
   }

@@ -149,6 +149,6 @@ export class ResultCheck {
     this.#divergence = { seqno: result.seqno, ...runtimes, repaired: false, count };
     if (isLive) output.path("divergedLive");
     else output.path("divergedInReplay");
-    output.happened({ event: "warning", text: divergedText(this.#divergence) });
+    output.happened({ event: "warning", text: divergedText(this.#divergence, this.#setup.state.versions) });
   }
 }

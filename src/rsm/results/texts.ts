@@ -2,25 +2,37 @@
  * The messages for operators about a diverged replica.
  * @module
  */
+
 import { REPLACE_THE_DATA } from "../../protocol/advice.ts";
+import type { MachineVersion } from "../../protocol/machine.ts";
 import type { Divergence } from "../../protocol/results.ts";
 
-function difference({ seqno, runtime, expectedRuntime }: Divergence): string {
+/** A replay cannot tell whether it has met this fault, because the snapshot that it began with shows no trace of it. */
+function knownFault(versions: readonly MachineVersion[]): string {
+  if (!versions.some(({ name, version }) => name === "viewstampJobs" && version === 3)) return "";
+  return ". If jobs had children in their parent's queue, the cause is probably a fault of viewstamp 0.5.0 instead";
+}
+
+function difference({ seqno, runtime, expectedRuntime }: Divergence, cause = ""): string {
   const served = expectedRuntime === "" ? "" : ` on ${expectedRuntime}`;
   return (
     `this replica, on ${runtime}, computes other results than the cluster served${served}, at or before log index ${seqno}. ` +
-    "A handler was changed without a new machine version, or its results depend on the runtime or on something outside its state"
+    "A handler was changed without a new machine version, or its results depend on the runtime or on something outside its state" +
+    cause
   );
 }
 
-export function divergedText(divergence: Divergence): string {
-  return `${difference(divergence)}. It answers nothing from its state until it has a snapshot from a replica with the served results`;
+export function divergedText(divergence: Divergence, versions: readonly MachineVersion[]): string {
+  return `${difference(divergence, knownFault(versions))}. It answers nothing from its state until it has a snapshot from a replica with the served results`;
 }
 
 /** `end` is the end of the primary's log, which no member's recorded result exceeds. */
-export function noLeaderText(divergence: Divergence, end: number): string {
+export function noLeaderText(divergence: Divergence, end: number, versions: readonly MachineVersion[]): string {
+  const fault = knownFault(versions);
+  const cause =
+    fault && `${fault}. No build can repeat those results, so copy the data directory and accept the new ones`;
   return (
-    `the cluster serves nothing, because no member that is up has the served results: ${difference(divergence)}. No data was changed. ` +
+    `the cluster serves nothing, because no member that is up has the served results: ${difference(divergence, cause)}. No data was changed. ` +
     "Start a node with the build and runtime that served them. To accept the new results instead, which changes what clients " +
     `were told, restart a member with --accept-results-through ${end} (the option acceptResultsThrough)`
   );
