@@ -145,7 +145,7 @@ function accessOf(input: CommitInput): CallAccess {
     ...queues.concat(outcome?.queue ?? []).map((queue) => need("viewstampJobs", "write", queue)),
   ];
   const grows = jobs.length > 0 || transactionGrows(input);
-  const access: CallAccess = { needs, grows, ...(outcome && { reserve: "work", finishesIn: outcome.queue }) };
+  const access: CallAccess = { needs, grows, ...(outcome && { reserve: "work", addsFrom: outcome.queue }) };
   return jobs.length === 0 ? access : { ...access, addsTo: queues, ...(keepsIds({ jobs }) && { keepsIds: true }) };
 }
 

@@ -33,6 +33,8 @@ function isBacklogFull(machines: Participants, queues: readonly string[], maxByt
 export class JobOutbox {
   /** Whether the step runs even at the quota. */
   passesQuota = false;
+  /** The fields of `CallAccess` that describe the step's jobs. */
+  readonly fed: { readonly addsTo: string[]; keepsIds: boolean } = { addsTo: [], keepsIds: false };
   readonly #machines: Participants;
   readonly #queues: readonly string[];
   readonly #jobs: Participant<"viewstampJobs"> | undefined;
@@ -69,6 +71,8 @@ export class JobOutbox {
     pending.add(operations.parse(decodeValue(encoded)));
     this.#added.push({ encoded, pending });
     this.#bytes += encoded.length;
+    if (!this.fed.addsTo.includes(queue)) this.fed.addsTo.push(queue);
+    this.fed.keepsIds ||= job["id"] !== undefined;
   }
 
   /** Inserts the jobs of a step that has succeeded. Returns the step's notices, and those that wake workers. */

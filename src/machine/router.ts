@@ -2,7 +2,7 @@
  * Routes each call to the machine that it names, and each tick and session end to all running machines.
  * @module
  */
-import type { CallAccess } from "../protocol/access.ts";
+import { ANY_QUEUE, type CallAccess } from "../protocol/access.ts";
 import { type Call, encodeReply } from "../protocol/calls.ts";
 import type { Applied, EntryContext, MachineVersion, Notice } from "../protocol/machine.ts";
 import { type Feature, hasFeature, versionOf } from "../protocol/machine-versions.ts";
@@ -69,7 +69,9 @@ export class Router implements Executor, Participants {
 
   access(kind: CallKind, call: Call | undefined): CallAccess {
     if (call === undefined) return { needs: ["admin"], grows: kind === "command" };
-    return accessOf(kind, call, this.#versionsFor(call));
+    const access = accessOf(kind, call, this.#versionsFor(call));
+    const fed = this.find(call.machine)?.queuesFedBy.get(call.name);
+    return fed === undefined ? access : { ...access, ...fed, addsFrom: ANY_QUEUE };
   }
 
   refusal(call: Call | undefined): string | undefined {

@@ -50,6 +50,8 @@ export class MachineRunner {
   readonly chain: readonly Parts[];
   /** The commands whose schema might return a promise, in any version. */
   readonly maybeAsynchronous: ReadonlySet<string>;
+  /** What each command added when it last added jobs. Only the primary's admission consults this, never execution. */
+  readonly queuesFedBy: Map<string, JobOutbox["fed"]> = new Map();
   /** The definition of the running version. */
   #parts: Parts;
   readonly #others: Participants;
@@ -110,6 +112,7 @@ export class MachineRunner {
     this.#tables?.begin();
     const reply = this.#run(call, name, input, step, context.viewstamp, outbox);
     const notices = outbox || this.#tables ? this.#endStep(isOkReply(reply), context, outbox) : step.end();
+    if (outbox?.fed.addsTo.length) this.queuesFedBy.set(name, outbox.fed);
     return this.#thrown === undefined ? { reply, notices } : { reply, notices, thrown: this.#thrown };
   }
 

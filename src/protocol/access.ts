@@ -28,8 +28,11 @@ export interface CallAccess {
   readonly reserve?: Reserve | undefined;
   /** The queues whose backlog the call lengthens. Such a call is refused before the quota is reached. */
   readonly addsTo?: readonly string[] | undefined;
-  /** The queue of the job that the call finishes. `addsTo` then has one item for each new job. */
-  readonly finishesIn?: string | undefined;
+  /**
+   * Set if a handler may need the call to finish its job. For a commit it is that job's queue, and `addsTo` has one item
+   * for each new job. For a command of a user's machine it is `ANY_QUEUE`.
+   */
+  readonly addsFrom?: string | undefined;
   /** Whether one of those jobs has a caller's id, which stays taken after the job has finished. */
   readonly keepsIds?: boolean | undefined;
   /**
@@ -41,6 +44,9 @@ export interface CallAccess {
 
 /** The names of each machine that a caller may read. */
 export type ReadScope = (machine: string) => readonly NamePattern[];
+
+/** No queue has this name. */
+export const ANY_QUEUE = "";
 
 export const EVERY_NAME: NamePattern = { name: "", isPrefix: true };
 

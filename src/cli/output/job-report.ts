@@ -22,6 +22,7 @@ export function jobReport(job: JobInfo, now: number): string[] {
     ["Key", job.key],
     ["Added", dateOf(job.addedAt)],
     [isFinished(state) ? "Ended" : state === "running" ? "Started" : "Due", at < MAX_DATE ? dateOf(at) : undefined],
+    ["Finished steps", job.finishedSteps?.toString()],
     ["Data", job.isDropped ? "(dropped to make room)" : previewOf(job.data, MAX_VALUE_LENGTH)],
     ["Progress", previewOf(job.progress, MAX_VALUE_LENGTH)],
     ["Result", previewOf(job.result, MAX_VALUE_LENGTH)],

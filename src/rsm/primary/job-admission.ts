@@ -17,16 +17,16 @@ export function roomForAddedJobs(
   access: CallAccess,
   claim: Claim | undefined,
 ): number | undefined {
-  const { addsTo = [], keepsIds, finishesIn } = access;
+  const { addsTo = [], keepsIds, addsFrom } = access;
   if (addsTo.length === 0) return undefined;
   const backlog = Math.max(...addsTo.map((queue) => memory.backlogOf(queue)));
   const reserve = (usage.quota * RESERVES.work) / usage.jobWeight;
   // A short queue takes any commit. So does a queue that one job enters from a longer one, which lets a cycle go on.
   const drains =
-    finishesIn !== undefined && (backlog < reserve || (addsTo.length === 1 && backlog <= memory.backlogOf(finishesIn)));
+    addsFrom !== undefined && (backlog < reserve || (addsTo.length === 1 && backlog <= memory.backlogOf(addsFrom)));
   // Ids outlast their jobs, so running more jobs would not free them.
   const fillsWithIds = keepsIds === true && areIdsLarger(usage) && usage.counted.idBytes > reserve;
   if ((drains || claim !== undefined) && !fillsWithIds) return undefined;
   // Clients may keep a queue full, so a commit has the room of an empty one.
-  return roomForJobs(usage, finishesIn === undefined ? backlog : 0, keepsIds);
+  return roomForJobs(usage, addsFrom === undefined ? backlog : 0, keepsIds);
 }

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { CallAccess } from "../../protocol/access.ts";
+import { ANY_QUEUE, type CallAccess } from "../../protocol/access.ts";
 import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { RESERVES } from "../../protocol/heap-shares.ts";
@@ -172,7 +172,9 @@ export class MemoryLimits {
     const isCounted = callee?.isCounted === true;
     const claim = access.invalid === undefined ? memory?.claimOf(request.body, live.session.id) : undefined;
     const jobRoom = memory && access.grows ? roomForAddedJobs(usage, memory, access, claim) : undefined;
-    const kind = jobRoom === undefined ? this.#kindOf(access, claim, usage, isCounted) : "jobs";
+    // A user's command changes its own machine too, so its growth is estimated as that of any write.
+    const kind =
+      jobRoom === undefined || access.addsFrom === ANY_QUEUE ? this.#kindOf(access, claim, usage, isCounted) : "jobs";
     this.#checked = kind;
     if (kind === undefined) return ifItFits;
     if (kind === "writes" && !isMeasured) return MEASURING;
