@@ -62,6 +62,8 @@ export class MachineRunner {
   /** The replicated time of the last call of `tick`. */
   #tickedAt = 0;
   #state: object;
+  /** The tables that `init` of the newest version returns. */
+  readonly #declaredTables: readonly string[];
   readonly #callees: ReadonlyMap<string, { isCounted: boolean }>;
   /** The exception of the last command or query, if it threw one. */
   #thrown: Exception | undefined;
@@ -81,6 +83,7 @@ export class MachineRunner {
     this.#maxReplyBytes = hooks.maxReplyBytes ?? DEFAULT_MAX_REPLY_BYTES;
     this.#step = new ReusableContext(machine.name, this.#maxReplyBytes);
     this.#state = emptyState(this.#parts);
+    this.#declaredTables = this.#tables?.names ?? [];
     this.#callees = new Map(commands.map(([name]) => [name, { isCounted: this.account !== undefined }]));
   }
 
@@ -189,6 +192,9 @@ export class MachineRunner {
   }
 
   get problem(): string | undefined {
+    const missing = this.#declaredTables.find((name) => !this.#tables?.names.includes(name));
+    if (missing !== undefined && this.#parts === this.chain.at(-1))
+      return `init of machine "${this.name}" has the table "${missing}", but the stored state does not; create the table in migrate of a new version`;
     if (this.#areTicksHeld())
       return `the ticks of machine "${this.name}" wait until its queues have room for more jobs; start more workers`;
     // Reading the deadline clears the reported problem of a tick that is no longer due. Only a primary reads it
@@ -217,7 +223,9 @@ export class MachineRunner {
           throw new TypeError("a gauge needs a name of letters, digits, _ and ., and finite figures from 0");
         return { name: `${this.name}.${name}`, value, ...(limit !== undefined && { limit }) };
       });
-    return this.#guard("gauges", undefined, named) ?? [];
+    const own = this.#guard("gauges", undefined, named) ?? [];
+    const fields = this.#tables?.gauge;
+    return fields === undefined ? own : [...own, { ...fields, name: `${this.name}.${fields.name}` }];
   }
 
   get countsDowntime(): boolean {

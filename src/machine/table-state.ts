@@ -5,7 +5,7 @@
  */
 import { badMessage, Reader, Writer } from "../protocol/codec/bytes.ts";
 import { decodeValue, encodeShortLived, readValue, STATE_DEPTH, writeValue } from "../protocol/codec/values.ts";
-import type { StateRestoration } from "./definition.ts";
+import type { Gauge, StateRestoration } from "./definition.ts";
 import { rowsOf, Table } from "./table.ts";
 import { type Key, pack, type Rows } from "./table-rows.ts";
 
@@ -48,6 +48,14 @@ export class TableState {
 
   get bytes(): number {
     return this.#tables.reduce((sum, { rows }) => sum + rows.bytes, this.#fields.length);
+  }
+
+  get names(): readonly string[] {
+    return this.#tables.map(({ name }) => name);
+  }
+
+  get gauge(): Gauge {
+    return { name: "field_bytes", value: this.#fields.length, limit: MAX_FIELD_BYTES };
   }
 
   /** The state for a handler. Its tables are read-only outside a transaction. */

@@ -57,6 +57,11 @@ export class Table<Key extends string | number | bigint | readonly (string | num
     Object.preventExtensions(this);
   }
 
+  /** Makes `instanceof` hold for a table of any copy of this package, such as that in the node's thread. */
+  static [Symbol.hasInstance](value: unknown): boolean {
+    return rowsOf(value) !== undefined;
+  }
+
   /** The number of rows. */
   get size(): number {
     return this.#rows.size;

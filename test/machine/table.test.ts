@@ -127,6 +127,21 @@ for (const fails of [false, true])
     assert.equal(new Host(third).restore(drain(before)).ask("m", "read"), [ROWS, 1]);
   });
 
+test("a table that was added without a migration is reported", () => {
+  for (const init of [() => ({ rows: new Map() }), () => ({ other: new Table() })]) {
+    const host = withState(() => ({ rows: new Table() }));
+    assert.is(host.machine.problem(), undefined);
+    host.restore(drain(withState(init).machine.snapshot()));
+    assert.match(host.machine.problem(), /the table "rows".*migrate/);
+  }
+  assert.is(new Host(second).restore(drain(new Host(plain).machine.snapshot())).machine.problem(), undefined);
+});
+
+test("a gauge shows how near the other fields are to their limit", () => {
+  const { machine } = withState(() => ({ rows: new Table(), text: "x".repeat(1000) }));
+  assert.equal(machine.gauges().at(-1), { name: "m.field_bytes", value: 1015, limit: 16_384 });
+});
+
 test("the bytes of a snapshot are pinned", () => {
   const host = withState(() => ({ n: 1, rows: new Table([["a", { b: 2 }]]) }));
   const hex = Array.from(drain(host.machine.snapshot())[1]!, (byte) => byte.toString(16).padStart(2, "0"));
