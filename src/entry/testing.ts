@@ -110,7 +110,13 @@ export async function openTest<
   const coreOn = (environment: TestClock): PromiseClient =>
     new PromiseClient({ ...called, environment }, timeoutMs, (observer) => engine.observedBy(observer));
   // The lock cache yields to the event loop by the clock, which stands still here.
-  const app = appOn(coreOn(clock), { machines, lockOptions: { cache: false }, node: undefined, defaultGraceMs: 0 });
+  const app = appOn(coreOn(clock), {
+    machines,
+    lockOptions: { cache: false },
+    jobOptions: { keyPrefix: `${real.randomId().slice(0, 8)}-` },
+    node: undefined,
+    defaultGraceMs: 0,
+  });
   app.jobs.result = resultWithWarning(app.jobs, real, clock);
   const driver = new Driver({
     real,

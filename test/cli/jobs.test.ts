@@ -38,6 +38,24 @@ test("adds, shows, cancels, retries and removes a job", async () => {
   saysOnly(await jobs("get", "mail", id), 5, /has no job/);
 });
 
+test("moves a job, shows its undoing, and ends that", async () => {
+  await using client = await connectJobs({ cluster: url });
+  const options = { undo: () => Promise.reject(new Error("503")), undoBackoffMs: 3_600_000 };
+  client.work("sagas", (job) => job.step("charge", () => 1, options).then(() => job.waitFor("go")), { onError() {} });
+  await client.add("sagas", 0, { id: "s", delayMs: 3_600_000 });
+  saysOnly(await jobs("reschedule", "sagas", "s"), 2, /either --at or --delay-ms/);
+  assert.is((await jobs("reschedule", "sagas", "s", "--delay-ms", "0")).code, 0);
+  await until("the job is suspended", async () => (await client.get("sagas", "s")).awaits);
+  await jobs("cancel", "sagas", "s");
+  await until("the undo fails", async () => (await client.get("sagas", "s")).timeline[0].undo);
+  const { out } = await jobs("show", "sagas", "s");
+  assert.match(out, /^State +delayed: undoing its steps$/m);
+  assert.match(out, /^charge +undo +retrying .*try 2; until .*503$/m);
+  saysOnly(await jobs("cancel", "sagas", "s"), 1, /--no-undo/);
+  assert.is((await jobs("cancel", "sagas", "s", "--no-undo")).code, 0);
+  assert.is((await jobs("retry", "sagas", "s", "--failed-steps")).code, 0);
+});
+
 test("shows a suspended job as a timeline, with its child and its unread messages", async () => {
   await using client = await connectJobs({ cluster: url });
   client.work("orders", async (job) => {

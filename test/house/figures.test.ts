@@ -97,6 +97,7 @@ const CLAIMS = {
     says`its reserve is used up, which is ${RESERVES.work} above`,
     says`their reserve is used up, which is ${RESERVES.lockRequests} above`,
     says`job goes on every ${src("rsm/primary/first-record-wait")("FIRST_RECORD_WAIT_MS")}.`,
+    says`two more with an undo | ${jobs("MAX_RECORDS")} |`,
     says`| the result of one step | ${jobs("MAX_STEP_RESULT_BYTES")} |`,
     says`| generations of children | ${jobs("MAX_GENERATIONS")} |`,
     says`| maxSessions | ${core.maxSessions} |`,
@@ -178,6 +179,7 @@ const CLAIMS = {
     says`a job has ${jobs("DEFAULT_ATTEMPTS")} attempts, and the first wait is ${jobs("DEFAULT_BACKOFF_MS")}.`,
     says`after sessionTtlMs (${clientDefault("sessionTtlMs")})`,
   ],
+  "guides/job-sagas": [says`is tried | ${jobs("DEFAULT_UNDO_ATTEMPTS")}, which`],
   "guides/job-order": [says`a worker runs ${src("jobs/client/client")("concurrency")} job at`],
   "guides/job-schedules": [says`interval of at least ${jobs("MIN_EVERY_MS")}.`],
   "guides/job-management": [

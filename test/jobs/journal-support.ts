@@ -13,13 +13,15 @@ export function rule(name: string, body: (world: Loose) => Promise<void>, option
   const check = async () => {
     await using app = await openTest({ now: 0, ...options });
     const errors: unknown[] = [];
+    const reports: unknown[] = [];
+    const onError = (error, job) => errors.push(error) && reports.push({ ...job, error });
     const run = async (handler, jobOptions = {}, ms = DAY - 1) => {
-      app.jobs.work("q", handler, { onError: (error) => errors.push(error) });
+      app.jobs.work("q", handler, { onError });
       await app.jobs.add("q", 0, { id: "j", ...jobOptions });
       await app.advance(ms);
       return app.jobs.get("q", "j");
     };
-    await body({ app, run, errors });
+    await body({ app, run, errors, reports });
   };
   test(name, () => within(12 * HANG_MS, name, check()));
 }

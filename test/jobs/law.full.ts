@@ -1,4 +1,4 @@
-// A longer run of the law, and the mutants of the journal.
+// A longer run of the law, and the mutants of the journal. An argument selects mutants by name.
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,8 +7,9 @@ import { build } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { patchedFiles, ROOT } from "../simulation/mutants/patch.ts";
-import { JOURNAL_MUTANTS } from "./law/mutants.ts";
+import { JOURNAL_MUTANTS, UNDO_MUTANTS } from "./law/mutants.ts";
 
+const MUTANTS = [...JOURNAL_MUTANTS, ...UNDO_MUTANTS].filter(({ name }) => name.match(process.argv[2] ?? ""));
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-law-"));
 symlinkSync(join(ROOT, "node_modules"), join(folder, "node_modules"), "junction");
 test.after(() => rmSync(folder, { recursive: true }));
@@ -18,7 +19,7 @@ async function outputOf(suite: string, patches, title = "") {
   const outfile = join(folder, "suite.mjs");
   const load = ({ path }) => (texts.has(path) ? { contents: texts.get(path), loader: "ts" } : undefined);
   await build({
-    entryPoints: [join(ROOT, `test/jobs/${suite}.test.ts`)],
+    entryPoints: [join(ROOT, `test/jobs/${suite === "sagas" ? "law" : suite}.test.ts`)],
     outfile,
     bundle: true,
     platform: "node",
@@ -28,16 +29,17 @@ async function outputOf(suite: string, patches, title = "") {
     logLevel: "error",
     plugins: [{ name: "patches", setup: (bundler) => bundler.onLoad({ filter: /jobs/ }, load as never) }],
   });
-  const args = suite === "law" ? ["--handlers=1000", "--exhaustive-every=20"] : [];
+  const law = { law: "replay", sagas: "undo" }[suite];
+  const args = law ? [`--law=${law}`, "--handlers=1000", "--exhaustive-every=20"] : [];
   const env = { ...process.env, NO_COLOR: "1", VIEWSTAMP_RULE: title };
   return spawnSync(process.execPath, [outfile, ...args], { env, encoding: "utf8" }).stdout;
 }
 
-for (const { name, suite, patches, title } of JOURNAL_MUTANTS)
+for (const { name, suite, patches, title } of MUTANTS)
   test(`a test fails if ${name}`, async () => assert.match(await outputOf(suite, patches, title), "FAIL"));
 
 test("the real code passes the same tests", async () => {
-  for (const suite of ["law", "journal", "children"]) {
+  for (const suite of new Set(MUTANTS.map(({ suite }) => suite))) {
     const output = await outputOf(suite, []);
     assert.match(output, /Total: +(\d+)\s+Passed: +\1\s/, output);
   }

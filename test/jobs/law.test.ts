@@ -1,14 +1,19 @@
 // Generated handlers against a plain reference. A longer run: --handlers 20000. One seed: --seed N --handlers 1.
+// One law: --law replay or --law undo.
+
 import { parseArgs } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { checkLaw } from "./law/check.ts";
+import { checkSagas } from "./law/sagas.ts";
 
 const text = { type: "string" } as const;
-const { values } = parseArgs({ options: { seed: text, handlers: text, "exhaustive-every": text } });
+const { values } = parseArgs({ options: { seed: text, handlers: text, law: text, "exhaustive-every": text } });
 const { seed = 1, handlers = 40, "exhaustive-every": every = values.handlers === undefined ? 10 : 1 } = values;
 
-test("sleeps, waits and crashes are invisible to a handler whose effects are in steps", async () => {
+const law = (name: string, title: string, check) => (values.law ?? name) === name && test(title, check);
+
+law("replay", "sleeps, waits and crashes are invisible to a handler whose effects are in steps", async () => {
   const { runs, violations } = await checkLaw({
     firstSeed: +seed,
     handlers: +handlers,
@@ -17,6 +22,16 @@ test("sleeps, waits and crashes are invisible to a handler whose effects are in 
   });
   assert.is(violations.length, 0, violations[0]);
   console.log(`${handlers} handlers agree with the reference in ${runs} runs`);
+});
+
+law("undo", "a job ends done with nothing undone, or with each recorded step undone, newest first", async () => {
+  const { runs, undos, violation } = await checkSagas({
+    firstSeed: +seed,
+    handlers: +handlers,
+    exhaustiveEvery: +every,
+  });
+  assert.ok(violation === undefined, violation);
+  console.log(`${handlers} sagas keep the law in ${runs} runs, with ${undos} tries of undos`);
 });
 
 test.run();

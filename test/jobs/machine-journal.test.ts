@@ -1,6 +1,8 @@
 // The `journal` command, on the machine alone.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { historyNameOf } from "../../src/jobs/machine/journal/notes.ts";
 import { SCHEMAS } from "../../src/jobs/machine/schemas.ts";
 import { parseInFull, parseInput } from "../../src/machine/input.ts";
 import { done, Replica } from "./support.ts";
@@ -55,7 +57,7 @@ test("a restored replica forgets the same failure, and ends the same waits in th
     const { records } = one.work("1.1", 1, [], NEW).jobs[0].journal;
     assert.equal(
       records.map(({ name, state }) => `${name} ${state}`),
-      ["z open", "c open", "c done", "z done"],
+      ["z open", "c open", "c done", `${historyNameOf("s")} done`, "z done"],
     );
     return one.snapshot();
   });

@@ -5,13 +5,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { isTransient } from "../../src/client/retry.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { buildRelease } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
 import { until } from "../harness/until.ts";
 import { getRuntime, root } from "../runtimes.ts";
-import { CURRENT_CLI, IDS, startNodes } from "./processes.ts";
+import { CURRENT_CLI, IDS, PHASE_MS, retried, startNodes } from "./processes.ts";
 
 const SAGAS = Array.from({ length: 2000 }, (_, number) => ({
   number,
@@ -20,17 +19,6 @@ const SAGAS = Array.from({ length: 2000 }, (_, number) => ({
   isFlaky: number % 7 === 0,
 }));
 const BATCH = 200;
-const PHASE_MS = 180_000;
-
-async function retried<Result>(call: () => Promise<Result>): Promise<Result> {
-  for (const end = performance.now() + PHASE_MS; ; await sleep(50)) {
-    try {
-      return await call();
-    } catch (error) {
-      if (!isTransient(error, { SessionExpired: true }) || performance.now() > end) throw error;
-    }
-  }
-}
 
 /** Each saga's effects, in the order of the runs that had them. */
 function effectsIn(ledger: string) {
@@ -62,14 +50,7 @@ test("each saga is either completed or compensated, and never goes back to an ea
     await worker.exited;
     startWorker("new");
   };
-  const restart = async (...ids: string[]) => {
-    await nodes.kill(...ids);
-    await nodes.start(...ids);
-  };
-  const statuses = () =>
-    Promise.all(nodes.urls.map(async (url) => (await fetch(`${url.replace("ws", "http")}/status`)).json()));
-  const primary = () =>
-    until("a primary", async () => (await statuses()).find(({ role }) => role === "primary")?.primary, PHASE_MS);
+  const { restart, primary } = nodes;
   const counts = (queue: string) => retried(() => jobs.counts(queue));
   const reaches = async (state: string, count: number, queue = "sagas") => {
     let found = await counts(queue);
@@ -100,9 +81,7 @@ test("each saga is either completed or compensated, and never goes back to an ea
       await add(1 + index);
       await restart(id);
     }
-    const isUpgraded = ({ machines }) =>
-      machines.some(({ name, version }) => name === viewstampJobs.name && version === viewstampJobs.version);
-    await until("the cluster upgrades", async () => (await statuses()).every(isUpgraded), PHASE_MS);
+    await nodes.upgraded(viewstampJobs);
 
     // Each fault gets a batch of its own, so that it strikes while sagas are running. One old worker stays to the end.
     const killOldWorker = () => replaceWorker("old");

@@ -66,6 +66,40 @@ async function start(maxStateBytes = QUOTA) {
   return { jobs, store, planner, machine, status, add, ended };
 }
 
+test("jobs that run out of room undo every step that has returned", async () => {
+  const { jobs, add, ended } = await start();
+  await add(12);
+  const effects = new Set();
+  const undo = (text: string) => effects.delete(text);
+  const handler = async (job) => {
+    for (let n = 0; ; n++) {
+      const text = `${job.id}/${n}`.padEnd(5000);
+      await job.step(`${n}`, () => effects.add(text) && text, { undo });
+      if (n % 4 === 3) await job.step(`large ${n}`, () => TEXT.repeat(10));
+    }
+  };
+  jobs.work("q", handler, { concurrency: 4, onError() {} });
+  assert.is((await ended(12)).failed, 12);
+  for (const { error } of (await jobs.list("q")).jobs) assert.match(error, /^JobOutOfRoom/);
+  assert.is(effects.size, 0);
+});
+
+for (const end of ["awaits them", "returns", "commits"])
+  test(`a parent waits for room for its children, also if it ${end}`, async () => {
+    const { jobs } = await start();
+    const handler = async (job) => {
+      const children = times(12, (n) => job.child(`${n}`, "c", TEXT.repeat(10)));
+      if (end !== "returns") await (end === "commits" ? job.commit() : Promise.all(children));
+    };
+    jobs.work("q", handler);
+    await jobs.add("q", 0, { id: "p", attempts: 1 });
+    await until("the parent frees its slot", async () => (await jobs.get("q", "p")).isSuspended, 60_000);
+    assert.ok((await jobs.counts("c")).waiting < 12);
+    jobs.work("c", () => {});
+    await jobs.result("q", "p", { timeoutMs: 60_000 });
+    await until("all children run", async () => (await jobs.counts("c")).done === 12, 60_000);
+  });
+
 test("a backlog whose steps take six times the quota finishes, and no step runs twice", async () => {
   const { jobs, add, ended } = await start();
   await add(200);

@@ -22,6 +22,10 @@ export function checkEmptying(g: Generator, replica: Replica): void {
     }
   };
   repeat("cancelAll", ["blocked", "delayed", "waiting"]);
+  // Only jobs that are being undone are left.
+  for (const [, index] of [...stateOf(JOBS).queues])
+    for (const { queue, id, extras } of [...index.ids])
+      if (extras.undoing) jobs.run("cancel", { queue, id, undo: false });
   for (const queue of queues) {
     jobs.run("resume", queue);
     jobs.run("configure", { queue, ...NO_LIMITS });

@@ -1,7 +1,9 @@
 import {
   connectJobs,
+  type DurableJob,
   type Job,
   type JobHandler,
+  type JobRun,
   type JobWorker,
   type RunningJob,
   type WorkOptions,
@@ -62,4 +64,29 @@ compiles("a unit test written for 0.3.0 builds its own job and worker", async ()
   const jobs = await connectJobs<{ mail: string }, { mail: number }>({ cluster: "a:1" });
   jobs.work("mail", handler, options);
   jobs.work("mail", (running: RunningJob<string>) => running.step("count", () => handler(running)));
+});
+
+compiles("an undo gets its call's result, and only a step with a time limit gets a signal", async () => {
+  const jobs = await connectJobs<{ mail: string }, { mail: number }>({ cluster: "a:1" });
+  const separate = (job: DurableJob<string>) => job.version("tax", 2);
+  const released = (job: JobRun<string>) => job.step("optional", (limit?: number) => limit ?? 1);
+  jobs.work(
+    "mail",
+    async (job) => {
+      const key = await job.step("a", async () => job.idempotencyKey, { undo: (text) => text.toUpperCase() });
+      const timed = await job.step("b", async ({ signal }) => ({ ok: signal.aborted }), {
+        timeLimitMs: 1,
+        undo: ({ ok }, { signal }) => ok && signal.reason,
+      });
+      yes<Same<[typeof key, typeof timed], [string, { ok: boolean }]>>();
+      await job.child("c", "mail", "ann", { undo: (count) => count.toFixed() });
+      await job.step("optional", (limit?: number) => limit, { attempts: 2 });
+      // @ts-expect-error: without a time limit there is no argument
+      await job.step("d", ({ signal }) => signal);
+      // @ts-expect-error: the result is a number
+      await job.step("e", () => 1, { undo: (text: string) => text });
+      return (await job.version("pricing", 2)) + (await released(job)) + (await separate(job));
+    },
+    { onError: (_, job) => job?.isLastAttempt },
+  );
 });

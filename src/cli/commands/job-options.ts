@@ -29,10 +29,14 @@ const RUN_FLAGS: OptionSpecs = {
   "time-limit-ms": flag("MS", "add, schedule: fail an attempt after MS"),
 };
 
+export const DUE_FLAGS: OptionSpecs = {
+  "delay-ms": flag("MS", "add, reschedule: run the job after MS"),
+  at: flag("DATE", "add, reschedule: run the job at a date such as 2030-01-31T09:00:00Z"),
+};
+
 export const ADD_FLAGS: OptionSpecs = {
   id: flag("ID", "add: the job's id, which is added once"),
-  "delay-ms": flag("MS", "add: run the job after MS"),
-  at: flag("DATE", "add: run the job at a date such as 2030-01-31T09:00:00Z"),
+  ...DUE_FLAGS,
   "debounce-id": flag("ID", "add: replace the pending job of this series"),
   "debounce-ms": flag("MS", "add: run the series' job MS after its last add"),
   "debounce-max-ms": flag("MS", "add: run it at most MS after its first add"),

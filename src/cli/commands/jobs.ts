@@ -22,6 +22,7 @@ import {
   ADD_FLAGS,
   addOptionsOf,
   choiceOf,
+  DUE_FLAGS,
   dataOf,
   LIMIT_FLAGS,
   limitsOf,
@@ -66,8 +67,15 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   add: { takes: ["QUEUE", "[JSON]"], help: "add a job and print its id", options: ADD_FLAGS, run: add },
   "add-many": { takes: ["QUEUE"], help: 'add a job for each line of input, such as {"data":1,"id":"a"}', run: addMany },
   send: { takes: ["QUEUE", "ID", "NAME", "[JSON]"], help: "send a message to a job's waitFor", run: send },
-  retry: change("retry", "run a failed or cancelled job again"),
-  cancel: change("cancel", "cancel an unfinished job"),
+  retry: {
+    ...change("retry", "run a failed or cancelled job again", (args) => ({ failedSteps: args.has("failed-steps") })),
+    options: { "failed-steps": { type: "boolean", help: "retry: also run the steps whose errors the handler caught" } },
+  },
+  cancel: {
+    ...change("cancel", "cancel an unfinished job, and undo its steps", (args) => ({ undo: !args.has("no-undo") })),
+    options: { "no-undo": { type: "boolean", help: "cancel: end the job at once, and run no further undo" } },
+  },
+  reschedule: { ...change("reschedule", "move a job to another time", dueOf), options: DUE_FLAGS },
   remove: change("remove", "delete a finished job, which frees its id"),
   "retry-all": changeAll("retryAll", "retried", ["failed", "cancelled"], "retry the failed or cancelled jobs"),
   "cancel-all": changeAll("cancelAll", "cancelled", UNFINISHED, "cancel the jobs of an unfinished state"),
@@ -208,16 +216,30 @@ async function send({ client, args, terminal }: Context, queue: string, id: stri
   return changed ? exitCode.ok : exitCode.failed;
 }
 
-function change(method: "retry" | "cancel" | "remove", help: string): Action {
+function dueOf(args: Arguments): object {
+  if (args.has("at") === args.has("delay-ms")) throw new UsageError("jobs reschedule needs either --at or --delay-ms");
+  const { at, delayMs } = addOptionsOf(args);
+  return { at, delayMs };
+}
+
+function obstacleTo(method: string, job: JobInfo): string {
+  if (job.isUndoing) return `it is undoing its steps${method === "cancel" ? "; --no-undo ends that" : ""}`;
+  if (job.state === "cancelled" && ["retry", "remove"].includes(method)) return "its handler is still running";
+  return method === "reschedule" && job.isSuspended ? "it is suspended in a wait" : `it is ${job.state}`;
+}
+
+function change(
+  method: "retry" | "cancel" | "remove" | "reschedule",
+  help: string,
+  optionsOf: (args: Arguments) => object = () => ({}),
+): Action {
   const run = async ({ client, args, terminal }: Context, queue: string, id: string): Promise<number> => {
-    const changed = await client[method](queue, id);
+    const changed = await client[method](queue, id, optionsOf(args));
     if (args.has("json")) terminal.data(jsonOf({ queue, id, changed }));
     if (changed) return exitCode.ok;
     const job = await client.get(queue, id);
     if (job === undefined) return noSuchJob(terminal, queue, id);
-    const isStopping = job.state === "cancelled" && method !== "cancel";
-    const why = isStopping ? "its handler is still running" : `it is ${job.state}`;
-    terminal.message(`viewstamp: cannot ${method} job ${JSON.stringify(id)}: ${why}`);
+    terminal.message(`viewstamp: cannot ${method} job ${JSON.stringify(id)}: ${obstacleTo(method, job)}`);
     return exitCode.failed;
   };
   return { takes: ["QUEUE", "ID"], help, run };

@@ -50,7 +50,8 @@ function detailOf({ child, until, retries, result, error }: TimelineRow): string
     child && `job ${nameOf(child)}`,
     retries && `try ${retries + 1}`,
     until && `until ${dateOf(until)}`,
-    result ?? error,
+    result,
+    error,
   ];
   return parts.filter(Boolean).join("; ");
 }

@@ -224,6 +224,7 @@ function controlPaths(): Json {
     ...jobsCommand("resume", "Resume the queue of this name", FLAG),
     ...jobsCommand("retry", "Retry a failed or cancelled job", FLAG),
     ...jobsCommand("cancel", "Cancel an unfinished job", FLAG),
+    ...jobsCommand("reschedule", "Move the next run of a job", FLAG),
     ...jobsCommand("retryAll", "Retry a batch of jobs", WHOLE),
     ...jobsCommand("cancelAll", "Cancel a batch of jobs", WHOLE),
     ...jobsCommand("send", "Send a message to a job", FLAG),

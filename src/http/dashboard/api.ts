@@ -180,7 +180,7 @@ export interface ScheduleRow extends Omit<ScheduleInfo, "data"> {
 }
 
 export type JobAction = { readonly queue: string } & (
-  | { readonly action: "retry" | "cancel"; readonly id: string }
+  | { readonly action: "retry" | "retrySteps" | "cancel" | "stopUndoing"; readonly id: string }
   | { readonly action: "send"; readonly id: string; readonly name: string; readonly json: string }
   | { readonly action: "retryAll" | "cancelAll"; readonly state: JobState }
   | { readonly action: "pause" | "resume" }

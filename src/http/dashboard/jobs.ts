@@ -152,6 +152,10 @@ export async function actOnJobs(caller: Caller, input: JobAction): Promise<boole
       return await client[input.action]({ queue, id: input.id });
     case "send":
       return await jobs.send(queue, input.id, input.name, parsed(input.json));
+    case "retrySteps":
+      return await client.retry({ queue, id: input.id, failedSteps: true });
+    case "stopUndoing":
+      return await client.cancel({ queue, id: input.id, undo: false });
     case "pause":
     case "resume":
       return await client[input.action](queue);

@@ -89,7 +89,7 @@ export function dashboardRoutes(node: HttpNode): Hono {
   call("job", v.object({ queue, id: v.string() }), readJob);
   call("troubles", v.object({}), listTroubles);
   const action = v.variant("action", [
-    v.object({ action: v.picklist(["retry", "cancel"]), queue, id: v.string() }),
+    v.object({ action: v.picklist(["retry", "retrySteps", "cancel", "stopUndoing"]), queue, id: v.string() }),
     v.object({ action: v.literal("send"), queue, id: v.string(), name, json: v.string() }),
     v.object({ action: v.picklist(["retryAll", "cancelAll"]), queue, state }),
     v.object({ action: v.picklist(["pause", "resume"]), queue }),

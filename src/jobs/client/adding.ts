@@ -1,5 +1,5 @@
 /**
- * HandlerScheduler the arguments of `add` into the machine's input.
+ * Turns the arguments of `add` into the machine's input.
  * @module
  */
 import { tracing } from "../../client/tracing.ts";

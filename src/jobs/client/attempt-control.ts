@@ -2,10 +2,12 @@
  * What the calls of a handler need from their attempt and their worker.
  * @module
  */
+
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { WorkReply } from "../machine/calls.ts";
 import type { NextRun } from "../machine/control-calls.ts";
+import type { Capabilities } from "./cluster-version.ts";
 import type { JobsConnection } from "./connection.ts";
 import type { Captured } from "./values.ts";
 import type { Job } from "./work-types.ts";
@@ -14,16 +16,21 @@ export interface AttemptControl {
   readonly job: Job;
   readonly taken: WorkReply["jobs"][number];
   readonly session: SessionId;
+  /** Whether the handler can still affect the job. */
   readonly isLive: boolean;
+  /** Whether steps can still be recorded. For a job with an undo, that outlasts a cancel or a time limit. */
+  readonly holdsJob: boolean;
+  readonly isHandlerRunning: boolean;
   readonly owner: WorkerControl;
-  /** The version of the machine in which the worker took the job. */
-  readonly version: number;
+  /** Of the version of the machine in which the worker took the job. */
+  readonly can: Capabilities;
   /** As for a `Scope`. */
   readonly order: number;
   /** `Infinity` if there is none. */
   readonly timeLimitMs: number;
   restartTimeLimit(): void;
-  suspend(next: NextRun): void;
+  /** With `keepsSignal`, the signal aborts only when the worker stops watching the handler. */
+  suspend(next: NextRun, keepsSignal?: boolean): void;
   /** Wakes the job that this attempt has suspended. */
   resume(patienceMs: number): void;
   /** Fails an attempt whose handler will never continue. */
@@ -31,13 +38,17 @@ export interface AttemptControl {
   /** The cluster has refused a record, so the handler must not go on. */
   giveUp(error: Error): void;
   committed(): void;
+  /** The job was cancelled, or the machine has failed it. */
+  stop(failure?: string): void;
+  /** Tells `onError` of something that does not fail the attempt. */
+  warn(error: Error): void;
 }
 
 export interface WorkerControl {
   readonly connection: JobsConnection;
   readonly queue: string;
-  /** The version of the machine that the worker speaks. */
-  readonly version: number;
+  /** Of the version of the machine that the worker speaks. */
+  readonly can: Capabilities;
   progressed(job: Job, progress: Captured): void;
   refused(error: unknown): void;
 }
@@ -48,16 +59,6 @@ export const never = (): Promise<never> => new Promise(() => {});
 export function fenced({ job }: AttemptControl): ViewstampError {
   const message = `attempt ${job.attempt} of job ${JSON.stringify(job.id)} has ended`;
   return new ViewstampError("Fenced", message, { cause: job.signal.reason });
-}
-
-export function usedTwice(name: string): ViewstampError {
-  const message = `the name ${JSON.stringify(name)} is used twice in one attempt; in a loop, add the index to it`;
-  return new ViewstampError("InvalidInput", message, { data: { name } });
-}
-
-export function insideStep(name: string): ViewstampError {
-  const message = `${JSON.stringify(name)} cannot suspend the job while a step runs; call it after the step`;
-  return new ViewstampError("InvalidInput", message, { data: { name } });
 }
 
 export function needsUpgrade(what: string, version: number): ViewstampError {

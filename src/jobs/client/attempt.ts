@@ -2,6 +2,7 @@
  * One attempt in a worker: its signal, its time limit, and the one outcome that it leads to.
  * @module
  */
+
 import { type CheckedController, checkedController } from "../../client/checked-signal.ts";
 import { nextOrder } from "../../client/scopes.ts";
 import { type TracedWork, tracing } from "../../client/tracing.ts";
@@ -11,16 +12,30 @@ import type { SessionId } from "../../protocol/session.ts";
 import type { AttemptOutcome, WorkReply } from "../machine/calls.ts";
 import type { NextRun } from "../machine/control-calls.ts";
 import { MAX_RESULT_BYTES } from "../machine/limits.ts";
-import { type AttemptControl, fenced, type WorkerControl } from "./attempt-control.ts";
+import { type AttemptControl, fenced, needsUpgrade, type WorkerControl } from "./attempt-control.ts";
+import type { Capabilities } from "./cluster-version.ts";
+import type { ErrorReports } from "./error-reports.ts";
 import { detailOf, PermanentError, RetryAfter, textOf } from "./failures.ts";
 import { JobCalls } from "./job-calls.ts";
+import { notAsked, onlyReplayed } from "./misuses.ts";
 import type { Entry } from "./replay.ts";
 import { chainOf } from "./stored-errors.ts";
+import type { SuspendedRuns } from "./suspended-runs.ts";
+import { TIMEOUTS } from "./timeouts.ts";
+import type { UndoRun } from "./undo-run.ts";
 import { capture, revive } from "./values.ts";
-import type { Job, JobRun, RunningJob } from "./work-types.ts";
+import type { DurableJob, Job } from "./work-types.ts";
 
 /** A job whose commit was refused for lack of room runs again within this time. */
 const POSTPONE_MS = 1000;
+
+/** Not enumerable, so that spreading a job still works on an earlier cluster. */
+const NO_KEY: PropertyDescriptor = {
+  enumerable: false,
+  get(): never {
+    throw needsUpgrade("idempotency keys", 4);
+  },
+};
 
 /** An outcome that waits to be sent, with an upper bound on its encoded size. */
 export interface Report {
@@ -31,39 +46,41 @@ export interface Report {
 
 /** What an attempt needs from its worker. */
 export interface AttemptOwner extends WorkerControl {
+  readonly errors: ErrorReports;
+  readonly suspended: SuspendedRuns;
   /** Called at most once. Without a report, the cluster learns of the end in another way. */
   attemptEnded(attempt: Attempt, report: Report | undefined): void;
   /** The handler no longer takes a place. It may be called again when an abandoned handler returns. */
   vacate(attempt: Attempt, isAbandoned: boolean): void;
-  notify(error: unknown, job: Job, detail?: string): void;
-  /** Sends a report for an attempt that has already ended. */
-  reportLate(report: Report): void;
-  /** The job is done, although its handler has not asked for these records. */
-  unasked(job: Job, names: readonly string[]): void;
+  /** Makes the worker call the cluster. */
+  wake(): void;
 }
 
 export class Attempt implements AttemptControl {
-  readonly job: RunningJob & Pick<JobRun, "child">;
+  readonly job: DurableJob;
   readonly owner: AttemptOwner;
   readonly session: SessionId;
   readonly taken: WorkReply["jobs"][number];
-  readonly version: number;
+  readonly can: Capabilities;
   readonly order: number = nextOrder();
   timeLimitMs: number = Infinity;
+  isHandlerRunning = false;
   /** Made on first use, because a signal costs more than the rest of a short job. */
   #controller: CheckedController | undefined;
   #abortReason: Error | undefined;
   #calls: JobCalls | undefined;
   #timeLimit: Timer | undefined;
+  #stopLimit: Timer | undefined;
   #span: TracedWork | undefined;
-  #hasEnded = false;
+  /** A `stopping` attempt has been aborted like an `aborted` one, but still records its running steps for their undos. */
+  #state: "live" | "stopping" | "aborted" | "ended" = "live";
 
-  constructor(owner: AttemptOwner, session: SessionId, taken: Attempt["taken"], version: number) {
-    this.version = version;
+  constructor(owner: AttemptOwner, session: SessionId, taken: Attempt["taken"], can: Capabilities) {
+    this.can = can;
     this.owner = owner;
     this.session = session;
     this.taken = taken;
-    const { id, key, group, attempt, token, slot } = taken;
+    const { id, key, group, attempt, token, slot, idempotencyKey, isUndoing = false } = taken;
     const signal = (): AbortSignal => this.#signal();
     const calls = (): JobCalls => (this.#calls ??= new JobCalls(this));
     // Handlers destructure and spread their job, so it has only own properties, and none needs `this`.
@@ -75,52 +92,66 @@ export class Attempt implements AttemptControl {
       attempt,
       token,
       slot,
+      idempotencyKey: owner.connection.keyPrefix + idempotencyKey,
+      isUndoing,
       progress: (value) => calls().progress(value),
-      step: (name, run, options) => calls().step(name, run, options),
-      child: (name, queue, data, options) => calls().child(name, queue, data, options),
+      step: (name: string, run: unknown, options?: object) => calls().step(name, run as never, options),
+      version: (name, newest) => calls().version(name, newest),
+      child: (name: string, queue: string, data: unknown, options?: object) =>
+        calls().child(name, queue, data, options),
       sleep: (name, ms) => calls().sleep(name, ms),
       waitFor: (name, options) => calls().waitFor(name, options),
-      commit: (request) => calls().commit(request),
+      commit: (request?: object) => calls().commit(request) as never,
       get signal(): AbortSignal {
         return signal();
       },
     };
+    if (idempotencyKey === undefined) Object.defineProperty(this.job, "idempotencyKey", NO_KEY);
     if ((taken.journal ?? taken.steps) !== undefined) calls();
   }
 
-  /** Whether the handler can still affect the job. */
   get isLive(): boolean {
     this.#checkSession();
-    return !this.#hasEnded && this.#abortReason === undefined;
+    return this.#state === "live";
+  }
+
+  get holdsJob(): boolean {
+    return this.isLive || this.#state === "stopping";
   }
 
   /** Never rejects. */
-  async run(handler: (job: Attempt["job"]) => unknown, defaultLimitMs: number = Infinity): Promise<void> {
+  async run(handler: (job: DurableJob) => unknown, defaultLimitMs: number = Infinity): Promise<void> {
     const { job, owner } = this;
     const { id, attempt, trace, timeLimitMs = defaultLimitMs } = this.taken;
+    const undoing = this.#calls?.undoing;
     // A long journal comes in several replies.
-    const loading = this.#calls?.journal?.link.sending;
+    const loading = (undoing ?? this.#calls?.journal)?.link.sending;
     if (loading !== undefined) {
       await loading;
       if (!this.isLive) return this.suspend({ type: "handBack" });
     }
     this.timeLimitMs = timeLimitMs;
     this.restartTimeLimit();
+    this.isHandlerRunning = true;
     try {
       this.#span = tracing.tracer?.attempt({ queue: owner.queue, id, attempt, trace });
-      const result = await (this.#span === undefined ? handler(job) : this.#span.within(() => handler(job)));
-      const journal = this.#calls?.journal;
-      journal?.returned();
+      const run = (): unknown => (undoing === undefined ? handler(job) : this.#undo(undoing, handler));
+      const result = await (this.#span === undefined ? run() : this.#span.within(run));
+      const journal = this.#handlerEnded();
+      if (this.#state === "stopping") await new Promise<void>((resolve) => journal!.afterSteps(resolve));
+      journal?.succeed(false);
       // A child that the handler has not awaited is still added.
       if (journal?.link.sending !== undefined) await journal.link.sending;
-      this.#returned(result);
+      if (journal?.link.lacksRoom && this.isLive) journal.suspendForRoom();
+      else this.#returned(result);
     } catch (error) {
+      const journal = this.#handlerEnded();
       const report = (): void => {
         this.#threw(error);
-        if (this.#calls?.journal?.hasRunningSteps) this.abort(fenced(this));
+        if (journal?.hasRunningSteps) this.abort(fenced(this));
         this.#vacate(false);
       };
-      return this.#calls?.journal === undefined ? report() : this.#calls.journal.threw(report);
+      return journal === undefined ? report() : journal.afterSteps(report);
     }
     this.#vacate(false);
   }
@@ -136,10 +167,32 @@ export class Attempt implements AttemptControl {
   }
 
   abort(reason: Error): void {
-    this.#span?.end("aborted");
-    this.#abortReason ??= reason;
-    this.#controller?.abort(this.#abortReason);
-    this.#calls?.journal?.end(true);
+    if (this.#state !== "ended") this.#state = "aborted";
+    this.#abortSignal(reason);
+    this.#calls?.journal?.end(this.isHandlerRunning);
+    this.#calls?.undoing?.changed();
+  }
+
+  stop(failure?: string): void {
+    if (this.#state !== "live") return;
+    const journal = this.#calls?.journal;
+    const reason = stopReasonOf(failure);
+    if (failure !== undefined) this.owner.errors.report(reason, this.job, { isLastAttempt: true });
+    if (journal?.replay.hasUndo !== true) return this.abort(reason);
+    this.#state = "stopping";
+    // A handler that ignores its signal must not hold up the undos for good.
+    const giveUp = (): void => {
+      this.#report({ ok: false, next: { type: "handBack" } });
+      this.abort(reason);
+      this.#vacate(this.isHandlerRunning);
+    };
+    this.#stopLimit = this.owner.connection.timers.setTimer(TIMEOUTS.stragglerMs, giveUp, true);
+    this.#abortSignal(reason);
+    journal.afterSteps(() => {});
+  }
+
+  warn(error: Error): void {
+    this.owner.errors.report(error, { ...this.job });
   }
 
   /** The attempt ends with its worker or session, so it has nothing to report. */
@@ -152,11 +205,13 @@ export class Attempt implements AttemptControl {
     this.#span?.end("done");
     this.#warnOfUnasked();
     this.#end(undefined);
-    this.#calls?.journal?.end(true);
+    this.#calls?.journal?.succeed(this.isHandlerRunning);
+    this.#calls?.journal?.end(this.isHandlerRunning);
   }
 
   resume(ms: number): void {
-    this.owner.reportLate(this.#reportOf({ ok: false, next: { type: "resume", ms } }));
+    this.owner.suspended.wake(this.taken.id, this.taken.token, ms);
+    this.owner.wake();
   }
 
   abandon(error: Error): void {
@@ -166,24 +221,53 @@ export class Attempt implements AttemptControl {
   }
 
   giveUp(error: Error): void {
-    if (!this.isLive) return;
+    if (!this.holdsJob) return;
     // The worker's next reply tells why the attempt has ended, and its handler keeps the job until it returns.
-    if (hasCode(error, "Fenced")) return this.#calls?.journal?.end(true);
+    if (hasCode(error, "Fenced"))
+      return this.taken.isUndoing ? this.abort(error) : this.#calls?.journal?.end(this.isHandlerRunning);
     this.#threw(hasCode(error, "InvalidInput") ? new PermanentError(error.message, { cause: error }) : error);
     this.abort(error);
   }
 
   /** Ends an attempt whose handler has not begun, or will never continue. */
-  suspend(next: NextRun): void {
+  suspend(next: NextRun, keepsSignal: boolean = false): void {
+    const abort = (): void =>
+      this.abort(new ViewstampError("Fenced", "the job is suspended, and will continue in another run of its handler"));
     this.#span?.end("sleeping");
-    this.abort(new ViewstampError("Fenced", "the job is suspended, and will continue in another run of its handler"));
+    if (next.type === "suspend")
+      this.owner.suspended.add(this.taken.id, this.taken.token, keepsSignal ? abort : undefined);
     this.#report({ ok: false, next });
+    if (!keepsSignal) abort();
     this.#vacate(false);
+  }
+
+  /** Never rejects. The machine finishes the job once no undo is due. */
+  async #undo(undoing: UndoRun, handler: (job: DurableJob) => unknown): Promise<void> {
+    try {
+      await undoing.run(() => handler(this.job));
+      this.#span?.end("aborted");
+      this.#report({ ok: false, next: { type: "handBack" } });
+    } catch (error) {
+      this.#threw(error);
+    }
+    this.abort(fenced(this));
+  }
+
+  #handlerEnded(): JobCalls["journal"] {
+    this.isHandlerRunning = false;
+    this.#calls?.journal?.handlerEnded();
+    return this.#calls?.journal;
+  }
+
+  #abortSignal(reason: Error): void {
+    this.#span?.end("aborted");
+    this.#abortReason ??= reason;
+    this.#controller?.abort(this.#abortReason);
   }
 
   /** A result that cannot be stored does not fail the attempt, because that would repeat work that has succeeded. */
   #returned(result: unknown): void {
-    if (this.#hasEnded) return;
+    if (this.#state === "ended") return;
     this.#span?.end("done");
     this.#warnOfUnasked();
     if (result === undefined) return this.#report({ ok: true });
@@ -194,7 +278,7 @@ export class Attempt implements AttemptControl {
     } catch (thrown) {
       const error = textOf(thrown instanceof ViewstampError ? thrown.message : thrown);
       this.#report({ ok: true, error });
-      this.owner.notify(resultNotStored(this.taken.id, error), this.job);
+      this.owner.errors.report(resultNotStored(this.taken.id, error), this.job);
     }
   }
 
@@ -208,7 +292,10 @@ export class Attempt implements AttemptControl {
     // With a small `maxBodyBytes` the report must still fit into a command.
     const room = this.owner.connection.batchBytes / 8;
     const text = textOf(error).slice(0, room);
-    if (!isFinal && (error instanceof RetryAfter || lacksRoom) && this.owner.version > 1) {
+    const stuck = this.isLive && !isFinal && !lacksRoom ? journal?.replay.stuckSteps(forgets!) : undefined;
+    if (stuck?.length && (this.taken.attempt > 1 || error instanceof RetryAfter))
+      this.owner.errors.reportOnce(this.taken.idempotencyKey ?? this.taken.id, onlyReplayed(stuck), this.job);
+    if (!isFinal && (error instanceof RetryAfter || lacksRoom) && this.owner.can.control) {
       this.#span?.end("postponed");
       if (error instanceof RetryAfter)
         return this.#report({ ok: false, next: { type: "retry", ms: error.ms }, forgets });
@@ -219,8 +306,15 @@ export class Attempt implements AttemptControl {
     }
     this.#span?.end("failed", error);
     const detail = detailOf(error)?.slice(0, room);
+    const isLastAttempt = this.isLive && this.#isLast(isFinal || hasCode(error, "JobOutOfRoom"));
     this.#report({ ok: false, error: text, detail, next: isFinal ? { type: "fail" } : undefined, forgets });
-    if (this.#abortReason === undefined) this.owner.notify(error, this.job, detail);
+    if (this.#abortReason === undefined) this.owner.errors.report(error, this.job, { detail, isLastAttempt });
+  }
+
+  /** Only the machine knows when an undo has had its last try, and it reports that itself. */
+  #isLast(isFinal: boolean): boolean {
+    const { isUndoing, isLast } = this.taken;
+    return !isUndoing && (isFinal || (isLast === true && this.#calls?.journal?.replay.hasRenewed !== true));
   }
 
   #timeOut(): void {
@@ -230,15 +324,24 @@ export class Attempt implements AttemptControl {
     const message = `the attempt exceeded its time limit of ${timeLimitMs} ms`;
     const error = new ViewstampError("Timeout", message, { data: { timeLimitMs } });
     this.#span?.end("failed", error);
-    this.abort(error);
-    this.#report({ ok: false, error: message, forgets: journal?.replay.forgottenBy(new Set()) });
-    if (isLive) this.owner.notify(error, this.job);
-    this.#vacate(true);
+    const report = (): void => {
+      this.abort(error);
+      this.#report({ ok: false, error: message, forgets: journal?.replay.forgottenBy(new Set()) });
+      if (isLive) this.owner.errors.report(error, this.job, { isLastAttempt: this.#isLast(false) });
+      this.#vacate(this.isHandlerRunning);
+    };
+    if (journal?.replay.hasUndo !== true) return report();
+    if (isLive) this.#state = "stopping";
+    this.#abortSignal(error);
+    journal.afterSteps(report, "undoableSteps");
   }
 
   #warnOfUnasked(): void {
     const names = this.#calls?.journal?.replay.unaskedNames;
-    if (names?.length && this.isLive) this.owner.unasked(this.job, names);
+    if (!names?.length || !this.isLive) return;
+    const error = notAsked(names);
+    // A deploy may have renamed a step of many sleeping jobs.
+    this.owner.errors.reportOnce(error.message, error, this.job);
   }
 
   #report(fields: Omit<AttemptOutcome, "id" | "token">, resultBytes = 0): void {
@@ -257,8 +360,9 @@ export class Attempt implements AttemptControl {
   }
 
   #end(report: Report | undefined): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
+    if (this.#state === "ended") return;
+    this.#state = "ended";
+    this.#stopLimit?.cancel();
     this.owner.attemptEnded(this, report);
   }
 
@@ -278,6 +382,11 @@ export class Attempt implements AttemptControl {
     if (this.#abortReason !== undefined) this.#controller.abort(this.#abortReason);
     return this.#controller.signal;
   }
+}
+
+function stopReasonOf(failure: string | undefined): ViewstampError {
+  if (failure === undefined) return new ViewstampError("JobCancelled", "the job was cancelled");
+  return new ViewstampError(failure.startsWith("JobOutOfRoom") ? "JobOutOfRoom" : "InvalidInput", failure);
 }
 
 export function resultNotStored(id: string, reason: string): ViewstampError {

@@ -2,6 +2,7 @@
  * The client of `viewstamp/jobs`, built on the typed client of its machine.
  * @module
  */
+
 import { typedClient } from "../../client/connect.ts";
 import type { CallOptions, ClientCore, QueryOptions, SessionChange } from "../../client/contract.ts";
 import { type ClientTuning, numbersOf } from "../../client/options.ts";
@@ -50,10 +51,11 @@ import type { Committed, EndsHandler } from "./commit-types.ts";
 import type { CommitFunction, JobsConnection } from "./connection.ts";
 import { declareSchedule } from "./declaring.ts";
 import { HandlerScheduler } from "./handler-scheduler.ts";
+import { warnOfSeconds } from "./misreadings.ts";
 import { Results } from "./results.ts";
 import type { AddOptions, QueueName, ResultOf, ScheduleOptions, UntypedQueues } from "./types.ts";
 import { capture, revive } from "./values.ts";
-import type { Job, JobRun, JobWorker, WorkOptions } from "./work-types.ts";
+import type { DurableJob, Job, JobWorker, WorkOptions } from "./work-types.ts";
 import { Worker, type WorkerSetup } from "./worker.ts";
 
 const CALL_OPTIONS = ["signal", "timeoutMs"];
@@ -66,6 +68,7 @@ const DEFAULT_BATCH_BYTES = 128 * 1024;
 /** The options that the core was given, and what only the entry point knows. */
 export interface JobClientSetup extends ClientTuning {
   readonly host?: string | undefined;
+  readonly keyPrefix?: string;
   /** Replaces the core's `close`, if other clients share the core. */
   readonly close?: () => Promise<void>;
 }
@@ -106,6 +109,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
       timers: core.environment,
       scheduler: new HandlerScheduler(core.environment, () => core.session),
       host: (setup.host || "unknown").slice(0, MAX_HOST_LENGTH),
+      keyPrefix: setup.keyPrefix ?? "",
       timeoutMs,
       closeMs,
       closed: this.#closed.signal,
@@ -229,7 +233,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   work<Queue extends QueueName<Queues>>(
     queue: Queue,
     handler: (
-      job: JobRun<Queues[Queue], Queues, Returns, ResultOf<Returns, Queue>>,
+      job: DurableJob<Queues[Queue], Queues, Returns, ResultOf<Returns, Queue>>,
     ) => ResultOf<Returns, Queue> | PromiseLike<ResultOf<Returns, Queue> | (Committed & EndsHandler<true>)>,
     options: WorkOptions<Queues[Queue]> = {},
   ): JobWorker {
@@ -371,26 +375,62 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
 
   /**
    * Gives a failed or cancelled job a new set of attempts. Returns false for any other job, and for a cancelled job whose
-   * handler is still running.
+   * handler is still running. `failedSteps` also runs the steps again whose errors the handler has caught. A job that was undone
+   * starts afresh; if undos are left, only those run.
    * @example
    * ```ts
    * await app.jobs.retry("mail", "welcome/ada");
    * ```
    * @throws {ViewstampError} `JobDataDropped` if the cluster has dropped the job's data to make room
    */
-  retry(queue: QueueName<Queues>, id: string, options?: CallOptions): Promise<boolean> {
-    return this.#call(this.#client.retry, { queue, id }, options);
+  async retry(
+    queue: QueueName<Queues>,
+    id: string,
+    options?: CallOptions & { readonly failedSteps?: boolean | undefined },
+  ): Promise<boolean> {
+    const [failedSteps, rest] = takeSwitch(options, "failedSteps");
+    return this.#call(this.#client.retry, { queue, id, ...(failedSteps && { failedSteps }) }, rest);
   }
 
   /**
-   * Cancels an unfinished job, and aborts the signal of its handler if that is running. Returns false for any other job.
+   * Cancels an unfinished job, and aborts the signal of its handler if that is running. Returns false for any other job, and
+   * for one that is being undone. With `undo: false` the job ends at once, and no further undo runs.
    * @example
    * ```ts
    * await app.jobs.cancel("mail", "welcome/ada");
    * ```
    */
-  cancel(queue: QueueName<Queues>, id: string, options?: CallOptions): Promise<boolean> {
-    return this.#call(this.#client.cancel, { queue, id }, options);
+  async cancel(
+    queue: QueueName<Queues>,
+    id: string,
+    options?: CallOptions & { readonly undo?: boolean | undefined },
+  ): Promise<boolean> {
+    const [undo, rest] = takeSwitch(options, "undo");
+    return this.#call(this.#client.cancel, { queue, id, ...(undo === false && { undo }) }, rest);
+  }
+
+  /**
+   * Moves the next run of a job to a date, or to `delayMs` from now. Returns false if the job is missing, running or finished, or
+   * is suspended in a sleep or another wait.
+   * @example
+   * ```ts
+   * await app.jobs.reschedule("mail", "welcome/ada", { delayMs: 3_600_000 });
+   * ```
+   * @throws {ViewstampError} `InvalidInput` unless exactly one of `at` and `delayMs` is given
+   */
+  async reschedule(
+    queue: QueueName<Queues>,
+    id: string,
+    options: Pick<AddOptions, "at" | "delayMs" | keyof CallOptions>,
+  ): Promise<boolean> {
+    refuseUnknown(options, ["at", "delayMs", ...CALL_OPTIONS], "reschedule");
+    const { at, delayMs, ...rest } = options;
+    warnOfSeconds(at);
+    return this.#call(
+      this.#client.reschedule,
+      { queue, id, at: at instanceof Date ? at.getTime() : at, delayMs },
+      rest,
+    );
   }
 
   /** Deletes a finished job, so that its id can be added again. Returns false for any other job. */
@@ -488,6 +528,14 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     for (const worker of this.#workers.values()) worker.sessionLost(reason);
     this.#results.followAllAgain();
   }
+}
+
+/** Separates one boolean option from those of the call. */
+function takeSwitch(options: CallOptions | undefined, name: string): [boolean | undefined, CallOptions | undefined] {
+  if (!(name in Object(options))) return [undefined, options];
+  const { [name]: value, ...rest } = options as Record<string, unknown>;
+  checkOption(value === undefined || typeof value === "boolean", name, "true or false", value);
+  return [value as boolean | undefined, rest];
 }
 
 function closedError(what: string): ViewstampError {

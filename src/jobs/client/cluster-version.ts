@@ -7,6 +7,20 @@ import type { Environment } from "../../protocol/environment.ts";
 /** A refused version is worth another try after this time, because the cluster may have upgraded. */
 const RECHECK_MS = 1000;
 
+/** What a worker can do in a version of the machine. */
+export interface Capabilities {
+  /** Report progress, hosts and checkpoints, and postpone or hand back a job without using an attempt. */
+  readonly control: boolean;
+  readonly journal: boolean;
+  readonly undo: boolean;
+  /** Suspend a job whose children the cluster has no room for. */
+  readonly waitForRoom: boolean;
+}
+
+export function capabilitiesOf(version: number): Capabilities {
+  return { control: version >= 2, journal: version >= 3, undo: version >= 4, waitForRoom: version >= 4 };
+}
+
 export class ClusterVersion {
   readonly #clock: Pick<Environment, "now">;
   readonly #newest: number;

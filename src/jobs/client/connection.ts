@@ -49,6 +49,8 @@ export interface JobsConnection {
   readonly commit: (request: Commit, options?: CallOptions, attempt?: Finishing) => Promise<Committed>;
   /** Names this process in the records of failed attempts. */
   readonly host: string;
+  /** Of idempotency keys. Only `openTest` has one, because its clusters can be alike to the millisecond. */
+  readonly keyPrefix: string;
   /** The default time limit of a call. */
   readonly timeoutMs: number;
   /** How long a worker whose grace has ended waits for the cluster to confirm that it has left. */

@@ -10,7 +10,7 @@ import { MAX_DATE } from "../machine/limits.ts";
 export interface Standing {
   /** The attempt that the job is in. `JobInfo.attempt` leaves out one that is suspended. */
   readonly attempt: number;
-  /** What a `delayed` or `blocked` job waits for. */
+  /** What a `delayed` or `blocked` job waits for, or that the job is being undone. */
   readonly reason: string | undefined;
 }
 
@@ -18,6 +18,7 @@ export function standingOf(job: JobInfo): Standing {
   const { state, attempt, awaits, openWaits = 0, steps = [], failures = [] } = job;
   const hasBegun = openWaits > 0 || awaits !== undefined || steps.length > 0;
   const begun = Math.max(attempt, Number(hasBegun));
+  if (job.isUndoing) return { attempt: begun, reason: "undoing its steps" };
   if (state === "blocked") return { attempt: begun, reason: "waits for an earlier job of its key" };
   if (state !== "delayed") return { attempt: begun, reason: undefined };
   // Only a job with a journal says whether it is suspended.
@@ -39,8 +40,10 @@ function suspensionOf({ awaits, openWaits = 1, timeline }: JobInfo): string {
 }
 
 /** An entry of the timeline, ready to be shown. */
-export interface TimelineRow extends Omit<TimelineEntry, "state" | "result" | "resultBytes" | "endedAt" | "until"> {
-  readonly state: "done" | "failed" | "timed out" | "retrying" | "sleeping" | "waiting" | "left open";
+export interface TimelineRow
+  extends Omit<TimelineEntry, "kind" | "undo" | "errors" | "state" | "result" | "resultBytes" | "endedAt" | "until"> {
+  readonly kind: TimelineEntry["kind"] | "undo";
+  readonly state: "started" | "done" | "failed" | "timed out" | "retrying" | "sleeping" | "waiting" | "left open";
   /** Up to now, if it has not ended. */
   readonly ms: number;
   readonly until: number | undefined;
@@ -57,20 +60,31 @@ export function timelineOf(job: JobInfo, now: number): TimelineRow[] {
     (job.steps ?? []).map(
       ({ name, at }): TimelineEntry => ({ name, kind: "step", state: "done", startedAt: at, endedAt: at }),
     );
-  return entries.map(({ state, result, resultBytes, endedAt, until = MAX_DATE, ...entry }) => ({
+  const rowOf = (
+    { state, result, resultBytes, endedAt, until = MAX_DATE, undo, errors, ...entry }: TimelineEntry,
+    isLeft: boolean,
+  ): TimelineRow => ({
     ...entry,
+    ...(errors && { error: [...new Set([entry.error ?? [], [...errors].reverse()].flat())].join("; earlier ") }),
     state: (
       {
         done: "done",
         failed: "failed",
         timedOut: "timed out",
-        open: isFinished ? "left open" : OPEN_STATES[entry.kind],
+        open: isLeft ? "left open" : entry.kind === "step" && !entry.retries ? "started" : OPEN_STATES[entry.kind],
       } as const
     )[state],
     ms: Math.max(0, (endedAt ?? (isFinished ? job.at : now)) - entry.startedAt),
-    until: state === "open" && !isFinished && until < MAX_DATE ? until : undefined,
+    until: state === "open" && !isLeft && until < MAX_DATE ? until : undefined,
     result: resultBytes === undefined ? previewOf(result, Infinity) : `(${resultBytes} bytes)`,
-  }));
+  });
+  const undos = entries.flatMap(({ name, undo }): TimelineRow[] =>
+    undo ? [{ ...rowOf({ name, kind: "step", ...undo }, isFinished), kind: "undo" }] : [],
+  );
+  return [
+    ...entries.map((entry) => rowOf(entry, isFinished || job.isUndoing === true)),
+    ...undos.reverse().sort((a, b) => a.startedAt - b.startedAt),
+  ];
 }
 
 /** The unfinished jobs of a queue that has no worker. A paused queue needs none. */

@@ -3,69 +3,101 @@
  * and hands each call to the run.
  * @module
  */
+
 import { checkInput } from "../../machine/input.ts";
 import { hasCode } from "../../protocol/errors.ts";
 import { checkNumber, checkOption, checkWhole, refuseUnknown } from "../../protocol/option-checks.ts";
 import {
   DEFAULT_BACKOFF_MS,
+  DEFAULT_UNDO_ATTEMPTS,
   MAX_DELAY_MS,
   MAX_PROGRESS_BYTES,
   MAX_RESULT_BYTES,
   MAX_STEP_ATTEMPTS,
   MAX_STEP_NAME_LENGTH,
+  MAX_TIME_LIMIT_MS,
 } from "../machine/limits.ts";
 import { viewstampJobs } from "../machine/machine.ts";
 import { JOB_OPTIONS } from "../machine/options.ts";
 import { additionOf } from "./adding.ts";
 import { type AttemptControl, needsUpgrade } from "./attempt-control.ts";
-import { CheckpointRun } from "./checkpoint-run.ts";
 import type { Committed } from "./commit-types.ts";
 import { delayOf } from "./failures.ts";
 import { JournalRun } from "./journal-run.ts";
+import { CheckpointRun } from "./legacy/checkpoint-run.ts";
+import type { Step, Undo } from "./step-records.ts";
 import type { AddOptions } from "./types.ts";
+import { UndoRun } from "./undo-run.ts";
 import { capture } from "./values.ts";
-import type { RunningJob, StepOptions } from "./work-types.ts";
+import type { RunningJob, StepOptions, UndoOptions } from "./work-types.ts";
 
+const UNDO_OPTIONS = ["undo", "undoAttempts", "undoBackoffMs"];
+const STEP_OPTIONS = ["attempts", "backoffMs", "timeLimitMs", ...UNDO_OPTIONS];
 /** A debounced job can stand for the calls of several parents. */
-const CHILD_OPTIONS = JOB_OPTIONS.filter((name) => name !== "debounce");
+const CHILD_OPTIONS = [...JOB_OPTIONS.filter((name) => name !== "debounce"), ...UNDO_OPTIONS];
+/** A version is recorded as a step. The prefix leaves its name free for another. */
+const VERSION_PREFIX = "version of ";
 
 export class JobCalls {
   readonly journal: JournalRun | undefined;
+  readonly undoing: UndoRun | undefined;
   /** The last commit that was refused for lack of room. */
   refusal: { readonly error: unknown; readonly isOwnQueue: boolean } | undefined;
   readonly #attempt: AttemptControl;
-  readonly #run: JournalRun | CheckpointRun;
+  readonly #run: JournalRun | UndoRun | CheckpointRun;
+  #versions: Map<string, Promise<unknown>> | undefined;
 
   constructor(attempt: AttemptControl) {
     this.#attempt = attempt;
-    this.journal = attempt.version >= 3 ? new JournalRun(attempt) : undefined;
-    this.#run = this.journal ?? new CheckpointRun(attempt);
+    if (attempt.taken.isUndoing) this.undoing = new UndoRun(attempt);
+    else if (attempt.can.journal) this.journal = new JournalRun(attempt);
+    this.#run = this.journal ?? this.undoing ?? new CheckpointRun(attempt);
   }
 
   progress(value: unknown): void {
     const { owner, job } = this.#attempt;
-    if (owner.version === 1) throw needsUpgrade("progress, steps and messages", 2);
+    if (!owner.can.control) throw needsUpgrade("progress, steps and messages", 2);
     const progress = capture(value, "the progress", Math.min(MAX_PROGRESS_BYTES, owner.connection.batchBytes >> 2));
-    if (this.#attempt.isLive) owner.progressed(job, progress);
+    if (this.#attempt.isLive && !this.#run.isReplaying) owner.progressed(job, progress);
   }
 
-  step(name: string, run: () => unknown, options: StepOptions = {}): Promise<never> {
-    return named(name, () => {
+  step(
+    name: string,
+    run: Step["run"],
+    options: StepOptions & UndoOptions<never> & Pick<Step, "timeLimitMs"> = {},
+  ): Promise<never> {
+    return named("step(name, run)", name, () => {
       checkOption(typeof run === "function", "run", "a function", run);
-      refuseUnknown(options, ["attempts", "backoffMs"], "step");
-      const { attempts = 1, backoffMs = DEFAULT_BACKOFF_MS } = options;
+      refuseUnknown(options, STEP_OPTIONS, "step");
+      const { attempts = 1, backoffMs = DEFAULT_BACKOFF_MS, timeLimitMs } = options;
       checkWhole("attempts", attempts, 1, MAX_STEP_ATTEMPTS);
       checkNumber("backoffMs", backoffMs, 0, MAX_DELAY_MS);
-      return this.#run.step(name, { run, attempts, backoffMs });
+      if (timeLimitMs !== undefined) checkNumber("timeLimitMs", timeLimitMs, 1, MAX_TIME_LIMIT_MS);
+      return this.#run.step(name, { run, attempts, backoffMs, timeLimitMs, undo: this.#undoOf(options, timeLimitMs) });
     });
   }
 
+  version(name: string, newest: number): Promise<never> {
+    const ask = (): Promise<unknown> => {
+      checkWhole("newest", newest, 1, Number.MAX_SAFE_INTEGER);
+      const step = VERSION_PREFIX + name;
+      const version =
+        this.#versions?.get(name) ??
+        (this.#run.isBehind && !this.#run.has(step)
+          ? Promise.resolve(1)
+          : this.#run.step(step, { run: () => newest, attempts: 1, backoffMs: 0, isOptional: true }));
+      (this.#versions ??= new Map()).set(name, version);
+      return version;
+    };
+    return named("version(name, newest)", name, ask, MAX_STEP_NAME_LENGTH - VERSION_PREFIX.length);
+  }
+
   sleep(name: string, ms: number): Promise<never> {
-    return named(name, () => this.#run.wait({ name, kind: "sleep", waitMs: delayOf("ms", ms) }));
+    return named("sleep(name, ms)", name, () => this.#run.wait({ name, kind: "sleep", waitMs: delayOf("ms", ms) }));
   }
 
   waitFor(name: string, options: { readonly timeoutMs?: number | undefined } = {}): Promise<never> {
-    return named(name, () => {
+    return named("waitFor(name)", name, () => {
       refuseUnknown(options, ["timeoutMs"], "waitFor");
       const { timeoutMs = Infinity } = options;
       return this.#run.wait({
@@ -76,13 +108,14 @@ export class JobCalls {
     });
   }
 
-  child(name: string, queue: string, data: unknown, options: AddOptions = {}): Promise<never> {
-    return named(name, () => {
+  child(name: string, queue: string, data: unknown, options: AddOptions & UndoOptions<never> = {}): Promise<never> {
+    return named("child(name, queue, data)", name, () => {
       refuseUnknown(options, CHILD_OPTIONS, "child");
       const addition = additionOf(data, options);
       const job = { queue, ...addition.job };
       checkInput(viewstampJobs, "command", "add", job);
-      return this.#run.wait({ name, kind: "child", job }, addition.bytes);
+      const undo = this.#undoOf(options, undefined);
+      return this.#run.wait({ name, kind: "child", job, ...(undo && { undo: undo.retries }) }, addition.bytes, undo);
     });
   }
 
@@ -104,13 +137,32 @@ export class JobCalls {
       }
     });
   }
+
+  #undoOf(options: UndoOptions<never>, timeLimitMs: number | undefined): Undo | undefined {
+    const { undo, undoAttempts = DEFAULT_UNDO_ATTEMPTS, undoBackoffMs = DEFAULT_BACKOFF_MS } = options;
+    if (undo === undefined) return undefined;
+    checkOption(typeof undo === "function", "undo", "a function", undo);
+    checkWhole("undoAttempts", undoAttempts, 1, MAX_STEP_ATTEMPTS);
+    checkNumber("undoBackoffMs", undoBackoffMs, 0, MAX_DELAY_MS);
+    if (!this.#attempt.can.undo) throw needsUpgrade("calls with an undo", 4);
+    return {
+      run: undo as Undo["run"],
+      timeLimitMs,
+      retries: { attempts: undoAttempts, backoffMs: Math.ceil(undoBackoffMs) },
+    };
+  }
 }
 
 /** Not `async`: the handler must get the run's own promise, which notices when it has lost a race. */
-function named(name: string, call: () => Promise<unknown>): Promise<never> {
+function named(
+  form: string,
+  name: string,
+  call: () => Promise<unknown>,
+  maxLength: number = MAX_STEP_NAME_LENGTH,
+): Promise<never> {
   try {
-    const isName = typeof name === "string" && name !== "" && name.length <= MAX_STEP_NAME_LENGTH;
-    checkOption(isName, "name", `a string of 1 to ${MAX_STEP_NAME_LENGTH} characters`, name);
+    const isName = typeof name === "string" && name !== "" && name.length <= maxLength;
+    checkOption(isName, "name", `a string of 1 to ${maxLength} characters, as in job.${form}`, name);
     return call() as Promise<never>;
   } catch (error) {
     return Promise.reject(error);

@@ -7,7 +7,7 @@ import { isTransient } from "../../client/retry.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { hasCode } from "../../protocol/errors.ts";
 import { type RecordInput, recordOf } from "../machine/journal/calls.ts";
-import { MAX_BATCH, MAX_TIME_LIMIT_MS } from "../machine/limits.ts";
+import { MAX_BATCH, MAX_TIME_LIMIT_MS, MIN_ROOM_RETRY_MS } from "../machine/limits.ts";
 import type { JournalPage, JournalRecord } from "../machine/workers/reports.ts";
 import type { AttemptControl } from "./attempt-control.ts";
 import { backOff } from "./connection.ts";
@@ -19,12 +19,19 @@ export interface JournalReader {
   changed(): void;
 }
 
+interface Unsent {
+  readonly record: RecordInput;
+  readonly bytes: number;
+}
+
 export class JournalLink {
   /** How many records the reader has received. */
   received = 0;
   readonly #attempt: AttemptControl;
   readonly #reader: JournalReader;
-  readonly #unsent: { readonly record: RecordInput; readonly bytes: number }[] = [];
+  #unsent: Unsent[] = [];
+  /** The children that wait for room. Other records pass them. */
+  #parked: Unsent[] = [];
   #knownLength = 0;
   /** When the first open record ends by itself, by this process's clock. */
   #dueAt = Infinity;
@@ -41,20 +48,30 @@ export class JournalLink {
     return this.#sending;
   }
 
+  get lacksRoom(): boolean {
+    return this.#parked.length > 0;
+  }
+
   /** `valueBytes` is the size of the record's value or job. */
   write(record: RecordInput, valueBytes = 0): void {
     const { name, error = "", buffers = "", job } = record;
     const characters = name.length + error.length + buffers.length + (job?.queue.length ?? 0);
-    this.#unsent.push({ record, bytes: 96 + 3 * characters + valueBytes });
+    const unsent = { record, bytes: 144 + 3 * characters + valueBytes };
+    if (job !== undefined && this.lacksRoom) {
+      this.#parked.push(unsent);
+      return this.#reader.changed();
+    }
+    this.#unsent.push(unsent);
     this.#sending ??= this.#send();
   }
 
-  accept({ records, length, dueInMs = Infinity }: JournalPage): void {
+  accept({ records, length, dueInMs = Infinity, stop }: JournalPage): void {
     this.stopTimer();
     this.#dueAt = this.#attempt.owner.connection.timers.now() + dueInMs;
     this.received += records.length;
     for (const record of records) this.#reader.received(record);
     this.grownTo(length);
+    if (stop !== undefined) this.#attempt.stop(stop.error);
   }
 
   grownTo(length: number): void {
@@ -64,10 +81,17 @@ export class JournalLink {
 
   /** The machine has no timer for a running job. It ends the waits that are due when it is next asked. */
   startTimer(): void {
-    if (this.#dueAt === Infinity) return;
+    if (this.#dueAt === Infinity && !this.lacksRoom) return;
     const { timers } = this.#attempt.owner.connection;
-    const ms = Math.min(MAX_TIME_LIMIT_MS, Math.max(0, this.#dueAt - timers.now()));
-    this.#timer ??= timers.setTimer(ms, () => void (this.#sending ??= this.#send()), true);
+    const ms = Math.min(
+      this.lacksRoom ? MIN_ROOM_RETRY_MS : MAX_TIME_LIMIT_MS,
+      Math.max(0, this.#dueAt - timers.now()),
+    );
+    const ask = (): void => {
+      this.#unsent = this.#unsent.concat(this.#parked.splice(0));
+      this.#sending ??= this.#send();
+    };
+    this.#timer ??= timers.setTimer(ms, ask, true);
   }
 
   stopTimer(): void {
@@ -79,36 +103,51 @@ export class JournalLink {
     // The calls of one `Promise.all` go into one command.
     await undefined;
     do {
-      const records = this.#takeBatch();
+      const batch = this.#takeBatch();
+      const records = batch.map(({ record }) => record);
       try {
         await this.#call(records);
       } catch (error) {
         this.stopTimer();
         // Only a child can be refused for a reason of its own, such as a missing right.
-        if (records[0]?.job === undefined || !hasCode(error, "Forbidden", "InvalidInput")) {
+        if (records[0]?.job === undefined || !hasCode(error, "Forbidden", "InvalidInput", "QuotaExceeded")) {
           this.#attempt.giveUp(error as Error);
           break;
         }
-        for (const { name } of records) this.#reader.refused(name, error);
+        if (hasCode(error, "QuotaExceeded")) this.#park(batch);
+        else for (const { name } of records) this.#reader.refused(name, error);
       }
       this.#reader.changed();
-    } while ((this.#unsent.length > 0 || this.received < this.#knownLength) && this.#attempt.isLive);
+    } while (this.#hasMore && this.#attempt.holdsJob);
     this.#sending = undefined;
   }
 
+  /** A refused command has not ended the waits that are due. */
+  get #hasMore(): boolean {
+    const isOverdue = this.lacksRoom && this.#dueAt <= this.#attempt.owner.connection.timers.now();
+    return this.#unsent.length > 0 || this.received < this.#knownLength || isOverdue;
+  }
+
+  /** A parent without an unfinished child may add one from the reserve, so the first of several is tried alone. */
+  #park(refused: Unsent[]): void {
+    const alone = refused.splice(0, refused.length > 1 ? 1 : 0);
+    this.#parked = [...refused, ...this.#unsent.filter(({ record }) => record.job !== undefined), ...this.#parked];
+    this.#unsent = [...alone, ...this.#unsent.filter(({ record }) => record.job === undefined)];
+  }
+
   /** Children travel apart from steps and from those of other queues, so that their refusal affects nothing else. */
-  #takeBatch(): RecordInput[] {
+  #takeBatch(): Unsent[] {
     const queue = this.#unsent[0]?.record.job?.queue;
     let room = this.#attempt.owner.connection.batchBytes;
     const end = this.#unsent.findIndex(({ record, bytes }, index) => {
       room -= bytes;
       return index > 0 && (room < 0 || index === MAX_BATCH || record.job?.queue !== queue);
     });
-    return this.#unsent.splice(0, end === -1 ? Infinity : end).map(({ record }) => record);
+    return this.#unsent.splice(0, end === -1 ? Infinity : end);
   }
 
   async #call(records: readonly RecordInput[]): Promise<void> {
-    const { owner, session, taken, job } = this.#attempt;
+    const { owner, session, taken, job, can } = this.#attempt;
     const { connection, queue } = owner;
     const input = {
       queue,
@@ -117,8 +156,9 @@ export class JournalLink {
       from: this.received,
       records,
       maxBytes: connection.batchBytes,
+      ...(can.waitForRoom && records[0]?.job !== undefined && { waitsForRoom: true as const }),
     };
-    for (let retries = 0; this.#attempt.isLive; retries++) {
+    for (let retries = 0; this.#attempt.holdsJob; retries++) {
       try {
         connection.flushAdds();
         const page = await connection.client.journal(input, { session, timeoutMs: Infinity });
@@ -129,9 +169,9 @@ export class JournalLink {
         return this.stopTimer();
       } catch (error) {
         // A step's work is done, and failing for lack of room would repeat it.
-        if (!isTransient(error, { QuotaExceeded: true })) throw error;
+        if (!isTransient(error, { QuotaExceeded: input.waitsForRoom === undefined })) throw error;
         owner.refused(error);
-        await backOff(connection, retries, job.signal);
+        await backOff(connection, retries, this.#attempt.isLive ? job.signal : connection.closed);
       }
     }
   }

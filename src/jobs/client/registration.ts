@@ -2,11 +2,13 @@
  * What a worker holds within one session, and has yet to tell the cluster. A new session starts with nothing.
  * @module
  */
+
 import type { SessionId } from "../../protocol/session.ts";
 import type { AttemptOutcome } from "../machine/calls.ts";
 import type { ProgressReport } from "../machine/control-calls.ts";
 import { MAX_BATCH } from "../machine/limits.ts";
 import type { Attempt, Report } from "./attempt.ts";
+import type { Capabilities } from "./cluster-version.ts";
 import type { Captured } from "./values.ts";
 import type { Job } from "./work-types.ts";
 
@@ -22,6 +24,7 @@ export class Registration {
   isIdle = false;
   /** A call has failed, so the machine may have begun attempts that the worker has not received. */
   mayHaveMissedJobs = false;
+  hasSentSalt = false;
 
   constructor(session: SessionId) {
     this.session = session;
@@ -32,15 +35,17 @@ export class Registration {
     return [...this.attempts.keys(), ...this.reports.map(({ outcome }) => outcome.token)];
   }
 
-  firstOutcomes(maxBytes: number, version: number): AttemptOutcome[] {
+  /** A wake must follow the report that suspends its job. */
+  firstOutcomes(maxBytes: number, can: Capabilities, wakes: readonly AttemptOutcome[]): AttemptOutcome[] {
     const outcomes: AttemptOutcome[] = [];
     let bytes = 0;
-    for (const report of this.reports) {
+    const later = wakes.slice(0, MAX_BATCH).map((outcome) => ({ outcome, bytes: 96 + 3 * outcome.id.length }));
+    for (const report of [...this.reports, ...later]) {
       bytes += report.bytes;
       if (outcomes.length === MAX_BATCH || (bytes > maxBytes && outcomes.length > 0)) break;
       outcomes.push(report.outcome);
     }
-    return version > 1 ? outcomes : outcomes.map(({ detail, buffers, next, ...outcome }) => outcome);
+    return can.control ? outcomes : outcomes.map(({ detail, buffers, next, ...outcome }) => outcome);
   }
 
   takeProgress(maxBytes: number): ProgressReport[] {

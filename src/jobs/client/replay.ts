@@ -2,6 +2,7 @@
  * A run's copy of the journal. It says which call settles next, and which failures the end of the attempt forgets.
  * @module
  */
+import { callOf, type History, historyNameOf, isNote, undoNameOf } from "../machine/journal/notes.ts";
 import type { JournalRecord, StepValue } from "../machine/workers/reports.ts";
 
 /** The date and the duration of a step are each rounded. */
@@ -19,8 +20,22 @@ export interface Entry {
 }
 
 export class Replay {
+  /** Whether the handler has made a call that no earlier run has recorded. */
+  hasNewCalls = false;
+  /** Whether the job has a call with an undo. */
+  hasUndo = false;
+  /** Whether a step of this run has renewed the job's attempts. */
+  hasRenewed = false;
+  /** How many records earlier runs have left. */
+  readonly #inherited: number;
+  /** The call that the last of them belongs to. */
+  #lastInherited: string | undefined;
   /** The index of the last record that begins a sleep, a wait or a child. */
-  lastWaitIndex: number = -Infinity;
+  #lastWaitIndex: number | undefined;
+  /** The index of the last record whose end the handler could notice. */
+  #lastNoticedIndex: number | undefined;
+  /** The last note of each name. */
+  readonly #notes: Map<string, JournalRecord> = new Map();
   readonly #entries: Map<string, Entry> = new Map();
   readonly #records: JournalRecord[] = [];
   readonly #asked: Set<string> = new Set();
@@ -33,7 +48,9 @@ export class Replay {
   /** Those since its last call. */
   #unpassed: Entry[] = [];
 
-  constructor(checkpoints: readonly StepValue[] = []) {
+  constructor(checkpoints: readonly StepValue[] = [], inherited: number = 0) {
+    this.#inherited = inherited;
+    this.#lastInherited = checkpoints.at(-1)?.name;
     for (const [position, step] of checkpoints.entries()) {
       const record: JournalRecord = { ...step, kind: "step", state: "done", at: 0 };
       const index = position - checkpoints.length;
@@ -61,9 +78,43 @@ export class Replay {
     return this.hasReady && missing.record.state !== "open" && this.#ready.every(wasUnderWay);
   }
 
+  /** Whether an earlier run got further than the handler is now. */
+  get isBehind(): boolean {
+    const isUnasked = this.#lastInherited !== undefined && !this.#asked.has(this.#lastInherited);
+    return isUnasked || this.#firstUnasked() < Math.min(this.#inherited, this.#records.length);
+  }
+
+  /** Whether the handler is repeating what an earlier run has done. */
+  get isReplaying(): boolean {
+    return (this.#ready[0]?.index ?? Infinity) < this.#inherited || (this.isBehind && !this.hasNewCalls);
+  }
+
+  get hasNoticedSinceLastWait(): boolean {
+    if (this.#lastNoticedIndex === undefined) return false;
+    return this.#lastWaitIndex === undefined || this.#lastWaitIndex <= this.#lastNoticedIndex;
+  }
+
+  /** The handler has seen a call settle. One without a record counts as following all records so far. */
+  noticed(entry?: Entry): void {
+    this.#lastNoticedIndex = entry?.index ?? this.#records.length - 1;
+  }
+
+  /** Whether the journal says that this call with an undo may have had its effect. */
+  hasStarted(name: string): boolean {
+    return (this.#notes.get(undoNameOf(name))?.state ?? "void") !== "void";
+  }
+
+  /** If this run has done nothing new: the failed steps that the next would only replay again. */
+  stuckSteps(forgotten: readonly number[]): string[] {
+    if (this.hasNewCalls || forgotten.length > 0 || this.#records.length > this.#inherited) return [];
+    return [...this.#failures.values()].flatMap(({ record }) => (record.fault === undefined ? record.name : []));
+  }
+
   get unaskedNames(): string[] {
     if (this.#entries.size === 0) return [];
-    return [...this.#entries.values()].filter(({ record }) => !this.#isAsked(record)).map(({ record }) => record.name);
+    return [...this.#entries.values()]
+      .filter(({ record, index }) => !this.#isAsked(record, index))
+      .map(({ record }) => record.name);
   }
 
   entry(name: string): Entry | undefined {
@@ -73,16 +124,23 @@ export class Replay {
   add(record: JournalRecord): void {
     const { name, kind, state } = record;
     const index = this.#records.push(record) - 1;
+    if (index < this.#inherited && (isNote(record) || record.isNested !== true)) this.#lastInherited = callOf(record);
+    this.hasUndo ||= kind === "undo";
+    if (isNote(record)) return void this.#notes.set(name, record);
+    if (state === "forgotten") return void this.#entries.delete(name);
+    if (index >= this.#inherited && kind === "step" && state === "done" && this.#notes.size > 0)
+      this.hasRenewed ||= (this.#notes.get(historyNameOf(name))?.value as History | undefined)?.renews === true;
     const { retries = 0, firstIndex = index } = this.#entries.get(name) ?? {};
     const entry = { record, index, firstIndex, retries: retries + Number(kind === "step" && state === "open") };
     this.#entries.set(name, entry);
-    if (state === "open" && kind !== "step") this.lastWaitIndex = index;
+    if (state === "open" && kind !== "step") this.#lastWaitIndex = index;
     if (state !== "open" && this.#asked.has(name)) this.#ready.push(entry);
   }
 
   ask(name: string): void {
     this.#asked.add(name);
     const entry = this.#entries.get(name);
+    this.hasNewCalls ||= entry === undefined;
     if (entry === undefined || entry.record.state === "open") return;
     this.#ready.splice(this.#ready.findLastIndex(({ index }) => index < entry.index) + 1, 0, entry);
   }
@@ -108,18 +166,20 @@ export class Replay {
   /** The indexes of the failures that are forgotten if the attempt ends with the errors of `chain`. */
   forgottenBy(chain: ReadonlySet<unknown>): number[] {
     // If a later record was not asked for, an earlier run got further than this one.
-    const lastUnasked = this.#records.findLastIndex((record) => !this.#isAsked(record));
+    const lastUnasked = this.#records.findLastIndex((record, index) => !this.#isAsked(record, index));
     const undelivered = this.#ready.filter(({ record }) => record.state === "failed");
     const unpassed = [...this.#unpassed, ...undelivered].filter(({ index }) => index > lastUnasked);
     return [...new Set([...this.failuresIn(chain), ...unpassed])].map(({ index }) => index);
   }
 
   #firstUnasked(): number {
-    while (this.#frontier < this.#records.length && this.#isAsked(this.#records[this.#frontier]!)) this.#frontier++;
+    while (this.#frontier < this.#records.length && this.#isAsked(this.#records[this.#frontier]!, this.#frontier))
+      this.#frontier++;
     return this.#frontier;
   }
 
-  #isAsked({ name, isNested }: JournalRecord): boolean {
-    return isNested === true || this.#asked.has(name);
+  /** Notes and forgotten records belong to no entry, and no handler asks for them. */
+  #isAsked({ name, isNested }: JournalRecord, index: number): boolean {
+    return isNested === true || this.#asked.has(name) || index < (this.#entries.get(name)?.firstIndex ?? Infinity);
   }
 }

@@ -3,10 +3,12 @@
  * ends. Whenever a notice may have been lost, the client follows all its jobs again.
  * @module
  */
+
 import { offAbort, onAbort } from "../../client/aborts.ts";
 import type { CallOptions } from "../../client/contract.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { FollowAnswer, JobOutcome, JobRef } from "../machine/calls.ts";
+import { NOT_UNDONE } from "../machine/journal/notes.ts";
 import { MAX_BATCH } from "../machine/limits.ts";
 import { resultNotStored } from "./attempt.ts";
 import type { CallQueue } from "./call-queue.ts";
@@ -154,6 +156,8 @@ function errorOf({ queue, id }: JobRef, answer: Exclude<FollowAnswer, "followed"
   if (state === "done" && answer.isDropped)
     return new ViewstampError("JobDataDropped", `${job} is done, but its result was dropped to make room`, { data });
   if (state === "done") return resultNotStored(id, error);
+  if (state === "cancelled" && error.startsWith(NOT_UNDONE))
+    return new ViewstampError("JobCancelled", `${job} was cancelled; ${error}`, { data: { ...data, error } });
   if (state === "cancelled") return new ViewstampError("JobCancelled", `${job} was cancelled`, { data });
   const message = `${job} failed after ${attempt} ${attempt === 1 ? "attempt" : "attempts"}: ${error}`;
   return new ViewstampError("JobFailed", message, { data: { ...data, attempts: attempt, error } });

@@ -1,79 +1,175 @@
 /**
- * Turns the end of one try of a step into its record.
+ * Runs the functions of steps, within their time limits, and records how each try ends.
  * @module
  */
+import { offAbort, onAbort } from "../../client/aborts.ts";
+import { inScope, nextOrder, type Scope } from "../../client/scopes.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import type { RecordInput } from "../machine/journal/calls.ts";
-import { MAX_ERROR_LENGTH, MAX_STEP_RESULT_BYTES } from "../machine/limits.ts";
-import { backoffOf } from "../machine/workers/attempts.ts";
 import type { AttemptControl } from "./attempt-control.ts";
-import { PermanentError, RetryAfter, textOf } from "./failures.ts";
-import { storedError } from "./stored-errors.ts";
-import { capture } from "./values.ts";
+import { type Call, isNested, type TryResult, type TryScope } from "./delivery.ts";
+import type { JournalLink } from "./journal-link.ts";
+import type { Replay } from "./replay.ts";
+import { failedTry, type Step, succeededTry } from "./step-records.ts";
 
-/** Room in a command for a step's name and the other fields. */
-const ENVELOPE_BYTES = 512;
-
-export interface Step {
-  readonly run: () => unknown;
-  readonly attempts: number;
-  readonly backoffMs: number;
+export interface Try {
+  readonly call: Call;
+  readonly scope: TryScope;
 }
 
-export interface Ending {
-  readonly fields: Omit<RecordInput, "name" | "kind">;
-  /** The size of the value. */
-  readonly bytes: number;
+/** What tries need from their run. */
+export interface TryOwner {
+  readonly link: JournalLink;
+  readonly replay: Replay;
+  readonly isRecording: boolean;
+  /** The next try of the outer step asks for these names again. */
+  freeNames(names: readonly string[]): void;
+  /** The step has ended without a record. */
+  unrecorded(call: Call, result: TryResult): void;
+  tryEnded(): void;
 }
 
-/** Never throws. A result that cannot be stored is a failure of its own kind, since another try would only repeat the work. */
-export function succeededTry(result: unknown, { owner, taken }: AttemptControl): Ending {
-  const { batchBytes } = owner.connection;
-  const room = Math.max(batchBytes, 2 * batchBytes - ENVELOPE_BYTES - 3 * (owner.queue.length + taken.id.length));
-  try {
-    const { value, buffers, bytes } = capture(result, "it", Math.min(MAX_STEP_RESULT_BYTES, room));
-    return { fields: { value, buffers }, bytes };
-  } catch (thrown) {
-    const isRefusal = thrown instanceof ViewstampError && thrown.code === "InvalidInput";
-    const error = textOf(isRefusal ? thrown.message + classNoteOf(result) : thrown).slice(0, batchBytes / 4);
-    return {
-      fields: { fault: "unstorable", error, value: isRefusal ? thrown.data : undefined },
-      bytes: MAX_ERROR_LENGTH,
-    };
+export class StepTries {
+  /** A try with an undo stays here after its time limit, because it may still return. */
+  readonly running: Set<Try> = new Set();
+  /** The tries that wait for the record of their start, by name. */
+  readonly #starting: Map<string, Try> = new Map();
+  readonly #attempt: AttemptControl;
+  readonly #owner: TryOwner;
+
+  constructor(attempt: AttemptControl, owner: TryOwner) {
+    this.#attempt = attempt;
+    this.#owner = owner;
   }
-}
 
-export function failedTry(
-  thrown: unknown,
-  { attempts, backoffMs }: Step,
-  retries: number,
-  { owner }: AttemptControl,
-): Ending {
-  // With a small `maxBodyBytes` the error and its causes must still fit into a command.
-  const maxLength = Math.min(MAX_ERROR_LENGTH, owner.connection.batchBytes >> 4);
-  const error = textOf(thrown).slice(0, maxLength);
-  const attempt = retries + 1;
-  if (attempt < attempts && !(thrown instanceof PermanentError)) {
-    const waitMs = thrown instanceof RetryAfter ? thrown.ms : backoffOf({ backoffMs, attempt });
-    return { fields: { error, waitMs }, bytes: 0 };
+  get hasUndoable(): boolean {
+    return [...this.running].some(({ call }) => call.step!.undo !== undefined);
   }
-  const { value, bytes } = capture(storedError(thrown, maxLength), "the error", Infinity);
-  return { fields: { error, value }, bytes };
-}
 
-/** The codec names only built-in classes, because its messages can be replicated. This follows its order through the value. */
-function classNoteOf(value: unknown, seen: Set<unknown> = new Set()): string {
-  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || seen.has(value)) return "";
-  seen.add(value);
-  try {
-    const name = Object.getPrototypeOf(value)?.constructor?.name ?? "Object";
-    if (!["Object", "Array", "Map", "Set", "Date"].includes(name)) return ` (found an instance of ${name})`;
-    for (const part of Symbol.iterator in value ? (value as Iterable<unknown>) : Object.values(value)) {
-      const note = classNoteOf(part, seen);
-      if (note !== "") return note;
+  /** The calls that the end of a running try will settle. */
+  get calls(): Set<Call> {
+    return new Set([...this.running].filter(({ scope }) => scope.timeout === undefined).map(({ call }) => call));
+  }
+
+  begin(call: Call): void {
+    const { name, step } = call;
+    const one = { call, scope: newTryScope(this.#attempt) };
+    this.running.add(one);
+    if (step!.undo === undefined || this.#owner.replay.hasStarted(name)) return void this.#run(one, false);
+    this.#starting.set(name, one);
+    this.#owner.link.write({ name, kind: "undo", state: "started", undo: step!.undo.retries });
+  }
+
+  startRecorded(name: string): void {
+    this.#attempt.owner.connection.scheduler.take(() => {
+      const one = this.#starting.get(name);
+      if (one === undefined || !this.#attempt.isLive) return;
+      this.#starting.delete(name);
+      void this.#run(one, true);
+    });
+  }
+
+  /** Gives up the tries whose functions have not been called yet, and returns their calls. */
+  cancelStarts(): Call[] {
+    const tries = [...this.#starting.values()];
+    this.#starting.clear();
+    for (const one of tries) {
+      this.running.delete(one);
+      this.#owner.link.write({ name: one.call.name, kind: "undo", state: "void" });
     }
-  } catch {
-    // A getter has thrown, or the value is too deep. The path alone will do.
+    return tries.map(({ call }) => call);
   }
-  return "";
+
+  /** Without `ownsStart`, an earlier try may have had its effect, and the failure of this one does not disprove that. */
+  async #run(one: Try, ownsStart: boolean): Promise<void> {
+    const { call, scope } = one;
+    const { name } = call;
+    const { run, undo, timeLimitMs } = call.step!;
+    const { link } = this.#owner;
+    const startedAt = this.#now();
+    const result = await runTry(scope, call.scopes, { name, run, timeLimitMs }, (error) => {
+      if (undo === undefined) this.running.delete(one);
+      this.#record(one, { error }, startedAt);
+      this.#owner.tryEnded();
+    });
+    this.running.delete(one);
+    if (scope.timeout === undefined) {
+      // A request that is aborted may still have reached its service.
+      if (ownsStart && "error" in result && this.#attempt.isLive) link.write({ name, kind: "undo", state: "void" });
+      this.#record(one, result, startedAt);
+    } else if (undo !== undefined && "value" in result && this.#owner.isRecording) {
+      const { fields, bytes } = succeededTry(result.value, this.#attempt);
+      if (fields.fault === undefined) link.write({ name, kind: "undo", state: "due", ...fields }, bytes);
+    }
+    this.#owner.tryEnded();
+  }
+
+  #record({ call, scope }: Try, result: TryResult, startedAt: number): void {
+    const { name } = call;
+    const owner = this.#owner;
+    const hasThrown = "error" in result;
+    const { fields, bytes } = hasThrown
+      ? failedTry(result.error, call.step!, owner.replay.entry(name)?.retries ?? 0, this.#attempt)
+      : succeededTry(result.value, this.#attempt);
+    call.own = hasThrown ? result : { value: fields.value };
+    const willRetry = fields.waitMs !== undefined;
+    if (willRetry) owner.freeNames(scope.nestedNames);
+    // The outer step decides what the failure of an inner one means. A try that an abort has cut short runs again.
+    const isIgnored = hasThrown && ((isNested(call) && !willRetry) || !this.#attempt.isLive);
+    if (isIgnored || !owner.isRecording) return owner.unrecorded(call, result);
+    const ms = Math.round(this.#now() - startedAt);
+    owner.link.write({ name, kind: "step", ms, isNested: isNested(call) || call.step!.isOptional, ...fields }, bytes);
+  }
+
+  #now(): number {
+    return this.#attempt.owner.connection.timers.now();
+  }
+}
+
+export function newTryScope(attempt: AttemptControl): TryScope {
+  return { order: nextOrder(), isOpen: true, attempt, nestedNames: [] };
+}
+
+/** Resolves when the function has ended, which can be long after `onTimeout`. Never rejects. */
+export async function runTry(
+  scope: TryScope,
+  outer: readonly Scope[],
+  { name, run, timeLimitMs }: Pick<Step, "run" | "timeLimitMs"> & { readonly name: string },
+  onTimeout: (error: Error) => void,
+): Promise<TryResult> {
+  const limit = timeLimitMs === undefined ? undefined : limitTry(scope, name, timeLimitMs, onTimeout);
+  try {
+    // Released callbacks may have optional parameters, so only one with a time limit gets an argument.
+    return { value: await inScope(scope, limit === undefined ? run : () => run({ signal: limit.signal }), outer) };
+  } catch (error) {
+    return { error };
+  } finally {
+    limit?.release();
+    scope.isOpen = false;
+  }
+}
+
+function limitTry(
+  scope: TryScope,
+  name: string,
+  timeLimitMs: number,
+  onTimeout: (error: Error) => void,
+): { readonly signal: AbortSignal; readonly release: () => void } {
+  const { job, owner } = scope.attempt;
+  const controller = new AbortController();
+  const abort = (): void => controller.abort(job.signal.reason);
+  const release = (): void => {
+    timer.cancel();
+    offAbort(job.signal, abort);
+  };
+  const timeOut = (): void => {
+    const message = `step ${JSON.stringify(name)} exceeded its time limit of ${timeLimitMs} ms`;
+    scope.timeout = new ViewstampError("Timeout", message, { outcomeUnknown: true, data: { name, timeLimitMs } });
+    release();
+    controller.abort(scope.timeout);
+    onTimeout(scope.timeout);
+  };
+  const timer = owner.connection.timers.setTimer(timeLimitMs, timeOut, true);
+  if (job.signal.aborted) abort();
+  else onAbort(job.signal, abort);
+  return { signal: controller.signal, release };
 }

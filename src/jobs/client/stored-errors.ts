@@ -10,10 +10,10 @@ import { capture } from "./values.ts";
 
 const MAX_CAUSES = 4;
 const MAX_NAME_LENGTH = 100;
+const STANDARD_FIELDS = ["name", "message", "code", "cause", "stack"];
 /** Bounds the search through errors that make up their causes when asked. */
 const MAX_CHAIN = 30_000;
 
-/** Other properties often hold requests with their credentials, so they are left out. */
 type StoredError =
   | { readonly value: unknown }
   | {
@@ -21,6 +21,7 @@ type StoredError =
       readonly message: string;
       readonly code?: string | number;
       readonly cause?: StoredError;
+      readonly fields?: Readonly<Record<string, unknown>>;
       /** These two classes decide what becomes of the job, so they survive. */
       readonly isPermanent?: true;
       readonly retryMs?: number;
@@ -40,6 +41,7 @@ export function storedError(error: unknown, maxLength: number, depth = 0): Store
       ...(typeof code === "number" && { code }),
       ...(typeof code === "string" && { code: code.slice(0, MAX_NAME_LENGTH) }),
       ...(cause !== undefined && depth < MAX_CAUSES && { cause: storedError(cause, maxLength, depth + 1) }),
+      ...(depth === 0 && plainFieldsOf(error, 2 * maxLength)),
       ...(error instanceof PermanentError && { isPermanent: true }),
       ...(error instanceof RetryAfter && { retryMs: error.ms }),
     };
@@ -77,12 +79,29 @@ export function chainOf(error: unknown): Set<unknown> {
   return chain;
 }
 
+/** Objects and long strings often hold requests with their credentials, so they are left out. */
+function plainFieldsOf(error: unknown, maxLength: number): { readonly fields: Record<string, unknown> } | undefined {
+  const fields: Record<string, unknown> = {};
+  let room = maxLength;
+  // Some libraries put `status` on the prototype.
+  for (const key in Object(error)) {
+    const value = Object(error)[key];
+    const isPlain =
+      typeof value === "string" ? value.length <= MAX_NAME_LENGTH : ["number", "boolean"].includes(typeof value);
+    const length = isPlain ? 4 + key.length + String(value).length : Infinity;
+    if (length > room || STANDARD_FIELDS.includes(key)) continue;
+    fields[key] = value;
+    room -= length;
+  }
+  return room < maxLength ? { fields } : undefined;
+}
+
 function revivedError(stored: StoredError): unknown {
   if ("value" in stored) return stored.value;
-  const { cause, isPermanent, retryMs, ...fields } = stored;
+  const { cause, isPermanent, retryMs, fields, ...standard } = stored;
   const error =
-    retryMs === undefined ? new (isPermanent ? PermanentError : Error)(fields.message) : new RetryAfter(retryMs);
-  return Object.assign(error, fields, cause && { cause: revivedError(cause) });
+    retryMs === undefined ? new (isPermanent ? PermanentError : Error)(standard.message) : new RetryAfter(retryMs);
+  return Object.assign(error, fields, standard, cause && { cause: revivedError(cause) });
 }
 
 function tryCapture(value: unknown, maxBytes: number): StoredError | undefined {

@@ -33,7 +33,7 @@ export function capture(value: unknown, what: string, max: number): Captured {
   return { value: decodeValue(encoded), buffers: markOf(value), bytes };
 }
 
-/** HandlerScheduler the marked byte arrays of a decoded value into `Buffer`s, in place. */
+/** Turns the marked byte arrays of a decoded value into `Buffer`s, in place. */
 export function revive<Value>(value: Value, buffers: string | undefined): Value {
   if (buffers === undefined || runtime.Buffer === undefined) return value;
   for (const [index, bytes] of byteArraysIn(value, []).entries())

@@ -27,6 +27,16 @@ export interface StepOptions {
   readonly backoffMs?: number | undefined;
 }
 
+/** The options with which a step or a child is undone if its job fails or is cancelled. */
+export interface UndoOptions<Value = unknown> {
+  /** Reverses the call's effect, given its result. The undos of a job run one at a time, newest first, and each at least once. */
+  readonly undo?: ((result: Value) => unknown) | undefined;
+  /** How often `undo` is tried. Default 36, which takes about a day. */
+  readonly undoAttempts?: number | undefined;
+  /** The delay after the first failed try of `undo`. It doubles with each further try, up to an hour. Default 1000. */
+  readonly undoBackoffMs?: number | undefined;
+}
+
 /** A job with its steps, waits and commit. For `child`, and for a commit with checked types, take a `JobRun`. */
 export interface RunningJob<Data = unknown> extends Job<Data> {
   /** Publishes a value of up to 1 KiB for `get` and the dashboard. Of values in quick succession, only the last is sent. */
@@ -55,7 +65,7 @@ export interface RunningJob<Data = unknown> extends Job<Data> {
 }
 
 /**
- * What `work` gives a handler. `Queues` and `Returns` are those of the client, and `Result` is what this handler returns.
+ * A job with children and a checked commit. `Queues` and `Returns` are those of the client, and `Result` is what this handler returns.
  * It is a type of its own, so that a test which builds a `RunningJob` needs no `child`.
  */
 // biome-ignore lint/suspicious/noExplicitAny: only `any` lets a handler that names just its data fit every client
@@ -88,6 +98,57 @@ export interface JobRun<Data = unknown, Queues extends object = any, Returns ext
   commit(request?: Commit<Queues> & { readonly result?: Result | undefined }): Promise<Committed & EndsHandler<false>>;
 }
 
+/** What `work` gives a handler. It is a type of its own, so that a test which builds a `JobRun` needs none of its members. */
+// biome-ignore lint/suspicious/noExplicitAny: as for `JobRun`
+export type DurableJob<Data = unknown, Queues extends object = any, Returns extends object = any, Result = any> = {
+  /**
+   * Names this job to other services. It is the same in every attempt and after a restore, and differs between jobs, clusters
+   * and uses of one id. Add the step's name to it. A job that is retried after it was undone gets a new one.
+   */
+  readonly idempotencyKey: string;
+  /** Whether the handler is being replayed only to declare its undos. */
+  readonly isUndoing: boolean;
+  /**
+   * A step whose tries each have a time limit, and fail with `Timeout` after it. The limit also applies to each try of `undo`.
+   * `signal` aborts at the limit, and with the job's signal.
+   */
+  step<Value>(
+    name: string,
+    run: (context: { readonly signal: AbortSignal }) => Value | PromiseLike<Value>,
+    options: StepOptions &
+      Omit<UndoOptions, "undo"> & {
+        readonly timeLimitMs: number;
+        readonly undo?: ((result: NoInfer<Value>, context: { readonly signal: AbortSignal }) => unknown) | undefined;
+      },
+  ): Promise<Value>;
+  /**
+   * Calls `run` and records how it ends, or repeats what an earlier run of the handler has recorded under this name. If `run`
+   * returns, and the job later fails or is cancelled, `undo` is called with the result.
+   * @throws {ViewstampError} `Fenced` if the attempt has ended; `InvalidInput` if the name is used twice or the result cannot be stored
+   */
+  step<Value>(
+    name: string,
+    run: () => Value | PromiseLike<Value>,
+    options?: StepOptions & UndoOptions<NoInfer<Value>> & { readonly timeLimitMs?: number | undefined },
+  ): Promise<Value>;
+  /**
+   * Adds a job once, and waits like `sleep` for its result. If this job fails or is cancelled, `undo` is called for a child that
+   * is done. An unfinished child with an `undo` is cancelled instead, and undoes its own steps.
+   * @throws {ViewstampError} `JobFailed`, `JobCancelled`; `InvalidInput` if the child's `id` is taken
+   */
+  child<Queue extends QueueName<Queues>>(
+    name: string,
+    queue: Queue,
+    data: Queues[Queue],
+    options?: Omit<AddOptions, "debounce" | "signal" | "timeoutMs"> & UndoOptions<ResultOf<Returns, Queue>>,
+  ): Promise<ResultOf<Returns, Queue>>;
+  /**
+   * Chooses a branch of a handler that has changed. Gives 1 to a job that passed this point before the call existed. Any other
+   * job records `newest`, and gets that number in all its replays.
+   */
+  version(name: string, newest: number): Promise<number>;
+} & JobRun<Data, Queues, Returns, Result>;
+
 /** Runs one attempt. Returning ends the job as done, and throwing fails the attempt. For steps, take a `RunningJob`. */
 export type JobHandler<Data = unknown, Result = unknown> = (job: Job<Data>) => Result | PromiseLike<Result>;
 
@@ -100,8 +161,12 @@ export interface WorkOptions<Data = unknown> {
   /**
    * Called with a job and what its handler threw, or why its outcome may not have been recorded. Also called, without a job,
    * when the cluster refuses the worker, for example for a missing right. The worker keeps trying. Default: `console.error`.
+   *
+   * `isLastAttempt` is true if the error ends the job's attempts, or with `isUndoing` the tries of an undo.
    */
-  readonly onError?: ((error: unknown, job?: Job<Data>) => void) | undefined;
+  readonly onError?:
+    | ((error: unknown, job?: Job<Data> & { readonly isLastAttempt?: boolean; readonly isUndoing?: boolean }) => void)
+    | undefined;
 }
 
 /** A running worker. */

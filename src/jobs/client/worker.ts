@@ -9,12 +9,15 @@ import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { heldBackText } from "../../protocol/memory-uses.ts";
 import type { WorkInput, WorkReply } from "../machine/calls.ts";
 import { Attempt, type AttemptOwner, type Report } from "./attempt.ts";
+import { type Capabilities, capabilitiesOf } from "./cluster-version.ts";
 import { afterIteration, backOff, isWorthRetry, type JobsConnection, waitAtMost } from "./connection.ts";
-import { logError, textOf } from "./failures.ts";
+import { ErrorReports } from "./error-reports.ts";
+import { textOf } from "./failures.ts";
 import { Firing } from "./firing.ts";
 import { Registration } from "./registration.ts";
+import { SuspendedRuns } from "./suspended-runs.ts";
 import type { Captured } from "./values.ts";
-import type { Job, RunningJob, WorkOptions } from "./work-types.ts";
+import type { DurableJob, Job, WorkOptions } from "./work-types.ts";
 
 /** A closing worker gives up after this many refusals in a row. Its attempts then end with the session. */
 const MAX_REFUSALS_WHILE_CLOSING = 7;
@@ -22,14 +25,12 @@ const MAX_REFUSALS_WHILE_CLOSING = 7;
 const MAX_ABANDONED = 100;
 /** Progress alone causes at most one call in this time. */
 const PROGRESS_EVERY_MS = 250;
-const SHOWN_UNASKED = 5;
-const MAX_UNASKED_REPORTS = 100;
 
 export interface WorkerSetup extends WorkOptions {
   readonly queue: string;
   /** Unique in the client. */
   readonly number: number;
-  readonly handler: (job: RunningJob) => unknown;
+  readonly handler: (job: DurableJob) => unknown;
   readonly concurrency: number;
 }
 
@@ -40,10 +41,11 @@ export class Worker implements AttemptOwner {
   readonly ended: Promise<void>;
   /** The attempts that take a place. Those of lost sessions do too, until their handlers end. */
   readonly places: Set<Attempt> = new Set();
+  readonly errors: ErrorReports;
+  readonly suspended: SuspendedRuns;
   readonly #setup: WorkerSetup;
   readonly #abandoned: Set<Attempt> = new Set();
   readonly #closing: AbortController = new AbortController();
-  readonly #unasked: Set<string> = new Set();
   readonly #firing: Firing;
   readonly #left: Promise<void>;
   /** A `draining` worker lets its handlers finish. A `stopped` one has aborted them, and only reports and leaves. */
@@ -61,15 +63,18 @@ export class Worker implements AttemptOwner {
     this.connection = connection;
     this.queue = setup.queue;
     this.#setup = setup;
+    this.errors = new ErrorReports(setup.queue, setup.onError, connection.timers);
+    this.suspended = new SuspendedRuns(connection.timers);
     this.#firing = new Firing(this, this.#closing.signal);
     this.#left = this.#run();
     this.ended = this.#left.then(async () => {
+      this.suspended.close(false);
       while (this.places.size > 0) await this.#nextChange();
     });
   }
 
-  get version(): number {
-    return this.connection.version.assumed;
+  get can(): Capabilities {
+    return capabilitiesOf(this.connection.version.assumed);
   }
 
   wake(): void {
@@ -110,7 +115,7 @@ export class Worker implements AttemptOwner {
     const reports = this.#registration?.reports ?? [];
     this.#registration = undefined;
     for (const attempt of attempts) attempt.revoke(reason);
-    for (const { job } of [...reports, ...attempts]) this.notify(reason, job);
+    for (const { job } of [...reports, ...attempts]) this.errors.report(reason, job);
     this.wake();
   }
 
@@ -119,29 +124,12 @@ export class Worker implements AttemptOwner {
     this.#resume?.();
   }
 
-  reportLate(report: Report): void {
-    this.#registration?.reports.push(report);
-    this.#resume?.();
-  }
-
-  /** A deploy may have renamed a step of many sleeping jobs, so each name is reported once. */
-  unasked(job: Job, names: readonly string[]): void {
-    const shown = names
-      .slice(0, SHOWN_UNASKED)
-      .map((name) => JSON.stringify(name))
-      .join(", ");
-    if (this.#unasked.has(shown) || this.#unasked.size >= MAX_UNASKED_REPORTS) return;
-    this.#unasked.add(shown);
-    const message = `the job is done, but its handler never asked for ${shown}, which an earlier run has recorded; if a step was renamed, its work has run again`;
-    this.notify(new ViewstampError("InvalidInput", message, { data: { names } }), job);
-  }
-
   vacate(attempt: Attempt, isAbandoned: boolean): void {
     this.places.delete(attempt);
     if (!isAbandoned) this.#abandoned.delete(attempt);
     else if (this.#abandoned.add(attempt).size === MAX_ABANDONED + this.#setup.concurrency) {
       const message = `${this.#abandoned.size} handlers have outlived their time limit, so it takes no job until one ends`;
-      this.notify(new ViewstampError("Overloaded", message));
+      this.errors.report(new ViewstampError("Overloaded", message));
     }
     this.#resume?.();
   }
@@ -156,22 +144,7 @@ export class Worker implements AttemptOwner {
     const text = textOf(error);
     if (isWorthRetry(error) || text === this.#lastRefusal) return;
     this.#lastRefusal = text;
-    this.notify(error);
-  }
-
-  /** An `onError` that throws must not stop the worker. Its error surfaces as an uncaught one, as with event listeners. */
-  notify(error: unknown, job?: Job, detail?: string): void {
-    const { onError } = this.#setup;
-    const queue = `queue ${JSON.stringify(this.queue)}`;
-    try {
-      if (onError !== undefined) onError(error, job);
-      else if (job === undefined) logError(`the worker of ${queue} keeps trying`, error);
-      else logError(`attempt ${job.attempt} of job ${JSON.stringify(job.id)} of ${queue}`, error, detail);
-    } catch (thrown) {
-      this.connection.timers.afterIteration(() => {
-        throw thrown;
-      });
-    }
+    this.errors.report(error);
   }
 
   get #isClosing(): boolean {
@@ -186,6 +159,7 @@ export class Worker implements AttemptOwner {
   get #hasReasonToCall(): boolean {
     const registration = this.#registration;
     if (registration === undefined || this.#isWoken || registration.reports.length > 0) return true;
+    if (this.suspended.wakes.length > 0) return true;
     return this.#isClosing ? registration.attempts.size === 0 : !registration.isIdle && this.#room > 0;
   }
 
@@ -230,7 +204,8 @@ export class Worker implements AttemptOwner {
     const { client, flushAdds } = this.connection;
     const { session, attempts, reports } = registration;
     flushAdds();
-    const { version } = this;
+    const version = this.connection.version.assumed;
+    if (this.#isClosing && attempts.size === 0) this.suspended.close(this.can.undo);
     const input = this.#inputOf(registration);
     const isExpecting = this.#expectation === "expecting";
     if (isExpecting) this.#expectation = "none";
@@ -244,55 +219,65 @@ export class Worker implements AttemptOwner {
       if (version === 1 || !hasCode(error, "WrongMachine")) throw error;
       return this.connection.version.refused(version);
     }
-    reports.splice(0, input.outcomes.length);
+    const wakes = input.outcomes.filter(({ next }) => next?.type === "resume").length;
+    reports.splice(0, input.outcomes.length - wakes);
+    this.suspended.wakes.splice(0, wakes);
+    for (const failed of reply.failed ?? []) this.errors.reportFinal(failed);
     // Reading the session checks the clock. After a pause of this process, the jobs may belong to other workers.
     if (client.session !== session || this.#registration !== registration) return;
     if (input.leave) this.#registration = undefined;
     registration.mayHaveMissedJobs = false;
     registration.isIdle = reply.isIdle;
+    if (input.salt !== undefined) registration.hasSentSalt = true;
     if (input.running !== undefined) this.#lastRefusal = undefined;
     if (reply.jobs.length > 0) this.#expectation = "none";
     else if (isExpecting) this.#expectation = "missed";
     this.connection.version.confirmed(reply.version ?? 1);
-    if (this.version > version) this.#isWoken = true;
+    if (this.connection.version.assumed > version) this.#isWoken = true;
     if (this.#phase === "stopped") return;
-    for (const job of reply.jobs)
-      this.#start(registration, new Attempt(this, session, job, Math.min(reply.version ?? 1, this.version)));
+    const can = capabilitiesOf(Math.min(reply.version ?? 1, this.connection.version.assumed));
+    for (const job of reply.jobs) this.#start(registration, new Attempt(this, session, job, can));
     for (const [token, length] of reply.journals ?? []) attempts.get(token)?.journalGrew(length);
-    for (const token of reply.cancelled)
-      attempts.get(token)?.abort(new ViewstampError("JobCancelled", "the job was cancelled"));
+    for (const token of reply.cancelled) attempts.get(token)?.stop();
     if (reply.isHeldBack)
-      this.notify(new ViewstampError("QuotaExceeded", heldBackText(this.queue), { data: { queue: this.queue } }));
+      this.errors.report(
+        new ViewstampError("QuotaExceeded", heldBackText(this.queue), { data: { queue: this.queue } }),
+      );
     this.#firing.fireAll(session, reply);
   }
 
   #inputOf(registration: Registration): WorkInput {
     const { batchBytes, host } = this.connection;
     const { attempts, reports, progress } = registration;
-    const outcomes = registration.firstOutcomes(batchBytes, this.version);
-    const isNew = this.version > 1;
+    const { can } = this;
+    const { wakes } = this.suspended;
+    // Only a cluster that was replaced by an earlier one can lack journals here.
+    if (!can.journal) wakes.length = 0;
+    const outcomes = registration.firstOutcomes(batchBytes, can, wakes);
     return {
       queue: this.queue,
       worker: this.#setup.number,
       outcomes,
       // Outcomes that do not fit into this call keep their places, or large results would pile up.
-      take: Math.max(0, this.#room - (reports.length - outcomes.length)),
+      take: Math.max(0, this.#room - Math.max(0, reports.length - outcomes.length)),
       maxBytes: batchBytes,
       // A stopped worker has forgotten the attempts that it hands back, and they must not count as lost.
       running: registration.mayHaveMissedJobs && this.#phase !== "stopped" ? registration.tokens : undefined,
-      leave: this.#isClosing && attempts.size === 0 && outcomes.length === reports.length,
-      host: isNew ? host : undefined,
-      ...(this.version >= 3 && { level: 3 }),
-      progress: isNew && progress.size > 0 ? registration.takeProgress(batchBytes / 2) : undefined,
+      leave: this.#isClosing && attempts.size === 0 && outcomes.length === reports.length + wakes.length,
+      host: can.control ? host : undefined,
+      ...(can.journal && { level: can.undo ? 4 : 3 }),
+      ...(can.undo && !registration.hasSentSalt && { salt: this.connection.timers.randomId() }),
+      progress: can.control && progress.size > 0 ? registration.takeProgress(batchBytes / 2) : undefined,
     };
   }
 
   #start({ attempts }: Registration, attempt: Attempt): void {
+    this.suspended.delete(attempt.taken.id);
     attempts.set(attempt.taken.token, attempt);
     this.places.add(attempt);
     this.connection.scheduler.take(() => {
       // Version 1 cannot take a job back for free, so there a draining worker runs all that it has taken.
-      if (!attempt.isLive || (this.#isClosing && this.version > 1)) attempt.suspend({ type: "handBack" });
+      if (!attempt.isLive || (this.#isClosing && this.can.control)) attempt.suspend({ type: "handBack" });
       else void attempt.run(this.#setup.handler, this.#setup.timeLimitMs);
     });
   }

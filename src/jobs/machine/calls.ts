@@ -160,6 +160,8 @@ export interface JobInfo<Data = unknown, Result = unknown> extends JobRef {
   readonly timelineOmitted?: number;
   /** For a `delayed` job with steps: whether its waits hold it, and not the backoff of an attempt. */
   readonly isSuspended?: boolean;
+  /** Set while an unfinished job undoes its steps. It will end as failed or cancelled. */
+  readonly isUndoing?: true;
   /** How many sleeps, messages, children and retries of steps an unfinished job has open. */
   readonly openWaits?: number;
   /** The messages that its handler has not asked for yet, with the dates at which they came. Only `get` gives this. */
@@ -176,13 +178,13 @@ export interface JobInfo<Data = unknown, Result = unknown> extends JobRef {
   readonly resultBuffers?: string;
 }
 
-/** One call of `step`, `sleep`, `waitFor` or `child`. A step appears once its first try has ended. */
+/** One call of `step`, `sleep`, `waitFor` or `child`. A step appears once its first try has ended or, with an undo, begun. */
 export interface TimelineEntry {
   /** The name that the handler gave it. */
   readonly name: string;
   /** The call that made it. Whatever a worker of release 0.4.0 recorded is shown as a step. */
   readonly kind: "step" | "sleep" | "wait" | "child";
-  /** An `open` step is between two of its tries. In a finished job, an `open` wait was no longer needed. */
+  /** An `open` step is in a try, or between two. In a finished job, an `open` wait was no longer needed. */
   readonly state: "open" | "done" | "failed" | "timedOut";
   /** When it began. */
   readonly startedAt: number;
@@ -196,8 +198,12 @@ export interface TimelineEntry {
   readonly resultBytes?: number;
   /** The beginning of the text of its last error. */
   readonly error?: string;
-  /** How many tries of a step have failed and were followed by a backoff. */
+  /** How many tries of a step have failed and were followed by a backoff or another attempt. */
   readonly retries?: number;
+  /** The beginnings of the errors of the last three such tries, oldest first. */
+  readonly errors?: readonly string[];
+  /** Its undo, once the first try of that has ended. */
+  readonly undo?: Pick<TimelineEntry, "state" | "startedAt" | "endedAt" | "until" | "error" | "retries">;
   /** The job that `child` has added. */
   readonly child?: JobRef;
 }
@@ -402,8 +408,10 @@ export interface WorkInput {
   readonly leave?: boolean | undefined;
   /** The worker's host. A worker that gives one also supports time limits, steps and messages. */
   readonly host?: string | undefined;
-  /** A worker that gives this besides its `host` also supports journals. */
-  readonly level?: 3 | undefined;
+  /** A worker that gives this besides its `host` also supports journals, and with 4 undos. */
+  readonly level?: 3 | 4 | undefined;
+  /** Random hex digits. The first that a cluster gets become part of its idempotency keys. */
+  readonly salt?: string | undefined;
   /** What running handlers have reported since the last call. */
   readonly progress?: readonly ProgressReport[] | undefined;
 }
@@ -432,6 +440,17 @@ export interface WorkReply {
       readonly steps?: readonly StepValue[];
       readonly journal?: JournalPage;
       readonly patienceMs?: number;
+      readonly hasBacklog?: true;
+      readonly idempotencyKey?: string;
+      readonly isLast?: true;
+      readonly isUndoing?: true;
+    })[];
+  /** Jobs that have lost their last attempt, or given up an undo. One worker of level 4 is told of each. Their `token` is 0. */
+  readonly failed?: readonly (TakenJob &
+    Pick<AddInput, "group" | "buffers"> & {
+      readonly error: string;
+      readonly isUndoing: boolean;
+      readonly isDropped: boolean;
     })[];
   /** The token and the journal's length of each of the worker's earlier attempts that has one. */
   readonly journals?: readonly (readonly [token: bigint, length: number])[];

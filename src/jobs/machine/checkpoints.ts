@@ -8,13 +8,22 @@ import type { NextRun, StepValue } from "./control-calls.ts";
 import type { Execution } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
 import { writeAndWake } from "./journal/suspension.ts";
-import { stateAt } from "./lifecycle.ts";
+import { continueUndoing, stateAt } from "./lifecycle.ts";
 import { MAX_DATE, MAX_MESSAGE_BYTES, MAX_MESSAGES, MAX_STEP_BYTES, MAX_STEPS } from "./limits.ts";
 import { failIfOutOfRoom } from "./quota/shortage.ts";
 import { resumeAt } from "./quota/thresholds.ts";
 import { checkData, refusal } from "./refusals.ts";
 import { decode } from "./state/encoded.ts";
-import { type Checkpoint, checkpointsSize, defined, hasBegun, isFinished, type Job, withExtras } from "./state/rows.ts";
+import {
+  type Checkpoint,
+  checkpointsSize,
+  defined,
+  hasBegun,
+  isFinished,
+  isUndoing,
+  type Job,
+  withExtras,
+} from "./state/rows.ts";
 import { wakeForJobs } from "./workers/waking.ts";
 
 /** The caller has checked that its session holds the job. */
@@ -35,7 +44,7 @@ export function send(execution: Execution, input: JobRef & StepValue): boolean {
   const job = tables.job(queue, id);
   if (job === undefined) throw refusal({ code: "JobNotFound", queue, id });
   const { steps, messages: earlier = [], awaits } = job.extras;
-  if (isFinished(job.state) || isIn(steps, name) || isIn(earlier, name)) return false;
+  if (isFinished(job.state) || isUndoing(job) || isIn(steps, name) || isIn(earlier, name)) return false;
   const journal = new Journal(tables, job);
   const open = journal.latest(name);
   if (open !== undefined && (open.kind !== "wait" || open.state !== "open" || (open.until ?? Infinity) <= date))
@@ -77,6 +86,7 @@ export function suspended(
 
 /** The time of a delayed job has come. If it was waiting for a message, that wait ends without a value. */
 export function onDue(execution: Execution, job: Job): void {
+  if (isUndoing(job)) return continueUndoing(execution, job);
   const { awaits } = job.extras;
   const due = awaits === undefined ? job : withStep(job, { name: awaits, at: execution.date });
   const at = hasBegun(due) ? resumeAt(execution.tables, due, due.at) : due.at;

@@ -23,6 +23,15 @@ export interface BulkInput {
   readonly limit?: number | undefined;
 }
 
+/** Input of `cancel`. `undo` needs version 4. */
+export type CancelInput = JobRef & { readonly undo?: boolean | undefined };
+
+/** Input of `retry`. `failedSteps` needs version 4. */
+export type RetryInput = JobRef & { readonly failedSteps?: boolean | undefined };
+
+/** Input of `reschedule`, from version 4. */
+export type RescheduleInput = JobRef & Pick<AddInput, "at" | "delayMs">;
+
 /** Names one attempt. */
 export interface AttemptRef extends JobRef {
   readonly token: bigint;

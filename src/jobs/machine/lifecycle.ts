@@ -1,28 +1,41 @@
 /**
- * How a job finishes, is retried by hand, and is deleted.
+ * How a job finishes, is undone, is retried or moved by hand, and is deleted.
  * @module
  */
 
 import type { FinishedState, JobRef, PruneInput } from "./calls.ts";
-import type { BulkInput } from "./control-calls.ts";
+import type { BulkInput, CancelInput, RescheduleInput, RetryInput } from "./control-calls.ts";
 import type { Execution } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
 import { forgiven, isAwaited, reportToParent } from "./journal/suspension.ts";
-import { MAX_BATCH, MAX_NOTICE_RESULT_BYTES } from "./limits.ts";
+import { MAX_BATCH, MAX_DATE, MAX_NOTICE_RESULT_BYTES } from "./limits.ts";
 import { refusal } from "./refusals.ts";
 import { outcomeOf, trimFinished } from "./retention.ts";
 import { lengthOf } from "./state/encoded.ts";
 import { countFinish } from "./state/recent.ts";
-import { type Cascade, isFinished, isRetained, type Job, keyOf, NO_FOLLOWERS, withExtras } from "./state/rows.ts";
+import {
+  type Cascade,
+  isFinished,
+  isRetained,
+  isUndoing,
+  type Job,
+  keyOf,
+  NO_FOLLOWERS,
+  type Undoing,
+  withExtras,
+} from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
+import { afresh, finalErrorOf, hasUndosLeft, withUndosReopened } from "./undoing.ts";
 import { wake, wakeForJobs } from "./workers/waking.ts";
 
-export function cancel(execution: Execution, { queue, id }: JobRef): boolean {
+export function cancel(execution: Execution, { queue, id, undo = true }: CancelInput): boolean {
   const job = execution.tables.job(queue, id);
-  if (job === undefined || isFinished(job.state)) return false;
+  if (job === undefined || isFinished(job.state) || (undo && isUndoing(job))) return false;
   const children = execution.rules.boundsEntries ? [] : new Journal(execution.tables, job).openChildren();
   beginCascade(execution, job, "cancel");
-  finish(execution, { ...job, state: "cancelled" });
+  if (job.extras.undos === undefined) finish(execution, { ...job, state: "cancelled" });
+  else if (undo) beginUndoing(execution, { ...job, error: undefined }, "cancelled");
+  else finish(execution, { ...job, state: "cancelled", error: finalErrorOf(execution, job) });
   for (const child of children) cancel(execution, child);
   const worker = job.holder && execution.tables.workers.get(job.holder.worker);
   if (worker !== undefined) wake(execution, worker);
@@ -30,21 +43,71 @@ export function cancel(execution: Execution, { queue, id }: JobRef): boolean {
   return true;
 }
 
-/** Gives a failed or cancelled job a new set of attempts, after the other jobs of its key. Its steps stay. */
-export function retry(execution: Execution, { queue, id }: JobRef): boolean {
+/** Fails a job for good, with its `error`. Only a job with undos may still have its holder. */
+export function fail(execution: Execution, job: Job): void {
+  if (job.extras.undos === undefined) return finish(execution, { ...job, state: "failed" });
+  if (job.extras.undos.children > 0) beginCascade(execution, job, "undo");
+  beginUndoing(execution, job, "failed");
+}
+
+function beginUndoing(execution: Execution, job: Job, outcome: Undoing["outcome"]): void {
+  const undoing = { outcome, error: job.error, stopping: job.holder?.token };
+  const extras = withExtras(job.extras, {
+    undoing,
+    suspension: undefined,
+    awaits: undefined,
+    forgets: undefined,
+    patienceMs: undefined,
+  });
+  if (job.holder === undefined) continueUndoing(execution, { ...job, at: execution.date, extras });
+  else execution.tables.writeJob({ ...job, extras });
+}
+
+/** For a job without a holder. It waits for its children, runs its next undo at its `at`, or ends. */
+export function continueUndoing(execution: Execution, job: Job): void {
+  const { tables, date } = execution;
+  const { children, due, started, failed } = job.extras.undos!;
+  const { outcome, isRetried } = job.extras.undoing!;
+  const at = children > 0 ? MAX_DATE : job.at;
+  const isBlocked = job.state === "blocked";
+  if (children + due > 0) tables.writeJob({ ...job, at, state: isBlocked ? "blocked" : stateAt(at, date) });
+  else if (isRetried && started + failed === 0 && isAwaited(tables, job))
+    restart(execution, { ...job, state: isBlocked ? "blocked" : "waiting" });
+  else finish(execution, { ...job, state: outcome, error: finalErrorOf(execution, job) });
+  wakeForJobs(execution, job.queue);
+}
+
+/** The time of a suspended job belongs to its waits, and moving the job would not end them. */
+export function reschedule(execution: Execution, { queue, id, at: wanted, delayMs }: RescheduleInput): boolean {
+  const { tables, date } = execution;
+  const job = tables.job(queue, id);
+  if (job === undefined || isFinished(job.state) || job.holder !== undefined) return false;
+  const { suspension, awaits, undos } = job.extras;
+  if ((suspension?.token ?? awaits) !== undefined || (isUndoing(job) && undos!.children > 0)) return false;
+  const at = Math.max(date, Math.ceil(wanted ?? date + delayMs!));
+  tables.writeJob({ ...job, at, state: job.state === "blocked" ? "blocked" : stateAt(at, date) });
+  wakeForJobs(execution, queue);
+  return true;
+}
+
+/** Gives a failed or cancelled job a new set of attempts, after the other jobs of its key. Its steps stay, unless they are undone. */
+export function retry(execution: Execution, { queue, id, failedSteps }: RetryInput): boolean {
   const { tables } = execution;
   const job = tables.job(queue, id);
   if ((job?.state !== "failed" && job?.state !== "cancelled") || job.holder !== undefined) return false;
   if (job.data === undefined) throw refusal({ code: "DataDropped", queue, id });
   const state = isKeyTaken(tables, queue, keyOf(job)) ? "blocked" : "waiting";
-  restart(execution, { ...job, state, order: tables.nextOrder() });
+  restart(execution, { ...job, state, order: tables.nextOrder() }, failedSteps);
   return true;
 }
 
-function restart(execution: Execution, job: Job): void {
+function restart(execution: Execution, ended: Job, failedSteps: boolean = false): void {
   const { tables, date, rules } = execution;
-  const [row, children] = forgiven(execution, job);
-  tables.writeJob({ ...row, at: date, attempt: 0, extras: withExtras(row.extras, { isKept: undefined }) });
+  const extras = withExtras(ended.extras, { isKept: undefined, renewed: undefined, unreported: undefined });
+  const job = { ...ended, at: date, extras };
+  if (hasUndosLeft(job)) return continueUndoing(execution, withUndosReopened(execution, job));
+  const [row, children] = forgiven(execution, extras.undoing ? afresh(execution, job) : job, failedSteps);
+  tables.writeJob({ ...row, attempt: 0 });
   beginCascade(execution, row, "retry");
   for (const child of rules.boundsEntries ? [] : children) {
     // A child may have been retried by itself, and be done by now.
@@ -82,7 +145,7 @@ export function retryAll(execution: Execution, { queue, state, limit = MAX_BATCH
 }
 
 export function cancelAll(execution: Execution, { queue, state, limit = MAX_BATCH }: BulkInput): number {
-  const jobs = execution.tables.queues.get(queue)?.jobs[state].firstJobs(limit, () => true) ?? [];
+  const jobs = execution.tables.queues.get(queue)?.jobs[state].firstJobs(limit, (job) => !isUndoing(job)) ?? [];
   return jobs.filter((job) => cancel(execution, job)).length;
 }
 
@@ -93,6 +156,8 @@ export function finish(execution: Execution, ended: Job): void {
   const extras = withExtras(ended.extras, {
     retainedMs,
     isKept: (ended.state === "failed" && execution.rules.keepsFailedJobs) || undefined,
+    keyOrder:
+      execution.rules.informsWorkers && ended.state !== "done" ? (ended.extras.keyOrder ?? ended.order) : undefined,
     debounceUntil: undefined,
     awaits: undefined,
     suspension: undefined,

@@ -49,6 +49,11 @@ export const MAX_CALLS = 10_000;
 /** A step has one record. A wait, a child and each backoff of a step have two. */
 export const MAX_RECORDS = 30_000;
 export const MAX_STEP_ATTEMPTS = 1000;
+/** With the default backoff, these tries take about a day. */
+export const DEFAULT_UNDO_ATTEMPTS = 36;
+/** The start of a call with an undo reserves room for a result of this size. */
+export const RESERVED_RESULT_BYTES = 256;
+export const SHOWN_ERROR_LENGTH = 200;
 export const MAX_GENERATIONS = 100;
 export const SHOWN_RESULT_BYTES = 512;
 /** While this many children are open, only the first few that end wake their parent at once. */
@@ -108,3 +113,8 @@ export const RETAINED_MS: Readonly<Record<FinishedState, number>> = {
   cancelled: 24 * HOUR_MS,
   failed: 14 * 24 * HOUR_MS,
 };
+
+export function backoffOf({ backoffMs, attempt }: { readonly backoffMs: number; readonly attempt: number }): number {
+  const doubled = backoffMs * (1 << Math.min(attempt - 1, 30));
+  return Math.max(backoffMs, Math.min(doubled, MAX_DOUBLED_BACKOFF_MS));
+}

@@ -44,7 +44,15 @@ import type {
   WorkReply,
 } from "./calls.ts";
 import { onDue, recordStep, send } from "./checkpoints.ts";
-import type { AddManyInput, AttemptRef, BulkInput, ConfigureInput, JournalPage, StepValue } from "./control-calls.ts";
+import type {
+  AddManyInput,
+  AttemptRef,
+  BulkInput,
+  ConfigureInput,
+  JournalPage,
+  RescheduleInput,
+  StepValue,
+} from "./control-calls.ts";
 import { execute } from "./entry.ts";
 import type { Execution } from "./execution.ts";
 import type { JournalInput } from "./journal/calls.ts";
@@ -52,7 +60,7 @@ import { writeJournal } from "./journal/command.ts";
 import { continueDeferredWork } from "./journal/deferred.ts";
 import { journalInfoOf, withTimeline } from "./journal/timeline.ts";
 import { migrate } from "./legacy/migration.ts";
-import { cancel, cancelAll, prune, remove, retry, retryAll } from "./lifecycle.ts";
+import { cancel, cancelAll, prune, remove, reschedule, retry, retryAll } from "./lifecycle.ts";
 import { MAX_BATCH } from "./limits.ts";
 import { operationsOf } from "./operations.ts";
 import { countsOf, findQueue, findSchedule, gaugesOf, infoOf, listJobs, listQueues, listSchedules } from "./queries.ts";
@@ -103,9 +111,9 @@ export type JobsCommands = {
   /** Adds a job, unless the queue has one with its id. */
   readonly add: Command<object, AddInput, Added>;
   /** Cancels an unfinished job, and returns whether there was one. */
-  readonly cancel: Command<object, JobRef, boolean>;
+  readonly cancel: Command<object, JobRef & { readonly undo?: boolean | undefined }, boolean>;
   /** Runs a failed or cancelled job again, and returns whether there was one. */
-  readonly retry: Command<object, JobRef, boolean>;
+  readonly retry: Command<object, JobRef & { readonly failedSteps?: boolean | undefined }, boolean>;
   /** Deletes a finished job, and returns whether there was one. */
   readonly remove: Command<object, JobRef, boolean>;
   /** Deletes up to 1024 finished jobs, and returns how many. */
@@ -161,6 +169,8 @@ type ControlCommands = {
   readonly step: Command<object, AttemptRef & StepValue, void>;
   /** From version 3. Appends to the journal of a job that the caller's session runs, and returns what the caller lacks. */
   readonly journal: Command<object, JournalInput, JournalPage | undefined>;
+  /** From version 4. Moves the next run of a job, and returns whether it could. */
+  readonly reschedule: Command<object, RescheduleInput, boolean>;
   /** Gives a job a message. Returns false if it comes too late, or is not the first of its name. */
   readonly send: Command<object, JobRef & StepValue, boolean>;
 };
@@ -241,8 +251,8 @@ function define(version: JobsVersion): AnyMachine {
   const adding: typeof executing = (...parts) => withHints(executing(...parts), { addsJobs: true });
   const commands = {
     add: withHints(adding(schemas.add, add, byQueue), { keepsIds }),
-    cancel: executing(jobRefSchema, cancel, evenAtQuota),
-    retry: adding(jobRefSchema, retry, byQueue),
+    cancel: executing(schemas.cancel ?? jobRefSchema, cancel, evenAtQuota),
+    retry: adding(schemas.retry ?? jobRefSchema, retry, byQueue),
     remove: executing(jobRefSchema, remove, evenAtQuota),
     prune: executing(pruneSchema, prune, evenAtQuota),
     schedule: executing(schemas.schedule, schedule, {
@@ -321,11 +331,13 @@ function define(version: JobsVersion): AnyMachine {
         { claim: recordClaim },
       ),
       send: withHints(executing(sendSchema2, send, byQueue), { reserve: "work" }),
+      ...(schemas.reschedule && { reschedule: executing(schemas.reschedule, reschedule, evenAtQuota) }),
       ...(schemas.journal && {
         journal: withHints(
           executing(schemas.journal, writeJournal, {
             names: ({ queue, records: [first] }) => (first?.job === undefined ? [queue] : [queue, first.job.queue]),
-            grows: ({ records }) => records.length > 0,
+            // The start of an undo has reserved the room for its end.
+            grows: ({ records }) => records.some(({ state }) => state !== "done"),
           }),
           { claim: journalClaim, addsJobs: childQueues, keepsIds: childrenKeepIds },
         ),
@@ -335,7 +347,7 @@ function define(version: JobsVersion): AnyMachine {
     client: {
       errorOf,
       lowestVersion: (name, input) =>
-        name in commands || name in queries || name === "journal"
+        name in commands || name in queries || name === "journal" || name === "reschedule"
           ? lowestVersionOfInput(name, input)
           : { version: 2, input },
     },

@@ -23,6 +23,8 @@ type Refusal =
   | { readonly code: "StepRecorded"; readonly name: string }
   | ({ readonly code: "Fenced" | "JobNotFound" | "DataDropped" | "JobOutOfRoom" } & JobRef);
 
+export const CONTINUE_ADVICE = "continue in another job (docs/guides/job-versions.md#continue-in-a-new-job)";
+
 export function refusal({ code, ...data }: Refusal): MachineError {
   return new MachineError(code, data);
 }
@@ -83,7 +85,7 @@ export function errorOf({ code, data }: MachineError): Error | undefined {
     case "TooManyRecords":
       return error(
         "InvalidInput",
-        `the job's steps and their retries have reached ${refused.max} records; continue in another job`,
+        `the job's steps and their retries have reached ${refused.max} records; ${CONTINUE_ADVICE}`,
       );
     case "TooManyMessages":
       return error("InvalidInput", `a job may have ${refused.max} unread messages of ${refused.maxBytes} bytes in all`);

@@ -8,7 +8,7 @@ import type { Execution } from "./execution.ts";
 import { JOB_WRITE_COST, MAX_BATCH, RETAINED_BYTES, RETAINED_JOBS } from "./limits.ts";
 import { dropPayload } from "./quota/dropping.ts";
 import { decode } from "./state/encoded.ts";
-import type { JobQueue } from "./state/queue.ts";
+import { isDroppable, type JobQueue } from "./state/queue.ts";
 import { RECENT_MS } from "./state/recent.ts";
 import { isRetained, type Job, retainedSizeOf } from "./state/rows.ts";
 
@@ -43,8 +43,8 @@ function dropExcess(execution: Execution, queue: JobQueue, { id, state }: Job): 
   if (queue.payloadBytes[state] <= RETAINED_BYTES || retainedCountOf(queue, state) !== undefined) return false;
   const newest = execution.tables.job(queue.name, id);
   // One huge job must not cost most of the others their data.
-  const isHuge = newest !== undefined && isRetained(newest) && retainedSizeOf(newest) > RETAINED_BYTES / 2;
-  dropPayload(execution, isHuge ? newest : queue.withPayloads(state, 1)[0]!);
+  const isHuge = newest !== undefined && isDroppable(newest) && retainedSizeOf(newest) > RETAINED_BYTES / 2;
+  dropPayload(execution, isHuge ? newest : queue.oldestDroppable(state));
   return true;
 }
 

@@ -46,6 +46,12 @@ const FIRST_VERSIONS = {
   boundsEntries: 4,
   /** Children count against their parent's queue too, and a queue that is held back says so. */
   admitsChildren: 4,
+  /** A forgotten step keeps its errors, and its success renews the attempts that they have used. */
+  renewsAttempts: 4,
+  /** A job has an idempotency key, and the loss of its last attempt is reported to the next worker. */
+  informsWorkers: 4,
+  /** A closing worker wakes a suspended job once for each length of its journal. */
+  wakesAtClose: 4,
 } as const;
 
 export type Rules = { readonly version: JobsVersion } & Readonly<Record<keyof typeof FIRST_VERSIONS, boolean>>;

@@ -22,7 +22,16 @@ import type {
   ScheduleRef,
   WorkInput,
 } from "./calls.ts";
-import type { AddManyInput, AttemptRef, BulkInput, ConfigureInput, StepValue } from "./control-calls.ts";
+import type {
+  AddManyInput,
+  AttemptRef,
+  BulkInput,
+  CancelInput,
+  ConfigureInput,
+  RescheduleInput,
+  RetryInput,
+  StepValue,
+} from "./control-calls.ts";
 import type { JournalInput, RecordInput } from "./journal/calls.ts";
 import {
   MAX_ATTEMPTS,
@@ -39,6 +48,7 @@ import {
   MAX_PRIORITY,
   MAX_RECORDS,
   MAX_REPLY_BYTES,
+  MAX_STEP_ATTEMPTS,
   MAX_STEP_NAME_LENGTH,
   MAX_TIME_LIMIT_MS,
   MIN_EVERY_MS,
@@ -221,6 +231,8 @@ const nextRun4 = v.variant("type", [
 const workSchema4: v.GenericSchema<WorkInput> = v.strictObject({
   ...workSchema3.entries,
   outcomes: batch(v.strictObject({ ...outcomeFields, detail, buffers: note, next: v.optional(nextRun4), forgets })),
+  level: v.optional(v.picklist([3, 4])),
+  salt: v.optional(v.pipe(v.string(), v.regex(/^[0-9a-f]{16}$/))),
 });
 
 const record3 = v.variant("kind", [
@@ -236,6 +248,23 @@ const record3 = v.variant("kind", [
   v.strictObject({ kind: v.literal("sleep"), name: stepName, waitMs: delay }),
   v.strictObject({ kind: v.literal("wait"), name: stepName, waitMs: v.optional(delay) }),
   v.strictObject({ kind: v.literal("child"), name: stepName, job: addSchema2 }),
+]);
+
+const undo4 = v.strictObject({ attempts: whole(1, MAX_STEP_ATTEMPTS), backoffMs: whole(0, MAX_DELAY_MS) });
+const [step3, sleep3, wait3, child3] = record3.options;
+
+const record4 = v.variant("kind", [
+  step3,
+  sleep3,
+  wait3,
+  v.strictObject({ ...child3.entries, undo: v.optional(undo4) }),
+  v.strictObject({
+    kind: v.literal("undo"),
+    state: v.picklist(["started", "void", "due", "done"]),
+    ...stepValue,
+    ms: v.optional(counter),
+    undo: v.optional(undo4),
+  }),
 ]);
 
 const isText = (value: unknown, max: number): value is string =>
@@ -271,22 +300,22 @@ function isPlainStep(input: unknown): boolean {
   );
 }
 
-const journalFields3 = {
-  queue,
-  id,
-  token: v.bigint(),
-  from: recordIndex,
-  records: v.pipe(
-    batch<RecordInput>(record3),
+const recordsOf = (record: v.GenericSchema<RecordInput>): v.GenericSchema<readonly RecordInput[]> =>
+  v.pipe(
+    batch(record),
     v.check(
       (records) => records.every(({ job }) => job?.queue === records[0]?.job?.queue && job?.debounce === undefined),
       "children need a call of their own for each queue, and cannot be debounced",
     ),
-  ),
-  maxBytes,
-};
+  );
 
-const journalFields4 = { ...journalFields3, waitsForRoom: v.optional(v.literal(true)) };
+const journalFields3 = { queue, id, token: v.bigint(), from: recordIndex, records: recordsOf(record3), maxBytes };
+const journalFields4 = {
+  ...journalFields3,
+  from: counter,
+  records: recordsOf(record4),
+  waitsForRoom: v.optional(v.literal(true)),
+};
 
 const journalSchema = (fields: v.GenericSchema<JournalInput>): v.GenericSchema<JournalInput> =>
   withShortcut(knownSynchronous(fields), isPlainStep);
@@ -339,6 +368,9 @@ interface VersionedSchemas {
   readonly schedule: v.GenericSchema<ScheduleInput>;
   readonly list: v.GenericSchema<ListInput>;
   readonly journal?: v.GenericSchema<JournalInput>;
+  readonly cancel?: v.GenericSchema<CancelInput>;
+  readonly retry?: v.GenericSchema<RetryInput>;
+  readonly reschedule?: v.GenericSchema<RescheduleInput>;
 }
 
 const schemas2: VersionedSchemas = {
@@ -363,7 +395,17 @@ export const SCHEMAS: Readonly<Record<JobsVersion, VersionedSchemas>> = {
   },
   2: schemas2,
   3: { ...schemas2, work: workSchema3, journal: journalSchema(v.strictObject(journalFields3)) },
-  4: { ...schemas2, work: workSchema4, journal: journalSchema(v.strictObject(journalFields4)) },
+  4: {
+    ...schemas2,
+    work: workSchema4,
+    journal: journalSchema(v.strictObject(journalFields4)),
+    cancel: v.strictObject({ queue, id, undo: v.optional(v.boolean()) }),
+    retry: v.strictObject({ queue, id, failedSteps: v.optional(v.boolean()) }),
+    reschedule: v.pipe(
+      v.strictObject({ queue, id, at: v.optional(date), delayMs: v.optional(delay) }),
+      v.check(({ at, delayMs }) => (at === undefined) !== (delayMs === undefined), "give either at or delayMs"),
+    ),
+  },
 };
 
 export const namePageSchema: v.GenericSchema<NamePageInput | undefined> = v.optional(

@@ -4,7 +4,6 @@
  */
 
 import type { VersionedInput } from "../../machine/definition.ts";
-import type { WorkInput } from "./calls.ts";
 import { addedIn, JOB_OPTIONS, RUN_OPTIONS } from "./options.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -19,16 +18,23 @@ const NEW_FIELDS: Readonly<Record<string, readonly string[]>> = {
   list: ["newestFirst", "search"],
 };
 
-/** For `journal`, or a call that version 1 has. A version refuses unknown fields even if they are `undefined`. */
+const has = (value: unknown, ...fields: string[]): boolean => fields.some((field) => field in Object(value));
+const some = (list: unknown, test: (item: Fields) => boolean): boolean =>
+  Array.isArray(list) && list.some((item) => test(Object(item)));
+
+const NEEDS_VERSION_4: Readonly<Record<string, (input: Fields) => boolean>> = {
+  cancel: (input) => has(input, "undo"),
+  retry: (input) => has(input, "failedSteps"),
+  reschedule: () => true,
+  work: (input) =>
+    input["level"] === 4 || has(input, "salt") || some(input["outcomes"], ({ next }) => has(next, "lacksRoom")),
+  journal: (input) => has(input, "waitsForRoom") || some(input["records"], (record) => has(record, "undo", "state")),
+};
+
+/** For any call that version 2 has not added. A version refuses unknown fields even if they are `undefined`. */
 export function lowestVersionOfInput(name: string, input: unknown): VersionedInput {
-  if (name === "work" && Object(input).level !== undefined) {
-    const { outcomes } = input as WorkInput;
-    return {
-      version: Array.isArray(outcomes) && outcomes.some((outcome) => "lacksRoom" in Object(outcome?.next)) ? 4 : 3,
-      input,
-    };
-  }
-  if (name === "journal") return { version: "waitsForRoom" in Object(input) ? 4 : 3, input };
+  if (NEEDS_VERSION_4[name]?.(Object(input))) return { version: 4, input };
+  if (name === "journal" || (name === "work" && Object(input).level !== undefined)) return { version: 3, input };
   const fields = NEW_FIELDS[name];
   if (fields === undefined) return { version: 1, input };
   const plain = without(fields, input);

@@ -1,5 +1,14 @@
 // One mutant for each rule of the journal, with the suite that must catch it.
 const RUN = "src/jobs/client/journal-run.ts";
+const TRIES = "src/jobs/client/step-tries.ts";
+const DELIVERY = "src/jobs/client/delivery.ts";
+const UNDO_RUN = "src/jobs/client/undo-run.ts";
+const CALLS = "src/jobs/client/job-calls.ts";
+const COMMAND = "src/jobs/machine/journal/command.ts";
+const UNDOS = "src/jobs/machine/journal/undos.ts";
+const UNDOING = "src/jobs/machine/undoing.ts";
+const ATTEMPTS = "src/jobs/machine/workers/attempts.ts";
+const ROWS = "src/jobs/machine/state/rows.ts";
 const REPLAY = "src/jobs/client/replay.ts";
 const ATTEMPT = "src/jobs/client/attempt.ts";
 const ERRORS = "src/jobs/client/stored-errors.ts";
@@ -14,18 +23,23 @@ function mutant(name: string, file: string, find: string, replace: string, title
 
 export const JOURNAL_MUTANTS = [
   mutant("a replay settles calls in the order in which they are made", REPLAY, "index < entry.index", "true"),
-  mutant("a failure is not recorded", RUN, 'isNested && "error" in own', '"error" in own'),
+  mutant("a failure is not recorded", TRIES, "isNested(call) && !willRetry", "!willRetry"),
   mutant("a replayed error has no cause", ERRORS, "depth < MAX_CAUSES", "false"),
-  mutant("a run suspends while a step runs", RUN, "if (this.#commits > 0) return;", "this.#trying.clear();"),
+  mutant(
+    "a run suspends while a step runs",
+    RUN,
+    'if (this.#commits > 0) return { type: "goOn" };',
+    "this.#tries.running.clear();",
+  ),
   mutant("no sleep ends while a step runs", RUN, "this.link.startTimer();", ";"),
   mutant("a job wakes for its last timer", JOURNAL, "timers[0]?.[0]", "timers.at(-1)?.[0]"),
   mutant("a replay counts a step's tries from the start", REPLAY, "retries: retries +", "retries: 0 *"),
   mutant("a child's end does not reach its parent", LIFECYCLE, "reportToParent(execution, job);", ""),
-  mutant("a run that was suspended too soon does not say so", RUN, "if (!isNested) this.#resume();", ""),
+  mutant("a run that was suspended too soon does not say so", RUN, "if (outer.length === 0) this.#resume();", ""),
   mutant(
     "a failure that the handler got past is forgotten",
     RUN,
-    "if (!isNested) this.replay.passFailures();",
+    "if (outer.length === 0) this.replay.passFailures();",
     "",
     "got past is replayed",
   ),
@@ -33,26 +47,20 @@ export const JOURNAL_MUTANTS = [
   mutant("the cause that ends an attempt is kept", ERRORS, "[cause].concat(errors)", "[]", "as a cause"),
   mutant("a failure before RetryAfter is kept", REPLAY, "this.#unpassed.push(entry);", "", "only RetryAfter"),
   mutant("a short replay forgets a failure", REPLAY, "index > lastUnasked", "true", "fails early"),
-  mutant(
-    "a failure is reported while a step runs",
-    RUN,
-    "this.#trying.size === 0 ||",
-    "true ||",
-    "running steps first",
-  ),
-  mutant("a hung step is awaited without bound", RUN, "= 300_000", "= 1e12", "five minutes"),
+  mutant("a failure is reported while a step runs", RUN, "isAwaiting &&", "false &&", "running steps first"),
+  mutant("a hung step is awaited without bound", "src/jobs/client/timeouts.ts", "300_000", "1e12", "five minutes"),
   mutant("the time limit hides the handler's error", ATTEMPT, "journal?.stopWaiting()", "false", "its time limit"),
   mutant(
     "a wait that lost a race suspends the job",
-    RUN,
+    DELIVERY,
     "WatchedPromise.hasLost(promise)",
     "false",
     "code after the race",
   ),
   mutant("a doubtful suspension is never checked", SUSPENSION, "date + RECHECK_MS", "Infinity", "never says so"),
   mutant("a wait inside a step is accepted", RUN, "throw insideStep(name);", ";", "inside a step"),
-  mutant("a suspension keeps its lock", RUN, "scope.release?.();", ";", "frees the lock"),
-  mutant("a lock around the worker counts", RUN, "scope.order > this.#attempt.order", "true", "around the worker"),
+  mutant("a suspension keeps its lock", DELIVERY, "scope.release?.();", ";", "frees the lock"),
+  mutant("a lock around the worker counts", DELIVERY, "scope.order > attempt.order", "true", "around the worker"),
   mutant(
     "an unstorable result uses further attempts",
     ATTEMPT,
@@ -67,9 +75,123 @@ export const JOURNAL_MUTANTS = [
     "() => true",
     "stays recorded",
   ),
-  mutant("a journal has no limit", JOURNAL, "> MAX_JOURNAL_BYTES", "> Infinity", "16 MiB"),
-  mutant("a renamed step is not reported", ATTEMPT, "this.owner.unasked(this.job, names);", ";", "renamed"),
+  mutant("a journal has no limit", JOURNAL, "<= MAX_JOURNAL_BYTES", "<= Infinity", "16 MiB"),
+  mutant(
+    "a renamed step is not reported",
+    ATTEMPT,
+    "this.owner.errors.reportOnce(error.message, error, this.job);",
+    ";",
+    "renamed",
+  ),
   mutant("a refused commit uses an attempt", ATTEMPT, "chain.has(refusal.error)", "false", "full queue"),
-  mutant("children outlive a cancelled parent", LIFECYCLE, "cancel(execution, child);", ";", "descendants", "children"),
+  mutant(
+    "children outlive a cancelled parent",
+    LIFECYCLE,
+    'beginCascade(execution, job, "cancel");',
+    ";",
+    "descendants",
+    "children",
+  ),
   mutant("each child wakes its parent", SUSPENSION, "waits.children < FAN_OUT", "true", "thousand", "children"),
 ];
+
+/** By the suite that catches them. In `sagas`, generated handlers do. */
+const UNDO_RULES: Record<string, [name: string, file: string, find: string, replace: string, title?: string][]> = {
+  sagas: [
+    ["undos run oldest first", UNDO_RUN, "notes.reverse()", "notes"],
+    ["a cancel undoes nothing", LIFECYCLE, "else if (undo)", "else if (false)"],
+    ["a failure undoes nothing", LIFECYCLE, "job.extras.undos === undefined) return finish", "true) return finish"],
+    [
+      "a step that returns after a cancel is lost",
+      ATTEMPT,
+      "journal?.replay.hasUndo !== true) return this.abort",
+      "true) return this.abort",
+    ],
+    [
+      "a step that returns after the job's limit is lost",
+      ATTEMPT,
+      "journal?.replay.hasUndo !== true) return report",
+      "true) return report",
+    ],
+    ["a step that returns after its own limit is lost", TRIES, "fields.fault === undefined", "false"],
+    ["a step that threw is named", TRIES, "ownsStart &&", "false &&"],
+    ["a later try's failure hides one that was cut short", TRIES, "this.#run(one, false)", "this.#run(one, true)"],
+    ["a failure that led to a step is deleted", UNDOS, "undos.floor = journal.length", "undefined"],
+    ["a replay for an undo forgets that failure", UNDO_RUN, "records.slice(0, end)", "records"],
+    ["an undo has one try", UNDOING, "count + 1 < attempts", "false"],
+    ["a failed undo is not reported", UNDOING, "{ unreported }", "{}"],
+    ["a parent does not wait for its children", UNDOS, "undos.children += change", "undefined"],
+    [
+      "a done child is not undone",
+      UNDOS,
+      'journal.latest(name)?.state === "done"',
+      '!note.child && journal.latest(name)?.state === "done"',
+    ],
+    ["the last attempt is not marked", ATTEMPT, "isLast === true", "false"],
+  ],
+  undo: [
+    ["dying is no try of an undo", ATTEMPTS, "lost, failure", "lost, undefined", "throwing or dying"],
+    ["a failure cancels no child", LIFECYCLE, 'beginCascade(execution, job, "undo");', ";", "however many"],
+    ["a commit beats an earlier cancel", ATTEMPTS, "if (isUndoing(job)) throw", "if (false) throw", "after the cancel"],
+    [
+      "a commit settles in the replay",
+      UNDO_RUN,
+      'insideUndo("commit");',
+      'insideUndo("commit"); return;',
+      "after the cancel",
+    ],
+    ["a nested undo is accepted", RUN, "throw nestedUndo(name);", ";", "misuse"],
+    ["a second cancel is accepted", LIFECYCLE, "undo && isUndoing(job)", "false", "is unfinished"],
+    ["a retry keeps the key of an undone job", UNDOING, "keyOrder: tables.nextOrder()", "", "afresh"],
+    ["a retry passes over a failed undo", LIFECYCLE, "hasUndosLeft(job)", "false", "about a day"],
+    ["an unstorable result is not named", UNDOING, "if (total === 0)", "if (total === undos.started)", "hung step"],
+  ],
+  "machine-undo": [
+    ["an earlier worker gets a saga", ROWS, "return 4;", "return 3;"],
+    ["a failed undo loses its payloads", ROWS, "extras.undos?.failed", "undefined"],
+    ["a start reserves no room", COMMAND, "date), isReserved", "date), false"],
+    ["clusters share their keys", "src/jobs/machine/workers/hand-over.ts", "salt.text", '""'],
+  ],
+  "../memory/draining": [
+    ["lack of room loses a step's result", COMMAND, "if (journal.undos === undefined) {", "if (true) {"],
+  ],
+  "long-lived": [
+    [
+      "a suspended handler's end is ignored",
+      RUN,
+      "this.#stopTimer(); this.#resume();",
+      "this.#stopTimer();",
+      "outlast the patience",
+    ],
+    ["a reaction to the signal wakes a job for ever", RUN, "phase.wasPatient &&", "false &&", "only reacts"],
+    ["a close wakes no job", "src/jobs/client/worker.ts", "close(this.can.undo)", "close(false)", "a close wakes"],
+    ["every close wakes a job", SUSPENSION, "isClose && suspension.wasClosed", "false", "a close wakes"],
+    [
+      "a step without await fails in silence",
+      RUN,
+      "this.#attempt.warn(notAwaited(name, error));",
+      ";",
+      "without await",
+    ],
+    ["a lost job fails in silence", ATTEMPTS, "execution.rules.informsWorkers", "false", "last worker"],
+    [
+      "a step's errors are lost",
+      "src/jobs/machine/journal/forgetting.ts",
+      "withError(history, error))",
+      "history)",
+      "last errors",
+    ],
+    ["a replay repeats its progress", CALLS, "!this.#run.isReplaying", "true", "progress"],
+    ["attempts never renew", COMMAND, "job.attempt === 1", "true", "renew when"],
+    ["any step renews attempts", COMMAND, "!historyOf(journal, step).renews", "false", "renews none"],
+    ["a replayed error has no status", ERRORS, "depth === 0", "false", "top-level"],
+    ["a stuck attempt says nothing", ATTEMPT, "stuck?.length", "false", "only replays"],
+    ["failedSteps does nothing", SUSPENSION, "failedSteps ? failedStepsOf", "false ? failedStepsOf", "only replays"],
+    ["a sleeping job gets the new version", CALLS, "this.#run.isBehind", "false", "a version"],
+    ["reschedule moves a sleep", LIFECYCLE, "suspension?.token ?? awaits", "awaits", "reschedule"],
+  ],
+};
+
+export const UNDO_MUTANTS = Object.entries(UNDO_RULES).flatMap(([suite, rules]) =>
+  rules.map(([name, file, find, replace, title = ""]) => mutant(name, file, find, replace, title, suite)),
+);

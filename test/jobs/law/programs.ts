@@ -18,6 +18,7 @@ export function generate(seed: number, isReleased = false): Loose {
     // A step that failed would succeed if it ran again, and the handler would take another branch.
     failures: random.pick([0, 0, 1, 1, 2]),
     options: !isReleased && random.chance(0.2) ? { attempts: random.pick([2, 3]), backoffMs: time() } : undefined,
+    undo: !isReleased && (seed + names) % 3 === 0,
   });
   const leaf = () => {
     const op = random.pick(["step", "step", "step", "sleep", "sleep", "wait", "wait", "early", "child"]);
@@ -61,7 +62,7 @@ export function generate(seed: number, isReleased = false): Loose {
 export function describe(error: Loose): unknown {
   if (error instanceof AggregateError) return error.errors.map(describe);
   if (error.code === "JobFailed") return error.code;
-  return [error.name, error.message, error.code, error.cause && describe(error.cause)];
+  return [error.name, error.message, error.code, error.status, error.cause && describe(error.cause)];
 }
 
 /** The result holds the value of every call that was awaited, and so shows each branch taken. */
@@ -69,14 +70,15 @@ export function interpret(node: Loose, job: Loose, world: Loose, suffix = ""): P
   const { op, parts } = node;
   const name = node.name + suffix;
   const run = (part, more = "") => interpret(part, job, world, suffix + more);
+  const options = () => ({ ...node.options, ...world.undoOptions(name, node, job) });
   const ops = {
-    step: () => job.step(name, () => world.effect(name, node), node.options),
+    step: () => job.step(name, (context) => world.effect(name, node, job, context), options()),
     sleep: () => job.sleep(name, node.ms),
     wait() {
       if (!job.signal?.aborted) world.expectMessage(job.id, name, node.ms);
       return job.waitFor(name, { timeoutMs: node.timeoutMs });
     },
-    child: () => job.child(name, "q", { program: parts[0], suffix }, { id: name }),
+    child: () => job.child(name, "q", { program: parts[0], suffix }, { id: name, ...options() }),
     async sequence() {
       const values: unknown[] = [];
       for (const part of parts) values.push(await run(part));
@@ -86,7 +88,9 @@ export function interpret(node: Loose, job: Loose, world: Loose, suffix = ""): P
       try {
         return await run(parts[0]);
       } catch (error) {
-        return { caught: describe(error), next: await run(parts[1]) };
+        const next = await run(parts[1]);
+        if (node.rethrows) throw error;
+        return { caught: describe(error), next };
       }
     },
     loop: async () => [await run(parts[0], ".0"), await run(parts[0], ".1")],

@@ -19,7 +19,7 @@ const CHILD_FAILS_AFTER_MS = 2_000_000;
 const MAX_ITERATIONS = 100_000;
 
 /** What lies outside the handler: the time, and the effects of its steps. */
-class World {
+export class World {
   clock = new TestClock({ ...systemEnvironment, setTimer: () => ({ cancel() {} }) }, 0);
   effects: string[] = [];
   outcome: Loose;
@@ -34,7 +34,7 @@ class World {
   }
 
   /** A try that was cut short may run once more. It then ends when the first would have, so a crash changes no race. */
-  async effect(name: string, { ms, failures }) {
+  async effect(name: string, { ms, failures }, _job?, _context?) {
     const now = this.clock.elapsedMs;
     let current = this.#tries.get(name);
     if (current?.isCutShort) current.isCutShort = false;
@@ -46,7 +46,16 @@ class World {
     await this.sleep(current.endsAt - now);
     const text = `${name}#${current.number}`;
     if (current.number > failures) return text;
-    throw Object.assign(new RangeError(text, { cause: new Error(`cause of ${text}`) }), { code: "E_PLANNED" });
+    throw Object.assign(new RangeError(text, { cause: new Error(`cause of ${text}`) }), {
+      code: "E_PLANNED",
+      status: 503,
+    });
+  }
+
+  /** The root always ends as done, so its undos must never run. sagas.ts judges the others. */
+  undoOptions(name: string, node, job): Loose {
+    const undo = () => job.id === "root" && this.effects.push(`undo of ${name}`);
+    return node.undo && { undo, undoBackoffMs: 0 };
   }
 
   /** `recorded` has the steps whose records reached the machine, with the times at which they did. */
@@ -119,37 +128,23 @@ export async function runStraight(program) {
 }
 
 /**
- * Each command that records or reports something is two points at which the worker can crash: before the machine executes
- * it, and before its reply arrives.
+ * The real machine and client. Each command that records or reports something is two points at which a fault can strike:
+ * before the machine executes it, and before its reply arrives. At the second, `onPoint` gets its records.
  */
-export async function runDurably(program, crashAt = -1) {
-  const world: Loose = new World();
+export function connect(world, losesAttempts: boolean, onPoint: (records?: Loose[]) => void) {
   const { clock } = world;
-  // A crash during I/O outside steps can delay a handler that has an open wait, which would change races.
-  if (crashAt !== -1) world.read = async () => {};
-  const recorded = new Set<string>();
-  let points = 0;
-  const crashes = () => {
-    if (points++ !== crashAt) return false;
-    world.crash(recorded);
-    engine.loseSession();
-    return true;
-  };
   const machine = replicated(viewstampJobs);
-  // Attempts that were lost together are retried one by one, which would change races. So a family is handed back instead.
-  const hasChildren = JSON.stringify(program).includes('"child"');
   const endSession = machine.endSession.bind(machine);
-  machine.endSession = (session, _, entry) => endSession(session, !hasChildren, entry);
+  machine.endSession = (session, _, entry) => endSession(session, losesAttempts, entry);
   const engine = new (class extends TestEngine {
     override execute(call, body, session) {
       const { name, input }: Loose = decodeCall(body);
       const records = name === "step" ? [input] : (input.records ?? input.outcomes ?? []);
       if (records.length === 0) return super.execute(call, body, session);
-      clock.afterIteration(crashes);
+      clock.afterIteration(onPoint);
       const answered = call.answered.bind(call);
       call.answered = (...reply) => {
-        for (const { name } of records) recorded.add(`${name} ${clock.elapsedMs}`);
-        crashes();
+        onPoint(records);
         answered(...reply);
       };
       super.execute(call, body, session);
@@ -171,6 +166,23 @@ export async function runDurably(program, crashAt = -1) {
     if (ms === 0) void send(id, name);
     else clock.setTimer(ms, () => send(id, name));
   };
+  return { jobs, engine };
+}
+
+export async function runDurably(program, crashAt = -1) {
+  const world: Loose = new World();
+  // A crash during I/O outside steps can delay a handler that has an open wait, which would change races.
+  if (crashAt !== -1) world.read = async () => {};
+  const recorded = new Set<string>();
+  let points = 0;
+  // Attempts that were lost together are retried one by one, which would change races. So a family is handed back instead.
+  const hasChildren = JSON.stringify(program).includes('"child"');
+  const { jobs, engine } = connect(world, !hasChildren, (records = []) => {
+    for (const { name, kind } of records) if (kind !== "undo") recorded.add(`${name} ${world.clock.elapsedMs}`);
+    if (points++ !== crashAt) return;
+    world.crash(recorded);
+    engine.loseSession();
+  });
   const handler = (job) =>
     interpret(job.data.program, job, world, job.data.suffix).catch(async (error) => {
       if (job.id === "root") return describe(error);

@@ -94,7 +94,11 @@ export function jobCalls(g: Generator) {
   /** A worker of level 1 names no host, and one of level 2 no level. */
   const identity = () => {
     const level = g.versions[JOBS] - (hasOldWorkers ? (seldom(0) ?? g.sessions.indexOf(g.session)) : 0);
-    return { ...(level > 1 && { host: "h" }), ...(level > 2 && { level: 3 }) };
+    return {
+      ...(level > 1 && { host: "h" }),
+      ...(level > 2 && { level }),
+      ...(level > 3 && maybe({ salt: "0123456789abcdef" })),
+    };
   };
   const work = (worker = queues.indexOf(queue()) + (seldom(QUEUES.length) ?? 0)) => {
     const { session } = g;
@@ -102,7 +106,7 @@ export function jobCalls(g: Generator) {
     const own = held.filter((one) => one.session === session && one.worker === worker);
     const ended = own.filter(() => chance(0.6)).slice(0, pick(5, 99));
     const late = reported.filter(() => chance(0.03));
-    const resumed = ({ id, token }) => ({ id, token, ok: false, next: maybe({ type: "resume", ms: 40 }) });
+    const resumed = ({ id, token }) => ({ id, token, ok: false, next: maybe({ type: "resume", ms: pick(0, 40) }) });
     const input = {
       queue: from,
       worker,
@@ -156,11 +160,34 @@ export function jobCalls(g: Generator) {
     one.seen = run("journal", input)?.length ?? one.seen + records.length;
     one.isWaiting ||= records.some(({ kind }) => kind !== "step");
   };
+  const hasSagas = () => g.versions[JOBS] >= 4;
+  const undo = () => ({ attempts: pick(1, 1, 2), backoffMs: pick(0, 40) });
+  const note = (state: string, name: string) => ({ kind: "undo", state, name, ms: 2, undo: undo() });
+  /** A step with an undo, a part of one, or the ends of undos. */
+  const undoRecords = () => {
+    const step = record();
+    const [start, late] = [note("started", step.name), { ...stepValue(), ...note(pick("void", "due"), step.name) }];
+    const ends = some(5, () => note("done", name()));
+    return pick(
+      [start],
+      [start, late],
+      [late],
+      [step, start],
+      [start, { kind: "step", name: step.name, value: value() }],
+      ends,
+      ends,
+    );
+  };
   const addChildren = () => {
     const to = queue();
     const nameOf = (index) => (index === 0 ? name() : `${g.seqno}.${index}`);
     append(
-      some(maybe(6, 6, 16) ?? 2, (index) => ({ kind: "child", name: nameOf(index), job: { queue: to, ...child() } })),
+      some(maybe(6, 6, 16) ?? 2, (index) => ({
+        kind: "child",
+        name: nameOf(index),
+        job: { queue: to, ...child() },
+        ...(hasSagas() && maybe({ undo: undo() })),
+      })),
     );
   };
 
@@ -210,9 +237,17 @@ export function jobCalls(g: Generator) {
     step: [2, () => run("step", { ...attemptRef(attempt()), ...stepValue() })],
     journal: [7, () => append(seldom([]) ?? some(2, record))],
     children: [6, addChildren],
+    undo: [7, () => append(undoRecords())],
+    reschedule: [
+      1,
+      () => run("reschedule", { ...jobIn(...UNFINISHED), ...pick({ at: g.date + 9 }, { delayMs: pick(0, 70) }) }),
+    ],
     send: [4, () => run("send", { ...jobIn("delayed", "running"), ...stepValue() })],
-    cancel: [2, () => run("cancel", jobIn(...UNFINISHED))],
-    retry: [3, () => run("retry", jobIn("failed", "cancelled"))],
+    cancel: [2, () => run("cancel", { ...jobIn(...UNFINISHED), ...(hasSagas() && { undo: maybe(true, false) }) })],
+    retry: [
+      3,
+      () => run("retry", { ...jobIn("failed", "cancelled"), ...(hasSagas() && { failedSteps: maybe(true, false) }) }),
+    ],
     remove: [1, () => run("remove", jobIn(...FINISHED))],
     follow: [2, () => run("follow", { queue: queue(), ids: some(3, () => anyJob().id), maxBytes: seldom(50) })],
     prune: [1, () => run("prune", { queue: queue(), state: pick(...FINISHED) })],

@@ -16,6 +16,10 @@ export interface RecordInput extends Pick<JournalRecord, "name" | "kind" | "valu
   /** The length of a sleep, the timeout of a wait, or the backoff of a step that will be tried again. */
   readonly waitMs?: number | undefined;
   readonly job?: AddInput | undefined;
+  /** For the kind `undo`, whose `name` is that of its call. `due` brings the result of a try that had timed out. */
+  readonly state?: "started" | "void" | "due" | "done" | undefined;
+  /** For a child with an undo, and with `started`. */
+  readonly undo?: { readonly attempts: number; readonly backoffMs: number } | undefined;
 }
 
 /**
@@ -32,7 +36,7 @@ export interface JournalInput extends JobRef {
   readonly waitsForRoom?: true | undefined;
 }
 
-/** For any input but a child. */
+/** For any input but a child or an undo. */
 export function recordOf(input: RecordInput, at: number): JournalRecord {
   const { name, kind, ms, value, buffers, error, fault, isNested, waitMs } = input;
   const until = waitMs === undefined ? undefined : Math.ceil(at + waitMs);

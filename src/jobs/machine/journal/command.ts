@@ -7,6 +7,7 @@ import type { SessionId } from "../../../protocol/session.ts";
 import { insert } from "../adding.ts";
 import type { AddInput } from "../calls.ts";
 import type { Execution } from "../execution.ts";
+import { fail } from "../lifecycle.ts";
 import {
   FAN_OUT,
   MAX_GENERATIONS,
@@ -14,44 +15,114 @@ import {
   MAX_RECORDS,
   MAX_REPLY_BYTES,
   MAX_STEP_RESULT_BYTES,
+  RESERVED_RESULT_BYTES,
 } from "../limits.ts";
 import { failIfOutOfRoom } from "../quota/shortage.ts";
-import { isOutOfRoom } from "../quota/thresholds.ts";
+import { hasRoomForUndoable, isOutOfRoom, OUT_OF_ROOM } from "../quota/thresholds.ts";
 import { checkData, refusal } from "../refusals.ts";
 import { decode, encode } from "../state/encoded.ts";
-import { isChild, type Job, withExtras } from "../state/rows.ts";
+import { isChild, isRetained, isStopping, isUndoing, type Job, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
-import { heldJob } from "../workers/attempts.ts";
+import { endUndo, hasUndosLeft } from "../undoing.ts";
+import { runningJob } from "../workers/attempts.ts";
 import type { JournalPage, JournalRecord } from "../workers/reports.ts";
 import { wakeForJobs } from "../workers/waking.ts";
 import { type JournalInput, type RecordInput, recordOf } from "./calls.ts";
+import { historyOf } from "./forgetting.ts";
 import { Journal } from "./journal.ts";
+import { isNote } from "./notes.ts";
+import { childOf } from "./suspension.ts";
+import { endCall, endTry, startUndo, undoOf } from "./undos.ts";
+
+const TOO_MANY_RECORDS = `the job has reached ${MAX_RECORDS} records; continue in another job (docs/guides/job-versions.md#continue-in-a-new-job)`;
 
 /** Returns no page if that would only repeat the caller's own steps. */
 export function writeJournal(execution: Execution, input: JournalInput, session: SessionId): JournalPage | undefined {
   const { tables, date } = execution;
-  const { from, records, maxBytes = MAX_REPLY_BYTES } = input;
-  const job = heldJob(tables, session, input);
-  const journal = new Journal(tables, job);
-  check(journal, records);
+  const { from, maxBytes = MAX_REPLY_BYTES } = input;
+  let job = admitted(execution, runningJob(tables, session, input), input);
+  const records = input.records.filter((record) => isExpected(job, record));
   const childQueue = records[0]?.job?.queue;
-  if (input.waitsForRoom && childQueue !== undefined && mustWaitForRoom(tables, job, childQueue))
-    throw refusal({ code: "NoRoomForChild", queue: childQueue });
-  if (records.length > 0 && failIfOutOfRoom(execution, job, childQueue))
-    throw refusal({ code: "JobOutOfRoom", queue: job.queue, id: job.id });
+  const journal = new Journal(tables, job);
   const ownFrom = journal.length;
-  journal.expire(date);
+  if (!isUndoing(job) || isStopping(job)) journal.expire(date);
   if (childQueue !== undefined && (records.length >= FAN_OUT || journal.waits.children === 0)) journal.beginFanOut();
   let isEcho = records.length > 0 && from === journal.length;
   for (const record of records) {
-    const fits = journal.append(
-      record.job ? addChild(execution, job, record.name, record.job) : recordOf(record, date),
-    );
-    isEcho &&= fits && record.kind === "step" && record.waitMs === undefined;
+    const { name, kind, waitMs, error } = record;
+    const fits = kind === "undo" || append(execution, journal, job, record);
+    if (kind === "undo" && record.state !== "started") job = updateUndo(execution, journal, job, record);
+    else if (record.undo !== undefined) startUndo(journal, record, job.attempt, date);
+    else if (kind === "step" && fits && (waitMs ?? error) === undefined) job = renewed(journal, job, name);
+    isEcho &&= fits && kind === "step" && waitMs === undefined && journal.undos === undefined;
   }
   if (journal.length > ownFrom) tables.writeJob(journal.row(withMessagesRead(journal, job, records, date)));
   if (childQueue !== undefined) wakeForJobs(execution, childQueue);
-  return isEcho ? undefined : journal.page(from, maxBytes, date, ownFrom)[0];
+  if (isEcho) return undefined;
+  const [page] = journal.page(from, maxBytes, date, ownFrom);
+  return isStopping(job) ? { ...page, stop: { error: job.extras.undoing!.error } } : page;
+}
+
+/** A job with undos is not refused at a limit. It begins to be undone, and its running steps can still be recorded. */
+function admitted(execution: Execution, job: Job, { records, waitsForRoom }: JournalInput): Job {
+  const { tables } = execution;
+  const journal = new Journal(tables, job);
+  const childQueue = records[0]?.job?.queue;
+  check(journal, records);
+  if (records.length === 0 || isUndoing(job)) return job;
+  if (waitsForRoom && childQueue !== undefined && mustWaitForRoom(tables, job, childQueue))
+    throw refusal({ code: "NoRoomForChild", queue: childQueue });
+  if (journal.undos === undefined) {
+    if (failIfOutOfRoom(execution, job, childQueue))
+      throw refusal({ code: "JobOutOfRoom", queue: job.queue, id: job.id });
+    return job;
+  }
+  const lacksRoom =
+    isOutOfRoom(tables, childQueue ?? job.queue) &&
+    records.some(({ name }) => undoOf(journal, name)?.state !== "started");
+  if (!lacksRoom && journal.length + records.length <= MAX_RECORDS) return job;
+  fail(execution, { ...job, error: lacksRoom ? OUT_OF_ROOM : TOO_MANY_RECORDS });
+  return tables.job(job.queue, job.id)!;
+}
+
+/** Other records are ignored and not refused, because they may share a command with the result of a step. */
+function isExpected(job: Job, { kind, state }: RecordInput): boolean {
+  if (!isUndoing(job)) return state !== "done";
+  return isStopping(job) ? kind === "step" || state === "void" || state === "due" : state === "done";
+}
+
+/** Returns whether the record's value has fitted. */
+function append(execution: Execution, journal: Journal, job: Job, record: RecordInput): boolean {
+  const { tables, date } = execution;
+  const { name, kind } = record;
+  if (record.job !== undefined) return journal.append(addChild(execution, job, name, record.job));
+  if (journal.undos === undefined) return journal.append(recordOf(record, date));
+  const bytes = encode(record.value).length;
+  if (!hasRoomForUndoable(tables, job.queue, bytes)) {
+    journal.append({ name, kind, state: "failed", at: date, fault: "unstorable", error: OUT_OF_ROOM });
+    return false;
+  }
+  const isReserved =
+    bytes <= RESERVED_RESULT_BYTES && record.error === undefined && undoOf(journal, name) !== undefined;
+  const fits = journal.append(recordOf(record, date), isReserved);
+  endCall(journal, name, date);
+  return fits;
+}
+
+function updateUndo({ tables, date }: Execution, journal: Journal, job: Job, record: RecordInput): Job {
+  const { name, state, ms, value } = record;
+  if (state === "done")
+    return undoOf(journal, name)?.state === "due" ? endUndo(journal, job, name, { state, at: date, ms }) : job;
+  const bytes = encode(value).length;
+  if (bytes <= RESERVED_RESULT_BYTES || (journal.hasRoomFor(bytes) && hasRoomForUndoable(tables, job.queue, bytes)))
+    endTry(journal, record, date);
+  return job;
+}
+
+/** After the success of a step. If its error has ended an attempt, the running attempt now counts as the first. */
+function renewed(journal: Journal, job: Job, step: string): Job {
+  if (job.attempt === 1 || !historyOf(journal, step).renews) return job;
+  return { ...job, extras: withExtras(job.extras, { renewed: job.attempt - 1 }) };
 }
 
 /**
@@ -64,13 +135,17 @@ function mustWaitForRoom(tables: Tables, parent: Job, queue: string): boolean {
 }
 
 function check(journal: Journal, records: readonly RecordInput[]): void {
-  if (records.length > 0 && journal.length + records.length > MAX_RECORDS)
+  const max = journal.undos === undefined ? MAX_RECORDS : 2 * MAX_RECORDS;
+  if (journal.length + records.length > max && records.some(({ state }) => state !== "done"))
     throw refusal({ code: "TooManyRecords", max: MAX_RECORDS });
   const names = new Set<string>();
-  for (const { name, value, job } of records) {
-    const { state = "due" } = journal.latest(name) ?? {};
-    if (state !== "due" || names.has(name)) throw refusal({ code: "StepRecorded", name });
-    names.add(name);
+  for (const { name, kind, value, job } of records) {
+    if (kind !== "undo") {
+      const last = journal.latest(name);
+      const isFree = last === undefined || last.state === "forgotten" || (last.state === "due" && !isNote(last));
+      if (!isFree || names.has(name)) throw refusal({ code: "StepRecorded", name });
+      names.add(name);
+    }
     checkData(value, MAX_STEP_RESULT_BYTES);
     if (job !== undefined) checkData(job.data);
   }
@@ -81,6 +156,9 @@ function addChild(execution: Execution, parent: Job, name: string, input: AddInp
   const { tables, date, seqno } = execution;
   const { queue, id = `@${seqno}.${tables.lastOrder + 1}`, delayMs = 0 } = input;
   const generation = (parent.extras.parent?.generation ?? 0) + 1;
+  // A parent that has started afresh finds the id taken by its own earlier child.
+  const earlier = parent.extras.undos && childOf(tables, parent, { name, child: { queue, id } });
+  if (earlier !== undefined && isRetained(earlier) && !hasUndosLeft(earlier)) tables.deleteJob(earlier);
   const fault = generation > MAX_GENERATIONS ? "tooDeep" : obstacleTo(tables, parent, { ...input, id });
   if (fault !== undefined) return { name, kind: "child", state: "failed", at: date, fault };
   const at = Math.max(date, Math.ceil(input.at ?? date + delayMs));

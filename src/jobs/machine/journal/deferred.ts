@@ -2,14 +2,17 @@
  * The work on journals that can outlast an entry: passing a cancel or a retry on to children, and freeing records.
  * @module
  */
+
 import { firstEntry } from "../../../util/versioned-map.ts";
 import type { Execution } from "../execution.ts";
 import { cancel, retry } from "../lifecycle.ts";
 import { ENTRY_BUDGET, JOB_WRITE_COST } from "../limits.ts";
-import { type Cascade, isFinished, type JournalRef } from "../state/rows.ts";
+import { type Cascade, isFinished, isUndoing, type JournalRef } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
+import { withUndoing } from "../undoing.ts";
 import type { JournalRecord } from "../workers/reports.ts";
 import { Journal } from "./journal.ts";
+import { undoNameOf } from "./notes.ts";
 import { childOf, endChild, reportToParent } from "./suspension.ts";
 
 export function continueDeferredWork(execution: Execution): void {
@@ -28,6 +31,7 @@ function advance(execution: Execution, id: number, cascade: Cascade): void {
   const record = new Journal(tables, { extras: { journal: ref } }).head(cascade.next);
   if (record.kind !== "child" || record.state !== "open" || tables.journals.find(ref, record.name) !== cascade.next)
     return;
+  if (cascade.action === "undo" && tables.journals.find(ref, undoNameOf(record.name)) === undefined) return;
   execution.budget -= 2 * JOB_WRITE_COST;
   passOn(execution, cascade, record);
 }
@@ -36,6 +40,8 @@ function passOn(execution: Execution, cascade: Cascade, open: JournalRecord): vo
   const child = childOf(execution.tables, cascade, open);
   // The child was deleted while it waited for its retry. The parent must not wait for it.
   if (child === undefined) endChild(execution, { ...cascade, name: open.name }, open.child!, undefined);
+  else if (cascade.action === "retry" && isUndoing(child))
+    execution.tables.writeJob(withUndoing(child, { isRetried: true }));
   // A child whose cancelled handler still runs is retried when that ends.
   else if (cascade.action === "retry" && child.state !== "done") retry(execution, child);
   else if (isFinished(child.state)) reportToParent(execution, child);

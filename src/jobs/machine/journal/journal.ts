@@ -12,8 +12,8 @@ import type { JournalPage, JournalRecord } from "../workers/reports.ts";
 
 /** A record is stored as `[kind, state, name, at, ms, rare fields, value]`, so it can be read without its value. */
 const HEAD_ITEMS = 6;
-const KINDS = ["step", "sleep", "wait", "child"] as const;
-const STATES = ["open", "done", "failed", "timedOut", "due"] as const;
+const KINDS = ["step", "sleep", "wait", "child", "undo", "history"] as const;
+const STATES = ["open", "done", "failed", "timedOut", "due", "started", "void", "forgotten"] as const;
 /** What the names of the fields add to a record in a reply. */
 const FIELD_NAME_BYTES = 80;
 /** How each kind of call ends when its time has come. */
@@ -25,6 +25,7 @@ type Timer = readonly [until: number, index: number];
 
 /** Reads and changes the journal of one job. After a change, the caller must write `row` within the same log entry. */
 export class Journal {
+  undos: Job["extras"]["undos"];
   readonly #store: Tables["journals"];
   readonly #cascades: Tables["cascades"];
   #ref: Job["extras"]["journal"];
@@ -36,6 +37,7 @@ export class Journal {
     this.#cascades = cascades;
     this.#store = journals;
     this.#ref = extras.journal;
+    this.undos = extras.undos;
     this.#waits = { ...(extras.waits ?? NO_WAITS) };
   }
 
@@ -51,7 +53,7 @@ export class Journal {
     if (this.#timers !== undefined) this.#waits.timers = encode(this.#timers);
     const waits = this.#waits.open === 0 ? undefined : { ...this.#waits };
     const extras = this.#ref === undefined ? job.extras : { ...job.extras, journal: this.#ref };
-    return { ...job, extras: withExtras(extras, { waits }) };
+    return { ...job, extras: withExtras(extras, { waits, undos: this.undos }) };
   }
 
   /** A record without its value. */
@@ -65,14 +67,23 @@ export class Journal {
     if (bytes.length > SHOWN_RESULT_BYTES) {
       const head = this.head(index);
       const valueBytes = bytes.length - bytesOf(head).length + 1;
-      if (valueBytes > SHOWN_RESULT_BYTES) return { ...head, valueBytes };
+      if (valueBytes > SHOWN_RESULT_BYTES && head.kind !== "history") return { ...head, valueBytes };
     }
     return recordOf(decodeValue(bytes));
   }
 
+  /** Of the last record of a name. */
+  indexOf(name: string): number | undefined {
+    return this.#store.find(this.#ref, name);
+  }
+
+  hasRoomFor(bytes: number): boolean {
+    return (this.#ref?.bytes ?? 0) + bytes <= MAX_JOURNAL_BYTES;
+  }
+
   /** The head of the last record of a name. */
   latest(name: string): JournalRecord | undefined {
-    const index = this.#store.find(this.#ref, name);
+    const index = this.indexOf(name);
     return index === undefined ? undefined : this.head(index);
   }
 
@@ -112,10 +123,10 @@ export class Journal {
    * The name must have no open record. Returns false if the value does not fit. The record is then a failure, so that its
    * work is not repeated.
    */
-  append(record: JournalRecord): boolean {
+  append(record: JournalRecord, isReserved: boolean = false): boolean {
     const { name, kind, state, at, until, value, error } = record;
     let bytes = bytesOf(record);
-    const isFull = (value ?? error) !== undefined && (this.#ref?.bytes ?? 0) + bytes.length > MAX_JOURNAL_BYTES;
+    const isFull = (value ?? error) !== undefined && !isReserved && !this.hasRoomFor(bytes.length);
     if (isFull)
       bytes = bytesOf(
         state === "open" ? { name, kind, state, at, until } : { name, kind, state: "failed", at, fault: "full" },
@@ -149,7 +160,7 @@ export class Journal {
     for (const [at, index] of timers.filter(([until]) => until <= date)) {
       const { name, kind } = this.head(index);
       this.#count(kind, -1);
-      this.append({ name, kind, state: EXPIRED[kind], at });
+      this.append({ name, kind, state: EXPIRED[kind as keyof typeof EXPIRED], at });
     }
     this.#setTimers(timers.filter(([until]) => until > date));
   }
@@ -158,18 +169,25 @@ export class Journal {
     this.#waits.endedChildren = 0;
   }
 
-  /** Removes all records of these names, each of which has ended. The later records get new indexes. */
-  forget(names: ReadonlySet<string>): void {
+  /**
+   * Removes the last records of these names that pass the test, down to the last start of an undo, and returns them. Their
+   * calls must have ended. The later records get new indexes.
+   */
+  remove(names: ReadonlySet<string>, test: (record: JournalRecord) => boolean): JournalRecord[] {
+    const { floor = -1 } = this.undos ?? {};
     const kept: [index: number, name: string, bytes: Uint8Array][] = [];
+    const removed: JournalRecord[] = [];
     // The failure that ended an attempt is among the last records, so only those are touched.
-    for (const forgotten of names)
-      while (this.#store.find(this.#ref, forgotten) !== undefined) {
-        const index = this.length - 1;
-        const { name } = this.head(index);
-        if (!names.has(name)) kept.push([index, name, this.#read(index)]);
-        this.#ref = this.#store.truncate(this.#ref!, index);
-      }
-    if (kept.length === 0) return;
+    for (const name of names)
+      for (let last = this.indexOf(name) ?? -1; last > floor && test(this.head(last)); last = this.indexOf(name) ?? -1)
+        for (let index = this.length - 1; index >= last; index--) {
+          const record = this.head(index);
+          if (names.has(record.name) && test(record)) removed.push(record);
+          else kept.push([index, record.name, this.#read(index)]);
+          this.#ref = this.#store.truncate(this.#ref!, index);
+        }
+    removed.reverse();
+    if (kept.length === 0) return removed;
     // A record that moves must not slip behind a cascade.
     const cascade = this.#cascades.get(this.#ref!.id);
     if (cascade !== undefined)
@@ -180,11 +198,13 @@ export class Journal {
       this.#ref = this.#store.append(this.#ref, bytes, name);
     }
     this.#setTimers(this.#decodedTimers().map(([until, index]) => [until, moved.get(index) ?? index]));
+    return removed;
   }
 
   /** A done job never runs again, so it keeps only what its timeline shows. Writing the row frees the old records. */
   close(): void {
     this.#waits.open = 0;
+    this.undos = undefined;
     // Small records are not worth copying.
     if ((this.#ref?.bytes ?? 0) <= this.length * SHOWN_RESULT_BYTES) return;
     let ref: Job["extras"]["journal"];
@@ -212,8 +232,8 @@ export class Journal {
 }
 
 function bytesOf(record: JournalRecord): Uint8Array {
-  const { kind, state, name, at, ms, value, until, buffers, error, fault, child, isNested, valueBytes } = record;
-  const rare = [until, buffers, error, fault, child, isNested, valueBytes];
+  const { kind, state, name, at, ms, value, until, buffers, error, fault, child, isNested, valueBytes, plan } = record;
+  const rare = [until, buffers, error, fault, child, isNested, valueBytes, plan];
   while (rare.length > 0 && rare.at(-1) === undefined) rare.pop();
   return encodeShortLived([KINDS.indexOf(kind), STATES.indexOf(state), name, at, ms, rare, value]);
 }
@@ -222,6 +242,6 @@ function recordOf(items: unknown): JournalRecord {
   const [kind, state, name, at, ms, rare, value] = items as [0, 0, string, number, number, never[], unknown];
   const record = { kind: KINDS[kind], state: STATES[state], name, at, ms, value };
   if (rare.length === 0) return record;
-  const [until, buffers, error, fault, child, isNested, valueBytes] = rare;
-  return Object.assign(record, defined({ until, buffers, error, fault, child, isNested, valueBytes }));
+  const [until, buffers, error, fault, child, isNested, valueBytes, plan] = rare;
+  return Object.assign(record, defined({ until, buffers, error, fault, child, isNested, valueBytes, plan }));
 }

@@ -14,13 +14,16 @@ import {
   PROMPT_CHILDREN,
   RECHECK_MS,
 } from "../limits.ts";
-import { isOutOfRoom, OUT_OF_ROOM, resumeAt } from "../quota/thresholds.ts";
+import { hasRoomForUndoable, isOutOfRoom, OUT_OF_ROOM, resumeAt } from "../quota/thresholds.ts";
 import { decode, lengthOf } from "../state/encoded.ts";
-import { defined, holderOf, isFinished, type Job, withExtras } from "../state/rows.ts";
+import { defined, holderOf, isFinished, isUndoing, type Job, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import type { JournalRecord, Suspend } from "../workers/reports.ts";
 import { wake, wakeForJobs } from "../workers/waking.ts";
+import { forget } from "./forgetting.ts";
 import { Journal } from "./journal.ts";
+import { NOT_UNDONE } from "./notes.ts";
+import { endCall, noteUndo, undoOf } from "./undos.ts";
 
 /** The parent, and the child's name in its journal. */
 type ParentLink = JobRef & { readonly name: string };
@@ -40,7 +43,8 @@ export function suspend(
   const recheckAt = isUnsure && previous?.seen !== seen ? date + RECHECK_MS : Infinity;
   const retryAt = lacksRoom === true ? date + roomRetryMs(execution, job) : Infinity;
   const at = isBehind ? date : Math.min(waits?.dueAt ?? Infinity, recheckAt, retryAt);
-  const suspension = { seen, token: holderOf(job).token, ...defined({ awaits }) };
+  const wasClosed = previous?.seen === seen ? previous.wasClosed : undefined;
+  const suspension = { seen, token: holderOf(job).token, ...defined({ awaits, wasClosed }) };
   tables.writeJob(dueAt(execution, { ...released, extras: withExtras(released.extras, { suspension }) }, at));
 }
 
@@ -54,7 +58,11 @@ function roomRetryMs({ tables, date }: Execution, job: Job): number {
 /** The handler of a suspended run has moved on, so it was waiting for something other than its open waits. */
 export function resume(execution: Execution, job: Job | undefined, token: bigint, patienceMs: number): void {
   if (job?.extras.suspension?.token !== token || isFinished(job.state)) return;
-  writeAndWake(execution, { ...job, extras: withExtras(job.extras, { patienceMs }) });
+  const { suspension } = job.extras;
+  const isClose = patienceMs === 0 && execution.rules.wakesAtClose;
+  if (isClose && suspension.wasClosed) return;
+  const extras = withExtras(job.extras, isClose ? { suspension: { ...suspension, wasClosed: true } } : { patienceMs });
+  writeAndWake(execution, { ...job, extras });
 }
 
 /** Writes a job one of whose waits has ended. A job in the backoff of a failed attempt stays there. */
@@ -68,15 +76,21 @@ export function writeAndWake(execution: Execution, job: Job, delayMs: number = 0
 }
 
 /** The row with which a run begins: without the failures that ended the last attempt, and with its due waits ended. */
-export function prepared({ tables, date }: Execution, job: Job): Job {
+export function prepared(execution: Execution, job: Job): Job {
+  const { tables, date } = execution;
   const { journal: ref, forgets = [], suspension } = job.extras;
-  if (ref === undefined) return job;
+  if (ref === undefined || isUndoing(job)) return job;
   const journal = new Journal(tables, job);
   // Repeating a child, or a step whose result could not be stored, is the operator's decision.
   const failures = forgets.map((index) => journal.head(index)).filter(({ fault }) => fault === undefined);
-  journal.forget(new Set(failures.map(({ name }) => name)));
+  forget(execution, journal, failures, job.extras.hasFailed === true);
   journal.expire(date);
-  const changes = { forgets: undefined, patienceMs: undefined, suspension: suspension && { seen: suspension.seen } };
+  const changes = {
+    forgets: undefined,
+    hasFailed: undefined,
+    patienceMs: undefined,
+    suspension: suspension && { seen: suspension.seen, ...defined({ wasClosed: suspension.wasClosed }) },
+  };
   return journal.row({ ...job, extras: withExtras(job.extras, changes) });
 }
 
@@ -84,20 +98,21 @@ export function prepared({ tables, date }: Execution, job: Job): Job {
  * For an operator's retry: forgets the failures that ended the job. A child that still exists keeps its own steps, so the
  * job waits for it again. The caller writes the row, and retries these children.
  */
-export function forgiven(execution: Execution, job: Job): [row: Job, children: JobRef[]] {
+export function forgiven(execution: Execution, job: Job, failedSteps: boolean): [row: Job, children: JobRef[]] {
   const { tables, date } = execution;
   const { forgets, unseenFrom } = job.extras;
-  if ((forgets ?? unseenFrom) === undefined) return [job, []];
+  if ((forgets ?? unseenFrom) === undefined && !failedSteps) return [job, []];
   const journal = new Journal(tables, job);
   const failures = forgets?.map((index) => journal.head(index)) ?? [];
   for (const record of journal.heads(unseenFrom ?? journal.length))
     if (record.fault === "failed" || record.fault === "cancelled") failures.push(record);
   execution.budget -= journal.length;
-  journal.forget(new Set(failures.map(({ name }) => name)));
+  forget(execution, journal, failures.concat(failedSteps ? failedStepsOf(journal) : []), false);
   const children = failures.flatMap((failure) => {
     const { name, fault, child } = failure;
     if (childOf(tables, job, failure) === undefined || fault === "unstorable") return [];
     journal.append({ name, kind: "child", state: "open", at: date, child });
+    if (undoOf(journal, name) !== undefined) noteUndo(journal, name, { state: "started", at: date, child });
     return [child!];
   });
   return [
@@ -106,8 +121,19 @@ export function forgiven(execution: Execution, job: Job): [row: Job, children: J
   ];
 }
 
+function failedStepsOf(journal: Journal): JournalRecord[] {
+  return [...journal.heads()].filter(
+    ({ name, kind, state, fault }, index) =>
+      kind === "step" && state === "failed" && fault === undefined && journal.indexOf(name) === index,
+  );
+}
+
 /** The job that a record of the parent has added, unless it was deleted or dropped. Its id may have been reused. */
-export function childOf(tables: Tables, parent: JobRef, { name, child }: JournalRecord): Job | undefined {
+export function childOf(
+  tables: Tables,
+  parent: JobRef,
+  { name, child }: Pick<JournalRecord, "name" | "child">,
+): Job | undefined {
   const row = child && tables.job(child.queue, child.id);
   const link = row?.extras.parent;
   return link?.queue === parent.queue && link.id === parent.id && link.name === name ? row : undefined;
@@ -116,7 +142,7 @@ export function childOf(tables: Tables, parent: JobRef, { name, child }: Journal
 /** Whether an unfinished parent has an open record for the job. */
 export function isAwaited(tables: Tables, child: Job): boolean {
   const call = child.extras.parent && openCallOf(tables, child.extras.parent, child);
-  return call !== undefined && !isFinished(call.parent.state);
+  return call !== undefined && !isFinished(call.parent.state) && !isUndoing(call.parent);
 }
 
 function openCallOf(tables: Tables, link: ParentLink, child: JobRef): { parent: Job; open: JournalRecord } | undefined {
@@ -142,18 +168,31 @@ export function endChild(execution: Execution, link: ParentLink, ref: JobRef, ch
   const journal = new Journal(tables, parent);
   journal.expire(date);
   // Reports of workers are never refused, so this is the only bound on the results that parents collect.
+  const bytes = lengthOf(child?.result);
+  const hasUndo = undoOf(journal, link.name)?.child !== undefined;
   const isTooLarge =
-    child !== undefined && lengthOf(child.result) > OUT_OF_ROOM.length && isOutOfRoom(tables, parent.queue);
+    child !== undefined &&
+    (hasUndo
+      ? !hasRoomForUndoable(tables, parent.queue, bytes)
+      : bytes > OUT_OF_ROOM.length && isOutOfRoom(tables, parent.queue));
   const ending = endingOf(isTooLarge ? { ...child, error: OUT_OF_ROOM } : child, date);
   journal.end(open, ending.fault === undefined ? ending : { ...ending, child: open.child });
+  if (hasUndo) endCall(journal, link.name, date, child === undefined || mayHaveEffects(child));
+  // The next tick goes on with the undoing, so that the end of a child does not reach up through all its ancestors.
+  if (hasUndo && isUndoing(parent) && parent.holder === undefined && journal.undos!.children === 0)
+    return void tables.writeJob(journal.row({ ...parent, at: date }));
   let { extras } = parent;
   // The handler has never seen this failure, so retrying the parent retries the child.
   if (isFinished(parent.state) && child?.state !== "done") {
-    const index = journal.length - 1;
+    const index = journal.indexOf(link.name)!;
     const { forgets = [], unseenFrom = index } = extras;
     extras = withExtras(extras, rules.boundsEntries ? { unseenFrom } : { forgets: forgets.concat(index) });
   }
   writeAndWake(execution, journal.row({ ...parent, extras }), wakeDelayOf(journal, date - open.at));
+}
+
+function mayHaveEffects({ state, holder, error }: Job): boolean {
+  return state === "done" || holder !== undefined || error?.startsWith(NOT_UNDONE) === true;
 }
 
 /** The delay grows with the age of a fan-out, so the number of its replays grows only with the logarithm of its duration. */

@@ -2,28 +2,31 @@
  * What `get` and `list` show of a job's journal.
  * @module
  */
+
 import { encodeShortLived } from "../../../protocol/codec/values.ts";
 import type { JobInfo, TimelineEntry } from "../calls.ts";
-import { MAX_DATE, SHOWN_RESULT_BYTES, SHOWN_STEPS } from "../limits.ts";
+import { KEPT_FAILURES, MAX_DATE, SHOWN_ERROR_LENGTH, SHOWN_RESULT_BYTES, SHOWN_STEPS } from "../limits.ts";
 import { decode, lengthOf } from "../state/encoded.ts";
-import { defined, isFinished, type Job } from "../state/rows.ts";
+import { defined, isFinished, isUndoing, type Job } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
-import { FAULT_TEXTS } from "../workers/reports.ts";
+import { FAULT_TEXTS, type JournalRecord } from "../workers/reports.ts";
 import { Journal } from "./journal.ts";
+import { callOf, type History } from "./notes.ts";
+import { nextUndo } from "./undos.ts";
 
 const MAX_TIMELINE_BYTES = 24 * 1024;
 /** For the names of the timeline's fields, and the head of the reply. */
 const SPARE_BYTES = 64;
-const SHOWN_ERROR_LENGTH = 200;
 
 /** The fields of `JobInfo` that come from the end of the journal, at a cost that does not depend on its length. */
 export function journalInfoOf(tables: Tables, job: Job): Partial<JobInfo> | undefined {
   const { steps: earlier = [], parent, waits, suspension } = job.extras;
-  if ((job.extras.journal ?? parent) === undefined) return undefined;
+  if ((job.extras.journal ?? parent ?? job.extras.undoing) === undefined) return undefined;
   const journal = new Journal(tables, job);
   const steps = earlier.map(({ name, at }) => ({ name, at }));
   for (let index = Math.max(0, journal.length - 2 * SHOWN_STEPS); index < journal.length; index++) {
     const { name, kind, state, at } = journal.head(index);
+    if (kind === "undo" || kind === "history") continue;
     if (kind === "sleep" ? state === "open" : state === "done" || state === "timedOut") steps.push({ name, at });
   }
   const isSuspended = job.state === "delayed" && suspension?.token !== undefined;
@@ -34,6 +37,7 @@ export function journalInfoOf(tables: Tables, job: Job): Partial<JobInfo> | unde
     isSuspended: job.state === "delayed" ? isSuspended : undefined,
     awaits: isSuspended ? suspension.awaits : undefined,
     openWaits: isFinished(job.state) ? undefined : waits?.open,
+    isUndoing: isUndoing(job) || undefined,
     parent: parent && { queue: parent.queue, id: parent.id },
   });
 }
@@ -48,7 +52,7 @@ export function withTimeline(tables: Tables, job: Job, info: JobInfo, maxBytes: 
   const shown = new Set<TimelineEntry>();
   let bytes = 0;
   const notable = (wanted: string): TimelineEntry[] =>
-    entries.filter(({ state }) => state === wanted).slice(-SHOWN_STEPS);
+    entries.filter(({ state, undo }) => state === wanted || undo?.state === wanted).slice(-SHOWN_STEPS);
   for (const entry of new Set([...notable("failed"), ...notable("open"), ...[...entries].reverse()])) {
     bytes += encodeShortLived(entry).length;
     if (bytes > room) break;
@@ -65,21 +69,64 @@ export function withTimeline(tables: Tables, job: Job, info: JobInfo, maxBytes: 
 function entriesOf(tables: Tables, job: Job): TimelineEntry[] {
   const entries = new Map(checkpointEntriesOf(job).map((entry) => [entry.name, entry]));
   const journal = new Journal(tables, job);
+  const histories = new Map<string, History>();
   for (let index = 0; index < journal.length; index++) {
-    const { name, kind, state, at, ms = 0, until, value, valueBytes, error, fault, child } = journal.preview(index);
-    if (state === "due") continue;
-    const first = entries.get(name);
-    const details = defined({
-      endedAt: state === "open" ? undefined : at,
-      until,
-      ...(state === "done" && { result: value, resultBytes: valueBytes }),
-      error: error?.slice(0, SHOWN_ERROR_LENGTH) ?? (fault && FAULT_TEXTS[fault]),
-      retries: kind === "step" && state === "open" ? (first?.retries ?? 0) + 1 : first?.retries,
-      child: child ?? first?.child,
+    const record = journal.preview(index);
+    const { kind, state, at } = record;
+    const name = callOf(record);
+    const entry = entries.get(name);
+    if (kind === "history") histories.set(name, record.value as History);
+    if (kind === "undo" || kind === "history") {
+      const undo = kind === "undo" && (state === "done" || state === "failed") ? undoOf(record) : undefined;
+      entries.set(name, { ...(entry ?? { name, kind: "step", state: "open", startedAt: at }), ...defined({ undo }) });
+    } else if (state !== "due") entries.set(name, nextEntry(entry, record, tables.rules.renewsAttempts));
+  }
+  for (const [name, history] of histories) {
+    const { errors = [], retries = 0, ...entry } = entries.get(name)!;
+    entries.set(name, {
+      ...entry,
+      retries: retries + history.tries,
+      errors: history.errors.concat(errors).slice(-KEPT_FAILURES),
     });
-    entries.set(name, { name, kind, state, startedAt: first?.startedAt ?? at - ms, ...details });
+  }
+  const { tries } = job.extras.undoing ?? {};
+  const next = tries && nextUndo(journal);
+  if (tries !== undefined && next !== undefined) {
+    const until = job.state === "delayed" ? job.at : undefined;
+    const undo = {
+      state: "open",
+      startedAt: tries.since,
+      error: tries.error,
+      retries: tries.count,
+      ...defined({ until }),
+    } as const;
+    entries.set(callOf(next), { ...entries.get(callOf(next))!, undo });
   }
   return [...entries.values()];
+}
+
+function nextEntry(first: TimelineEntry | undefined, record: JournalRecord, keepsErrors: boolean): TimelineEntry {
+  const { name, kind, at, ms = 0, until, value, valueBytes, fault, child } = record;
+  const isForgotten = record.state === "forgotten";
+  const state = isForgotten ? "open" : record.state;
+  const error = isForgotten
+    ? first?.error
+    : (record.error?.slice(0, SHOWN_ERROR_LENGTH) ?? (fault && FAULT_TEXTS[fault]));
+  const isRetried = kind === "step" && (isForgotten ? first?.state === "failed" : state === "open");
+  const details = defined({
+    endedAt: state === "open" ? undefined : at,
+    until,
+    ...(state === "done" && { result: value, resultBytes: valueBytes }),
+    error,
+    retries: isRetried ? (first?.retries ?? 0) + 1 : first?.retries,
+    errors: isRetried && keepsErrors ? (first?.errors ?? []).concat(error ?? []).slice(-KEPT_FAILURES) : first?.errors,
+    child: child ?? first?.child,
+  });
+  return { name, kind, state, startedAt: first?.startedAt ?? at - ms, ...details } as TimelineEntry;
+}
+
+function undoOf({ state, at, ms = 0, error, value }: JournalRecord): TimelineEntry["undo"] {
+  return { state, startedAt: at - ms, endedAt: at, ...defined({ error, retries: value }) } as TimelineEntry["undo"];
 }
 
 /** What workers of version 2 have recorded. */

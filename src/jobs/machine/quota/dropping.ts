@@ -30,11 +30,17 @@ export function drop(tables: Tables, keepBytes: number): void {
 /** Leaves a retained job its id, the start of its error and, if it has failed, the number of its finished steps. */
 export function dropPayload(execution: Pick<Execution, "tables" | "budget">, job: Job): void {
   const { tables } = execution;
-  const { retainedMs, isKept } = job.extras;
+  const { retainedMs, isKept, unreported } = job.extras;
   // A slice would keep the whole text alive, so it is copied.
   const error = job.error && (decode(encode(job.error.slice(0, SHORT_ERROR_LENGTH))) as string);
   const finishedSteps = tables.rules.keepsFailedJobs && job.state === "failed" ? countSteps(execution, job) : undefined;
-  const extras = withExtras(NO_EXTRAS, { retainedMs, droppedAt: tables.nextOrder(), isKept, finishedSteps });
+  const extras = withExtras(NO_EXTRAS, {
+    retainedMs,
+    droppedAt: tables.nextOrder(),
+    isKept,
+    finishedSteps,
+    unreported,
+  });
   tables.writeJob({ ...job, data: undefined, result: undefined, error, extras });
 }
 

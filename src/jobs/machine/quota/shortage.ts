@@ -4,7 +4,7 @@
  */
 import type { Shortage, Work } from "../../../protocol/machine-memory.ts";
 import type { Execution } from "../execution.ts";
-import { finish } from "../lifecycle.ts";
+import { fail } from "../lifecycle.ts";
 import { holderOf, type Job, sessionOfWorker } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { wakeForJobs, wakeForLostAttempts } from "../workers/waking.ts";
@@ -30,7 +30,7 @@ export function setShortage(execution: Execution, shortage: Shortage | undefined
  */
 export function failIfOutOfRoom(execution: Execution, job: Job, queue: string = job.queue): boolean {
   if (!isOutOfRoom(execution.tables, queue)) return false;
-  finish(execution, { ...job, state: "failed", holder: undefined, error: OUT_OF_ROOM });
+  fail(execution, { ...job, holder: undefined, error: OUT_OF_ROOM });
   wakeForLostAttempts(execution, sessionOfWorker(holderOf(job).worker));
   return true;
 }

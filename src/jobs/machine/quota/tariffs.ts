@@ -12,6 +12,7 @@ import {
   isChild,
   isRetained,
   type Job,
+  keepsPayload,
   keyOf,
   NO_EXTRAS,
   type Schedule,
@@ -35,6 +36,8 @@ const EXTRAS_MEMORY = 200;
 const GROUP_MEMORY = 400;
 const DEBOUNCE_MEMORY = 300;
 const STEP_MEMORY = 100;
+/** Reserved for the note that ends an undo, and again for the result of a call that has started. */
+const UNDO_MEMORY = 400;
 const WORKER_MEMORY = 700;
 const SCHEDULE_MEMORY = 900;
 
@@ -83,7 +86,10 @@ function chargeOf(job: Job, packedLength: number | undefined): Charge {
     droppable = Math.max(0, bytes - packedMemory(remainder, pack(remainder).length));
   }
   const stepBytes = steps?.reduce((sum, { name, value }) => sum + name.length + lengthOf(value), 0) ?? 0;
-  return { bytes, outside, droppable, begun: isChild(job) ? bytes - droppable : journalBytes + stepBytes };
+  const { started = 0, due = 0 } = job.extras.undos ?? {};
+  const reserved = UNDO_MEMORY * (2 * started + due);
+  const begun = isChild(job) ? bytes - droppable : journalBytes + stepBytes;
+  return { bytes: bytes + reserved, outside: outside + reserved, droppable, begun: begun + reserved };
 }
 
 /** No job counts more than in version 2, so whatever fitted into a quota there still fits. */
@@ -109,6 +115,7 @@ function objectMemory(job: Job): number {
 /** About what `drop` leaves of a retained job. */
 function idMemory(job: Job): number {
   const { queue, id, key = "", error = "", extras } = job;
+  if (isRetained(job) && keepsPayload(job)) return Infinity;
   if (isDisposable(job)) return 0;
   if (extras.droppedAt !== undefined) return Infinity;
   const texts = textLength(queue) + textLength(id) + textLength(key) + textLength(error.slice(0, SHORT_ERROR_LENGTH));
@@ -133,7 +140,7 @@ function jobMemory(job: Job): number {
     (holder === undefined ? 0 : HOLDER_MEMORY) +
     followersMemory(job) +
     shortErrorMemory(job) +
-    (extras === NO_EXTRAS ? 0 : optionsMemory(extras) + runMemory(extras) + groupMemory(job)) +
+    (extras === NO_EXTRAS ? 0 : optionsMemory(extras) + runStateMemory(extras) + groupMemory(job)) +
     payloadMemory(job) +
     diagnosticsMemory(job)
   );
@@ -187,8 +194,11 @@ function groupMemory({ queue, extras: { group } }: Job): number {
   return group === undefined ? 0 : GROUP_MEMORY + memoryOf(queue) + 2 * memoryOf(group);
 }
 
-function runMemory({ waits, suspension, forgets, parent }: Extras): number {
+function runStateMemory({ waits, suspension, forgets, parent, undos, undoing, unreported }: Extras): number {
   return (
+    (undos === undefined ? 0 : STEP_MEMORY) +
+    (undoing === undefined ? 0 : STEP_MEMORY + memoryOf(undoing.error) + memoryOf(undoing.tries?.error)) +
+    memoryOf(unreported) +
     (waits === undefined ? 0 : STEP_MEMORY + memoryOf(waits.timers)) +
     (suspension === undefined ? 0 : STEP_MEMORY + memoryOf(suspension.awaits)) +
     (forgets === undefined ? 0 : STEP_MEMORY + 12 * forgets.length) +

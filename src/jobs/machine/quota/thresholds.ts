@@ -3,7 +3,9 @@
  * and never this replica's memory.
  * @module
  */
+
 import { BACKLOG_PER_FREE } from "../../../protocol/heap-shares.ts";
+import { RESERVED_RESULT_BYTES } from "../limits.ts";
 import type { JobQueue } from "../state/queue.ts";
 import type { Job } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
@@ -50,6 +52,13 @@ export function holdsBackAllJobs({ shortage, counts }: Tables, { ready }: JobQue
 export function isOutOfRoom({ shortage, begunBytes, queues }: Tables, queue: string): boolean {
   if (shortage === undefined || begunBytes < shortage.maxBegunBytes) return false;
   return (queues.get(queue)?.begunBytes ?? 0) > shortage.shareBytes;
+}
+
+/** An undo needs the result of its call, so that may use a second reserve. */
+export function hasRoomForUndoable(tables: Tables, queue: string, resultBytes: number): boolean {
+  const { shortage, begunBytes } = tables;
+  if (resultBytes <= RESERVED_RESULT_BYTES || !isOutOfRoom(tables, queue)) return true;
+  return begunBytes < shortage!.maxBegunBytes + shortage!.reserveBytes;
 }
 
 /** The position of a job that wakes. If begun jobs took turns, all would grow before any ends, so the oldest goes first. */

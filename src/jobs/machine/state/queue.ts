@@ -13,6 +13,7 @@ import {
   isFinished,
   isRetained,
   type Job,
+  keepsPayload,
   keyOf,
   type Position,
   retainedSizeOf,
@@ -27,12 +28,13 @@ export class JobQueue {
   readonly jobs: Readonly<Record<JobState, JobIndex<Position>>>;
   /** The `retainedSizeOf` of the finished jobs in each state. */
   readonly retainedBytes: Record<JobState, number> = byState(() => 0);
-  /** The part of `retainedBytes` that belongs to the jobs of `withPayloads`. */
+  /** The part of `retainedBytes` that belongs to the jobs whose payloads can be dropped. */
   readonly payloadBytes: Record<JobState, number> = byState(() => 0);
   /** The jobs of each key that are unfinished or held. Only the first of a key may be in another state than `blocked`. */
   readonly keyed: JobIndex<KeyPosition>;
   /** The jobs whose data a further `add` replaces, by the id of their debounce. */
   readonly debounced: JobIndex<string>;
+  readonly unreported: JobIndex<Position>;
   readonly ready: ReadyJobs;
   readonly workers: Readonly<Record<Worker["state"], Index<Worker>>> = {
     idle: newIndex(),
@@ -44,12 +46,14 @@ export class JobQueue {
   readonly offeredSchedules: Index<Schedule> = newIndex();
   settings: Settings | undefined;
   /** The number of workers, by their `levelOf`. */
-  readonly workersByLevel: number[] = [0, 0, 0, 0];
+  readonly workersByLevel: number[] = [0, 0, 0, 0, 0];
   rows = 0;
   /** Most searches by id are for a held job, and a search of a long `ids` misses the processor's caches. */
   readonly #held: Map<string, Handle> = new Map();
   /** No retained job before this order has its payload. It only shortens a search, so replicas may differ in it. */
   readonly #payloadsFrom: Record<JobState, number> = byState(() => 0);
+  /** The same for payloads that can be dropped. */
+  readonly #droppableFrom: Record<JobState, number> = byState(() => 0);
   readonly #balance: () => Readonly<Balance>;
 
   constructor(
@@ -63,6 +67,7 @@ export class JobQueue {
     this.jobs = byState((state) => new JobIndex(store, isFinished(state) ? store.byOrder : store.byDate));
     this.keyed = new JobIndex(store, store.byKey);
     this.debounced = new JobIndex(store, store.byDebounce);
+    this.unreported = new JobIndex(store, store.byOrder);
     this.ready = new ReadyJobs(store, turnOf);
     this.#balance = balance;
   }
@@ -101,6 +106,13 @@ export class JobQueue {
     return jobs;
   }
 
+  /** The state must have `payloadBytes`. */
+  oldestDroppable(state: JobState): Job {
+    const job = this.jobs[state].firstJobs(1, isDroppable, { at: 0, order: this.#droppableFrom[state] })[0]!;
+    this.#droppableFrom[state] = job.order;
+    return job;
+  }
+
   /** Adds a job to every index but `ids`, or removes it. */
   count(job: Job, handle: Handle, change: 1 | -1): void {
     const { state, order, extras } = job;
@@ -109,10 +121,11 @@ export class JobQueue {
     if (isFinished(state)) {
       const bytes = change * retainedSizeOf(job);
       this.retainedBytes[state] += bytes;
-      if (hasPayload(job)) this.payloadBytes[state] += bytes;
+      if (isDroppable(job)) this.payloadBytes[state] += bytes;
     }
     if (key !== undefined) this.keyed.count({ key, order }, handle, change);
     if (extras.debounceUntil !== undefined) this.debounced.count(extras.debounceId as string, handle, change);
+    if (extras.unreported !== undefined) this.unreported.count({ at: 0, order }, handle, change);
     this.ready.count(job, handle, change);
     if (job.holder === undefined) return;
     if (change === 1) this.#held.set(job.id, handle);
@@ -127,6 +140,10 @@ export function positionOf({ state, at, order }: Job): Position {
 
 function hasPayload(job: Job): boolean {
   return isRetained(job) && job.data !== undefined;
+}
+
+export function isDroppable(job: Job): boolean {
+  return hasPayload(job) && !keepsPayload(job);
 }
 
 function heldKeyOf(job: Job): string | undefined {

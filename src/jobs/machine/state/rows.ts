@@ -85,11 +85,25 @@ export interface Extras extends Pick<RunOptions, "priority" | "group" | "timeLim
   /** Set while the journal has open records. */
   readonly waits?: Waits | undefined;
   /** The last suspension: the journal's length then and, until the next run begins, the attempt's token. */
-  readonly suspension?: { readonly seen: number; readonly token?: bigint; readonly awaits?: string } | undefined;
+  readonly suspension?:
+    | { readonly seen: number; readonly token?: bigint; readonly awaits?: string; readonly wasClosed?: true }
+    | undefined;
   /** The indexes of the failed records that ended the last attempt. The timeline shows them until the next run begins. */
   readonly forgets?: readonly number[] | undefined;
   /** The index of the first failure of a child that was recorded after the job had finished. */
   readonly unseenFrom?: number | undefined;
+  /** Whether the failures of `forgets` have used up an attempt. */
+  readonly hasFailed?: true | undefined;
+  /** How many attempts no longer count, because a step has since succeeded. */
+  readonly renewed?: number | undefined;
+  /** The order in the job's idempotency key, once that differs from `order`. */
+  readonly keyOrder?: number | undefined;
+  /** A failure that the queue's next worker is told of. */
+  readonly unreported?: string | undefined;
+  /** Set from the first call with an undo, until the job is done. */
+  readonly undos?: Undos | undefined;
+  /** Set from the cancel or final failure of such a job, until it starts afresh. */
+  readonly undoing?: Undoing | undefined;
   /** For the next run. See `NextRun`'s `resume`. */
   readonly patienceMs?: number | undefined;
   /** How many runs in a row have ended as `crowded`. */
@@ -98,6 +112,29 @@ export interface Extras extends Pick<RunOptions, "priority" | "group" | "timeLim
   readonly parent?:
     | { readonly queue: string; readonly id: string; readonly name: string; readonly generation: number }
     | undefined;
+}
+
+/** How many of a journal's undos are in each state. */
+export interface Undos {
+  readonly started: number;
+  /** Those of `started` whose children are unfinished. */
+  readonly children: number;
+  readonly due: number;
+  readonly failed: number;
+  /** The index of the last start. No record up to it is ever removed. */
+  readonly floor: number;
+}
+
+export interface Undoing {
+  /** How the job will end. The row's own `error` can be dropped meanwhile. */
+  readonly outcome: "failed" | "cancelled";
+  readonly error: string | undefined;
+  /** The token of the attempt that was running when undoing began. */
+  readonly stopping: bigint | undefined;
+  /** The failed tries of the next undo. */
+  readonly tries?: { readonly count: number; readonly since: number; readonly error: string } | undefined;
+  /** Its parent was retried meanwhile. */
+  readonly isRetried?: true;
 }
 
 /** A summary of a journal's open records. */
@@ -124,7 +161,8 @@ export interface JournalRef {
 
 /** A cancel or retry of this job that has yet to reach its open children, from the record `next` on. */
 export interface Cascade extends JobRef {
-  readonly action: "cancel" | "retry";
+  /** `undo` cancels only the children that have one. */
+  readonly action: "cancel" | "undo" | "retry";
   readonly next: number;
 }
 
@@ -158,7 +196,7 @@ export interface Worker extends Position {
   readonly state: "idle" | "woken" | "busy";
   /** Only a worker that supports version 2 has one. */
   readonly host?: string | undefined;
-  readonly level?: 3 | undefined;
+  readonly level?: 3 | 4 | undefined;
   /** Whether it has been told, during this shortage, that its queue is held back. */
   readonly isWarned?: true | undefined;
 }
@@ -235,8 +273,32 @@ export function keyOf({ key, extras: { debounceId } }: Pick<Job, "key" | "extras
 
 /** The lowest `levelOf` a worker that can run the job. */
 export function levelNeededBy({ extras }: Job): JobsVersion {
+  if (extras.undos !== undefined) return 4;
   if (extras.journal !== undefined) return 3;
   return (extras.timeLimitMs ?? extras.steps ?? extras.messages) === undefined ? 1 : 2;
+}
+
+export function isUndoing({ state, extras }: Job): boolean {
+  return extras.undoing !== undefined && !isFinished(state);
+}
+
+/** Whether the job's handler is still in an attempt whose outcome no longer counts. */
+export function isStopping({ state, holder, extras }: Job): boolean {
+  return holder !== undefined && (state === "cancelled" || holder.token === extras.undoing?.stopping);
+}
+
+/** The attempts that count towards `attempts` and the backoff. */
+export function usedAttempts({ attempt, extras: { renewed = 0 } }: Job): number {
+  return attempt - renewed;
+}
+
+export function isLastAttempt(job: Job): boolean {
+  return usedAttempts(job) >= job.attempts;
+}
+
+/** Only a job's data and results let an operator repeat its failed undo. */
+export function keepsPayload({ extras }: Job): boolean {
+  return (extras.undos?.failed ?? 0) > 0;
 }
 
 export function isChild({ extras }: Job): boolean {

@@ -31,7 +31,9 @@ const IDS_PER_SLICE = 8192;
 const JOB_FIELDS = 18;
 
 type Counters = Pick<Tables, "lastOrder"> &
-  Partial<Pick<Tables, "dropped" | "owesResync" | "shortage" | "finishCounts">> & { readonly lastJournal?: number };
+  Partial<Pick<Tables, "dropped" | "owesResync" | "shortage" | "finishCounts" | "salt">> & {
+    readonly lastJournal?: number;
+  };
 
 type Slice =
   | ({ readonly table?: undefined } & Counters)
@@ -81,7 +83,7 @@ const CODECS: Readonly<Record<JobsVersion, Codec>> = {
   1: { counters: ({ lastOrder }) => ({ lastOrder }), stored: decode, held: encode, jobs: jobsById },
   2: CODEC_2,
   3: CODEC_3,
-  4: CODEC_3,
+  4: { ...CODEC_3, counters: (tables) => ({ ...CODEC_3.counters(tables), salt: tables.salt }) },
 };
 
 export function* snapshotOf(state: Tables, version: JobsVersion): Generator<unknown> {
@@ -226,6 +228,7 @@ function restoreSlice(tables: Tables, slice: Slice, codec: Codec, packed: Handle
     tables.dropped = slice.dropped ?? 0;
     tables.owesResync = slice.owesResync ?? false;
     tables.finishCounts = slice.finishCounts ?? new Map();
+    tables.salt = slice.salt;
     tables.shortage = slice.shortage;
     tables.journals.lastId = slice.lastJournal ?? 0;
   } else throw new TypeError("a slice of the jobs snapshot is malformed");

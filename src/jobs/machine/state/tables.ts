@@ -87,6 +87,8 @@ export class Tables {
   readonly recentOutcomes: RecentOutcomes = new RecentOutcomes();
   finishCounts: FinishCounts = new Map();
   lastOrder = 0;
+  /** Part of the idempotency keys of the jobs that were added after it came. */
+  salt: { readonly text: string; readonly afterOrder: number } | undefined;
   /** How many finished jobs have given up their data to make room. */
   dropped = 0;
   /** Set by the migration. Idle workers learn of the new version only from a reply, so the next tick makes them call. */

@@ -10,21 +10,27 @@ import type { AttemptRef } from "../control-calls.ts";
 import type { Execution } from "../execution.ts";
 import { Journal } from "../journal/journal.ts";
 import { prepared, suspend } from "../journal/suspension.ts";
-import { finish, releaseCancelled, stateAt } from "../lifecycle.ts";
-import {
-  APART_MS,
-  KEPT_FAILURES,
-  MAX_CROWDED_RUNS,
-  MAX_DOUBLED_BACKOFF_MS,
-  MAX_RESULT_BYTES,
-  RETRY_PARTS,
-} from "../limits.ts";
+import { continueUndoing, fail, finish, releaseCancelled, stateAt } from "../lifecycle.ts";
+import { APART_MS, backoffOf, KEPT_FAILURES, MAX_CROWDED_RUNS, MAX_RESULT_BYTES, RETRY_PARTS } from "../limits.ts";
 import { failIfOutOfRoom } from "../quota/shortage.ts";
 import { refusal } from "../refusals.ts";
 import { encode, tryEncode } from "../state/encoded.ts";
-import { defined, type Holder, holderOf, type Job, jobKey, sessionOfWorker, withExtras } from "../state/rows.ts";
+import {
+  defined,
+  type Holder,
+  holderOf,
+  isLastAttempt,
+  isStopping,
+  isUndoing,
+  type Job,
+  jobKey,
+  sessionOfWorker,
+  usedAttempts,
+  withExtras,
+} from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
-import { wakeForJobs, wakeForLostAttempts } from "./waking.ts";
+import { afterFailedTry } from "../undoing.ts";
+import { wakeAll, wakeForJobs, wakeForLostAttempts } from "./waking.ts";
 
 /** Why an attempt has ended without an outcome. */
 export interface Loss extends Pick<FailedAttempt, "error" | "host"> {
@@ -37,11 +43,19 @@ export function beginAttempt(execution: Execution, job: Job, worker: string, tok
   const holder: Holder = { worker, token, dueAt: job.at };
   if (rules.rotatesGroups) tables.turns.set(jobKey(job.queue, job.extras.group ?? ""), tables.nextOrder());
   const extras = withExtras(prepared(execution, job).extras, { debounceUntil: undefined });
-  return tables.writeJob({ ...job, state: "running", at: date, attempt: job.attempt + 1, holder, extras });
+  const attempt = isUndoing(job) ? job.attempt : job.attempt + 1;
+  return tables.writeJob({ ...job, state: "running", at: date, attempt, holder, extras });
 }
 
 /** The job of an attempt that the session runs. @throws {MachineError} `Fenced` if it has ended or was cancelled */
-export function heldJob(tables: Tables, session: SessionId, { queue, id, token }: AttemptRef): Job {
+export function heldJob(tables: Tables, session: SessionId, attempt: AttemptRef): Job {
+  const job = runningJob(tables, session, attempt);
+  if (isUndoing(job)) throw refusal({ code: "Fenced", queue: job.queue, id: job.id });
+  return job;
+}
+
+/** Like `heldJob`, but also for a job that is being undone. */
+export function runningJob(tables: Tables, session: SessionId, { queue, id, token }: AttemptRef): Job {
   const job = tables.job(queue, id);
   const holder = job?.state === "running" ? job.holder : undefined;
   if (holder?.token === token && sessionOfWorker(holder.worker) === session) return job as Job;
@@ -71,6 +85,10 @@ export function endAttempt(execution: Execution, job: Job, outcome: AttemptOutco
   const runs = outcome.next?.type === "crowded" && !waitsForIds ? (job.extras.crowdedRuns ?? 0) + 1 : undefined;
   const [next, crowdedRuns] = runs === MAX_CROWDED_RUNS ? [] : [outcome.next, runs];
   if (job.state === "cancelled") return releaseCancelled(execution, job);
+  if (isUndoing(job)) {
+    const extras = withExtras(job.extras, { maxLostTogether: undefined, apartMs: undefined });
+    return endUndoRun(execution, { ...job, extras }, next?.type === "handBack" ? undefined : outcome);
+  }
   if (ok) return succeed(execution, job, outcome);
   if (next?.type === "handBack") return handBack(execution, job);
   const forgets = outcome.forgets && failuresAmong(new Journal(execution.tables, job), outcome.forgets);
@@ -78,7 +96,7 @@ export function endAttempt(execution: Execution, job: Job, outcome: AttemptOutco
   const extras = withExtras(job.extras, { maxLostTogether: undefined, apartMs: undefined, crowdedRuns, forgets });
   const ended = { ...job, holder: undefined, extras };
   if (next === undefined || next.type === "fail") {
-    const at = execution.date + backoffOf(job);
+    const at = execution.date + backoffOf({ backoffMs: job.backoffMs, attempt: usedAttempts(job) });
     const state = next === undefined ? stateAt(at, execution.date) : "failed";
     return failAttempt(execution, { ...ended, state, at }, { error, detail, host });
   }
@@ -92,13 +110,25 @@ export function endAttempt(execution: Execution, job: Job, outcome: AttemptOutco
 /** The job returns to its position, as if the attempt had not begun. */
 export function handBack(execution: Execution, job: Job): void {
   if (job.state === "cancelled") releaseCancelled(execution, job);
+  else if (isUndoing(job)) endUndoRun(execution, job, undefined);
   else execution.tables.writeJob({ ...requeued(job), attempt: job.attempt - 1 });
 }
 
 /** The worker is gone. The job gets no backoff, because it has already waited for the worker's session to end. */
 export function loseAttempt(execution: Execution, job: Job, { suspects, ...failure }: Loss): void {
-  if (job.state === "cancelled") releaseCancelled(execution, job);
-  else failAttempt(execution, keptApart(requeued(job), suspects, execution.date - job.at), failure);
+  if (job.state === "cancelled") return releaseCancelled(execution, job);
+  const lost = keptApart(job, suspects, execution.date - job.at);
+  if (isUndoing(job)) return endUndoRun(execution, lost, failure);
+  const unreported = execution.rules.informsWorkers && isLastAttempt(job) ? failure.error : undefined;
+  if (unreported !== undefined) wakeAll(execution, execution.tables.queueOf(job));
+  failAttempt(execution, { ...requeued(lost), extras: withExtras(lost.extras, { unreported }) }, failure);
+}
+
+function endUndoRun(execution: Execution, job: Job, failure: Pick<AttemptOutcome, "error" | "next"> | undefined): void {
+  const next =
+    failure === undefined || isStopping(job) ? requeued(job) : afterFailedTry(execution, requeued(job), failure);
+  if (next.extras.unreported !== undefined) wakeAll(execution, execution.tables.queueOf(job));
+  continueUndoing(execution, next);
 }
 
 /**
@@ -108,7 +138,7 @@ export function loseAttempt(execution: Execution, job: Job, { suspects, ...failu
  */
 function keptApart(job: Job, suspects: number | undefined, ranMs: number): Job {
   if (suspects === undefined) return job;
-  const runsAlone = job.extras.apartMs !== undefined || job.attempt + 1 >= job.attempts;
+  const runsAlone = job.extras.apartMs !== undefined || usedAttempts(job) + 1 >= job.attempts;
   const maxLostTogether = runsAlone ? 1 : Math.ceil(suspects / RETRY_PARTS);
   const apartMs = Math.max(APART_MS, runsAlone ? 2 * ranMs : 0);
   return { ...job, extras: withExtras(job.extras, { maxLostTogether, apartMs }) };
@@ -121,7 +151,10 @@ export function stopKeepingApart(execution: Execution, job: Job): void {
 }
 
 function failuresAmong(journal: Journal, indexes: readonly number[]): number[] {
-  return [...new Set(indexes)].filter((index) => index < journal.length && journal.head(index).state === "failed");
+  return [...new Set(indexes)].filter((index) => {
+    const record = index < journal.length ? journal.head(index) : undefined;
+    return record?.state === "failed" && journal.indexOf(record.name) === index;
+  });
 }
 
 function withClosedJournal(tables: Tables, job: Job): Job {
@@ -156,14 +189,10 @@ function failAttempt(execution: Execution, job: Job, failure: Omit<FailedAttempt
   if (rules.keepsFailedAttempts) {
     const record = encode(defined({ attempt: job.attempt, at: date, ...failure }));
     const failures = [...(job.extras.failures ?? []), record].slice(-KEPT_FAILURES);
-    failed.extras = withExtras(job.extras, { failures });
+    const hasFailed = rules.renewsAttempts && job.extras.forgets !== undefined ? true : undefined;
+    failed.extras = withExtras(job.extras, { failures, hasFailed });
     tables.failedAttempts.set(job.queue, (tables.failedAttempts.get(job.queue) ?? 0) + 1);
   }
-  if (job.state === "failed" || job.attempt >= job.attempts) finish(execution, { ...failed, state: "failed" });
+  if (job.state === "failed" || isLastAttempt(job)) fail(execution, failed);
   else tables.writeJob(failed);
-}
-
-export function backoffOf({ backoffMs, attempt }: Pick<Job, "backoffMs" | "attempt">): number {
-  const doubled = backoffMs * (1 << Math.min(attempt - 1, 30));
-  return Math.max(backoffMs, Math.min(doubled, MAX_DOUBLED_BACKOFF_MS));
 }

@@ -19,7 +19,7 @@ export type NextRun =
   | { readonly type: "wait"; readonly name: string; readonly ms?: number | undefined }
   /** From version 3. Like `retry`, for a commit into the job's own full queue. Too many in a row fail the attempt. */
   | { readonly type: "crowded"; readonly ms: number }
-  /** From version 3. Wakes the job that this attempt has suspended. Its next run is idle for `ms` before it suspends. */
+  /** From version 3. Wakes the job that this attempt has suspended. Its next run is idle for `ms` before it suspends. A closing worker gives 0. */
   | { readonly type: "resume"; readonly ms: number }
   | Suspend;
 
@@ -61,8 +61,9 @@ export const FAULT_TEXTS: Readonly<Record<Fault, string>> = {
  * @internal
  */
 export interface JournalRecord extends StepValue {
-  readonly kind: "step" | "sleep" | "wait" | "child";
-  readonly state: "open" | "done" | "failed" | "timedOut" | "due";
+  readonly kind: "step" | "sleep" | "wait" | "child" | "undo" | "history";
+  /** `started` and `void` are states of an undo. A `forgotten` record hides the earlier ones of its name. */
+  readonly state: "open" | "done" | "failed" | "timedOut" | "due" | "started" | "void" | "forgotten";
   readonly at: number;
   /** How long a step ran. */
   readonly ms?: number | undefined;
@@ -73,6 +74,8 @@ export interface JournalRecord extends StepValue {
   readonly child?: { readonly queue: string; readonly id: string } | undefined;
   /** A step inside another step. A replay need not ask for it. */
   readonly isNested?: boolean | undefined;
+  /** How an undo is tried, and in which attempt of the job its call began. */
+  readonly plan?: readonly [attempts: number, backoffMs: number, attempt: number] | undefined;
   /** The size of a value that was left out. */
   readonly valueBytes?: number | undefined;
 }
@@ -87,6 +90,8 @@ export interface JournalPage {
   readonly length: number;
   /** When its first open record ends by itself. */
   readonly dueInMs?: number;
+  /** The job is to be undone, so its handler must stop. It has an error unless it was cancelled. */
+  readonly stop?: { readonly error: string | undefined };
 }
 
 /**

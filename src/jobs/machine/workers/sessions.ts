@@ -29,6 +29,7 @@ import {
   defined,
   holderOf,
   isFinished,
+  isStopping,
   type Job,
   levelOf,
   NO_EXTRAS,
@@ -39,6 +40,7 @@ import {
 } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { beginAttempt, endAttempt, handBack, type Loss, loseAttempt } from "./attempts.ts";
+import { DETAIL_BYTES, detailsOf, takeUnreported } from "./hand-over.ts";
 import { withStarts } from "./rate.ts";
 import { nextJob, roomOf } from "./starting.ts";
 import { wakeForJobs, wakeForLostAttempts } from "./waking.ts";
@@ -63,6 +65,7 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
     return { jobs: [], isIdle: false, stale, cancelled: [], due: [], date };
   }
   enrol(execution, session);
+  if (input.salt !== undefined) tables.salt ??= { text: input.salt, afterOrder: tables.lastOrder };
   if (input.running !== undefined) {
     const running = new Set(input.running);
     for (const job of eachHeld(tables, key))
@@ -70,8 +73,11 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
   }
 
   const held = tables.heldBy(key);
-  const wanted = Math.min(input.take, MAX_CONCURRENCY - held.length);
   const indexes = tables.queues.get(queue);
+  const failed =
+    indexes && level === 4 ? takeUnreported(execution, indexes, input.maxBytes ?? MAX_REPLY_BYTES) : undefined;
+  // The failures may fill the reply. The worker is then not idle, and so calls again.
+  const wanted = failed === undefined ? Math.min(input.take, MAX_CONCURRENCY - held.length) : 0;
   const jobs = indexes
     ? take(execution, session, input, indexes, Math.min(wanted, shareOf(execution, indexes, old)))
     : [];
@@ -95,7 +101,7 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
     });
   if (retriedLost > 0) wakeForLostAttempts(execution, session);
   else wakeForJobs(execution, queue);
-  const cancelled = inOrder(held.filter((job) => job.state === "cancelled")).map(tokenOf);
+  const cancelled = inOrder(held.filter(isStopping)).map(tokenOf);
   const reply = { jobs, isIdle, stale, cancelled, due: offerSchedules(execution, queue), date };
   if (!execution.rules.announcesVersion) return reply;
   const journals = inOrder(held.filter(({ extras }) => extras.journal !== undefined)).map(
@@ -105,6 +111,7 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
     ...reply,
     version: execution.rules.version,
     ...(journals.length > 0 && { journals }),
+    ...(failed && { failed }),
     ...(warns && { isHeldBack: true }),
   };
 }
@@ -154,7 +161,7 @@ function take(
   for (let bytes = 0; taken.length < count; ) {
     const job = nextJob(tables, queue, { session, host, level });
     if (job === undefined) break;
-    bytes += sizeOf(job);
+    bytes += sizeOf(job) + (level === 4 ? DETAIL_BYTES : 0);
     if (bytes > maxBytes && taken.length > 0) break;
     const token = (BigInt(execution.seqno) << TOKEN_SHIFT) + BigInt(taken.length);
     const running = beginAttempt(execution, job, worker, token);
@@ -164,6 +171,7 @@ function take(
       : [];
     bytes += journalBytes;
     const plain = { id, data: decode(data), key, attempt, token, slot };
+    if (level === 4) Object.assign(plain, detailsOf(tables, running));
     const { group, timeLimitMs, buffers, trace } = extras;
     if (extras === NO_EXTRAS) taken.push(plain);
     else
@@ -182,7 +190,8 @@ function take(
   }
   if (queue.settings?.limits.rate && taken.length > 0)
     tables.writeSettings(input.queue, withStarts(queue.settings, date, taken.length));
-  return taken;
+  if (level !== 4 || queue.jobs.waiting.size === 0) return taken;
+  return taken.map((job) => (job.patienceMs === undefined ? job : { ...job, hasBacklog: true }));
 }
 
 /** Answers for the first ids, as many as fit into the reply. */

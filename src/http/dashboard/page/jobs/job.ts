@@ -16,7 +16,6 @@ import { Timeline } from "./timeline.ts";
 export function JobPage({ queue, id }: JobRef): View {
   const changes = useChanges();
   const { data: job, error } = usePoll("listing", changes.count, () => call("job", { queue, id }));
-  const change = job && changeOf(job);
   const absent = job === null ? "There is no such job, or it is no longer retained." : "Loading…";
   return [
     error && error.code !== "Unreachable" && notice("bad", error.message),
@@ -29,7 +28,7 @@ export function JobPage({ queue, id }: JobRef): View {
         breadcrumbs(queueLink(queue), jobLink({ queue, id })),
         job && stateBadge(job),
         job?.reason && el("b.reason", userText(job.reason)),
-        change && changes.offer(`${change.action}…`, () => change),
+        job && actionsOf(job).map((action) => changes.offer(`${ACTIONS[action][0]}…`, () => changeOf(job, action))),
       ),
       job ? el("div.pair", factsOf(job), valuesOf(job)) : !error && el("p.empty", absent),
     ),
@@ -98,14 +97,33 @@ function unreadPanel({ unread = [] }: JobDetail): View {
   );
 }
 
-function changeOf({ queue, id, state, mayWrite, isDropped }: JobDetail): Change | undefined {
-  if (!mayWrite || isDropped || state === "done") return undefined;
-  const isRetry = state === "failed" || state === "cancelled";
-  const effect = isRetry ? " gets a new set of attempts." : " ends now, and a running handler is aborted.";
+/** The label and the effect of each. */
+const ACTIONS = {
+  retry: [
+    "Retry job",
+    " gets a new set of attempts. A job that was undone starts afresh, or repeats the undos that are left.",
+  ],
+  retrySteps: [
+    "Retry failed steps",
+    " gets a new set of attempts, and also runs the steps again whose errors it has caught.",
+  ],
+  cancel: ["Cancel job", " ends once its undos have run, if it has any. A running handler is aborted."],
+  stopUndoing: ["Stop undoing", " ends now, and its remaining steps are not undone."],
+} as const;
+
+function actionsOf({ state, mayWrite, isDropped, isUndoing, timeline }: JobDetail): (keyof typeof ACTIONS)[] {
+  if (!mayWrite || isDropped || state === "done") return [];
+  if (state !== "failed" && state !== "cancelled") return [isUndoing ? "stopUndoing" : "cancel"];
+  const hasCaught = timeline.slice(0, -1).some(({ kind, state }) => kind === "step" && state === "failed");
+  return hasCaught && !timeline.some(({ kind }) => kind === "undo") ? ["retry", "retrySteps"] : ["retry"];
+}
+
+function changeOf({ queue, id }: JobRef, action: keyof typeof ACTIONS): Change {
+  const [label, effect] = ACTIONS[action];
   return {
-    action: isRetry ? "Retry job" : "Cancel job",
+    action: label,
     content: el("p", el("b.mono", userText(id)), effect),
-    input: () => ({ action: isRetry ? "retry" : "cancel", queue, id }),
+    input: () => ({ action, queue, id }),
     outdatedText: "Nothing was done: the job has changed, or its handler is still stopping.",
   };
 }

@@ -13,6 +13,7 @@ import { sendMessage } from "./forms.ts";
 import { timeAxis } from "./time-axis.ts";
 
 const TONES: Readonly<Record<TimelineRow["state"], Tone>> = {
+  started: "accent",
   done: "good",
   failed: "bad",
   "timed out": "warn",
@@ -34,8 +35,8 @@ export function Timeline({ job, changes }: { readonly job: JobDetail; readonly c
     elWith(`span.${TONES[state]}`, {
       style: { marginLeft: percent(start, startedAt), width: percent(startedAt, startedAt + ms) },
     });
-  const nameOf = ({ name }: TimelineRow): View =>
-    expander(name, name === opened, () => setOpened(name === opened ? undefined : name));
+  const nameOf = (row: TimelineRow): View =>
+    expander(row.name, keyOf(row) === opened, () => setOpened(keyOf(row) === opened ? undefined : keyOf(row)));
   const columns: Column<TimelineRow>[] = [
     { label: "Name", style: ".mono", width: "17%", cell: nameOf },
     { label: "Kind", width: "4.5rem", cell: ({ kind }) => kind },
@@ -52,13 +53,13 @@ export function Timeline({ job, changes }: { readonly job: JobDetail; readonly c
   return panel(
     "Timeline",
     timelineOmitted ? `${timeline.length} of ${count(timeline.length + timelineOmitted)} entries` : duration(spanMs),
-    table(
-      columns,
-      timeline,
-      ({ name }) => name,
-      (row) => row.name === opened && detailOf(row),
-    ),
+    table(columns, timeline, keyOf, (row) => keyOf(row) === opened && detailOf(row)),
   );
+}
+
+/** An undo has the name of its call. */
+function keyOf({ kind, name }: TimelineRow): string {
+  return `${kind} ${name}`;
 }
 
 function awaitsMessage({ kind, state }: TimelineRow): boolean {

@@ -3,15 +3,17 @@
  * and a job waits for one thing at a time.
  * @module
  */
-import { isTransient } from "../../client/retry.ts";
-import { hasCode } from "../../protocol/errors.ts";
-import type { StepValue } from "../machine/control-calls.ts";
-import type { RecordInput } from "../machine/journal/calls.ts";
-import { MAX_STEP_BYTES } from "../machine/limits.ts";
-import { type AttemptControl, fenced, insideStep, needsUpgrade, never, usedTwice } from "./attempt-control.ts";
-import { backOff } from "./connection.ts";
-import type { Step } from "./step-tries.ts";
-import { capture, revive } from "./values.ts";
+
+import { isTransient } from "../../../client/retry.ts";
+import { hasCode } from "../../../protocol/errors.ts";
+import type { StepValue } from "../../machine/control-calls.ts";
+import type { RecordInput } from "../../machine/journal/calls.ts";
+import { MAX_STEP_BYTES } from "../../machine/limits.ts";
+import { type AttemptControl, fenced, needsUpgrade, never } from "../attempt-control.ts";
+import { backOff } from "../connection.ts";
+import { insideStep, usedTwice } from "../misuses.ts";
+import type { Step } from "../step-records.ts";
+import { capture, revive } from "../values.ts";
 
 export class CheckpointRun {
   readonly #attempt: AttemptControl;
@@ -25,11 +27,24 @@ export class CheckpointRun {
     this.#recorded = new Map(attempt.taken.steps?.map((step) => [step.name, step]));
   }
 
-  async step(name: string, { run, attempts }: Step): Promise<unknown> {
+  get isBehind(): boolean {
+    const last = this.#attempt.taken.steps?.at(-1);
+    return last !== undefined && !this.#usedNames.has(last.name);
+  }
+
+  get isReplaying(): boolean {
+    return this.isBehind && this.#runningSteps === 0;
+  }
+
+  has(name: string): boolean {
+    return this.#recorded.has(name);
+  }
+
+  async step(name: string, { run, attempts, timeLimitMs }: Step): Promise<unknown> {
     if (this.#isSuspended) return never();
     let step = this.#begin(name);
     if (step === undefined) {
-      if (attempts > 1) throw needsUpgrade("a step's own attempts", 3);
+      if (attempts > 1 || timeLimitMs !== undefined) throw needsUpgrade("a step's own attempts and time limit", 3);
       this.#runningSteps++;
       try {
         const { value, buffers } = capture(await run(), `the result of step ${JSON.stringify(name)}`, MAX_STEP_BYTES);
@@ -62,7 +77,7 @@ export class CheckpointRun {
 
   /** Returns what an earlier run has recorded under the name. */
   #begin(name: string): StepValue | undefined {
-    if (this.#attempt.owner.version === 1) throw needsUpgrade("progress, steps and messages", 2);
+    if (!this.#attempt.owner.can.control) throw needsUpgrade("progress, steps and messages", 2);
     this.#checkLive();
     if (this.#usedNames.has(name)) throw usedTwice(name);
     this.#usedNames.add(name);

@@ -1,0 +1,78 @@
+/**
+ * The errors and warnings for a handler that uses its job wrongly.
+ * @module
+ */
+import { ViewstampError } from "../../protocol/errors.ts";
+import { MAX_CALLS } from "../machine/limits.ts";
+import { CONTINUE_ADVICE } from "../machine/refusals.ts";
+import type { JournalRecord } from "../machine/workers/reports.ts";
+import { PermanentError, textOf } from "./failures.ts";
+
+const SHOWN_NAMES = 5;
+
+const quoted = (name: string): string => JSON.stringify(name);
+const listed = (names: readonly string[]): string => names.slice(0, SHOWN_NAMES).map(quoted).join(", ");
+
+function invalid(message: string, data: Record<string, unknown>): ViewstampError {
+  return new ViewstampError("InvalidInput", message, { data });
+}
+
+export function usedTwice(name: string): ViewstampError {
+  return invalid(`the name ${quoted(name)} is used twice in one attempt; in a loop, add the index to it`, { name });
+}
+
+export function insideStep(name: string): ViewstampError {
+  return invalid(`${quoted(name)} cannot suspend the job while a step runs; call it after the step`, { name });
+}
+
+export function nestedUndo(name: string): ViewstampError {
+  return invalid(`${quoted(name)} is inside another step, so it cannot have an undo; give that to the outer step`, {
+    name,
+  });
+}
+
+export function insideUndo(name: string): ViewstampError {
+  return invalid(`${quoted(name)} cannot be called inside an undo, which is itself recorded and retried like a step`, {
+    name,
+  });
+}
+
+export function insideLock(name: string): PermanentError {
+  return new PermanentError(
+    `${quoted(name)} would suspend the job inside the callback of a lock, which could then never be released; wait outside the lock, or give such jobs the same key`,
+  );
+}
+
+export function tooManyCalls(name: string): ViewstampError {
+  const message = `${quoted(name)} did not begin, because a job may have ${MAX_CALLS} steps, waits and children; ${CONTINUE_ADVICE}`;
+  return invalid(message, { name, max: MAX_CALLS });
+}
+
+export function otherKind({ name, kind }: JournalRecord, asked: string): ViewstampError {
+  return invalid(
+    `${quoted(name)} is now a ${asked}, but an earlier run has begun it as a ${kind}; give it another name`,
+    { name },
+  );
+}
+
+export function notAwaited(name: string, cause: unknown): ViewstampError {
+  const message = `the job is done, but its handler did not await step ${quoted(name)}, which failed: ${textOf(cause)}`;
+  return new ViewstampError("InvalidInput", message, { cause, data: { name } });
+}
+
+export function notDeclared(name: string, cause: unknown): ViewstampError {
+  const reason =
+    cause === undefined ? "keep the call and its undo until their jobs have ended" : `it threw ${textOf(cause)}`;
+  const message = `the replayed handler did not reach the undo of ${quoted(name)}; ${reason}`;
+  return new ViewstampError("InvalidInput", message, { cause, data: { name } });
+}
+
+export function notAsked(names: readonly string[]): ViewstampError {
+  const message = `the job is done, but its handler never asked for ${listed(names)}, which an earlier run has recorded; if a step was renamed, its work has run again`;
+  return invalid(message, { names });
+}
+
+export function onlyReplayed(names: readonly string[]): ViewstampError {
+  const message = `this attempt ran no step, and only replayed the failure of ${listed(names)}, which the handler had caught; to run such a step again, rethrow its error or give the step its own attempts, or call jobs.retry with { failedSteps: true } once the job is failed or cancelled`;
+  return invalid(message, { names });
+}

@@ -1,0 +1,90 @@
+/**
+ * Turns the end of one try of a step into its record.
+ * @module
+ */
+import { ViewstampError } from "../../protocol/errors.ts";
+import type { RecordInput } from "../machine/journal/calls.ts";
+import { backoffOf, MAX_ERROR_LENGTH, MAX_STEP_RESULT_BYTES } from "../machine/limits.ts";
+import type { AttemptControl } from "./attempt-control.ts";
+import { PermanentError, RetryAfter, textOf } from "./failures.ts";
+import { storedError } from "./stored-errors.ts";
+import { capture } from "./values.ts";
+
+/** Room in a command for a step's name and the other fields. */
+const ENVELOPE_BYTES = 512;
+
+export interface Step {
+  readonly run: (context?: TryContext) => unknown;
+  readonly attempts: number;
+  readonly backoffMs: number;
+  readonly timeLimitMs?: number | undefined;
+  readonly undo?: Undo | undefined;
+  /** Whether a later version of the handler may leave the step out. */
+  readonly isOptional?: true;
+}
+
+export interface Undo {
+  readonly run: (result: unknown, context?: TryContext) => unknown;
+  readonly timeLimitMs: number | undefined;
+  readonly retries: NonNullable<RecordInput["undo"]>;
+}
+
+type TryContext = { readonly signal: AbortSignal };
+
+export interface Ending {
+  readonly fields: Omit<RecordInput, "name" | "kind">;
+  /** The size of the value. */
+  readonly bytes: number;
+}
+
+/** Never throws. A result that cannot be stored is a failure of its own kind, since another try would only repeat the work. */
+export function succeededTry(result: unknown, { owner, taken }: AttemptControl): Ending {
+  const { batchBytes } = owner.connection;
+  const room = Math.max(batchBytes, 2 * batchBytes - ENVELOPE_BYTES - 3 * (owner.queue.length + taken.id.length));
+  try {
+    const { value, buffers, bytes } = capture(result, "it", Math.min(MAX_STEP_RESULT_BYTES, room));
+    return { fields: { value, buffers }, bytes };
+  } catch (thrown) {
+    const isRefusal = thrown instanceof ViewstampError && thrown.code === "InvalidInput";
+    const error = textOf(isRefusal ? thrown.message + classNoteOf(result) : thrown).slice(0, batchBytes / 4);
+    return {
+      fields: { fault: "unstorable", error, value: isRefusal ? thrown.data : undefined },
+      bytes: MAX_ERROR_LENGTH,
+    };
+  }
+}
+
+export function failedTry(
+  thrown: unknown,
+  { attempts, backoffMs }: Step,
+  retries: number,
+  { owner }: AttemptControl,
+): Ending {
+  // With a small `maxBodyBytes` the error and its causes must still fit into a command.
+  const maxLength = Math.min(MAX_ERROR_LENGTH, owner.connection.batchBytes >> 4);
+  const error = textOf(thrown).slice(0, maxLength);
+  const attempt = retries + 1;
+  if (attempt < attempts && !(thrown instanceof PermanentError)) {
+    const waitMs = thrown instanceof RetryAfter ? thrown.ms : backoffOf({ backoffMs, attempt });
+    return { fields: { error, waitMs }, bytes: 0 };
+  }
+  const { value, bytes } = capture(storedError(thrown, maxLength), "the error", Infinity);
+  return { fields: { error, value }, bytes };
+}
+
+/** The codec names only built-in classes, because its messages can be replicated. This follows its order through the value. */
+function classNoteOf(value: unknown, seen: Set<unknown> = new Set()): string {
+  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || seen.has(value)) return "";
+  seen.add(value);
+  try {
+    const name = Object.getPrototypeOf(value)?.constructor?.name ?? "Object";
+    if (!["Object", "Array", "Map", "Set", "Date"].includes(name)) return ` (found an instance of ${name})`;
+    for (const part of Symbol.iterator in value ? (value as Iterable<unknown>) : Object.values(value)) {
+      const note = classNoteOf(part, seen);
+      if (note !== "") return note;
+    }
+  } catch {
+    // A getter has thrown, or the value is too deep. The path alone will do.
+  }
+  return "";
+}

@@ -1,0 +1,193 @@
+/**
+ * One run of a job that is being undone (docs/internals/undo.md). It replays the handler only to collect the undo
+ * functions, and calls those that are due, newest first. A try that fails ends the run, and the machine counts it.
+ * @module
+ */
+import type { Timer } from "../../protocol/environment.ts";
+import type { RecordInput } from "../machine/journal/calls.ts";
+import { callOf } from "../machine/journal/notes.ts";
+import type { JournalRecord } from "../machine/workers/reports.ts";
+import { type AttemptControl, never } from "./attempt-control.ts";
+import { Delivery, isTry, releaseLocks, scopesOf } from "./delivery.ts";
+import { JournalLink, type JournalReader } from "./journal-link.ts";
+import { insideUndo, notDeclared, usedTwice } from "./misuses.ts";
+import { Replay } from "./replay.ts";
+import type { Step, Undo } from "./step-records.ts";
+import { newTryScope, runTry } from "./step-tries.ts";
+import { TIMEOUTS } from "./timeouts.ts";
+import { capture, revive } from "./values.ts";
+
+export class UndoRun implements JournalReader {
+  readonly link: JournalLink;
+  readonly #attempt: AttemptControl;
+  readonly #records: JournalRecord[] = [];
+  readonly #replay: Replay;
+  readonly #delivery: Delivery;
+  /** The calls that the handler has made. */
+  readonly #declared: Map<string, Undo | undefined> = new Map();
+  /** A `stalled` handler has made a call that never settles. */
+  #handler: { readonly type: "running" | "stalled" | "ended"; readonly error?: unknown } = { type: "running" };
+  #onChange: (() => void) | undefined;
+  #isReplayOver = false;
+
+  constructor(attempt: AttemptControl) {
+    this.#attempt = attempt;
+    this.#replay = new Replay(attempt.taken.steps, Infinity);
+    this.#delivery = new Delivery(this.#replay);
+    this.link = new JournalLink(attempt, this);
+    this.link.accept(attempt.taken.journal!);
+  }
+
+  get isBehind(): boolean {
+    return this.#replay.isBehind;
+  }
+
+  get isReplaying(): boolean {
+    return !scopesOf(this.#attempt).some(isTry);
+  }
+
+  has(name: string): boolean {
+    return this.#replay.entry(name) !== undefined;
+  }
+
+  step(name: string, { undo }: Step): Promise<unknown> {
+    return this.#ask(name, "step", undo);
+  }
+
+  wait({ name, kind }: RecordInput, _bytes?: number, undo?: Undo): Promise<unknown> {
+    return this.#ask(name, kind, undo);
+  }
+
+  commit(): Promise<never> {
+    if (!this.isReplaying) throw insideUndo("commit");
+    return this.#stall();
+  }
+
+  received(record: JournalRecord): void {
+    this.#records.push(record);
+  }
+
+  refused(_name: string, error: unknown): void {
+    this.#attempt.giveUp(error as Error);
+  }
+
+  changed(): void {
+    this.#onChange?.();
+  }
+
+  /** Call when the whole journal has come. Rejects with the error of a failed try. */
+  async run(handler: () => unknown): Promise<void> {
+    const due = dueUndos(this.#records);
+    if (due.length === 0) return;
+    for (const record of journalAtStartOf(due[0]!.name, this.#records)) this.#replay.add(record);
+    void this.#watch(handler);
+    try {
+      await this.#replayUntilDeclared(due[0]!.name);
+    } finally {
+      this.#isReplayOver = true;
+      for (const { scopes } of this.#delivery.pending.values()) releaseLocks(scopes);
+    }
+    for (const { name, value } of due) {
+      const undo = this.#declared.get(name);
+      // Another attempt may have made this call. The next run replays that one.
+      if (undo === undefined || !this.#attempt.isLive) return;
+      await this.#undo(name, undo, value);
+    }
+  }
+
+  async #watch(handler: () => unknown): Promise<void> {
+    try {
+      await handler();
+      this.#handler = { type: "ended" };
+    } catch (error) {
+      this.#handler = { type: "ended", error };
+    }
+    this.changed();
+  }
+
+  /** Delivers all that it can even after the declaration, because an undo may read variables that the handler sets later. */
+  async #replayUntilDeclared(name: string): Promise<void> {
+    const delivery = this.#delivery;
+    for (;;) {
+      await new Promise<void>((resolve) => this.#attempt.owner.connection.scheduler.take(resolve));
+      if (!this.#attempt.isLive) return;
+      if (this.#replay.hasReady) {
+        const gapMs = delivery.gapMs(this.#attempt.timeLimitMs);
+        const entry = gapMs === 0 ? this.#replay.takeNext() : undefined;
+        if (entry === undefined) {
+          if (!(await this.#changesWithin(gapMs))) delivery.passedGapMs = gapMs;
+        } else if (entry.record.state !== "due") delivery.settle(delivery.pending.get(entry.record.name)!, entry);
+      } else if (this.#declared.get(name) !== undefined) return;
+      else if (this.#declared.has(name) || !(await this.#changesWithin(this.#declarationMs())))
+        throw notDeclared(name, this.#handler.error);
+    }
+  }
+
+  /** Even if the handler has ended, a slow branch may still be under way once the replay has passed over a gap. */
+  #declarationMs(): number {
+    const { type } = this.#handler;
+    if (type === "running") return TIMEOUTS.stragglerMs;
+    return type === "ended" && this.#delivery.passedGapMs === 0 ? 0 : TIMEOUTS.longGapMs;
+  }
+
+  #changesWithin(ms: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const timer: Timer = this.#attempt.owner.connection.timers.setTimer(ms, () => resolve(false));
+      this.#onChange = () => {
+        timer.cancel();
+        resolve(true);
+      };
+    });
+  }
+
+  async #undo(name: string, { run: undo, timeLimitMs }: Undo, value: unknown): Promise<void> {
+    const { timers } = this.#attempt.owner.connection;
+    const startedAt = timers.now();
+    const run: Step["run"] = (...context) => undo(value, ...context);
+    this.#attempt.restartTimeLimit();
+    const result = await runTry(newTryScope(this.#attempt), [], { name, run, timeLimitMs }, (error) =>
+      this.#attempt.abandon(error),
+    );
+    if ("error" in result) throw result.error;
+    this.link.write({ name, kind: "undo", state: "done", ms: Math.round(timers.now() - startedAt) });
+    await this.link.sending;
+  }
+
+  #ask(name: string, kind: JournalRecord["kind"], undo: Undo | undefined): Promise<unknown> {
+    if (!this.isReplaying) throw insideUndo(name);
+    if (this.#declared.has(name)) throw usedTwice(name);
+    this.#declared.set(name, undo);
+    const { promise } = this.#delivery.open(name, kind, scopesOf(this.#attempt));
+    const { state = "open" } = this.#replay.entry(name)?.record ?? {};
+    if (state === "open" || state === "due" || this.#isReplayOver) return this.#stall();
+    this.changed();
+    return promise;
+  }
+
+  #stall(): Promise<never> {
+    // An undo may need the same lock.
+    releaseLocks(scopesOf(this.#attempt));
+    if (this.#handler.type === "running") this.#handler = { type: "stalled" };
+    this.changed();
+    return never();
+  }
+}
+
+/** Newest first. Each has a copy of its call's result, since the replayed handler may change its own. */
+function dueUndos(records: readonly JournalRecord[]): { readonly name: string; readonly value: unknown }[] {
+  const latest = new Map(records.map((record) => [record.name, record]));
+  const notes = records.filter((one) => one.kind === "undo" && one.state === "due" && latest.get(one.name) === one);
+  return notes.reverse().map((note) => {
+    const call = latest.get(callOf(note));
+    // The note has the result of a try that returned after its time limit.
+    const { value, buffers } = call?.state === "done" ? call : note;
+    return { name: callOf(note), value: revive(capture(value, "the result", Infinity).value, buffers) };
+  });
+}
+
+/** The handler may have reached the call only through a failure that a later attempt has forgotten. */
+function journalAtStartOf(name: string, records: readonly JournalRecord[]): readonly JournalRecord[] {
+  const start = records.findLastIndex((record) => record.state === "started" && callOf(record) === name);
+  const end = records.findIndex(({ state }, index) => index > start && state === "forgotten");
+  return end === -1 ? records : records.slice(0, end);
+}

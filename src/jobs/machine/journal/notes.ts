@@ -1,0 +1,30 @@
+/**
+ * From version 4, a journal also has notes about its calls: the state of a call's undo, and the errors of a step's
+ * earlier attempts. A note is a record with a name of its own, which no handler asks for.
+ * @module
+ */
+import type { JournalRecord } from "../workers/reports.ts";
+
+const UNDO = "\0u";
+const HISTORY = "\0h";
+
+/** Begins the error of a job that may have left an effect behind. */
+export const NOT_UNDONE = "not undone: ";
+
+/** The value of the note that a forgotten step leaves behind. */
+export interface History {
+  readonly errors: readonly string[];
+  readonly tries: number;
+  /** Whether one of the errors has used up an attempt, so that the step's success renews the job's attempts. */
+  readonly renews: boolean;
+}
+
+export const undoNameOf = (call: string): string => UNDO + call;
+export const historyNameOf = (step: string): string => HISTORY + step;
+
+export const isNote = ({ kind }: JournalRecord): boolean => kind === "undo" || kind === "history";
+
+/** The name of the call that a record belongs to. */
+export function callOf(record: JournalRecord): string {
+  return isNote(record) ? record.name.slice(UNDO.length) : record.name;
+}

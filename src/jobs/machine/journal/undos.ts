@@ -1,0 +1,77 @@
+/**
+ * The state of each call's undo, as notes in the journal (docs/internals/undo.md).
+ * @module
+ */
+import type { Undos } from "../state/rows.ts";
+import type { JournalRecord } from "../workers/reports.ts";
+import type { RecordInput } from "./calls.ts";
+import type { Journal } from "./journal.ts";
+import { undoNameOf } from "./notes.ts";
+
+export const NO_UNDOS: Undos = { started: 0, children: 0, due: 0, failed: 0, floor: -1 };
+
+export function undoOf(journal: Journal, call: string): JournalRecord | undefined {
+  const note = journal.undos && journal.latest(undoNameOf(call));
+  return note?.kind === "undo" ? note : undefined;
+}
+
+/** The last note of each undo, newest first. */
+export function* latestUndos(journal: Journal, state: JournalRecord["state"]): Generator<JournalRecord> {
+  for (let index = journal.length - 1; index >= 0; index--) {
+    const note = journal.head(index);
+    if (note.kind === "undo" && note.state === state && journal.indexOf(note.name) === index) yield note;
+  }
+}
+
+export function nextUndo(journal: Journal): JournalRecord | undefined {
+  return journal.undos?.due ? latestUndos(journal, "due").next().value : undefined;
+}
+
+/** Appends a note, and keeps the row's summary equal to the sum over the last notes. */
+export function noteUndo(journal: Journal, call: string, fields: Omit<JournalRecord, "name" | "kind">): void {
+  const old = undoOf(journal, call);
+  const undos = { ...(journal.undos ?? NO_UNDOS) };
+  const count = ({ state, child }: typeof fields, change: 1 | -1): void => {
+    if (state === "started" || state === "due" || state === "failed") undos[state] += change;
+    if (child !== undefined) undos.children += change;
+  };
+  if (old !== undefined) count(old, -1);
+  count(fields, 1);
+  if (fields.state === "started") undos.floor = journal.length;
+  journal.undos = undos;
+  journal.append({ name: undoNameOf(call), kind: "undo", plan: old?.plan, ...fields }, true);
+}
+
+/** The call may already have a record: that of a new child, or any if a deploy has added the undo. */
+export function startUndo(journal: Journal, { name, undo }: RecordInput, attempt: number, at: number): void {
+  const call = journal.latest(name);
+  if ((undoOf(journal, name)?.state ?? "void") !== "void" || call?.state === "failed") return;
+  const child = call?.state === "open" ? call.child : undefined;
+  noteUndo(journal, name, { state: "started", at, plan: [undo!.attempts, undo!.backoffMs, attempt], child });
+  if (call?.state === "done") noteUndo(journal, name, { state: "due", at });
+}
+
+/** A worker says how a try has ended that has no record of its own. */
+export function endTry(journal: Journal, { name, state, value, buffers }: RecordInput, at: number): void {
+  const note = undoOf(journal, name);
+  if (note?.state === "started" && note.child === undefined)
+    noteUndo(journal, name, { state: state!, at, value, buffers });
+}
+
+/** Call after the end of a step or child is recorded. A child that `mayHaveEffects` stays in doubt. */
+export function endCall(journal: Journal, name: string, at: number, mayHaveEffects: boolean = false): void {
+  const note = undoOf(journal, name);
+  if (note === undefined || note.state === "void") return;
+  if (journal.latest(name)?.state === "done") noteUndo(journal, name, { state: "due", at });
+  else if (note.child !== undefined) noteUndo(journal, name, { state: mayHaveEffects ? "started" : "void", at });
+}
+
+/** Deleting the last note of each failed undo makes it due again, in its old order. */
+export function reopenFailedUndos(journal: Journal): void {
+  const undos = journal.undos!;
+  journal.remove(
+    new Set(Array.from(latestUndos(journal, "failed"), ({ name }) => name)),
+    ({ state }) => state === "failed",
+  );
+  journal.undos = { ...undos, due: undos.due + undos.failed, failed: 0 };
+}

@@ -1,0 +1,116 @@
+/**
+ * The row of a job that is being undone, or has been (docs/internals/undo.md). The callers write these rows.
+ * @module
+ */
+import type { AttemptOutcome } from "./calls.ts";
+import type { Execution } from "./execution.ts";
+import { Journal } from "./journal/journal.ts";
+import { callOf, NOT_UNDONE } from "./journal/notes.ts";
+import { latestUndos, NO_UNDOS, nextUndo, noteUndo, reopenFailedUndos } from "./journal/undos.ts";
+import { backoffOf, MAX_ERROR_LENGTH, SHOWN_ERROR_LENGTH } from "./limits.ts";
+import { decode, encode } from "./state/encoded.ts";
+import { type Job, type Undoing, withExtras } from "./state/rows.ts";
+import { FAULT_TEXTS, type JournalRecord } from "./workers/reports.ts";
+
+/** The names of the calls that were not undone leave the rest of the job's error to its cause. */
+const MAX_NAMES_LENGTH = 550;
+
+/** A slice would keep the whole text alive, so it is copied. */
+const cut = (text: string, length: number): string => decode(encode(text.slice(0, length))) as string;
+
+export function withUndoing(job: Job, changes: Partial<Undoing>): Job {
+  return { ...job, extras: { ...job.extras, undoing: { ...job.extras.undoing!, ...changes } } };
+}
+
+/** Counts a failed try of the next undo. The row's `at` is when the job may go on. */
+export function afterFailedTry(
+  { tables, date }: Execution,
+  job: Job,
+  outcome: Pick<AttemptOutcome, "error" | "next">,
+): Job {
+  const journal = new Journal(tables, job);
+  const note = nextUndo(journal);
+  if (note === undefined) return job;
+  const { next } = outcome;
+  const [attempts, backoffMs] = note.plan!;
+  const { count = 0, since = date } = job.extras.undoing!.tries ?? {};
+  const error = cut(outcome.error ?? "it asked to be tried later", SHOWN_ERROR_LENGTH);
+  if (count + 1 < attempts && next?.type !== "fail") {
+    const ms = next?.type === "retry" ? Math.ceil(next.ms) : backoffOf({ backoffMs, attempt: count + 1 });
+    return withUndoing({ ...job, at: date + ms }, { tries: { count: count + 1, since, error } });
+  }
+  const ended = endUndo(journal, job, callOf(note), { state: "failed", at: date, error });
+  const unreported = NOT_UNDONE + describe(journal, { ...note, state: "failed", error });
+  return journal.row({ ...ended, extras: withExtras(ended.extras, { unreported }) });
+}
+
+export function endUndo(
+  journal: Journal,
+  job: Job,
+  call: string,
+  end: Pick<JournalRecord, "state" | "at" | "ms" | "error">,
+): Job {
+  const { tries } = job.extras.undoing!;
+  const earlier = tries && {
+    ms: Math.max(0, end.at - tries.since),
+    value: tries.count,
+    error: end.error ?? tries.error,
+  };
+  noteUndo(journal, call, { ...end, ...earlier });
+  return withUndoing(job, { tries: undefined });
+}
+
+/** The error with which a job that has undos ends. The names come first, so that they outlast `drop`. */
+export function finalErrorOf(execution: Execution, job: Job): string | undefined {
+  const undos = job.extras.undos!;
+  const cause = job.extras.undoing?.error;
+  const journal = new Journal(execution.tables, job);
+  const total = undos.started + undos.failed + undos.due;
+  const names: string[] = [];
+  for (const state of ["started", "failed", "due"] as const) {
+    if (undos[state] === 0) continue;
+    execution.budget -= journal.length;
+    for (const note of latestUndos(journal, state)) {
+      if (names.join().length > MAX_NAMES_LENGTH) break;
+      names.push(describe(journal, note));
+    }
+  }
+  if (total === 0) return cause;
+  if (total > names.length) names.push(`and ${total - names.length} more`);
+  return cut(`${NOT_UNDONE}${names.join(", ")}${cause === undefined ? "" : `; ${cause}`}`, MAX_ERROR_LENGTH);
+}
+
+function describe(journal: Journal, note: JournalRecord): string {
+  const name = callOf(note);
+  const { fault } = journal.latest(name) ?? {};
+  const doubt = fault === "unstorable" || fault === "full" ? FAULT_TEXTS.unstorable : "cut short";
+  const reasons: Partial<Record<JournalRecord["state"], string>> = {
+    due: "its undo was skipped",
+    failed: `its undo failed: ${note.error}`,
+  };
+  return `${JSON.stringify(name)} (${reasons[note.state] ?? doubt})`;
+}
+
+export function hasUndosLeft({ extras: { undoing, undos } }: Job): boolean {
+  return undoing !== undefined && undos!.due + undos!.failed + undos!.children > 0;
+}
+
+export function withUndosReopened(execution: Execution, job: Job): Job {
+  const journal = new Journal(execution.tables, job);
+  execution.budget -= journal.length;
+  reopenFailedUndos(journal);
+  return journal.row(withUndoing(job, { tries: undefined }));
+}
+
+/** An undone job as it was added, with a new idempotency key. */
+export function afresh({ tables }: Execution, job: Job): Job {
+  const records = {
+    journal: undefined,
+    waits: undefined,
+    steps: undefined,
+    messages: undefined,
+    unseenFrom: undefined,
+  };
+  const changes = { undos: NO_UNDOS, undoing: undefined, progress: undefined, keyOrder: tables.nextOrder() };
+  return { ...job, error: undefined, extras: withExtras(job.extras, { ...records, ...changes }) };
+}

@@ -1,0 +1,66 @@
+/**
+ * What a worker of level 4 is told besides: more about each job that it takes, and the failures that no handler has seen.
+ * @module
+ */
+import { encodeShortLived } from "../../../protocol/codec/values.ts";
+import { crc32 } from "../../../util/crc32.ts";
+import type { WorkReply } from "../calls.ts";
+import type { Execution } from "../execution.ts";
+import { Journal } from "../journal/journal.ts";
+import { NOT_UNDONE } from "../journal/notes.ts";
+import { nextUndo } from "../journal/undos.ts";
+import { decode } from "../state/encoded.ts";
+import type { JobQueue } from "../state/queue.ts";
+import { isLastAttempt, isUndoing, type Job, sizeOf, withExtras } from "../state/rows.ts";
+import type { Tables } from "../state/tables.ts";
+import { wakeAll } from "./waking.ts";
+
+/** An upper bound on what `detailsOf` adds to a job in a reply. */
+export const DETAIL_BYTES = 96;
+
+export function detailsOf(tables: Tables, job: Job): Partial<WorkReply["jobs"][number]> {
+  const idempotencyKey = idempotencyKeyOf(tables, job);
+  if (!isUndoing(job)) return isLastAttempt(job) ? { idempotencyKey, isLast: true } : { idempotencyKey };
+  const [, , attempt = job.attempt] = nextUndo(new Journal(tables, job))?.plan ?? [];
+  return { idempotencyKey, attempt, isUndoing: true };
+}
+
+/** Follows from what the state had when the job was added, so a backup from before its first attempt gives the same. */
+function idempotencyKeyOf(
+  { salt }: Tables,
+  { queue, id, data, addedAt, order, extras: { keyOrder = order } }: Job,
+): string {
+  const isSalted = salt !== undefined && keyOrder > salt.afterOrder;
+  const origin = isSalted ? salt.text : crc32(encodeShortLived([queue, id, decode(data)])).toString(36);
+  return `${origin}-${addedAt.toString(36)}-${keyOrder.toString(36)}`;
+}
+
+export function takeUnreported(execution: Execution, queue: JobQueue, maxBytes: number): WorkReply["failed"] {
+  if (queue.unreported.size === 0) return undefined;
+  const failed: NonNullable<WorkReply["failed"]>[number][] = [];
+  let bytes = 0;
+  for (let job = queue.unreported.firstJob(); job !== undefined; job = queue.unreported.firstJob()) {
+    const { id, data, key, attempt, slot, extras } = job;
+    const { group, buffers } = extras;
+    const error = extras.unreported!;
+    bytes += sizeOf(job) + 3 * error.length;
+    if (bytes > maxBytes && failed.length > 0) break;
+    const isUndoing = error.startsWith(NOT_UNDONE);
+    failed.push({
+      id,
+      data: decode(data),
+      key,
+      attempt,
+      token: 0n,
+      slot,
+      group,
+      buffers,
+      error,
+      isUndoing,
+      isDropped: data === undefined,
+    });
+    execution.tables.writeJob({ ...job, extras: withExtras(extras, { unreported: undefined }) });
+  }
+  if (queue.unreported.size > 0) wakeAll(execution, queue);
+  return failed;
+}

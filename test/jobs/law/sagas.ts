@@ -1,0 +1,198 @@
+// The law of undo: a job ends done with nothing undone, or failed or cancelled with each recorded step undone, newest
+// first. The reference is a ledger of the effects outside the cluster.
+import { PermanentError } from "../../../src/jobs/client/failures.ts";
+import { Random } from "../../../src/simulator/world/random.ts";
+import type { Loose } from "../support.ts";
+import type { Campaign } from "./check.ts";
+import { generate, interpret } from "./programs.ts";
+import { connect, World } from "./worlds.ts";
+
+const UNDO_ATTEMPTS = 4;
+
+/** Adds undos, time limits, rethrows and a bad end to a generated handler. */
+export function generateSaga(seed: number) {
+  const random = new Random(seed + 0x5a6a);
+  const time = () => random.integer(1000, 200_000);
+  const jobOptions = () => ({
+    attempts: random.pick([1, 2, 3]),
+    timeLimitMs: random.chance(0.25) ? 2 * time() : undefined,
+  });
+  const extend = (node) => {
+    const undo = random.chance(0.7) ? { ms: time() >> 8, failures: random.pick([0, 0, 0, 0, 1, 2, 9]) } : undefined;
+    const parts = node.parts?.map(extend);
+    if (node.op === "child") return { ...node, parts, undo, options: jobOptions() };
+    if (node.op !== "step") return { ...node, parts, rethrows: node.op === "try" && random.chance(0.4) };
+    const options = { ...node.options, timeLimitMs: random.chance(0.2) ? time() : undefined };
+    return { ...node, undo, options, heedsSignal: random.chance(0.3) };
+  };
+  const end = random.pick(["returns", "returns", "throws", "throwsForGood"]);
+  return { program: extend(generate(seed)), end, options: jobOptions() };
+}
+
+class Ledger extends World {
+  tries: Loose[] = [];
+  undos: Loose[] = [];
+  children = new Map<string, Loose>();
+  crashes = 0;
+  #events = 0;
+
+  override async effect(name: string, node, job, context) {
+    const number = this.tries.filter((one) => one.name === name).length + 1;
+    const one: Loose = { id: job.id, token: job.token, name, node, began: ++this.#events };
+    const { signal } = context ?? job;
+    this.tries.push(one);
+    await new Promise((resolve) => {
+      void this.sleep(node.ms).then(resolve);
+      if (node.heedsSignal) signal.addEventListener("abort", resolve);
+    });
+    Object.assign(one, { ended: ++this.#events, at: this.clock.elapsedMs, wasAborted: signal.aborted });
+    if (node.heedsSignal) signal.throwIfAborted();
+    if (number <= node.failures) throw new RangeError(`${name}#${number}`);
+    return (one.value = `${name}#${number}`);
+  }
+
+  override undoOptions(name: string, node, job) {
+    if (node.op === "child") this.children.set(name, { parent: job.id, node });
+    const undo = async (value) => {
+      const number = this.undos.filter((one) => one.name === name).length + 1;
+      const one: Loose = { id: job.id, name, value, began: ++this.#events };
+      this.undos.push(one);
+      await this.sleep(node.undo.ms);
+      one.ended = ++this.#events;
+      if (number <= node.undo.failures) throw new RangeError(`undo of ${name}`);
+      one.hasSucceeded = true;
+    };
+    return node.undo && { undo, undoAttempts: UNDO_ATTEMPTS };
+  }
+
+  /** The tries that are under way, or have only just ended, may never be recorded. */
+  orphan(matches: (one) => boolean) {
+    for (const one of this.tries) if (matches(one) && (one.at ?? Infinity) >= this.clock.elapsedMs) one.isOrphan = true;
+  }
+}
+
+export async function runSaga({ program, end, options }, { cancelAt = -1, crashAt = -1 }) {
+  const ledger: Loose = new Ledger();
+  const reports: Loose[] = [];
+  let points = 0;
+  const again = (call) =>
+    call().catch((error) => (error.code === "SessionExpired" ? again(call) : Promise.reject(error)));
+  const { jobs, engine } = connect(ledger, true, () => {
+    if (points === cancelAt) void again(() => jobs.cancel("q", "root"));
+    if (points++ !== crashAt) return;
+    ledger.crashes++;
+    ledger.orphan(() => true);
+    engine.loseSession();
+  });
+  const handler = async (job) => {
+    await interpret(job.data.program, job, ledger, job.data.suffix);
+    if (job.id === "root" && end !== "returns") throw end === "throws" ? new RangeError(end) : new PermanentError(end);
+    // A handler that returns gives up its running steps, even if a cancel then overtakes its report.
+    if (!job.signal.aborted) ledger.orphan(({ token }) => token === job.token);
+    return job.id;
+  };
+  jobs.work("q", handler, { concurrency: 100, onError: (error, job) => reports.push({ error, ...job }) });
+  const ends = new Map<string, Loose>();
+  const awaitEnd = async (id) => {
+    await jobs.result("q", id).catch(() => {});
+    ends.set(id, await again(() => jobs.get("q", id)));
+  };
+  const awaitAll = async () => {
+    await jobs.add("q", { program }, { id: "root", ...options });
+    await awaitEnd("root");
+    for (const id of ledger.children.keys()) await awaitEnd(id);
+    // Whatever is still running shows its effect.
+    await ledger.sleep(200_001);
+  };
+  const { value: trouble } = await ledger.finish(awaitAll(), engine);
+  const faults = trouble
+    ? [trouble]
+    : [...ends.values()].flatMap((job) => (job ? [...faultsOf(job, ledger, ends, reports)] : []));
+  return { faults, points, ledger, ends };
+}
+
+function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {
+  const [tries, undos] = [ledger.tries, ledger.undos].map((all) => all.filter((one) => one.id === id));
+  const finals = reports.filter((one) => one.id === id && one.isLastAttempt);
+  if (state === "done") {
+    if (undos.length > 0) yield `${id} is done, but has undone ${undos[0].name}`;
+    if (finals.length > 0 && !ledger.crashes) yield `${id} is done after its last attempt failed`;
+    return;
+  }
+  if (state === "failed" && !ledger.crashes && finals.filter((one) => !one.isUndoing).length !== 1)
+    yield `the last attempt of ${id} is not reported once`;
+  const isNamed = (name) => error.includes(`"${name}" (`);
+  const firstUndo = undos[0]?.began ?? Infinity;
+  const calls = new Map<string, Loose>();
+  for (const { name, node } of tries.filter(({ node }) => node.undo)) {
+    const own = tries.filter((one) => one.name === name);
+    const isUnsure = own.some((one) => one.isOrphan || one.wasAborted);
+    calls.set(name, { node, effects: own.filter(({ value }) => value), mayBeNamed: isUnsure || ledger.crashes > 0 });
+    if (own.some((one) => !one.isOrphan && one.ended > firstUndo)) yield `${name} ran beside an undo`;
+    const isCutShort = own.some((one) => one.wasAborted && !one.value);
+    if (isCutShort && !isNamed(name) && !undos.some((one) => one.name === name))
+      yield `${name} was cut short in silence`;
+  }
+  for (const [name, { parent, node }] of ledger.children) {
+    const child = ends.get(name);
+    if (parent !== id || !node.undo || child === undefined) continue;
+    const effects = child.state === "done" ? [{ value: name, at: child.at }] : [];
+    calls.set(name, { node, effects, mayBeNamed: child.state !== "done" });
+    if (child.error?.startsWith("not undone") && !isNamed(name)) yield `${id} hides what ${name} has not undone`;
+    if (child.at > ends.get(id).at) yield `${name} has outlived its parent`;
+    if (ledger.undos.some((one) => one.id === name && one.began > firstUndo)) yield `${id} did not wait for ${name}`;
+  }
+  for (const [name, { node, effects, mayBeNamed }] of calls) {
+    const own = undos.filter((one) => one.name === name);
+    const failsForGood = node.undo.failures >= UNDO_ATTEMPTS;
+    if (own.length === 0) {
+      if (effects.some((one) => !one.isOrphan || !isNamed(name))) yield `${name} has returned, and is not undone`;
+      if (isNamed(name) && !mayBeNamed) yield `${name} is named without reason`;
+      continue;
+    }
+    if (Math.abs(own.length - Math.min(node.undo.failures + 1, UNDO_ATTEMPTS)) > ledger.crashes)
+      yield `the undo of ${name} had ${own.length} tries`;
+    if (failsForGood !== isNamed(name) || failsForGood === own.some((one) => one.hasSucceeded))
+      yield `the error is wrong about ${name}`;
+    if (failsForGood && !ledger.crashes && !finals.some((one) => one.error.message.includes(`"${name}"`)))
+      yield `the failed undo of ${name} is not reported`;
+  }
+  let previous = { at: Infinity, ended: 0 };
+  for (const { name, value, began, ended } of undos) {
+    const effect = calls.get(name)?.effects.find((one) => one.value === value);
+    if (effect === undefined) yield `${name} is undone with ${value}, which it did not return`;
+    else if (effect.at > previous.at) yield `${name} is undone after an older step`;
+    if (began < previous.ended && !ledger.crashes) yield `the undo of ${name} ran beside another`;
+    previous = { at: effect?.at, ended };
+  }
+  if (tries.some(({ began }) => began > firstUndo)) yield `a step of ${id} began after an undo`;
+}
+
+/** Every handler runs undisturbed, with a cancel, with a crash and with both. An exhaustive one has each at every point. */
+export async function checkSagas({ firstSeed = 1, handlers, exhaustiveEvery = 1 }: Campaign) {
+  const totals = { runs: 0, undos: 0 };
+  for (let seed = firstSeed; seed < firstSeed + handlers; seed++) {
+    const saga = generateSaga(seed);
+    const random = new Random(seed);
+    const plans: Loose[] = [{}];
+    for (const plan of plans) {
+      const { faults, points, ledger, ends } = await runSaga(saga, plan);
+      totals.runs++;
+      totals.undos += ledger.undos.length;
+      if (faults.length > 0) {
+        const parts = [
+          saga,
+          ledger.tries.map(({ node, token, ...one }) => one),
+          ledger.undos,
+          [...ends.values()].map((job) => [job?.id, job?.state, job?.error]),
+        ];
+        const story = parts.map((part) => JSON.stringify(part)).join("\n  ");
+        return { ...totals, violation: `seed ${seed}, ${JSON.stringify(plan)}: ${faults.join("; ")}\n  ${story}` };
+      }
+      if (plans.length > 1) continue;
+      for (const at of (seed - firstSeed) % exhaustiveEvery === 0 ? Array(points).keys() : [seed % points])
+        plans.push({ cancelAt: at }, { crashAt: at }, { cancelAt: at, crashAt: at + random.integer(1, 10) });
+    }
+  }
+  return { ...totals, violation: undefined };
+}

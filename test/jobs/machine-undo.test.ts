@@ -1,0 +1,87 @@
+// Undoing and idempotency keys, on the machine alone.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { done, failed, ids, Replica } from "./support.ts";
+
+const NEW = { host: "h", level: 4 };
+const JOB = { queue: "q", id: "j" };
+const start = (name: string) => ({ kind: "undo", state: "started", name, undo: { attempts: 1, backoffMs: 0 } });
+
+/** A running job whose step "a" has an undo. */
+function charged() {
+  const replica = new Replica();
+  replica.add("j", { data: "order", attempts: 1 });
+  const [job] = replica.work("1.1", 1, [], NEW).jobs;
+  const write = (...records) => replica.run("journal", { ...JOB, token: job.token, from: 0, records, maxBytes: 1 });
+  write(start("a"), { kind: "step", name: "a", value: "receipt" });
+  return { replica, job, write };
+}
+
+test("an earlier worker never gets a job with an undo", () => {
+  const { replica } = charged();
+  replica.endSession("1.1", false);
+  assert.equal(ids(replica.work("1.2", 1, [], { host: "h", level: 3 })), []);
+  assert.is(replica.ask("queue", "q").needNewerWorker, 1);
+});
+
+test("after a cancel, a result is recorded, but no start, child or outcome", () => {
+  const { replica, job, write } = charged();
+  write(start("b"));
+  replica.run("cancel", JOB);
+  assert.ok(write(start("c"), { kind: "step", name: "b" }).stop);
+  write({ kind: "child", name: "d", job: { queue: "q" } });
+  assert.ok(replica.work("1.1", 1, [done(job)], NEW).jobs[0].isUndoing);
+  assert.equal(
+    replica.ask("get", JOB).timeline.map(({ name, state }) => `${name} ${state}`),
+    ["a done", "b done"],
+  );
+});
+
+test("a start reserves room, and a small result fits even into a full journal", () => {
+  const { replica, write } = charged();
+  const before = replica.state.begunBytes;
+  write(start("b"));
+  assert.ok(replica.state.begunBytes > before + 800);
+  for (let n = 0; n < 150; n++) write({ kind: "step", name: `${n}`, value: new Uint8Array(n < 128 ? 131_000 : 1000) });
+  write({ kind: "step", name: "b", value: "x".repeat(200) });
+  assert.is(replica.state.job("q", "j").extras.undos.due, 2);
+});
+
+test("a job that reaches the limit on records is undone", () => {
+  const { replica, write } = charged();
+  const pages = Array.from({ length: 30 }, (_, page) =>
+    write(...Array.from({ length: 1000 }, (_, n) => ({ kind: "step", name: `${page}.${n}` }))),
+  );
+  assert.match(pages[29].stop.error, "continue-in-a-new-job");
+  assert.ok(replica.ask("get", JOB).isUndoing);
+});
+
+test("a job whose undo has failed keeps its payloads", () => {
+  const { replica, job } = charged();
+  const [undoRun] = replica.work("1.1", 1, [failed(job)], NEW).jobs;
+  assert.match(replica.work("1.1", 1, [failed(undoRun)], NEW).failed[0].error, '"a" (its undo failed: boom)');
+  assert.is(replica.state.droppableBytes, 0);
+  for (let n = 0; n < 140; n++) {
+    replica.add(`${n}`, { data: new Uint8Array(130_000), attempts: 1 });
+    replica.work("1.1", 0, [failed(replica.work("1.1", 1, [], NEW).jobs[0])], NEW);
+  }
+  assert.ok(replica.ask("get", { queue: "q", id: "0" }).isDropped);
+  assert.is(replica.ask("get", JOB).data, "order");
+  assert.is(replica.run("retryAll", { queue: "q", state: "failed", limit: 1 }), 1);
+  assert.ok(replica.ask("get", JOB).isUndoing);
+});
+
+test("a restored job keeps its key, and twin clusters give different ones", () => {
+  const keyIn = (replica, digit: string) =>
+    replica.work("1.1", 1, [], { ...NEW, salt: digit.repeat(16) }).jobs[0].idempotencyKey;
+  const original = new Replica();
+  original.add("before any worker");
+  const twin = original.restored();
+  assert.is(keyIn(original, "a"), keyIn(twin, "b"));
+  for (const replica of [original, twin]) replica.add("later");
+  const key = keyIn(original.restored(), "c");
+  assert.is(keyIn(original, "a"), key);
+  assert.is.not(keyIn(twin, "b"), key);
+});
+
+test.run();

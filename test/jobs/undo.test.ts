@@ -1,0 +1,275 @@
+// The rules of undoing, one by one, on `openTest`. law.test.ts checks the law that they add up to.
+import { setTimeout as pause } from "node:timers/promises";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { PermanentError, RetryAfter } from "../../src/entry/jobs.ts";
+import { rejection } from "../harness/rejection.ts";
+import { DAY, fail, flaky, hang, rule } from "./journal-support.ts";
+import { gate } from "./support.ts";
+
+const HOUR = DAY / 24;
+const giveUp = () => fail(new PermanentError("no"));
+
+/** `step` runs a step whose effect and undo show in `effects`. */
+function saga(name: string, body, options: object = { handlerWaitMs: 0 }) {
+  const effects: string[] = [];
+  const undo = (value) => effects.push(`undo ${value}`);
+  const step = (job, name, more?) => job.step(name, () => effects.push(name) && name, { undo, ...more });
+  rule(name, (world) => body({ ...world, effects, step, undo, get: () => world.app.jobs.get("q", "j") }), options);
+}
+
+saga(
+  "an undo is retried for about a day, and then reported, named and passed over",
+  async ({ app, run, step, effects, reports, get }) => {
+    const refund = flaky(36);
+    const handler = async (job) => {
+      for (const name of ["a", "b", "c"]) await step(job, name, name === "b" && { undo: refund });
+      giveUp();
+    };
+    const { isUndoing, state, timeline } = await run(handler, {}, 24 * HOUR);
+    assert.equal([isUndoing, state, timeline[1].undo.state, timeline[1].undo.retries], [true, "delayed", "open", 35]);
+    await app.advance(HOUR);
+    assert.is((await get()).error, 'not undone: "b" (its undo failed: Error: declined); PermanentError: no');
+    assert.equal(
+      reports.filter((one) => one.isLastAttempt).map((one) => one.isUndoing),
+      [false, true],
+    );
+
+    await app.jobs.retry("q", "j");
+    await rejection(app.jobs.result("q", "j"), "JobFailed");
+    assert.equal([refund.runs, (await get()).error], [37, "PermanentError: no"]);
+    assert.equal(effects, ["a", "b", "c", "undo c", "undo a"]);
+  },
+);
+
+saga(
+  "in an undo, RetryAfter sets the backoff, a time limit ends a try, and PermanentError ends them all",
+  async ({ app, run, step }) => {
+    const times: number[] = [];
+    const undo = () => [() => fail(new RetryAfter(77)), hang, giveUp][times.push(app.now) - 1]();
+    await run((job) => step(job, "a", { undo, timeLimitMs: 100, undoBackoffMs: 5 }).then(giveUp));
+    assert.equal(times, [0, 77, 187]);
+  },
+);
+
+saga("throwing or dying before an undo is declared is one failed try", async ({ app, run, step, effects }) => {
+  const faults = [giveUp, () => app.loseSession().then(hang)];
+  const { timeline } = await run(async (job) => {
+    if (job.isUndoing) await faults.shift()?.();
+    await step(job, "a").then(giveUp);
+  });
+  assert.equal([effects, timeline[0].undo.retries], [["a", "undo a"], 2]);
+});
+
+saga("an undo that a deploy has removed fails, and the others run", async ({ run, step, effects }) => {
+  const { error } = await run(async (job) => {
+    await step(job, "a");
+    await step(job, job.isUndoing ? "renamed" : "b", { undoAttempts: 2 }).then(giveUp);
+  });
+  assert.match(error, /^not undone: "b".*did not reach/);
+  assert.equal(effects, ["a", "b", "undo a"]);
+});
+
+saga("an undo that a deploy has added covers the recorded step", async ({ app, run, step, effects }) => {
+  await run(async (job) => {
+    await step(job, "a", app.now === 0 && { undo: undefined });
+    await job.sleep("deploy", 1000).then(giveUp);
+  });
+  assert.equal(effects, ["a", "undo a"]);
+});
+
+saga("the steps of every attempt are undone, also if their names differ", async ({ run, step, effects }) => {
+  await run((job) => step(job, `a${job.attempt}`).then(fail), { attempts: 2 });
+  assert.equal(effects, ["a1", "a2", "undo a2", "undo a1"]);
+});
+
+saga(
+  "a retry starts an undone job afresh, with a new key and new children",
+  async ({ app, run, step, effects, undo }) => {
+    const keys = new Set();
+    app.jobs.work("c", () => effects.push("child") && "child");
+    await run(
+      async (job) => {
+        keys.add(job.idempotencyKey);
+        await step(job, "a");
+        await job.child("child", "c", 0, { id: "fixed", undo });
+        if (keys.size === 1) giveUp();
+      },
+      {},
+      1000,
+    );
+    await app.jobs.retry("q", "j");
+    await app.jobs.result("q", "j");
+    assert.equal(effects, ["a", "child", "undo child", "undo a", "a", "child"]);
+  },
+);
+
+saga(
+  "a job that is being undone is unfinished, and only undo: false cancels it",
+  async ({ app, run, step, effects, get }) => {
+    const { jobs } = app;
+    await run((job) => step(job, job.id).then(() => job.waitFor("go")), { key: "k" });
+    await jobs.add("q", 0, { id: "next", key: "k" });
+    await jobs.pause("q");
+    assert.ok(await jobs.cancel("q", "j"));
+    await app.advance(30 * DAY);
+    for (const call of ["cancel", "remove", "retry"]) assert.is(await jobs[call]("q", "j"), false, call);
+    assert.is(await jobs.send("q", "j", "go"), false);
+    assert.is(await jobs.cancelAll("q", "waiting"), 0);
+    assert.is((await jobs.get("q", "next")).state, "blocked");
+    await jobs.add("q", 0, { id: "behind" });
+    assert.is(await jobs.cancelAll("q", "waiting"), 1);
+
+    assert.ok(await jobs.cancel("q", "j", { undo: false }));
+    assert.match((await rejection(jobs.result("q", "j"), "JobCancelled")).message, 'not undone: "j" (');
+    assert.is((await get()).isUndoing, undefined);
+    await jobs.cancel("q", "next");
+    await jobs.resume("q");
+    await jobs.retry("q", "j");
+    await rejection(jobs.result("q", "j"), "JobCancelled");
+    assert.equal(effects, ["j", "undo j"]);
+  },
+);
+
+saga(
+  "a job that was cancelled without its undos continues when it is retried",
+  async ({ app, run, step, effects, undo }) => {
+    await run(async (job) => {
+      await step(job, "a");
+      await job.child("child", "c", 0, { undo }).then(giveUp);
+    });
+    await app.jobs.cancel("q", "j", { undo: false });
+    await app.jobs.retry("q", "j");
+    app.jobs.work("c", () => "child");
+    await rejection(app.jobs.result("q", "j"), "JobFailed");
+    assert.equal(effects, ["a", "undo child", "undo a"]);
+  },
+);
+
+saga(
+  "a parent that is retried while its child is being undone gets a fresh child",
+  async ({ app, run, step, effects }) => {
+    app.jobs.work("c", (job) => step(job, "a").then(() => job.sleep("nap", 5000)));
+    await run((job) => job.child("child", "c", 0), {}, 0);
+    await app.jobs.pause("c");
+    await app.jobs.cancel("q", "j");
+    await app.jobs.retry("q", "j");
+    await app.jobs.resume("c");
+    await app.advance(60_000);
+    await app.jobs.result("q", "j");
+    assert.equal(effects, ["a", "undo a", "a"]);
+  },
+);
+
+saga(
+  "a commit that comes after the cancel is refused, and never settles in the replay",
+  async ({ app, run, step, effects }) => {
+    const { state } = await run(async (job) => {
+      await step(job, "a");
+      void app.jobs.cancel("q", "j");
+      await job.commit({ writes: [{ key: "shipped", value: 1 }] });
+      effects.push("committed");
+    });
+    assert.equal([state, effects, await app.kv.get("shipped")], ["cancelled", ["a", "undo a"], undefined]);
+  },
+);
+
+saga("a handler that commits first is done, whatever it throws next", async ({ run, step, effects }) => {
+  const { state } = await run((job) =>
+    step(job, "a")
+      .then(() => job.commit())
+      .then(giveUp),
+  );
+  assert.equal([state, effects], ["done", ["a"]]);
+});
+
+saga(
+  "a hung step delays the undos by five minutes, and is named like an unstorable one",
+  async ({ app, run, step, undo, effects, get }) => {
+    await run(
+      async (job) => {
+        await step(job, "a");
+        await job.step("odd", () => Symbol(), { undo }).catch(() => {});
+        await job.step("hung", hang, { undo });
+      },
+      {},
+      0,
+    );
+    await app.jobs.cancel("q", "j");
+    await app.advance(HOUR);
+    const { error, at } = await get();
+    assert.is(error, 'not undone: "hung" (cut short), "odd" (its result cannot be stored)');
+    assert.equal([at, effects], [300_000, ["a", "undo a"]]);
+  },
+);
+
+saga("a cancel lets a running step finish, with the steps inside it", async ({ app, run, undo, effects }) => {
+  const cancelled = gate();
+  await run((job) => job.step("outer", () => cancelled.then(() => job.step("inner", () => "inner")), { undo }), {}, 0);
+  await app.jobs.cancel("q", "j");
+  await app.advance(1000);
+  cancelled.open();
+  await rejection(app.jobs.result("q", "j"), "JobCancelled");
+  assert.equal(effects, ["undo inner"]);
+});
+
+saga("a child that is cancelled while its plain handler runs is named", async ({ app, run, undo }) => {
+  app.jobs.work("c", hang);
+  const { error } = await run((job) =>
+    Promise.all([job.child("c", "c", 0, { undo }), job.sleep("s", 10).then(giveUp)]),
+  );
+  assert.match(error, 'not undone: "c" (cut short)');
+});
+
+saga("a failure cancels only the children with an undo, however many", async ({ app, run, undo }) => {
+  const { state } = await run(
+    async (job) => {
+      for (let n = 0; n < 1500; n++) void job.child(`${n}`, "c", 0, n % 5 === 0 ? {} : { undo });
+      await job.sleep("s", 10).then(giveUp);
+    },
+    {},
+    1000,
+  );
+  const { waiting, cancelled } = await app.jobs.counts("c");
+  assert.equal([state, waiting, cancelled], ["failed", 300, 1200]);
+});
+
+saga("an undo can take the lock inside which the replay has stopped", async ({ app, run, step, effects }) => {
+  const undo = () => app.locks.request("l", () => effects.push("undone"));
+  await run((job) =>
+    app.locks.request("l", async () => {
+      await step(job, "a", { undo });
+      await job.step("cancel", () => app.jobs.cancel("q", "j"));
+      await step(job, "b");
+    }),
+  );
+  assert.equal(effects, ["a", "undone"]);
+});
+
+saga(
+  "an undo gets the recorded result, after slow I/O and a change by the handler",
+  async ({ run, undo, effects }) => {
+    await run(async (job) => {
+      await pause(5);
+      const bytes = await job.step("a", () => Buffer.from("a"), { undo });
+      bytes.fill(0);
+      giveUp();
+    });
+    assert.equal(effects, ["undo a"]);
+  },
+  {},
+);
+
+saga("misuse of undo gets a typed error, and the step does not run", async ({ app, run, step, effects }) => {
+  const { error } = await run(async (job) => {
+    await job.step("outer", async () => void (await rejection(step(job, "inner"), "InvalidInput")));
+    for (const bad of [{ undo: 1 }, { undoAttempts: 0 }, { undoBackoffMs: -1 }, { timeLimitMs: 0 }])
+      await rejection(step(job, "bad", bad), "InvalidOptions");
+    await step(job, "a", { undo: () => job.sleep("s", 1), undoAttempts: 1 }).then(giveUp);
+  });
+  assert.match(error, "inside an undo");
+  assert.equal(effects, ["a"]);
+  await rejection(app.jobs.cancel("q", "j", { undo: "no" }), "InvalidOptions");
+});
+
+test.run();
