@@ -97,7 +97,7 @@ export class Generator {
     const isOdd = this.chance(this.oddity);
     if (schema === undefined && !isOdd) return undefined;
     const odd = (leaf, value) => {
-      if (this.chance(0.02)) return this.pick(-1, "text", null);
+      if (leaf.type !== "any" && this.chance(0.02)) return this.pick(-1, "text", null);
       return (this.chance(0.25) ? extremeOf(leaf, this.random) : undefined) ?? value;
     };
     const isUnfitted = schema === undefined || (isOdd && this.chance(0.1));
