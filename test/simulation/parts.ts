@@ -10,6 +10,7 @@ import { kv } from "../../src/kv/machine.ts";
 import { kvVersion1 } from "../../src/kv/v1.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import type { AnyMachine } from "../../src/machine/definition.ts";
+import type { MachineHooks } from "../../src/machine/parts.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import type { ReplicatedMachine } from "../../src/protocol/machine.ts";
 import { realCoreFactory } from "../../src/replica/core-factory.ts";
@@ -52,14 +53,18 @@ export function realParts(plan: CampaignPlan): Parts {
   const adds = (build: number): boolean => addingBuild !== undefined && build >= addingBuild;
   const testerVersion = (build: number): number => (adds(build) ? build - 1 : build);
   // The builds before the one that adds a machine also lack the system machine, as the first release does.
-  const machineOf = (build: number, lockMachine: AnyMachine): ReplicatedMachine => {
+  const machineOf = (build: number, lockMachine: AnyMachine, hooks?: MachineHooks): ReplicatedMachine => {
     const machines = [testerOf(testerVersion(build)), ...builtIn(build, lockMachine)];
-    if (addingBuild === undefined) return replicated(withSystem(machines));
+    if (addingBuild === undefined) return replicated(withSystem(machines), hooks);
     return replicated(adds(build) ? withSystem([added, ...machines]) : machines);
   };
   const parts: Parts = {
-    machine: (violated, _node, build) =>
-      withLongDryRun(dryRunSlices, machineOf(build, (watched ??= watchedLocks(violated)))),
+    machine: (violated, _node, build) => {
+      const trace: MachineHooks["trace"] = ({ machine, where, error }) => {
+        if (machine === viewstampJobs.name) violated(27, `${where} of the jobs machine throws ${error}`);
+      };
+      return withLongDryRun(dryRunSlices, machineOf(build, (watched ??= watchedLocks(violated)), { trace }));
+    },
     replay: () => machineOf(plan.newestBuild, locks),
     makeCoreFactory: realCoreFactory,
     connect: (transport, proc, urls) =>

@@ -22,6 +22,8 @@ export interface ModelJob extends JobRef, RunOptions {
   awaits?: string | undefined;
   /** What workers of version 3 have recorded. No step of the workload fails, so nothing is forgotten. */
   readonly journal: Map<string, RecordInput>;
+  /** By the names of their records. */
+  readonly children: Map<string, ModelJob>;
 }
 
 export class QueueModel {
@@ -61,8 +63,14 @@ export class QueueModel {
     if (`${[...last.keys()]}` !== `${[...job.journal.keys()]}`)
       this.#violated(38, `${id} starts with the journal ${[...last.keys()]}, not ${[...job.journal.keys()]}`);
     for (const { name, kind, value } of job.journal.values())
-      if (last.get(name)?.value !== (kind === "wait" ? job.messages.get(name) : value))
+      if (kind !== "child" && last.get(name)?.value !== (kind === "wait" ? job.messages.get(name) : value))
         this.#violated(38, `${id} starts with ${last.get(name)?.value} for ${name}`);
+    for (const [name, child] of job.children) {
+      const { state, value } = last.get(name) ?? {};
+      const isOpen = child.state === "pending" || child.state === "running";
+      if (state !== (isOpen ? "open" : child.state) || (state === "done" && value !== child.result))
+        this.#violated(38, `${id} starts with ${name} ${state} as ${value}, but ${child.id} is ${child.state}`);
+    }
   }
 
   journaled(job: ModelJob, record: RecordInput, isLive: boolean): void {

@@ -44,6 +44,8 @@ type Ask = (query: string, input: unknown) => unknown;
 export class JobModel {
   /** Fired slots that gave a job. */
   slots = 0;
+  /** The version of the machine, as the last reply to a worker gave it. */
+  version = 1;
   readonly #jobs: Map<string, ModelJob> = new Map();
   readonly #queues: Map<string, QueueModel> = new Map();
   /** The workers of version 2, which hand their jobs back when they close. */
@@ -124,8 +126,14 @@ export class JobModel {
   #step(step: (AttemptRef & StepValue) | JournalInput, session: string): void {
     const job = this.job(step.queue, step.id) as ModelJob;
     const isLive = job.state === "running" && job.live?.token === step.token && job.live.session === session;
-    if ("records" in step) for (const record of step.records) this.#queue(step.queue).journaled(job, record, isLive);
-    else this.#queue(step.queue).stepRecorded(job, step, isLive);
+    if (!("records" in step)) return this.#queue(step.queue).stepRecorded(job, step, isLive);
+    for (const record of step.records) {
+      this.#queue(step.queue).journaled(job, record, isLive);
+      // The workload gives every child an id of its own, and cancels no parent.
+      if (record.job === undefined) continue;
+      this.#add(record.job, { id: record.job.id!, added: true });
+      job.children.set(record.name, this.job(record.job.queue, record.job.id!)!);
+    }
   }
 
   #send({ queue, id, name, value }: JobRef & StepValue, isAccepted: boolean): void {
@@ -159,6 +167,7 @@ export class JobModel {
       steps: new Map(),
       messages: new Map(),
       journal: new Map(),
+      children: new Map(),
     };
     this.#queue(queue).jobs.set(id, job);
     this.#jobs.set(`${queue}/${id}`, job);
@@ -167,9 +176,10 @@ export class JobModel {
 
   #work(
     { queue, worker, outcomes, running, leave, host, level }: WorkInput,
-    { jobs, stale, date }: WorkReply,
+    { jobs, stale, date, version = 1 }: WorkReply,
     session: string,
   ): void {
+    this.version = version;
     const touched: ModelJob[] = [];
     for (const { id, token, ok, result, next } of outcomes) {
       if (next?.type === "resume") continue;

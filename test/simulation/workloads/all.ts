@@ -10,6 +10,7 @@ import type { Inside } from "../rules/client-beliefs.ts";
 import { addedMachineLoad } from "./added-machine.ts";
 import { commitLoad } from "./commits.ts";
 import { drainLoad } from "./drain.ts";
+import { jobFamilyLoad } from "./job-families.ts";
 import { jobLoad } from "./jobs.ts";
 import type { Load, LoadContext, LoadFactory, Question } from "./load.ts";
 import { lockLoad } from "./locks/load.ts";
@@ -23,6 +24,7 @@ const LOADS: Readonly<Record<string, LoadFactory>> = {
   locks: lockLoad,
   addedMachine: addedMachineLoad,
   jobs: jobLoad,
+  families: jobFamilyLoad,
   watches: watchLoad,
   mirrors: mirrorLoad,
   commits: commitLoad,

@@ -58,8 +58,7 @@ class JobLoad implements Load {
   }
 
   begin(client: ClientProcess): Promise<void>[] {
-    const { core } = client;
-    const jobs = new JobClient(core, commit);
+    const jobs = jobClientOf(client);
     return [this.#jobLane(client, jobs), this.#scheduleLane(client, jobs)];
   }
 
@@ -142,12 +141,7 @@ class JobLoad implements Load {
     const onError = (error: unknown, job?: Job): void => {
       if (job === undefined && !lacksSession(error)) this.#violated(27, `a worker is refused with ${String(error)}`);
     };
-    const handler = (job: RunningJob) =>
-      this.#handle(client, random, queue, job).catch((error) => {
-        // A failure's stack enters the log, and differs between runtimes and folders. A seed must not.
-        for (let one = error; one instanceof Error; one = one.cause) one.stack = "    at handler";
-        throw error;
-      });
+    const handler = (job: RunningJob) => this.#handle(client, random, queue, job).catch(withPlainStack);
     return jobs.work(queue, handler, { concurrency, onError });
   }
 
@@ -206,6 +200,20 @@ class JobLoad implements Load {
   }
 }
 
+const jobClients = new WeakMap<ClientProcess["core"], JobClient>();
+
+/** A client numbers its workers, so the loads of one session must share it. */
+export function jobClientOf({ core }: ClientProcess): JobClient {
+  if (!jobClients.has(core)) jobClients.set(core, new JobClient(core, commit));
+  return jobClients.get(core)!;
+}
+
+/** A failure's stack enters the log, and differs between runtimes and folders. A seed must not. */
+export function withPlainStack(error: unknown): never {
+  for (let one = error; one instanceof Error; one = one.cause) one.stack = "    at handler";
+  throw error;
+}
+
 /** `undefined` while the cluster runs version 1 of the machine. */
 function ifUpgraded<Result>(client: ClientProcess, call: () => Promise<Result>): Promise<Result | undefined> {
   return insist(client, () =>
@@ -214,7 +222,7 @@ function ifUpgraded<Result>(client: ClientProcess, call: () => Promise<Result>):
 }
 
 /** Every call of this workload is safe to repeat. */
-async function insist<Result>({ sleep }: ClientProcess, call: () => Promise<Result>): Promise<Result> {
+export async function insist<Result>({ sleep }: ClientProcess, call: () => Promise<Result>): Promise<Result> {
   for (;;) {
     try {
       return await call();
