@@ -311,6 +311,7 @@ export class Core {
         return;
       case "continue":
         scheduler.continued();
+        this.#primary?.leadership.continued();
         for (const worker of this.#workers) worker.continued?.(now);
         return;
       case "durable":
@@ -454,7 +455,7 @@ export class Core {
     const role = this.#role;
     if (this.#joinAndLeave.isSealed) this.#primary?.serving.seal();
     if (role.kind === "primary") role.leadership.advanceCommit(now);
-    this.#node.applier.execute(mayRunSlice, this.#onApplied);
+    if (this.#primary?.leadership.isAnnouncing !== true) this.#node.applier.execute(mayRunSlice, this.#onApplied);
     this.#node.resultExchange.stopIfBeyondRepair();
     if (role.kind !== "idle") role.afterExecution(now, mayRunSlice);
   }

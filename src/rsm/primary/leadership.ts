@@ -64,10 +64,12 @@ const LEARNER_WINDOW_BYTES = 512 * 1024;
 /**
  * A view passes through these phases in order:
  * - `syncing`: some member has not yet acknowledged the log that the view started with.
- * - `executing`: that log is committed. The primary executes it and compares its results with the members'.
+ * - `announcing`: that log is committed, and the backups are being told. It may hold a slow command that unseated the last
+ *   primary. If the members run it side by side, none of them finds another silent.
+ * - `executing`: the primary executes that log and compares its results with the members'.
  * - `active`: the primary may append entries.
  */
-type Phase = "syncing" | "executing" | "active";
+type Phase = "syncing" | "announcing" | "executing" | "active";
 
 export class Leadership {
   readonly view: View;
@@ -324,11 +326,24 @@ export class Leadership {
       if (!progress.isLearner) through = Math.min(through, progress.acked);
     }
     if (through < this.start) return;
-    if (this.#phase === "syncing") this.#phase = "executing";
+    const mustAnnounce = this.#phase === "syncing" && through > log.commit && this.view.members.length > 1;
+    if (this.#phase === "syncing") this.#phase = mustAnnounce ? "announcing" : "executing";
     else if (through <= log.commit) return;
     log.commitThrough(through);
     this.#committedAt = now;
     this.#waitingSince = through < log.end ? now : undefined;
+    if (!mustAnnounce) return;
+    this.#heartbeatAll(now);
+    this.#node.scheduler.requestContinue("afterSending");
+  }
+
+  /** Nothing is executed until the next `continue`. */
+  get isAnnouncing(): boolean {
+    return this.#phase === "announcing";
+  }
+
+  continued(): void {
+    if (this.isAnnouncing) this.#phase = "executing";
   }
 
   /** Activates the view once the log that it started with is committed and executed. Returns whether this call did so. */

@@ -79,8 +79,9 @@ for (const [name, warning] of [
   ["plan", "tick"],
 ]) {
   generated(`each node runs a slow ${warning} once`, [1, 3, 5], async ({ stage, seen, core, ms }) => {
-    await stage.within("the reply", core.execute("shop", name, { ms }), 2 * ms + 3000);
+    await stage.within("the reply", core.execute("shop", name, { ms }), ms + 1000);
     await stage.passes(2 * ms + 3000);
+    assert.ok(stage.newest.vid <= 3, "only the first primary leaves the view");
     assert.is(seen.runs.sort().join(""), stage.ids);
     assert.match(seen.warnings[0], `${warning} of machine "shop" blocked this node for ${ms} ms`);
   });
