@@ -25,7 +25,6 @@ function primary(options = {}) {
   };
   const state = {
     machine,
-    query: machine.query,
     applied: { seqno: 1 },
     get appliedSeqno() {
       return this.applied.seqno;
@@ -34,9 +33,9 @@ function primary(options = {}) {
   const table = new Subscriptions({
     state,
     options: { ...CORE_DEFAULTS, ...options },
-
+    slowQueries: { run: machine.query },
     output: { answer: (_client, message) => self.sent.push(message) },
-    scheduler: { newSlice: () => new Slice(SLICE), requestContinue: () => void (self.goesOn = true) },
+    scheduler: { newHandlerSlice: () => new Slice(SLICE), requestContinue: () => void (self.goesOn = true) },
   });
   const step = () => {
     self.goesOn = false;
