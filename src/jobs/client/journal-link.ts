@@ -5,7 +5,7 @@
  */
 import { isTransient } from "../../client/retry.ts";
 import type { Timer } from "../../protocol/environment.ts";
-import { hasCode } from "../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { type RecordInput, recordOf } from "../machine/journal/calls.ts";
 import { MAX_BATCH, MAX_TIME_LIMIT_MS, MIN_ROOM_RETRY_MS } from "../machine/limits.ts";
 import type { JournalPage, JournalRecord } from "../machine/workers/reports.ts";
@@ -114,7 +114,7 @@ export class JournalLink {
           this.#attempt.giveUp(error as Error);
           break;
         }
-        if (hasCode(error, "QuotaExceeded")) this.#park(batch);
+        if (hasCode(error, "QuotaExceeded")) this.#park(batch, error);
         else for (const { name } of records) this.#reader.refused(name, error);
       }
       this.#reader.changed();
@@ -129,7 +129,10 @@ export class JournalLink {
   }
 
   /** A parent without an unfinished child may add one from the reserve, so the first of several is tried alone. */
-  #park(refused: Unsent[]): void {
+  #park(refused: Unsent[], cause: unknown): void {
+    const queue = refused[0]!.record.job!.queue;
+    const message = `parents wait for room to add children to queue ${JSON.stringify(queue)}; give that queue workers, or see viewstamp status`;
+    this.#attempt.owner.refused(new ViewstampError("QuotaExceeded", message, { cause, data: { queue } }));
     const alone = refused.splice(0, refused.length > 1 ? 1 : 0);
     this.#parked = [...refused, ...this.#unsent.filter(({ record }) => record.job !== undefined), ...this.#parked];
     this.#unsent = [...alone, ...this.#unsent.filter(({ record }) => record.job === undefined)];

@@ -78,6 +78,8 @@ export const MAX_BATCH = 1024;
 /** The work after which an entry leaves the rest to later ones. Touching a record of a journal costs 1. */
 export const ENTRY_BUDGET = 16_384;
 export const JOB_WRITE_COST: number = ENTRY_BUDGET / MAX_BATCH;
+export const RECORD_COPY_COST = 4;
+export const UNFOLLOW_COST = 4;
 /** A journal of up to this many records is freed with its job. */
 export const SHORT_JOURNAL = 16;
 export const MAX_FOLLOWERS_PER_JOB = 256;

@@ -18,6 +18,7 @@ import type {
 import { withHints } from "../../machine/hints.ts";
 import { withOperations } from "../../machine/participants.ts";
 import type { SessionId } from "../../protocol/session.ts";
+import { firstEntry } from "../../util/versioned-map.ts";
 import { add, addMany } from "./adding.ts";
 import type {
   Added,
@@ -103,7 +104,7 @@ import { restoration, snapshotOf } from "./state/snapshot.ts";
 import { Tables } from "./state/tables.ts";
 import { lowestVersionOfInput } from "./versions.ts";
 import { heldJob, stopKeepingApart } from "./workers/attempts.ts";
-import { endSession, follow, followCanWait, work } from "./workers/sessions.ts";
+import { clearSession, endSession, follow, followCanWait, work } from "./workers/sessions.ts";
 import { onWakeTimeout, wakeForJobs } from "./workers/waking.ts";
 
 /** The commands of `viewstampJobs`. Its state is private. */
@@ -361,8 +362,15 @@ function get(tables: Tables, { queue, id }: JobRef, rules: Rules, maxBytes = Inf
   return rules.keepsJournals ? withTimeline(tables, job, info, maxBytes) : info;
 }
 
-function deadlineOf({ owesResync, hasDeferredWork, deadline = Infinity, recentOutcomes }: Tables): number | undefined {
-  const date = owesResync || hasDeferredWork ? 0 : Math.min(deadline, recentOutcomes.deadline);
+function deadlineOf({
+  owesResync,
+  hasDeferredWork,
+  endedSessions,
+  deadline = Infinity,
+  recentOutcomes,
+}: Tables): number | undefined {
+  const date =
+    owesResync || hasDeferredWork || endedSessions.size > 0 ? 0 : Math.min(deadline, recentOutcomes.deadline);
   return date === Infinity ? undefined : date;
 }
 
@@ -372,6 +380,7 @@ function tick(execution: Execution): void {
   if (tables.owesResync) for (const [session] of tables.sessions) notify(session, { type: "resync" });
   tables.owesResync = false;
   tables.recentOutcomes.expire(date, MAX_BATCH);
+  if (tables.endedSessions.size > 0) clearSession(execution, ...firstEntry(tables.endedSessions)!);
   continueDeferredWork(execution);
   const reminded = new Set<string>();
   for (let count = 0; count < MAX_BATCH; count++) {

@@ -42,8 +42,9 @@ function deleteExcess(execution: Execution, queue: JobQueue, { state }: Job): bo
 function dropExcess(execution: Execution, queue: JobQueue, { id, state }: Job): boolean {
   if (queue.payloadBytes[state] <= RETAINED_BYTES || retainedCountOf(queue, state) !== undefined) return false;
   const newest = execution.tables.job(queue.name, id);
-  // One huge job must not cost most of the others their data.
-  const isHuge = newest !== undefined && isDroppable(newest) && retainedSizeOf(newest) > RETAINED_BYTES / 2;
+  // One huge job must not cost most of the others their data. But a caller may be about to fetch a result.
+  const isHuge =
+    state !== "done" && newest !== undefined && isDroppable(newest) && retainedSizeOf(newest) > RETAINED_BYTES / 2;
   dropPayload(execution, isHuge ? newest : queue.oldestDroppable(state));
   return true;
 }

@@ -201,15 +201,20 @@ export class Journal {
     return removed;
   }
 
-  /** A done job never runs again, so it keeps only what its timeline shows. Writing the row frees the old records. */
+  /** A done job never runs again, so it waits for nothing. */
   close(): void {
     this.#waits.open = 0;
     this.undos = undefined;
+  }
+
+  /** Keeps only what the timeline shows, and returns how many records it copied. Writing the row frees the old ones. */
+  dropLargeValues(): number {
     // Small records are not worth copying.
-    if ((this.#ref?.bytes ?? 0) <= this.length * SHOWN_RESULT_BYTES) return;
+    if ((this.#ref?.bytes ?? 0) <= this.length * SHOWN_RESULT_BYTES) return 0;
     let ref: Job["extras"]["journal"];
     for (let index = 0; index < this.length; index++) ref = this.#store.append(ref, bytesOf(this.preview(index)));
     this.#ref = ref;
+    return this.length;
   }
 
   #read(index: number): Uint8Array {

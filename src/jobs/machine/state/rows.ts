@@ -166,6 +166,12 @@ export interface Cascade extends JobRef {
   readonly next: number;
 }
 
+/** How a session ended, and how many attempts it then held. */
+export interface SessionEnd {
+  readonly isLost: boolean;
+  readonly held: number;
+}
+
 /** A step or a message. */
 export interface Checkpoint {
   readonly name: string;

@@ -19,6 +19,7 @@ import {
   NO_EXTRAS,
   NO_FOLLOWERS,
   type Schedule,
+  type SessionEnd,
   type Settings,
   sizeOf,
   type Worker,
@@ -43,6 +44,7 @@ type Slice =
   | { readonly table: "settings"; readonly rows: readonly Settings[] }
   | { readonly table: "recentOutcomes"; readonly rows: readonly RecentOutcome[] }
   | { readonly table: "turns" | "failedAttempts"; readonly rows: readonly (readonly [string, number])[] }
+  | { readonly table: "endedSessions"; readonly rows: readonly (readonly [SessionId, SessionEnd])[] }
   | { readonly table: "cascades"; readonly rows: readonly (readonly [number, Cascade])[] }
   | { readonly table: "discardedJournals"; readonly rows: readonly (readonly [number, number])[] }
   | { readonly table: "jobs"; readonly rows: readonly (readonly unknown[])[] }
@@ -103,6 +105,7 @@ export function* snapshotOf(state: Tables, version: JobsVersion): Generator<unkn
       row,
       SMALL_ROW_BYTES + row.outcome.length,
     ]),
+    slices("endedSessions", state.endedSessions.snapshot(), (entry) => [entry, SMALL_ROW_BYTES]),
     slices("cascades", state.cascades.snapshot(), (entry) => [entry, SMALL_ROW_BYTES]),
     slices("discardedJournals", state.discardedJournals.snapshot(), (entry) => [entry, SMALL_ROW_BYTES]),
     codec.jobs(state, records, codec),
@@ -220,6 +223,7 @@ function restoreSlice(tables: Tables, slice: Slice, codec: Codec, packed: Handle
     for (const rows = new Reader(slice.rows); rows.left > 0; ) tables.journals.restore(rows.block());
   else if (slice.table === "turns" || slice.table === "failedAttempts")
     for (const [key, number] of slice.rows) tables[slice.table].set(key, number);
+  else if (slice.table === "endedSessions") for (const [id, end] of slice.rows) tables.endedSessions.set(id, end);
   else if (slice.table === "cascades") for (const [id, cascade] of slice.rows) tables.cascades.set(id, cascade);
   else if (slice.table === "discardedJournals")
     for (const [id, length] of slice.rows) tables.discardedJournals.set(id, length);

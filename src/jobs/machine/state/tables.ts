@@ -42,6 +42,7 @@ import {
   NO_FOLLOWERS,
   type Position,
   type Schedule,
+  type SessionEnd,
   type Settings,
   sessionOfWorker,
   type Worker,
@@ -72,8 +73,10 @@ export class Tables {
   /** By `workerKey`. */
   readonly workers: VersionedMap<string, Worker> = new VersionedMap();
   readonly schedules: VersionedMap<string, Schedule> = new VersionedMap();
-  /** The live sessions that have called `work` or `follow`, and so may have missed a notification. */
+  /** The sessions that have called `work` or `follow`, and so may have missed a notification. */
   readonly sessions: VersionedMap<SessionId, SessionIndex> = new VersionedMap();
+  /** Those of `sessions` that have ended, and have too much to be cleared in one entry. */
+  readonly endedSessions: VersionedMap<SessionId, SessionEnd> = new VersionedMap();
   /** By queue. */
   readonly settings: VersionedMap<string, Settings> = new VersionedMap();
   /** The order at which each group with waiting or held jobs last started one, by the `jobKey` of queue and group. */

@@ -11,7 +11,15 @@ import type { Execution } from "../execution.ts";
 import { Journal } from "../journal/journal.ts";
 import { prepared, suspend } from "../journal/suspension.ts";
 import { continueUndoing, fail, finish, releaseCancelled, stateAt } from "../lifecycle.ts";
-import { APART_MS, backoffOf, KEPT_FAILURES, MAX_CROWDED_RUNS, MAX_RESULT_BYTES, RETRY_PARTS } from "../limits.ts";
+import {
+  APART_MS,
+  backoffOf,
+  KEPT_FAILURES,
+  MAX_CROWDED_RUNS,
+  MAX_RESULT_BYTES,
+  RECORD_COPY_COST,
+  RETRY_PARTS,
+} from "../limits.ts";
 import { failIfOutOfRoom } from "../quota/shortage.ts";
 import { refusal } from "../refusals.ts";
 import { encode, tryEncode } from "../state/encoded.ts";
@@ -157,10 +165,12 @@ function failuresAmong(journal: Journal, indexes: readonly number[]): number[] {
   });
 }
 
-function withClosedJournal(tables: Tables, job: Job): Job {
+function withClosedJournal(execution: Execution, job: Job): Job {
   if (job.extras.journal === undefined) return job;
-  const journal = new Journal(tables, job);
+  const journal = new Journal(execution.tables, job);
   journal.close();
+  // Without a budget the values stay, until retention drops them.
+  if (execution.budget > 0) execution.budget -= RECORD_COPY_COST * journal.dropLargeValues();
   return journal.row(job);
 }
 
@@ -174,7 +184,7 @@ function succeed(execution: Execution, job: Job, outcome: Pick<AttemptOutcome, "
   const error = result === undefined ? "the result is too large or nested too deeply" : outcome.error;
   // A done job never runs again, so it needs only the names of its steps.
   const steps = job.extras.steps?.map(({ name, at }) => ({ name, at }));
-  const extras = withExtras(withClosedJournal(execution.tables, job).extras, {
+  const extras = withExtras(withClosedJournal(execution, job).extras, {
     resultBuffers: outcome.buffers,
     steps,
     messages: undefined,

@@ -11,6 +11,7 @@ import type { Execution } from "../execution.ts";
 import { Journal } from "../journal/journal.ts";
 import { resume } from "../journal/suspension.ts";
 import {
+  JOB_WRITE_COST,
   MAX_CONCURRENCY,
   MAX_FOLLOWERS_PER_JOB,
   MAX_FOLLOWS,
@@ -18,6 +19,7 @@ import {
   MAX_PROGRESS_BYTES,
   MAX_REPLY_BYTES,
   MAX_WORKERS_PER_SESSION,
+  UNFOLLOW_COST,
 } from "../limits.ts";
 import { isHeldBack } from "../quota/thresholds.ts";
 import { checkRoomForQueue, refusal } from "../refusals.ts";
@@ -33,6 +35,7 @@ import {
   type Job,
   levelOf,
   NO_EXTRAS,
+  type SessionEnd,
   sizeOf,
   type Worker,
   withExtras,
@@ -246,17 +249,35 @@ export function endSession(execution: Execution, session: SessionId, isLost: boo
   const { tables } = execution;
   const index = tables.sessions.get(session);
   if (index === undefined) return;
-  // The order does not matter here, because each write touches only its own job.
-  for (const key of [...index.followed]) {
+  const held = [...index.workers.keys()].reduce(
+    (sum, number) => sum + tables.heldBy(workerKey(session, number)).length,
+    0,
+  );
+  clearSession(execution, session, { isLost, held });
+}
+
+/** Frees what an ended session has, and leaves to the ticks what exceeds the budget. */
+export function clearSession(execution: Execution, session: SessionId, end: SessionEnd): void {
+  const { tables } = execution;
+  const index = tables.session(session);
+  const followed = [...index.followed];
+  // Each write touches only its own job, so the order matters only if some must wait.
+  if (followed.length * UNFOLLOW_COST > execution.budget) followed.sort();
+  for (const key of followed) {
+    if (execution.budget <= 0) return void tables.endedSessions.set(session, end);
+    execution.budget -= UNFOLLOW_COST;
     const job = tables.jobByKey(key) as Job;
     tables.writeJob({ ...job, followers: job.followers.filter((follower) => follower !== session) });
   }
-  const error = isLost ? "the worker's session expired" : "the worker's client closed before the attempt ended";
-  const numbers = [...index.workers.keys()].sort((a, b) => a - b);
-  const held = numbers.reduce((sum, number) => sum + tables.heldBy(workerKey(session, number)).length, 0);
-  const suspects = isLost && execution.rules.isolatesLostAttempts ? held : undefined;
-  for (const number of numbers) removeWorker(execution, index.workers.get(number) as Worker, { error, suspects });
+  const error = end.isLost ? "the worker's session expired" : "the worker's client closed before the attempt ended";
+  const suspects = end.isLost && execution.rules.isolatesLostAttempts ? end.held : undefined;
+  for (const number of [...index.workers.keys()].sort((a, b) => a - b)) {
+    if (execution.budget <= 0) return void tables.endedSessions.set(session, end);
+    execution.budget -= JOB_WRITE_COST * tables.heldBy(workerKey(session, number)).length;
+    removeWorker(execution, index.workers.get(number) as Worker, { error, suspects });
+  }
   tables.sessions.delete(session);
+  tables.endedSessions.delete(session);
 }
 
 /** Programs with a worker of version 1 were promised that an attempt counts even if the worker closes in good order. */
