@@ -128,7 +128,8 @@ export function serve(
   more: readonly string[] = [],
 ): Child {
   const place = ["--id", id, "--cluster", listOf(urls), "--data", join(folder, id)];
-  const flags = ["--json", "--with-parent", "--suspect-ms", "2000", "--snapshot-every-bytes", "8000"];
+  const flags = ["--json", "--with-parent", "--suspect-ms", "2000"];
+  if (!more.includes("--snapshot-every-bytes")) flags.push("--snapshot-every-bytes", "8000");
   return new Child(id, getRuntime("node"), cli, ["serve", ...place, ...flags, ...more]);
 }
 

@@ -1,0 +1,134 @@
+// The law of admission: however jobs enter, they leave room for writes, and all that were accepted finish.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import { command, connect, defineMachine } from "../../mod.ts";
+import { builtInMachines } from "../../src/cli/built-in.ts";
+import { connectJobs } from "../../src/entry/jobs.ts";
+import { kv } from "../../src/entry/kv.ts";
+import { viewstampWith } from "../cli/support.ts";
+import { until } from "../harness/until.ts";
+import { Cluster } from "../http/cluster.ts";
+import { afterwards, cleanUp } from "../transports/recorder.ts";
+
+test.after.each(cleanUp);
+
+const TEXT = "x".repeat(5000);
+const PATIENCE_MS = 60_000;
+const times = (length: number, make) => Array.from({ length }, (_, n) => make(n));
+
+const shop = defineMachine({
+  name: "shop",
+  version: 1,
+  queues: ["mail"],
+  init: () => ({}),
+  commands: { order: command(v.string(), (_, text, ctx) => ctx.addJob("mail", text)) },
+});
+
+async function start() {
+  const { urls: cluster } = await Cluster.ready(["a"], {
+    machines: [...builtInMachines, shop],
+    maxStateBytes: 500_000,
+  });
+  const clients = await Promise.all([
+    connectJobs({ cluster }),
+    ...[kv, shop].map((machine) => connect({ cluster, machine })),
+  ]);
+  for (const client of clients) afterwards(() => client.close());
+  const [jobs, store, orders] = clients;
+  const errors: Error[] = [];
+  return {
+    jobs,
+    orders,
+    errors,
+    write: () => store.put({ key: "k", value: "v" }),
+    status: async () => (await viewstampWith({ VIEWSTAMP_CLUSTER: cluster.join() }, "status")).out,
+    finished: (queue: string, count: number) =>
+      until(`${count} jobs of ${queue} are done`, async () => (await jobs.counts(queue)).done === count, PATIENCE_MS),
+    /** The jobs have one attempt, so one that a wait for room used would never be done. */
+    async runUntilRefused(count: number, handler) {
+      await jobs.addMany(
+        "q",
+        times(count, (n) => ({ data: n, id: `${n}`, attempts: 1 })),
+      );
+      jobs.work("q", handler, { concurrency: 2, onError: (error) => errors.push(error) });
+      await until("a refusal is reported", () => errors.length > 0, PATIENCE_MS);
+    },
+  };
+}
+
+const children = (job, count: number) => times(count, (n) => job.child(`${n}`, "mail", TEXT, { attempts: 1 }));
+
+/** The number of jobs that add 120 mails together, and their handler. */
+const WAYS_IN = {
+  "awaited children": [12, (job) => Promise.all(children(job, 10))],
+  "children that are not awaited": [12, (job) => void children(job, 10)],
+  "children before a commit": [12, (job) => children(job, 10) && job.commit({})],
+  "only children": [120, (job) => children(job, 1)[0]],
+  commits: [40, (job) => job.commit({ jobs: times(3, () => ({ queue: "mail", data: TEXT, attempts: 1 })) })],
+} as const;
+
+for (const [way, [count, handler]] of Object.entries(WAYS_IN))
+  test(`${way} wait for room while their worker is away, and each then runs once`, async () => {
+    const { jobs, write, finished, runUntilRefused } = await start();
+    await runUntilRefused(count, handler);
+    await write();
+    let sent = 0;
+    jobs.work("mail", () => write().then(() => void sent++), { concurrency: 8 });
+    await finished("q", count);
+    await until("all mails are sent", () => sent === 120, PATIENCE_MS);
+    assert.is((await jobs.counts("mail")).waiting, 0);
+  });
+
+test("the commands of a user's machine that add jobs are refused before other writes", async () => {
+  const { orders, write } = await start();
+  let refusal: Error | undefined;
+  while (refusal === undefined) await orders.order(TEXT).catch((error) => (refusal = error));
+  assert.match(refusal.message, "backlog of jobs");
+  await write();
+});
+
+test("the ids that commits leave behind stop those commits, and not other writes", async () => {
+  const { errors, write, runUntilRefused } = await start();
+  const next = (data) => ({ queue: "q", data, id: `${data}`.padEnd(500, "\u20ac") });
+  await runUntilRefused(1, (job) => job.commit({ jobs: [next(job.data + 1)] }));
+  assert.match(errors[0].message, "ids of finished jobs");
+  await write();
+});
+
+test("failed jobs all stay, and stop new jobs before other writes", async () => {
+  const { jobs, write } = await start();
+  jobs.work("q", () => Promise.reject("\u20ac".repeat(100)), { concurrency: 50, onError() {} });
+  let count = 0;
+  const batch = () =>
+    jobs.addMany(
+      "q",
+      times(50, (data) => ({ data, attempts: 1 })),
+    );
+  while (
+    await batch().then(
+      () => (count += 50),
+      ({ message }) => assert.match(message, /failed jobs.*prune/),
+    )
+  )
+    await until("all have failed", async () => (await jobs.counts("q")).failed === count, PATIENCE_MS);
+  await write();
+  assert.is(await jobs.prune("q", "failed"), count);
+  await batch();
+});
+
+test("a queue that is held back is reported once to its worker, and in status while that lasts", async () => {
+  const { jobs, errors, status, finished, runUntilRefused } = await start();
+  await runUntilRefused(100, (job) => job.step("fetch", () => TEXT).then(() => job.waitFor("go")));
+  assert.match(await status(), /queue "q" starts no fresh jobs.*cancel/);
+  assert.is((await jobs.queues())[0].isHeldBack, true);
+  for (let n = 99; n >= 0; n--) await jobs.send("q", `${n}`, "go");
+  await finished("q", 100);
+  assert.equal(
+    errors.map(({ message }) => /starts no fresh jobs/.test(message)),
+    [true],
+  );
+  assert.not.match(await status(), "starts no fresh jobs");
+});
+
+test.run();
