@@ -2,6 +2,7 @@
 import type { Loose } from "../jobs/support.ts";
 import { checkEmptying } from "./emptying.ts";
 import { Law, type Options } from "./law.ts";
+import { RELEASED_FAULTS } from "./released-faults.ts";
 import { describe } from "./replica.ts";
 import { generate } from "./runs.ts";
 import { buildFor } from "./small-limits.ts";
@@ -24,6 +25,9 @@ export function check(builds: Loose, seed: number, options: Options = {}): Verdi
     const g = generate(build, seed, law.execute);
     if (!law.isExempt) {
       law.checkRestore();
+      // An unchecked part of the run may have met any of them.
+      for (const { machine, clearRemains } of law.fault ? RELEASED_FAULTS : [])
+        clearRemains?.(g, law.replica.router.find(machine).state);
       checkEmptying(g, law.replica);
       law.checkRestore();
     }

@@ -130,8 +130,12 @@ export class Law {
 
 function isLocal({ kind }: Entry, call: Loose): boolean {
   if (kind !== "query") return false;
-  const inner = call.machine === SYSTEM ? tryDecodeCall(call.input.body) : call;
+  const inner = innerCallOf(call);
   return inner?.machine === "kv" && LOCAL_QUERIES.includes(inner.name);
+}
+
+function innerCallOf(call: Loose): Loose {
+  return call.name === "gateway" ? tryDecodeCall(call.input.body) : call;
 }
 
 function checkNothingThrown({ thrown: [cause] }: Replica): void {
@@ -142,6 +146,8 @@ function checkNothingThrown({ thrown: [cause] }: Replica): void {
 function admissionOf(replica: Replica, { kind, body, session }: Entry) {
   const { machine } = replica;
   const access = machine.access(kind, body);
+  // Each process learns by itself which queues the commands of a user's machine add to.
+  if (innerCallOf(tryDecodeCall(body))?.machine === "outbox") return undefined;
   if (kind === "query") return access;
   return {
     access,

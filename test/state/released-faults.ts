@@ -1,6 +1,7 @@
 // Released versions must execute as they did, so the law cannot hold for their faults. Each is recognised here by its
 // symptom, and only up to the last version that has it. Never list a version that is not released.
 import type { Loose } from "../jobs/support.ts";
+import type { Generator } from "./generator.ts";
 import { JOBS, type Replica } from "./replica.ts";
 
 export interface Fault {
@@ -9,6 +10,8 @@ export interface Fault {
   lastVersion: number;
   /** Asked after each entry. `call` is the name of its command, or its kind. */
   shows(seen: { state: Loose; thrown: string; call: string }): boolean;
+  /** Deletes what the fault leaves even after the migration, so that it is not reported as a leak. */
+  clearRemains?(g: Generator, state: Loose): void;
 }
 
 export const RELEASED_FAULTS: Fault[] = [
@@ -21,6 +24,10 @@ export const RELEASED_FAULTS: Fault[] = [
       [...state.$timers].some(
         ([, row]) => row.state === "woken" && state.workers.get(`${row.session}\0${row.number}`) !== row,
       ),
+    // A stale timer can bring back the row of an ended session, which the machine cannot tell from a live one.
+    clearRemains: (g, { sessions }) => {
+      for (const [session, { workers }] of [...sessions]) if (workers.size === 0) g.entry("close", { session });
+    },
   },
   {
     name: "retention cannot keep a result of the greatest depth",

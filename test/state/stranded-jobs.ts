@@ -34,8 +34,18 @@ function strandingOf(job, queue, state, { Journal, keyOf }): string | undefined 
   const isFirst = (queue.firstOfKey(keyOf(job)) ?? job).id === job.id;
   if (isFirst === (job.state === "blocked")) return isFirst ? "is blocked by no job" : "has overtaken one of its key";
   if (job.data === undefined) return "is unfinished and has no data";
-  const children = new Journal(state, job).openChildren();
+  const { undos, undoing } = job.extras;
+  const journal = new Journal(state, job);
+  const children = journal.openChildren();
   if (children.length !== (job.extras.waits?.children ?? 0)) return "miscounts its open children";
+  if (undos !== undefined) {
+    const notes = [...journal.heads()].filter(({ kind, name }, at) => kind === "undo" && journal.indexOf(name) === at);
+    for (const counted of ["started", "due", "failed"])
+      if (notes.filter((note) => note.state === counted).length !== undos[counted]) return "miscounts its undos";
+    if (notes.filter(({ child }) => child).length !== undos.children || undos.children > children.length)
+      return "miscounts the children that it must undo";
+    if (undoing && job.state === "waiting" && undos.children > 0) return "is undone before its children have ended";
+  }
   if (state.hasDeferredWork) return undefined;
   for (const { queue, id } of children) {
     const child = state.job(queue, id);
