@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { Application, Comment, Converter, ReflectionKind } from "typedoc";
 import { pages, read, root, writePage } from "./paths.mjs";
-import { TOPICS } from "./topics.mjs";
+import { INTERNAL, TOPICS } from "./topics.mjs";
 
 const entries = Object.entries(JSON.parse(read("deno.json")).exports);
 
@@ -35,7 +35,10 @@ function lineOf(name, router) {
   const summary = Comment.combineDisplayParts(
     commentOf(name)?.getTag("@deprecated")?.content ?? commentOf(name)?.summary,
   );
-  const [sentence] = summary.replaceAll(/\s+/g, " ").split(/(?<=\.) (?=[A-Z`])/);
+  const [sentence] = summary
+    .split("\n\n")[0]
+    .replaceAll(/\s+/g, " ")
+    .split(/(?<=\.) (?=[A-Z`])/);
   return `- [\`${name.name}\`](/api/${router.getFullUrl(name)}): ${sentence}`;
 }
 
@@ -82,20 +85,27 @@ export async function writeApi() {
   const list = (names) => names.map((name) => lineOf(name, router)).join("\n");
   const section = (title, names) => (names.length === 0 ? "" : `\n## ${title}\n\n${list(names)}\n`);
 
-  const topics = Object.entries(TOPICS).map(([title, wanted]) => ({
-    title,
-    names: wanted.split(/\s+/).flatMap((text) => {
-      const first = [...rest].find(({ name }) => name === text);
-      if (first === undefined) problems.push(`topics.mjs lists ${text}, which is not a public name`);
-      return take((name) => name === first);
-    }),
-  }));
+  const takeGroups = (groups) =>
+    Object.entries(groups).map(([title, wanted]) => ({
+      title,
+      names: wanted.split(/\s+/).flatMap((text) => {
+        const first = [...rest].find(({ name }) => name === text);
+        if (first === undefined) problems.push(`topics.mjs lists ${text}, which is not a public name`);
+        return take((name) => name === first);
+      }),
+    }));
+  const topics = takeGroups(TOPICS);
+  const internal = takeGroups(INTERNAL).map(({ title, names }) => section(title, names));
+  writePage(
+    "api/internal.md",
+    `# Internal types\n\nThese types are exported because public types are built from them. Applications do not need them.\n${internal.join("")}`,
+  );
   writePage(
     "api/index.md",
     `# API reference
 
 Most programs call \`open\`, and reach everything else through the \`App\` that it returns. These pages are generated from the comments that your
-editor shows. [Low-level](low-level.md) and [deprecated](deprecated.md) names are listed apart.
+editor shows. [Low-level](low-level.md), [internal](internal.md) and [deprecated](deprecated.md) names are listed apart.
 ${topics.map(({ title, names }) => section(title, names)).join("")}`,
   );
   writePage(
@@ -106,7 +116,7 @@ ${topics.map(({ title, names }) => section(title, names)).join("")}`,
     "api/low-level.md",
     `# Low-level names
 
-These names start nodes and clients without \`open\`, replace the storage or the transport, or are parts of other types.
+These names start nodes and clients without \`open\`, replace the storage or the transport, or describe options and results.
 ${project.children
   .map((module) =>
     section(
@@ -123,6 +133,7 @@ ${project.children
     ...topics.map(({ title, names }, at) => ({ text: title, collapsed: at > 0, items: names.map(item) })),
     { text: "Entry points", collapsed: true, items: project.children.map(item) },
     { text: "Low-level names", link: "/api/low-level" },
+    { text: "Internal types", link: "/api/internal" },
     { text: "Deprecated names", link: "/api/deprecated" },
   ];
   writePage("api/sidebar.json", JSON.stringify(sidebar));

@@ -2,6 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, readdirSync } from "node:fs";
 import { extname, join, posix } from "node:path";
+import { homePage } from "./home.mjs";
 import { pages, read, root, writePage } from "./paths.mjs";
 
 const LANGUAGES = { ".ts": "ts", ".json": "json", ".yaml": "yaml", ".yml": "yaml", ".service": "ini" };
@@ -47,8 +48,10 @@ export function writeManual() {
   const paths = [...readdirSync(root), ...filesUnder("docs"), ...filesUnder("examples")];
   for (const page of paths.filter((path) => path.endsWith(".md"))) {
     const listing = /^examples\/[^/]+\/README/.test(page) ? listingOf(posix.dirname(page)) : "";
-    writePage(placeOf(page), withSiteLinks(page, read(page)) + listing);
+    const text = withSiteLinks(page, read(page)) + listing;
+    writePage(placeOf(page), page === "README.md" ? homePage(text) : text);
   }
+  writePage("public/logo.svg", read("docs/images/logo.svg"));
   writePage("LICENSE.md", `# ${read("LICENSE")}`);
   cpSync(join(root, "docs/images"), join(pages, "docs/images"), { recursive: true });
   execFileSync(process.execPath, ["--import", "tsx", "examples/playground/main.ts", "--build"], {

@@ -8,6 +8,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { deadLinks } from "../../docs/site/links.mjs";
 import { html } from "../../docs/site/paths.mjs";
+import { missedSearches } from "../../docs/site/search.mjs";
 import { launchChromium } from "../harness/chromium.ts";
 import { Project } from "../package/project.ts";
 import { root } from "../runtimes.ts";
@@ -40,6 +41,7 @@ test("no page is wider than a phone or a laptop", async () => {
     await page.setViewportSize({ width, height: 900 });
     for (const path of [
       "index",
+      "docs/concepts",
       "docs/guides/job-order",
       "docs/reference/options",
       "api/index",
@@ -73,9 +75,23 @@ test("a search for an error's code leads to its entry", async () => {
   await screenshot("search");
 });
 
+test("the check of searches reports a word that leads elsewhere", async () => {
+  assert.match((await missedSearches(html, { cron: "fencing" })).join(), /"cron" misses fencing.*job-schedules/);
+});
+
+test("a warning is a callout, and a rare case is folded until it is opened", async () => {
+  await page.goto(`${site}docs/guides/job-schedules.html`);
+  await page.locator(".custom-block.warning").waitFor();
+  const folded = page.locator("details p").first();
+  assert.not(await folded.isVisible());
+  await page.locator("summary").first().click();
+  assert.ok(await folded.isVisible());
+  await screenshot("callouts");
+});
+
 test("the playground opens from the navigation, and elects a primary", async () => {
   await page.goto(site);
-  await page.getByRole("link", { name: "Playground", exact: true }).click();
+  await page.getByRole("link", { name: "Playground", exact: true }).first().click();
   await page.getByText("primary", { exact: true }).first().waitFor();
 });
 

@@ -1,5 +1,6 @@
 import { manualSidebar, slugify } from "../manual.mjs";
 import { base, html, pages, read } from "../paths.mjs";
+import { searchOptions } from "../search.mjs";
 
 const { description, version } = JSON.parse(read("package.json"));
 
@@ -17,6 +18,16 @@ function renderCode(markdown) {
   markdown.renderer.rules.code_inline = (...args) => code_inline(...args).replace("<code", "<code v-pre");
 }
 
+/** `details` is the only HTML that a page may have, since GitHub has no other way to fold text. */
+function renderFolds(markdown) {
+  markdown.core.ruler.before("block", "folds", (state) => {
+    state.src = state.src.replaceAll(
+      /^<details>\n<summary>(.*?)<\/summary>$(.*?)^<\/details>$/gms,
+      "::: details $1$2:::",
+    );
+  });
+}
+
 export default {
   title: "viewstamp",
   description,
@@ -27,13 +38,19 @@ export default {
   metaChunk: true,
   // links.mjs checks them, with their anchors.
   ignoreDeadLinks: true,
-  head: [["link", { rel: "icon", href: "data:," }]],
-  markdown: { html: false, attrs: { disable: true }, anchor: { slugify }, config: renderCode },
+  head: [["link", { rel: "icon", href: `${base}logo.svg` }]],
+  markdown: {
+    html: false,
+    attrs: { disable: true },
+    anchor: { slugify },
+    config: (markdown) => markdown.use(renderCode).use(renderFolds),
+  },
   // Mermaid is large, and only pages with a diagram load it.
   shouldPreload: (link) => /\/(framework|theme)\.|\.md\./.test(link),
   transformHtml: (page) => page.replaceAll(/<link rel="prefetch"[^>]*>/g, ""),
   vite: { build: { target: "es2022", chunkSizeWarningLimit: 4096, reportCompressedSize: false } },
   themeConfig: {
+    logo: "/logo.svg",
     nav: [
       { text: "Manual", link: "/docs/", activeMatch: "^/docs/" },
       { text: "API", link: "/api/", activeMatch: "^/api/" },
@@ -43,14 +60,6 @@ export default {
     ],
     sidebar: { "/api/": JSON.parse(read("docs/site/dist/pages/api/sidebar.json")), "/": manualSidebar() },
     outline: [2, 3],
-    search: {
-      provider: "local",
-      options: {
-        miniSearch: {
-          // A guide answers more questions than a type or a page of the internals that has the same word.
-          searchOptions: { boostDocument: (id) => (/\/docs\/(?!internals)/.test(id) ? 1 : 0.2) },
-        },
-      },
-    },
+    search: { provider: "local", options: { miniSearch: { searchOptions } } },
   },
 };

@@ -1,0 +1,49 @@
+// The home page: a headline and six cards, followed by the README's samples, figures and limits.
+const hero = {
+  name: "viewstamp",
+  text: "A replicated state machine inside your service",
+  tagline:
+    "Durable jobs, locks, keys and your own state, on Node, Bun and Deno. Start with a directory, and grow to a cluster.",
+  image: { src: "/logo.svg", alt: "" },
+  actions: [
+    { theme: "brand", text: "Get started", link: "/docs/getting-started" },
+    { theme: "alt", text: "Concepts", link: "/docs/concepts" },
+    { theme: "alt", text: "Playground", link: "/playground/index.html", target: "_self" },
+  ],
+};
+
+const features = [
+  [
+    "Your own state machine",
+    "tutorials/own-machine",
+    "Write plain functions over plain data. Get replication, a typed client and rolling upgrades.",
+  ],
+  [
+    "Jobs and workflows",
+    "guides/job-steps",
+    "Steps that survive a crash, sleep for days and wait for an approval. Retries, rate limits and cron.",
+  ],
+  ["Locks", "guides/locks", "The Web Locks API across processes, with fencing tokens, elections and semaphores."],
+  [
+    "Keys and commits",
+    "guides/commit",
+    "Write keys and add jobs in one transaction, and only while you hold the lock.",
+  ],
+  [
+    "No server to install",
+    "getting-started",
+    "The node runs in your process. Three copies lose no acknowledged write when one dies.",
+  ],
+  [
+    "Tests on their own clock",
+    "guides/testing",
+    "Run a month of schedules and retries in memory, on the code that runs in production.",
+  ],
+].map(([title, page, details]) => ({ title, details, link: `/docs/${page}` }));
+
+/** Leaves out the parts of the README that the headline, the cards and the navigation replace. */
+export function homePage(readme) {
+  const sections = readme.slice(readme.indexOf("```")).split(/^(?=## )/m);
+  const body = sections.filter((section) => !/^## (What it offers|Documentation|License)/.test(section)).join("");
+  return `---\n${JSON.stringify({ layout: "home", hero, features })}\n---\n\n## A first program\n\n${body}`;
+}

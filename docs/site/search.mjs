@@ -1,0 +1,42 @@
+// Asks the built site's own index for the words that readers know from other products.
+import { readdirSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+
+const FIRST_HITS = 3;
+const GUIDES = {
+  workflow: "job-steps",
+  "durable execution": "job-steps",
+  saga: "job-sagas",
+  "dead letter": "job-retries",
+  "graceful shutdown": "job-retries",
+  idempotency: "job-retries",
+  transaction: "commit",
+};
+
+/** For the browser and for the check. VitePress sends a function as its text, so it can use no other name. */
+export const searchOptions = {
+  fuzzy: 0.2,
+  prefix: true,
+  boost: { title: 4, text: 2, titles: 1 },
+  // A guide answers more questions than a type or a page of the internals that has the same word.
+  boostDocument: (id) => (id.includes("/docs/guides/") ? 1.5 : /\/docs\/(?!internals)/.test(id) ? 1 : 0.2),
+};
+
+/** A message for each search that does not have its guide among the first hits. */
+export async function missedSearches(folder, guides = GUIDES) {
+  const MiniSearch = createRequire(import.meta.resolve("vitepress"))("minisearch");
+  const chunks = join(folder, "assets/chunks");
+  const file = readdirSync(chunks).find((name) => name.startsWith("@localSearchIndex"));
+  const { default: json } = await import(pathToFileURL(join(chunks, file)));
+  const index = MiniSearch.loadJSON(json, { fields: Object.keys(searchOptions.boost), searchOptions });
+  return Object.entries(guides).flatMap(([words, guide]) => {
+    const hits = index
+      .search(words)
+      .slice(0, FIRST_HITS)
+      .map(({ id }) => id);
+    const isFound = hits.some((id) => id.includes(`/docs/guides/${guide}.html`));
+    return isFound ? [] : `a search for "${words}" misses ${guide}.md, and finds: ${hits.join(", ")}`;
+  });
+}
