@@ -5,6 +5,7 @@
 import type { ClusterReport, NodeAnswer } from "../../client/admin/cluster-report.ts";
 import type { Standing, TimelineRow } from "../../jobs/client/describing.ts";
 import type { JobInfo, JobRef, JobState, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
+import type { StepRef } from "../../jobs/machine/journal/step-result.ts";
 import type { Gauge } from "../../protocol/machine.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { PastView } from "../../replica/view-history.ts";
@@ -206,6 +207,7 @@ export interface Calls {
   readonly jobs: [input: JobSearch, result: Page<JobRow, string>];
   readonly queue: [input: { readonly queue: string }, result: QueueDetail];
   readonly job: [input: JobRef, result: JobDetail | null];
+  readonly step: [input: StepRef, result: { readonly json?: string | undefined }];
   readonly troubles: [input: object, result: JobTroubles];
   readonly act: [input: JobAction, result: { readonly isChanged: boolean }];
   readonly steal: [input: Steal, result: { readonly isStolen: boolean }];

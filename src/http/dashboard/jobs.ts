@@ -16,6 +16,7 @@ import type {
   ScheduleInput,
   ScheduleSpec,
 } from "../../jobs/machine/calls.ts";
+import type { StepRef } from "../../jobs/machine/journal/step-result.ts";
 import { type JobsMachine, viewstampJobs } from "../../jobs/machine/machine.ts";
 import { checkInput } from "../../machine/input.ts";
 import type { Need } from "../../protocol/access.ts";
@@ -137,6 +138,11 @@ export async function readJob(caller: Caller, { queue, id }: JobRef): Promise<Jo
     progress,
     mayWrite: caller.may(queueRight("write", queue)),
   };
+}
+
+export async function readStep(caller: Caller, step: StepRef): Promise<{ readonly json: string | undefined }> {
+  caller.require(queueRight("read", step.queue));
+  return { json: previewOf(await caller.query(MACHINE, "stepResult", step, 4), Infinity) };
 }
 
 /** Returns whether anything changed. */

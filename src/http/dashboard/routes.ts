@@ -12,7 +12,7 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
 import { type Calls, PAGE_ROWS } from "./api.ts";
 import { Caller } from "./caller.ts";
-import { actOnJobs, listJobs, listQueues, listSchedules, listTroubles, readJob, readQueue } from "./jobs.ts";
+import { actOnJobs, listJobs, listQueues, listSchedules, listTroubles, readJob, readQueue, readStep } from "./jobs.ts";
 import { listKeys, readKey, writeKey } from "./keys.ts";
 import { searchLocks } from "./locks.ts";
 import { listMachines } from "./machines.ts";
@@ -87,6 +87,7 @@ export function dashboardRoutes(node: HttpNode): Hono {
   const filter = { search: v.string(), state: v.optional(state), newestFirst: v.optional(v.boolean()) };
   call("jobs", v.object({ queue, ...filter, after }), listJobs);
   call("job", v.object({ queue, id: v.string() }), readJob);
+  call("step", v.object({ queue, id: v.string(), name }), readStep);
   call("troubles", v.object({}), listTroubles);
   const action = v.variant("action", [
     v.object({ action: v.picklist(["retry", "retrySteps", "cancel", "stopUndoing"]), queue, id: v.string() }),

@@ -48,6 +48,8 @@ export interface TimelineRow
   readonly ms: number;
   readonly until: number | undefined;
   readonly result: string | undefined;
+  /** Whether `result` gives only the size. */
+  readonly isResultLarge: boolean;
 }
 
 const OPEN_STATES = { step: "retrying", sleep: "sleeping", wait: "waiting", child: "waiting" } as const;
@@ -77,6 +79,7 @@ export function timelineOf(job: JobInfo, now: number): TimelineRow[] {
     ms: Math.max(0, (endedAt ?? (isFinished ? job.at : now)) - entry.startedAt),
     until: state === "open" && !isLeft && until < MAX_DATE ? until : undefined,
     result: resultBytes === undefined ? previewOf(result, Infinity) : `(${resultBytes} bytes)`,
+    isResultLarge: resultBytes !== undefined,
   });
   const undos = entries.flatMap(({ name, undo }): TimelineRow[] =>
     undo ? [{ ...rowOf({ name, kind: "step", ...undo }, isFinished), kind: "undo" }] : [],

@@ -59,6 +59,7 @@ import type { Execution } from "./execution.ts";
 import type { JournalInput } from "./journal/calls.ts";
 import { writeJournal } from "./journal/command.ts";
 import { continueDeferredWork } from "./journal/deferred.ts";
+import { findStepResult } from "./journal/step-result.ts";
 import { journalInfoOf, withTimeline } from "./journal/timeline.ts";
 import { migrate } from "./legacy/migration.ts";
 import { cancel, cancelAll, prune, remove, reschedule, retry, retryAll } from "./lifecycle.ts";
@@ -97,6 +98,7 @@ import {
   SCHEMAS,
   scheduleRefSchema,
   sendSchema2,
+  stepRefSchema4,
   stepSchema2,
 } from "./schemas.ts";
 import { configure, setPaused, updateSettings } from "./settings.ts";
@@ -344,13 +346,17 @@ function define(version: JobsVersion): AnyMachine {
         ),
       }),
     },
-    queries: { ...queries, queue: query(nameSchema, findQueue, named) },
+    queries: {
+      ...queries,
+      queue: query(nameSchema, findQueue, named),
+      ...(rules.showsLargeResults && { stepResult: query(stepRefSchema4, findStepResult, byQueue) }),
+    },
     client: {
       errorOf,
       lowestVersion: (name, input) =>
         name in commands || name in queries || name === "journal" || name === "reschedule"
           ? lowestVersionOfInput(name, input)
-          : { version: 2, input },
+          : { version: name === "stepResult" ? 4 : 2, input },
     },
   });
 }

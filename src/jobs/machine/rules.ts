@@ -52,6 +52,8 @@ const FIRST_VERSIONS = {
   informsWorkers: 4,
   /** A closing worker wakes a suspended job once for each length of its journal. */
   wakesAtClose: 4,
+  /** `stepResult` reads a result that the timeline leaves out. */
+  showsLargeResults: 4,
 } as const;
 
 export type Rules = { readonly version: JobsVersion } & Readonly<Record<keyof typeof FIRST_VERSIONS, boolean>>;

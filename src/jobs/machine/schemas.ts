@@ -162,6 +162,8 @@ export const completionSchema2: v.GenericSchema<Completion> = v.strictObject({
 
 export const sendSchema2: v.GenericSchema<JobRef & StepValue> = v.strictObject({ queue, id, ...stepValue });
 
+export const stepRefSchema4: v.GenericSchema<JobRef & { name: string }> = v.strictObject({ queue, id, name: stepName });
+
 export const jobRefSchema: v.GenericSchema<JobRef> = v.strictObject({ queue, id });
 
 export const pruneSchema: v.GenericSchema<PruneInput> = v.strictObject({

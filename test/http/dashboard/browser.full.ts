@@ -321,7 +321,7 @@ inBrowser("leads from a queue without a worker to a child, and on to its parent'
   const fail = (text) => () => sleep(300).then(() => Promise.reject(new Error(text)));
   jobs.work("invoices", () => sleep(600, { number: "2030-117" }));
   jobs.work("orders", async (job) => {
-    await job.step("reserve", () => sleep(200, { shelf: "B4" }));
+    await job.step("reserve", () => sleep(200, { shelf: "B4", notes: "fragile ".repeat(100) }));
     await job.step("coupon", fail("<b>SPRING</b> has expired")).catch(() => {});
     await job.step("charge", () => sleep(900, { receipt: "r_81", cents: 4200 }));
     await job.waitFor("gift note", { timeoutMs: 500 });
@@ -354,6 +354,8 @@ inBrowser("leads from a queue without a worker to a child, and on to its parent'
   await change(page, "Send approved", { "Value as JSON": '{"by":"grace"}' });
   await row(page, '{"by":"grace"}').getByText("done").waitFor();
   assert.is(await page.getByText("Send…").count(), 0);
+  await page.getByRole("button", { name: "reserve" }).click();
+  await page.getByText('"shelf": "B4"').waitFor();
   await page.getByRole("button", { name: "charge" }).click();
   await page.getByText('"cents": 4200').waitFor();
   await page.getByRole("link", { name: "invoice/42" }).click();

@@ -286,8 +286,8 @@ test("jobs are shown with the right to read their queue, and cancelled with the 
   for (const queue of ["hidden", "mine", "shared"]) await jobs.add(queue, new Map([[1n, queue]]), { id: "j" });
   const call = callerOf(cluster, "a", await credentialOf("viewstampJobs:write:mine", "viewstampJobs:read:shared"));
   assert.equal(namesOf(await call("queues", {})), ["mine", "shared"]);
-  for (const name of ["jobs", "job", "queue"])
-    assert.is((await call(name, { queue: "hidden", id: "j", search: "" })).status, 403);
+  for (const name of ["jobs", "job", "queue", "step"])
+    assert.is((await call(name, { queue: "hidden", id: "j", name: "n", search: "" })).status, 403);
   const { data, mayWrite } = await call("job", { queue: "shared", id: "j" });
   assert.equal([data, mayWrite], ['{"$map":[[{"$bigint":"1"},"shared"]]}', false]);
   assert.is((await call("act", { queue: "shared", id: "j", action: "cancel" })).status, 403);
@@ -310,6 +310,21 @@ test("a message reaches its job once, and invalid JSON sends nothing", async () 
   assert.is((await send("{by")).code, "InvalidInput");
   assert.equal([(await send('{"by":"ada"}')).isChanged, (await send("2")).isChanged], [true, false]);
   assert.equal(await jobs.result("q", "j"), { by: "ada" });
+});
+
+test("a step's large result is read on request, until its job is done", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  const large = "x".repeat(130_000);
+  const resultOf = async (name, id = "j") => (await call("step", { queue: "q", id, name })).json;
+  jobs.work("q", async (job) => {
+    await job.step("fetch", () => large, { undo() {} });
+    return (await resultOf("fetch")) === JSON.stringify(large);
+  });
+  await jobs.add("q", 1, { id: "j" });
+  assert.is(await jobs.result("q", "j"), true);
+  for (const gone of [resultOf("fetch"), resultOf("other"), resultOf("fetch", "other")])
+    assert.is(await gone, undefined);
 });
 
 test("a bad list of jobs or a bad schedule changes nothing, and a new schedule replaces none", async () => {

@@ -258,6 +258,7 @@ export function jobCalls(g: Generator) {
     schedule: [2, schedule],
     runSchedule: [2, () => run(pick("runSchedule", "unschedule"), scheduleRef())],
     get: [3, () => ask("get", anyJob())],
+    stepResult: [1, () => ask("stepResult", { ...jobIn("delayed", "running"), name: name() })],
     list: [1, list],
     queue: [1, () => ask(pick("counts", "queue"), queue())],
     queues: [1, () => ask(pick("queues", "schedules"), maybe({}, { after: "m" }))],

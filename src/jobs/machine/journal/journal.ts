@@ -61,6 +61,10 @@ export class Journal {
     return recordOf(decodeFirstItems(this.#read(index), HEAD_ITEMS));
   }
 
+  value(index: number): unknown {
+    return recordOf(decodeValue(this.#read(index))).value;
+  }
+
   /** A record whose value, if that is too large to be shown, is replaced by its size. */
   preview(index: number): JournalRecord {
     const bytes = this.#read(index);

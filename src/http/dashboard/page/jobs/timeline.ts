@@ -2,11 +2,14 @@
  * A job's steps, waits and children on one axis of time.
  * @module
  */
-import { useState } from "preact/hooks";
+import { h } from "preact";
+import { useEffect, useState } from "preact/hooks";
 import type { TimelineRow } from "../../../../jobs/client/describing.ts";
+import type { StepRef } from "../../../../jobs/machine/journal/step-result.ts";
 import type { JobDetail } from "../../api.ts";
+import { call } from "../api-client.ts";
 import { clock, count, duration, formattedJson } from "../format.ts";
-import { badge, el, elWith, NONE, panel, type Tone, userBlock, userText, type View } from "../html.ts";
+import { badge, el, elWith, NONE, notice, panel, type Tone, userBlock, userText, type View } from "../html.ts";
 import { type Column, expander, table } from "../table.ts";
 import { type Changes, jobPath } from "./common.ts";
 import { sendMessage } from "./forms.ts";
@@ -53,7 +56,7 @@ export function Timeline({ job, changes }: { readonly job: JobDetail; readonly c
   return panel(
     "Timeline",
     timelineOmitted ? `${timeline.length} of ${count(timeline.length + timelineOmitted)} entries` : duration(spanMs),
-    table(columns, timeline, keyOf, (row) => keyOf(row) === opened && detailOf(row)),
+    table(columns, timeline, keyOf, (row) => keyOf(row) === opened && detailOf(job, row)),
   );
 }
 
@@ -77,9 +80,28 @@ function summaryOf({ child, retries, until, result, error }: TimelineRow): View 
   return parts.length === 0 ? NONE : parts.map((part) => el("span", part));
 }
 
-function detailOf({ name, startedAt, result, error }: TimelineRow): View {
+function detailOf({ queue, id }: JobDetail, { name, startedAt, result, isResultLarge, error }: TimelineRow): View {
   return [
     el("p", el("b.mono", userText(name)), ` began at ${clock(startedAt)}.`),
-    [result, error].map((text) => text !== undefined && userBlock(formattedJson(text) ?? text)),
+    isResultLarge && h(LargeResult, { queue, id, name }),
+    [isResultLarge ? undefined : result, error].map(
+      (text) => text !== undefined && userBlock(formattedJson(text) ?? text),
+    ),
   ];
+}
+
+/** It is fetched once, since a recorded result does not change. */
+function LargeResult({ queue, id, name }: StepRef): View {
+  const [view, setView] = useState<View>(el("p", "Loading…"));
+  const shown = (json: string | undefined): View =>
+    json === undefined
+      ? el("p", "A done job keeps only the size of a large result.")
+      : userBlock(formattedJson(json) ?? json);
+  useEffect(() => {
+    call("step", { queue, id, name }).then(
+      ({ json }) => setView(shown(json)),
+      (error: Error) => setView(notice("bad", error.message)),
+    );
+  }, [queue, id, name]);
+  return view;
 }
