@@ -1,8 +1,8 @@
 /** The public names that the API reference leads with, in this order. Names in neither list count as low-level. */
 export const TOPICS = {
   "Opening an application": "open App OpenOptions AppNode CloseOptions CallOptions Commit Committed",
-  Jobs: `JobClient AddOptions Debounce WorkOptions JobRun StepOptions JobWorker PermanentError RetryAfter ScheduleSpec
-    QueueLimits JobInfo TimelineEntry JobState ListOptions`,
+  Jobs: `JobClient AddOptions Debounce WorkOptions DurableJob JobRun StepOptions UndoOptions JobWorker PermanentError
+    RetryAfter ScheduleSpec QueueLimits JobInfo TimelineEntry JobState ListOptions`,
   Locks: `ClusterLocks LockOptions Lock AcquiredLock Semaphore Election Leadership SingleFlightOptions RunOnceOptions
     fence fenceSql`,
   Keys: "KvCommands KvQueries KvMethods KvPut KvTransaction KvWatchOptions KvMirror",
