@@ -213,6 +213,10 @@ export function jobCalls(g: Generator) {
     run("schedule", { ...input, replaces: seldom("q") ?? ask("getSchedule", input.name)?.schedule?.queue });
     if (chance(0.2)) run("schedule", { ...input, replaces: input.queue });
   };
+  const get = () => {
+    const ref = anyJob();
+    for (const { name } of ask("get", ref)?.timeline ?? []) ask("stepResult", { ...ref, name });
+  };
   const list = () => {
     const input = {
       queue: queue(),
@@ -257,8 +261,7 @@ export function jobCalls(g: Generator) {
     pause: [1, () => run(pick("pause", "resume", "resume", "resume", "resume"), queue())],
     schedule: [2, schedule],
     runSchedule: [2, () => run(pick("runSchedule", "unschedule"), scheduleRef())],
-    get: [3, () => ask("get", anyJob())],
-    stepResult: [1, () => ask("stepResult", { ...jobIn("delayed", "running"), name: name() })],
+    get: [3, get],
     list: [1, list],
     queue: [1, () => ask(pick("counts", "queue"), queue())],
     queues: [1, () => ask(pick("queues", "schedules"), maybe({}, { after: "m" }))],
