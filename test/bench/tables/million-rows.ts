@@ -91,6 +91,8 @@ try {
       cents[to]++;
     }
   });
+  // Otherwise closing the client after a failed phase would hide that phase's error.
+  for (const payer of payers) payer.catch((error) => console.log(`a payment failed: ${error.message}`));
   /** Long notes fill the log. */
   const twoSnapshots = async (ids: string[]) => {
     note = "x".repeat(10_000);
