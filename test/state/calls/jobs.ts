@@ -14,14 +14,18 @@ export function jobCalls(g: Generator) {
   const { run, ask } = g.callsOf(JOBS);
   const queues = QUEUES.slice(0, pick(1, 1, 2, 3));
   const queue = () => pick(...queues);
-  const name = () => pick(..."stuvwx");
+  /** Long stories need a few jobs to get all the calls: a step that fails in two attempts, or a second cancel. */
+  const isFocused = chance(0.35);
+  const name = () => pick(...(isFocused ? "stu" : "stuvwx"));
   const optionChance = pick(0.2, 0.8);
   /** Workers are idle, and so can be woken, only while they keep up. */
-  const [load, slots] = pick([0.15, 30], [0.4, 9], [1, 4]);
-  const hasOldWorkers = chance(0.4);
+  const [load, slots] = isFocused ? [0.05, 30] : pick([0.15, 30], [0.4, 9], [1, 4]);
+  const hasOldWorkers = !isFocused && chance(0.4);
   /** The attempts that workers have taken and not yet reported, and the last ones that they have reported. */
   let held: Loose[] = [];
   let reported: Loose[] = [];
+  /** The last jobs that have added children. */
+  let parents: Loose[] = [];
 
   const ref = ({ queue, id }) => ({ queue, id });
   const anyJob = () => ref(pick({ queue: queue(), id: pick(...IDS) }, ...(chance(0.7) ? [...held, ...reported] : [])));
@@ -56,6 +60,7 @@ export function jobCalls(g: Generator) {
     };
   const child = () => ({
     data: value(),
+    ...(isFocused && { attempts: 4, backoffMs: 0 }),
     ...runOptions(),
     ...maybe({ id: pick(...IDS) }),
     ...seldom({ delayMs: 70 }, { at: g.date + 9 }, { at: 5 }),
@@ -86,9 +91,10 @@ export function jobCalls(g: Generator) {
   const outcomeOf = (one) => {
     const { id, token, seen, isWaiting } = one;
     if (isWaiting && chance(0.6)) return { id, token, ok: false, next: suspend(one) };
-    if (chance(0.45)) return { id, token, ok: true, result: value(), buffers: seldom("0"), error: seldom("lost") };
+    if (chance(isFocused ? 0.2 : 0.45))
+      return { id, token, ok: true, result: value(), buffers: seldom("0"), error: seldom("lost") };
     const error = pick(undefined, "boom", "e".repeat(200));
-    const forgets = maybe(Array.from({ length: Math.min(seen + 1, 40) }, (_, index) => index));
+    const forgets = (isFocused ? pick : maybe)(Array.from({ length: Math.min(seen + 1, 40) }, (_, index) => index));
     return { id, token, ok: false, error, detail: maybe("stack"), next: nextRun(one), forgets };
   };
   /** A worker of level 1 names no host, and one of level 2 no level. */
@@ -100,11 +106,11 @@ export function jobCalls(g: Generator) {
       ...(level > 3 && maybe({ salt: "0123456789abcdef" })),
     };
   };
-  const work = (worker = queues.indexOf(queue()) + (seldom(QUEUES.length) ?? 0)) => {
+  const work = (worker = queues.indexOf(queue()) + (seldom(QUEUES.length) ?? 0), ends = (_) => chance(0.6)) => {
     const { session } = g;
     const from = chance(0.02) ? queue() : QUEUES[worker % QUEUES.length];
     const own = held.filter((one) => one.session === session && one.worker === worker);
-    const ended = own.filter(() => chance(0.6)).slice(0, pick(5, 99));
+    const ended = own.filter(ends).slice(0, pick(5, 99));
     const late = reported.filter(() => chance(0.03));
     const resumed = ({ id, token }) => ({ id, token, ok: false, next: maybe({ type: "resume", ms: pick(0, 40) }) });
     const input = {
@@ -159,6 +165,7 @@ export function jobCalls(g: Generator) {
     };
     one.seen = run("journal", input)?.length ?? one.seen + records.length;
     one.isWaiting ||= records.some(({ kind }) => kind !== "step");
+    if (records[0]?.kind === "child") parents = [...parents, ref(one)].slice(-2);
   };
   const hasSagas = () => g.versions[JOBS] >= 4;
   const undo = () => ({ attempts: pick(1, 1, 2), backoffMs: pick(0, 40) });
@@ -179,17 +186,35 @@ export function jobCalls(g: Generator) {
     );
   };
   const addChildren = () => {
-    const to = queue();
-    const nameOf = (index) => (index === 0 ? name() : `${g.seqno}.${index}`);
+    const [to, first] = [queue(), name()];
+    const nameOf = (index) => (index === 0 ? first : `${g.seqno}.${index}`);
     append(
-      some(maybe(6, 6, 16) ?? 2, (index) => ({
+      some(isFocused ? 2 : (maybe(6, 6, 16) ?? 2), (index) => ({
         kind: "child",
         name: nameOf(index),
-        job: { queue: to, ...child() },
+        job: { queue: to, ...child(), ...(isFocused && index === 0 && { id: `child ${first}` }) },
         ...(hasSagas() && maybe({ undo: undo() })),
       })),
     );
   };
+
+  /** Ends the attempt of this job, if it has one, and leaves the other attempts of its worker running. */
+  const stop = ({ queue, id }) => {
+    const one = held.findLast(
+      (other) => other.queue === queue && other.id === id && g.sessions.includes(other.session),
+    );
+    if (one === undefined) return;
+    g.session = one.session;
+    work(one.worker, (other) => other === one);
+  };
+  const restartParent = () => {
+    const parent = parents.length > 0 ? pick(...parents) : anyJob();
+    run("cancel", { ...parent, ...(hasSagas() && seldom({ undo: false })) });
+    if (chance(0.5)) g.entry("tick");
+    stop(parent);
+    run("retry", { ...parent, ...(hasSagas() && maybe({ failedSteps: true })) });
+  };
+  const tryStep = () => append([{ kind: "step", name: "flaky", error: pick("boom", "boom", undefined) }]);
 
   const retained = () => maybe({ count: pick(0, 2) }, { ms: pick(0, 100) }, { count: 20_000, ms: 300 });
   const limits = () => ({
@@ -241,11 +266,13 @@ export function jobCalls(g: Generator) {
     step: [2, () => run("step", { ...attemptRef(attempt()), ...stepValue() })],
     journal: [7, () => append(seldom([]) ?? some(2, record))],
     children: [6, addChildren],
-    undo: [7, () => append(undoRecords())],
+    undo: [isFocused ? 14 : 7, () => append(undoRecords())],
     reschedule: [
       1,
       () => run("reschedule", { ...jobIn(...UNFINISHED), ...pick({ at: g.date + 9 }, { delayMs: pick(0, 70) }) }),
     ],
+    restartParent: [isFocused ? 6 : 1, restartParent],
+    tryStep: [isFocused ? 6 : 1, tryStep],
     send: [4, () => run("send", { ...jobIn("delayed", "running"), ...stepValue() })],
     cancel: [2, () => run("cancel", { ...jobIn(...UNFINISHED), ...(hasSagas() && { undo: maybe(true, false) }) })],
     retry: [

@@ -10,7 +10,7 @@ export function lockCalls(g: Generator) {
   const { run, ask } = g.callsOf("locks");
   const names = chance(0.04) ? ["a", `${LONG}a`, `${LONG}b`] : pick(["a"], ["a", "b"], ["a", "b", "c"], [..."abcde"]);
   const name = () => pick(...names);
-  const caching = pick(0, 0.5, 0.9);
+  const caching = pick(0, 0.5, 0.9, 1);
   /** What the sessions have asked for, with the token once it is granted. */
   const requests: Loose[] = [];
   const callers: Loose[] = [];
