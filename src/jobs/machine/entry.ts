@@ -9,7 +9,7 @@ import { continueDeferredWork } from "./journal/deferred.ts";
 import { ENTRY_BUDGET } from "./limits.ts";
 import type { Rules } from "./rules.ts";
 import type { Tables } from "./state/tables.ts";
-import { runWakeUps } from "./workers/waking.ts";
+import { runWakeUps, wakeForJobs } from "./workers/waking.ts";
 
 export function execute<Result>(
   tables: Tables,
@@ -28,12 +28,22 @@ export function execute<Result>(
   };
   // Earlier entries' work is left to the ticks, or every command would pay for it.
   const wasBehind = tables.hasDeferredWork;
+  if (rules.admitsChildren && tables.shortage !== undefined) tables.parentQueues = new Set();
   try {
     const result = change(execution);
     if (!wasBehind) continueDeferredWork(execution);
     return result;
   } finally {
+    wakeParentQueues(execution);
     // A refusal for lack of room has failed its job.
     runWakeUps(execution);
   }
+}
+
+/** A child that has ended or shrunk may have held its parent's queue back. Replicas differ in the order of some writes. */
+function wakeParentQueues(execution: Execution): void {
+  const { tables } = execution;
+  if (tables.parentQueues === undefined) return;
+  for (const name of [...tables.parentQueues].sort()) wakeForJobs(execution, name);
+  tables.parentQueues = undefined;
 }

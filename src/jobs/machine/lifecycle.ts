@@ -190,10 +190,6 @@ function afterRelease(execution: Execution, job: Job): void {
   // A job that was added without a delay is due, even if the date has stepped back since.
   if (next?.state === "blocked") tables.writeJob({ ...next, state: stateAt(next.at, Math.max(date, next.addedAt)) });
   trimFinished(execution, job);
-  // The child may have been what held its parent's queue back.
-  const { parent } = job.extras;
-  if (parent !== undefined && tables.shortage !== undefined && execution.rules.admitsChildren)
-    wakeForJobs(execution, parent.queue);
 }
 
 export function isKeyTaken(tables: Tables, queue: string, key: string | undefined): boolean {

@@ -121,6 +121,8 @@ export class Tables {
   rules: Rules;
   /** Whether `writeWorker` has left an index that no snapshot would restore. Only the migration may consult this. */
   hasCorruptIndexes = false;
+  /** Only during an entry in a shortage: the queues whose jobs' children it has written. */
+  parentQueues: Set<string> | undefined;
 
   constructor(rules: Rules) {
     this.rules = rules;
@@ -241,7 +243,8 @@ export class Tables {
     assert(handle !== undefined, "the job that is replaced is in the tables");
     const old = this.store.read(handle);
     this.#countJob(queue, old, handle, -1);
-    const { journal } = old.extras;
+    const { journal, parent } = old.extras;
+    if (parent !== undefined) this.parentQueues?.add(parent.queue);
     if (journal !== undefined && journal.id !== job?.extras.journal?.id) this.#discard(journal);
     if (job === undefined) {
       queue.ids.delete(old.id, handle);
