@@ -37,7 +37,7 @@ export function primaryActions(g: Generator): Actions {
   };
   const setShortage = () => {
     const shortage = {
-      freeBytes: pick(0, 300, 5000, 1e6),
+      freeBytes: pick(0, 300, 1200, 2500, 5000, 1e6),
       reserveBytes: pick(200, 4000, 1e5),
       maxBegunBytes: pick(500, 5000, 1e6),
     };
