@@ -18,7 +18,7 @@ export const FLIGHT_MUTANTS: readonly Mutant[] = [
   {
     name: "singleFlight: a result is dropped when its callers have left",
     rules: [ONE_RESULT],
-    patches: [{ file: FLIGHTS, find: "until: ctx.now + ttlMs", replace: "until: ctx.now" }],
+    patches: [{ file: FLIGHTS, find: "until: now + ttlMs", replace: "until: ctx.now" }],
   },
   {
     name: "singleFlight: the runner resolves without storing its result",
