@@ -209,6 +209,12 @@ export class Combination implements ReplicatedMachine {
     return this.#front.tick(context);
   }
 
+  backingOff(now: number, calendarOffset?: number): readonly string[] {
+    if (!this.#router.hasFeature("tickBackoff")) return [];
+    const failing = this.#router.running.filter((runner) => runner.hasTickFailed);
+    return failing.filter((runner) => (runner.nextDeadline(calendarOffset) ?? now) > now).map(({ name }) => name);
+  }
+
   nextDeadline(calendarOffset?: number): number | undefined {
     let next: number | undefined;
     for (const runner of this.#router.running) {

@@ -89,7 +89,9 @@ export class Router implements Executor, Participants {
   }
 
   tick(context: EntryContext): readonly Notice[] {
-    return this.#running.flatMap((runner) => runner.tick(context));
+    return this.#running.flatMap((runner) =>
+      context.except?.includes(runner.name) === true ? [] : runner.tick(context),
+    );
   }
 
   outstanding(session: SessionId): readonly Uint8Array[] {

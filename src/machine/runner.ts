@@ -228,6 +228,10 @@ export class MachineRunner {
     return fields === undefined ? own : [...own, { ...fields, name: `${this.name}.${fields.name}` }];
   }
 
+  get hasTickFailed(): boolean {
+    return this.#failures.tickDelayMs !== undefined;
+  }
+
   get countsDowntime(): boolean {
     return this.#parts.countDowntime !== undefined;
   }
@@ -356,7 +360,10 @@ export class MachineRunner {
   /** A tick entry reaches every machine, so this does nothing unless the deadline of this machine has passed. */
   tick(context: EntryContext): readonly Notice[] {
     if (context.keepBytes !== undefined || context.shortage !== undefined) return this.#makeRoom(context);
-    if (context.downtimeMs !== undefined) this.#parts.countDowntime?.(this.#state, context.downtimeMs);
+    if (context.downtimeMs !== undefined) {
+      this.#parts.countDowntime?.(this.#state, context.downtimeMs);
+      return [];
+    }
     const due = this.#ownDeadline(context.calendarOffset);
     if (due === undefined || due > context.now) return [];
     const step = this.#step.begin(context, this.#dateAt(context), "");
@@ -365,13 +372,15 @@ export class MachineRunner {
   }
 
   /** When the primary should append a tick. While `tick` throws that is later than the deadline, or the log would fill. */
-  nextDeadline(calendarOffset: number | undefined): number | undefined {
+  nextDeadline(calendarOffset: number | undefined, minDelayMs: number = 0): number | undefined {
     const due = this.#ownDeadline(calendarOffset);
     const delayMs = this.#failures.tickDelayMs;
     // A command, or the failed tick itself, has cleared the deadline. No further tick will run, so the reported problem
     // is cleared here.
     if (due === undefined) this.#failures.succeeded("tick");
-    return due !== undefined && delayMs !== undefined && due <= this.#tickedAt ? this.#tickedAt + delayMs : due;
+    return due !== undefined && delayMs !== undefined && due <= this.#tickedAt
+      ? this.#tickedAt + Math.max(delayMs, minDelayMs)
+      : due;
   }
 
   /** The earlier of the machine's two deadlines, in replicated time. */

@@ -3,13 +3,17 @@
  * @module
  */
 import type { Call } from "../protocol/calls.ts";
-import type { Applied, EntryContext, MachineWork, Notice, Stopwatch } from "../protocol/machine.ts";
+import type { Applied, EntryContext, Gauge, MachineWork, Notice, Stopwatch } from "../protocol/machine.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { QueryRequest } from "./interceptor.ts";
 import { MachineRunner } from "./runner.ts";
 
+/** A tick that throws is repeated no sooner than after this many times its duration. */
+const TICK_SPACING = 20;
+
 export class TimedRunner extends MachineRunner {
-  stopwatch: Stopwatch = { time: (_machine, _work, run) => run() };
+  stopwatch: Stopwatch = { spentMs: 0, time: (_machine, _work, run) => run() };
+  #lastTickMs = 0;
 
   override execute(call: Call, session: SessionId, context: EntryContext): Applied {
     return this.stopwatch.time(this.name, "command", () => super.execute(call, session, context), call.name);
@@ -20,7 +24,28 @@ export class TimedRunner extends MachineRunner {
   }
 
   override tick(context: EntryContext): readonly Notice[] {
-    return this.stopwatch.time(this.name, "tick", () => super.tick(context));
+    const before = this.stopwatch.spentMs;
+    const notices = this.stopwatch.time(this.name, "tick", () => super.tick(context));
+    const isForHandlers = [context.downtimeMs, context.keepBytes, context.shortage].every((one) => one === undefined);
+    if (isForHandlers) this.#lastTickMs = this.stopwatch.spentMs - before;
+    return notices;
+  }
+
+  override nextDeadline(calendarOffset: number | undefined): number | undefined {
+    const minDelayMs = Math.floor(TICK_SPACING * this.#lastTickMs);
+    return this.stopwatch.time(this.name, "hook", () => super.nextDeadline(calendarOffset, minDelayMs), "deadline");
+  }
+
+  override gauges(now: number, calendarOffset: number | undefined): readonly Gauge[] {
+    return this.stopwatch.time(this.name, "hook", () => super.gauges(now, calendarOffset), "gauges");
+  }
+
+  override outstanding(session: SessionId): readonly Uint8Array[] {
+    return this.stopwatch.time(this.name, "hook", () => super.outstanding(session), "notices");
+  }
+
+  override changedNames(after: number): readonly string[] | undefined {
+    return this.stopwatch.time(this.name, "hook", () => super.changedNames(after), "changedNames");
   }
 
   override endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {

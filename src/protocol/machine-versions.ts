@@ -34,6 +34,7 @@ export const FEATURE_LEVELS = {
   datesInAddJob: 4,
   downtime: 5,
   slowQueries: 5,
+  tickBackoff: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURE_LEVELS;

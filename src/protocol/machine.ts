@@ -21,17 +21,21 @@ export interface EntryContext {
   readonly keepBytes?: number | undefined;
   /** Set in a tick that says how short room is; `null` if it no longer is. */
   readonly shortage?: Shortage | null | undefined;
-  /** Set in a tick that logs the uptime: how much more time has passed than `now` has counted, since the last such tick. */
+  /** Set in a tick that only corrects the clocks, and runs no handler: the further time that `now` has failed to count. */
   readonly downtimeMs?: number | undefined;
+  /** The machines that a tick leaves out. */
+  readonly except?: readonly string[] | undefined;
 }
 
 /** The driver's timer for the machines' code. Its times show in no state, and in no reply to a command. */
 export interface Stopwatch {
-  /** `name` is that of a command or query. */
+  /** Grows by the time of each run. */
+  readonly spentMs: number;
+  /** `name` is that of a command, query or hook. */
   time<Result>(machine: string, work: MachineWork, run: () => Result, name?: string): Result;
 }
 
-export type MachineWork = "command" | "query" | "tick" | "sessionEnded" | "snapshot" | "restore" | "migrate";
+export type MachineWork = "command" | "query" | "tick" | "sessionEnded" | "snapshot" | "restore" | "migrate" | "hook";
 
 /** A message from the machine to a session. */
 export interface Notice {
@@ -170,6 +174,8 @@ export interface ReplicatedMachine {
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[];
   /** Replicated time has reached the machine's next deadline. */
   tick(context: EntryContext): readonly Notice[];
+  /** The machines whose `tick` has thrown and is not due again at `now`. Empty while ticks cannot leave any out. */
+  backingOff?(now: number, calendarOffset?: number): readonly string[];
   /** The replicated time at which the machine wants a tick, or `undefined`. */
   nextDeadline(calendarOffset?: number): number | undefined;
   /**

@@ -126,6 +126,8 @@ export interface SlowQuery {
   readonly type: "slowQuery";
   /** The fingerprint of the query with its input. */
   readonly query: string;
+  /** `MACHINE.NAME` */
+  readonly handler: string;
   readonly strikes: number;
   /** The time of its last run. */
   readonly ms: number;

@@ -14,6 +14,7 @@ const REMEDIES: Readonly<Record<MachineWork, string>> = {
   query: "read in pages, or keep the result up to date in commands",
   tick: "do a part of the work in each tick",
   sessionEnded: "leave the work to ticks",
+  hook: "keep its result up to date in commands",
   snapshot: IN_SLICES,
   restore: IN_SLICES,
   migrate: "keep large state in tables, and convert their rows in later commands",

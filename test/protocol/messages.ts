@@ -149,7 +149,7 @@ export const peerMessages: OneOfEach<PeerMessage> = {
   }),
   leaving: vidOnly,
   slow: record({ vid: count, ackMs: count, majorityMs: count }),
-  slowQuery: record({ query: fc.string({ maxLength: 64 }), strikes: count, ms: count }),
+  slowQuery: record({ query: fc.string({ maxLength: 64 }), handler: fc.string(), strikes: count, ms: count }),
   ready: record({ vid: count, versions }),
   readied: record({ vid: count, versions }),
   results: record({

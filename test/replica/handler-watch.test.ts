@@ -17,6 +17,11 @@ function runEverything(slowPart: string, ms: number) {
     init: () => ({}),
     commands: {},
     sessionEnded: () => void run("sessionEnded"),
+    gauges: () => run('hook "gauges"') && [],
+    notices: () => run('hook "notices"') && [],
+    changedNames: () => run('hook "changedNames"') && [],
+    deadline: () => void run('hook "deadline"'),
+    tick: () => {},
     *snapshot() {
       yield run("snapshot, first slice");
       yield run("snapshot, later slice");
@@ -33,6 +38,10 @@ function runEverything(slowPart: string, ms: number) {
   machine.begin([{ name: "shop", version: 1 }]);
   machine.upgrade([{ name: "shop", version: 2 }]);
   machine.endSession("1.1", false, { now: 0, viewstamp: { vid: 1, seqno: 2 } });
+  machine.gauges();
+  machine.outstanding("1.1");
+  machine.changedNames("shop", 0);
+  machine.nextDeadline();
   const restoration = machine.restore();
   for (const chunk of { [Symbol.iterator]: () => machine.snapshot() }) restoration.chunk(chunk);
   restoration.finish();
@@ -42,6 +51,7 @@ function runEverything(slowPart: string, ms: number) {
 for (const part of [
   "sessionEnded",
   "migrate",
+  ...["gauges", "notices", "changedNames", "deadline"].map((name) => `hook "${name}"`),
   "snapshot, first slice",
   "snapshot, later slice",
   "restore, a slice",

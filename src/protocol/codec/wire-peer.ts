@@ -204,7 +204,12 @@ export const peerCodecs: CodecTable<PeerMessage> = {
   slowQuery: checked(
     53,
     "slowQuery",
-    v.strictObject({ query: v.pipe(v.string(), v.maxLength(64)), strikes: count, ms: count }),
+    v.strictObject({
+      query: v.pipe(v.string(), v.maxLength(64)),
+      handler: v.pipe(v.string(), v.maxLength(256)),
+      strikes: count,
+      ms: count,
+    }),
   ),
   locate: checked(44, "locate", vidOnly),
   level: checked(45, "level", vidAndThrough),

@@ -46,8 +46,11 @@ export class TimeEntries {
     return this.#deadline.time === undefined ? Number.POSITIVE_INFINITY : now + this.#deadline.time - time.at(now);
   }
 
+  /** A back-off is not replicated, so the entry names the machines that must wait. */
   appendTick(now: number): void {
-    this.#lastTickSeqno = this.#append(EMPTY, now);
+    const { state, time } = this.#node;
+    const except = state.machine.backingOff?.(time.at(now), state.calendarOffset) ?? [];
+    this.#lastTickSeqno = this.#append(except.length === 0 ? EMPTY : encodeValue({ except }), now);
   }
 
   get isCorrectionPending(): boolean {

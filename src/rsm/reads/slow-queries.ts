@@ -5,9 +5,9 @@
  * @module
  */
 import { timeout } from "../../config/timeouts.ts";
-import { encodeReply } from "../../protocol/calls.ts";
+import { decodeCall, encodeReply } from "../../protocol/calls.ts";
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
-import { hasFeature } from "../../protocol/machine-versions.ts";
+import { hasFeature, SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import type { SlowQuery } from "../../protocol/messages.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { Context } from "../context.ts";
@@ -20,10 +20,14 @@ interface Dependencies extends Context {
 interface Suspect {
   /** The last report of each node. */
   readonly reports: Map<NodeId, SlowQuery>;
+  readonly handler: string;
   readonly at: number;
 }
 
+const NONE: readonly Suspect[] = [];
 const MAX_STRIKES = 2;
+/** A handler that gets strikes with this many inputs, and runs fast with none in between, is refused with every input. */
+const MAX_SLOW_INPUTS = 3;
 const MAX_SUSPECTS = 1024;
 const FORGET_MS = 600_000;
 
@@ -31,7 +35,9 @@ export class SlowQueries {
   readonly #node: Dependencies;
   /** By the fingerprint of the query and its input, in the order of their last strikes. */
   readonly #suspects: Map<string, Suspect> = new Map();
-  #lastLongRun: { readonly query: string; readonly ms: number; readonly at: number } | undefined;
+  /** By handler: its suspects since it last ran fast. */
+  readonly #streaks: Map<string, Set<string>> = new Map();
+  #lastLongRun: (Pick<SlowQuery, "query" | "handler" | "ms"> & { readonly at: number }) | undefined;
   /** The time of the last tick. */
   #now = 0;
 
@@ -43,16 +49,18 @@ export class SlowQueries {
   readonly run: ReplicatedState["query"] = (body, time, scope, onThrown, onTimeRead) => {
     const { state, options, scheduler } = this.#node;
     const suspect = this.#suspects.size === 0 ? undefined : this.#suspects.get(fingerprintOf(body));
-    const refusal = suspect && refusalOf([...suspect.reports.values()]);
+    const streak = this.#streaks.size === 0 ? NONE : this.#streakOf(handlerOf(body));
+    const refusal = refusalOf(suspect, streak);
     if (refusal !== undefined) return refusal;
     const before = scheduler.handlerTime.spentMs;
     const answer = state.query(body, time, scope, onThrown, onTimeRead);
     const ms = Math.round(scheduler.handlerTime.spentMs - before);
+    const isSuspected = suspect !== undefined || streak.length > 0;
     // The peers may have heard nothing for one heartbeat when the query began.
     if (ms >= options.suspectMs - options.heartbeatMs) {
-      this.#lastLongRun = { query: fingerprintOf(body), ms, at: this.#now };
-      if (suspect !== undefined) this.#strike();
-    } else if (suspect !== undefined) this.#acquit(fingerprintOf(body), suspect, ms);
+      this.#lastLongRun = { query: fingerprintOf(body), handler: handlerOf(body), ms, at: this.#now };
+      if (isSuspected) this.#strike();
+    } else if (isSuspected) this.#acquit(body, streak.concat(suspect ?? []), ms);
     return answer;
   };
 
@@ -86,22 +94,36 @@ export class SlowQueries {
     if (run === undefined || !this.#isRecent(run)) return;
     const { id } = this.#node.config.self;
     const earlier = this.#suspects.get(run.query)?.reports.get(id)?.strikes ?? 0;
-    const report: SlowQuery = { type: "slowQuery", query: run.query, strikes: earlier + 1, ms: run.ms };
+    const report: SlowQuery = {
+      type: "slowQuery",
+      query: run.query,
+      handler: run.handler,
+      strikes: earlier + 1,
+      ms: run.ms,
+    };
     this.#record(id, report);
     this.#send(report);
   }
 
+  #streakOf(handler: string): readonly Suspect[] {
+    return [...(this.#streaks.get(handler) ?? [])].flatMap((query) => this.#suspects.get(query) ?? []);
+  }
+
   #record(from: NodeId, report: SlowQuery): void {
-    const reports = this.#suspects.get(report.query)?.reports ?? new Map();
-    this.#suspects.delete(report.query);
-    if (report.strikes > 0) this.#suspects.set(report.query, { reports: reports.set(from, report), at: this.#now });
+    const { query, handler, strikes } = report;
+    const reports = this.#suspects.get(query)?.reports ?? new Map();
+    this.#suspects.delete(query);
+    if (strikes === 0) return void this.#streaks.delete(handler);
+    this.#suspects.set(query, { reports: reports.set(from, report), handler, at: this.#now });
+    this.#streaks.set(handler, (this.#streaks.get(handler) ?? new Set<string>()).add(query));
     this.#forgetOld();
   }
 
   #forgetOld(): void {
-    for (const [query, { at }] of this.#suspects) {
+    for (const [query, { handler, at }] of this.#suspects) {
       if (this.#now - at < FORGET_MS && this.#suspects.size <= MAX_SUSPECTS) return;
       this.#suspects.delete(query);
+      if (this.#streaks.get(handler)?.has(query) === true) this.#streaks.delete(handler);
     }
   }
 
@@ -109,9 +131,17 @@ export class SlowQueries {
     return this.#now - at <= timeout(this.#node.options, "blameQuery");
   }
 
-  #acquit(query: string, { reports }: Suspect, ms: number): void {
-    this.#suspects.delete(query);
-    this.#send({ type: "slowQuery", query, strikes: 0, ms }, reports.keys());
+  #acquit(body: Uint8Array, suspects: readonly Suspect[], ms: number): void {
+    const report: SlowQuery = {
+      type: "slowQuery",
+      query: fingerprintOf(body),
+      handler: handlerOf(body),
+      strikes: 0,
+      ms,
+    };
+    const reporters = suspects.flatMap(({ reports }) => [...reports.keys()]);
+    this.#record(this.#node.config.self.id, report);
+    this.#send(report, reporters);
   }
 
   /** A node that is neither a member nor a reporter may run a release that lacks this message. */
@@ -124,10 +154,25 @@ export class SlowQueries {
   }
 }
 
-function refusalOf(reports: readonly SlowQuery[]): Uint8Array | undefined {
-  if (reports.reduce((sum, { strikes }) => sum + strikes, 0) < MAX_STRIKES) return undefined;
+/** Looks inside the call with which the HTTP API wraps a query. Bytes that are not a call have no handler. */
+function handlerOf(body: Uint8Array): string {
+  try {
+    const call = decodeCall(body);
+    const { machine, name } = call.machine === SYSTEM_MACHINE ? decodeCall(Object(call.input).body) : call;
+    return `${machine}.${name}`.slice(0, 256);
+  } catch {
+    return "";
+  }
+}
+
+function refusalOf(suspect: Suspect | undefined, streak: readonly Suspect[]): Uint8Array | undefined {
+  const isAlwaysSlow = streak.length >= MAX_SLOW_INPUTS;
+  const blamed = isAlwaysSlow ? streak[0] : suspect;
+  if (blamed === undefined) return undefined;
+  const reports = [...blamed.reports.values()];
+  if (!isAlwaysSlow && reports.reduce((sum, { strikes }) => sum + strikes, 0) < MAX_STRIKES) return undefined;
   const text =
     `the query is too slow: it took ${Math.max(...reports.map(({ ms }) => ms))} ms and caused a view change, ` +
-    "so it is refused with this input for ten minutes; make it faster, or raise suspectMs";
+    `so it is refused with ${isAlwaysSlow ? "every" : "this"} input for up to ten minutes; make it faster, or raise suspectMs`;
   return encodeReply({ type: "failed", code: "MachineFailed", text });
 }

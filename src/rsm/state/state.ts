@@ -18,7 +18,7 @@ import type {
   ReplicatedMachine,
 } from "../../protocol/machine.ts";
 import type { RoomTick } from "../../protocol/machine-memory.ts";
-import { cannotRun, canRun, isOlder, sameVersions, versionsText } from "../../protocol/machine-versions.ts";
+import { cannotRun, canRun, hasFeature, isOlder, sameVersions, versionsText } from "../../protocol/machine-versions.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { downtimeBetween, type UptimeReading, type UptimeTick } from "../../protocol/uptime.ts";
 import { ORIGIN, sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
@@ -215,20 +215,22 @@ export class ReplicatedState {
 
   #tickContext({ body }: Entry, context: EntryContext): EntryContext {
     if (body.length === 0) return context;
-    const value = decodeValue(body) as number | RoomTick | UptimeTick;
+    const value = decodeValue(body) as number | RoomTick | UptimeTick | { readonly except: readonly string[] };
     if (typeof value === "object" && "uptime" in value) {
       const earlier = this.#uptime;
       this.#uptime = value.uptime ?? undefined;
       return { ...context, downtimeMs: downtimeBetween(earlier, this.#uptime) };
     }
     if (typeof value === "object") {
+      if ("except" in value) return { ...context, except: value.except };
       if ("shortage" in value) return { ...context, shortage: value.shortage };
       assert(value.keepBytes >= 0, "a tick that makes room says how much to keep");
       return { ...context, keepBytes: value.keepBytes };
     }
     assert(Number.isFinite(value), "the body of a tick is the calendar's offset");
     this.#calendarOffset = value;
-    return { ...context, calendarOffset: value };
+    // Each view change brings a correction. If that ran a slow `tick` which keeps throwing, it would cause the next one.
+    return { ...context, calendarOffset: value, ...(hasFeature(this.versions, "tickBackoff") && { downtimeMs: 0 }) };
   }
 
   #executeRequest(entry: Entry, context: EntryContext): AppliedEntry {

@@ -64,10 +64,10 @@ generated("a polled local query, as of the dashboard, is refused", [3], async ({
 });
 
 generated("primaries that are paused inside a fast query stay invisible", [3, 5], async ({ stage, seen, core, ms }) => {
-  for (let round = 0; round < 3; round++) {
+  for (let round = 0; round < 4; round++) {
     const { vid } = stage.newest;
     seen.stallMs = ms;
-    assert.is(await stage.within("the answer", core.ask("shop", "report", { ms: 0 })), 0);
+    assert.is(await stage.within("the answer", core.ask("shop", "report", { ms: 0, tag: Math.max(1, round) })), 0);
     await stage.passes(ms);
     assert.ok((await stage.writableView(stage.ids, { withinMs: 20_000 })).vid > vid);
     assert.is(await stage.within("the answer", core.ask("shop", "report", { ms: 0 })), 0);
@@ -86,6 +86,19 @@ for (const [name, warning] of [
     assert.match(seen.warnings[0], `${warning} of machine "shop" blocked this node for ${ms} ms`);
   });
 }
+
+generated("a query that is slow with every input is refused with every input", [3], async ({ stage, seen, core }) => {
+  const calls = Array.from({ length: 8 }, (_, tag) => outcomeOf(core.ask("shop", "report", { ms: 1000, tag })));
+  assert.match((await stage.within("the outcomes", Promise.all(calls), 10_000)).at(-1), /too slow.*every input/);
+  assert.ok(seen.runs.length <= 7, "it is not run again");
+});
+
+generated("a slow tick that throws is not repeated at once", [1, 3], async ({ stage, seen, core, ms }) => {
+  await stage.within("a key that will need a tick", core.execute("kv", "put", { key: "k", value: "v", ttlMs: 4 * ms }));
+  await stage.within("the reply", core.execute("shop", "planBroken", { ms }));
+  await stage.passes(8 * ms);
+  assert.is(seen.runs.sort().join(""), stage.ids);
+});
 
 generated("queries that are too slow only together unseat no primary", [3], async ({ stage, seen, core }) => {
   const calls = Array.from({ length: 16 }, (_, tag) => core.ask("shop", "report", { ms: 220, tag }));

@@ -2,6 +2,7 @@
 import * as v from "valibot";
 import { startCore } from "../../../src/client/core.ts";
 import { withSystem } from "../../../src/gateway/system.ts";
+import { kv } from "../../../src/kv/machine.ts";
 import { command, defineMachine, query } from "../../../src/machine/define.ts";
 import { replicated } from "../../../src/machine/replicated.ts";
 import { tally } from "../../harness/tally.ts";
@@ -18,14 +19,20 @@ function shopWith(block: (ms: number) => void) {
   return defineMachine({
     name: "shop",
     version: 1,
-    init: () => ({ count: 0, tickMs: 0 }),
+    init: () => ({ count: 0, tickMs: 0, isBroken: false }),
+    calendar: true,
     commands: {
       add: command(work, (state, { ms }) => after(ms, ++state.count)),
+      planBroken: command(work, (state, { ms }) => void Object.assign(state, { tickMs: ms, isBroken: true })),
       plan: command(work, (state, { ms }) => void (state.tickMs = ms)),
     },
     queries: { report: query(work, (state, { ms }) => after(ms, state.count)) },
     deadline: (state) => (state.tickMs > 0 ? 0 : undefined),
-    tick: (state) => void (state.tickMs = after(state.tickMs, 0)),
+    tick: (state) => {
+      block(state.tickMs);
+      if (state.isBroken) throw new Error("a bad row");
+      state.tickMs = 0;
+    },
   });
 }
 
@@ -45,7 +52,7 @@ export async function slowStage(seed: number, nodes: number, level?: number) {
     const trueNow = Object.getPrototypeOf(host).now.call(host);
     stage.world.after(until - trueNow, () => blockedUntil.get(id) === until && host.resume());
   };
-  const machineWith = (block: (ms: number) => void) => replicated(withSystem([tally, shopWith(block)], level));
+  const machineWith = (block: (ms: number) => void) => replicated(withSystem([tally, kv, shopWith(block)], level));
   const { rules: _, ...parts } = PARTS;
   const stage = new Stage(
     seed,
@@ -55,7 +62,8 @@ export async function slowStage(seed: number, nodes: number, level?: number) {
       ...parts,
       machine: (_, id) => machineWith((ms) => block(id, ms)),
       replay: () => machineWith(() => {}),
-      connect: (transport, environment, cluster) => startCore({ cluster, transport, environment, machines: [tally] }),
+      connect: (transport, environment, cluster) =>
+        startCore({ cluster, transport, environment, machines: [tally, kv] }),
     },
   );
   for (const node of stage.cluster.nodes) {
