@@ -95,11 +95,11 @@ export function npm(
   return spawnSync(file, [...before, ...args], { cwd: root, env, encoding: "utf8", timeout: timeoutMs });
 }
 
-/** Under Wine, the installed esbuild is for another system, so Node runs the sources by itself. */
-export const STRIPS_TYPES: boolean = process.platform === "win32" && Boolean(process.features.typescript);
+/** Under Wine the installed esbuild cannot run, so host/windows.full.ts bundles all programs into this folder. */
+export const PREBUNDLED: string | undefined = process.env["VIEWSTAMP_PREBUNDLED"];
 
 const flags: Record<RuntimeName, () => string[]> = {
-  node: () => (STRIPS_TYPES ? [] : ["--import", tsxLoader()]),
+  node: () => (PREBUNDLED ? [] : ["--import", tsxLoader()]),
   lts: () => ["--import", tsxLoader()],
   current: () => ["--import", tsxLoader()],
   bun: () => [],

@@ -54,6 +54,7 @@ export interface Guard {
 export interface Takeover {
   /** The last that this process has seen on the node. */
   readonly guard: Guard | undefined;
+  readonly quotaBytes: number | undefined;
 }
 
 export interface NodeAddress {

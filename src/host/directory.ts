@@ -15,7 +15,7 @@ import { leftByRecovery, unusable } from "../storage/file/advice.ts";
 import { DIRECTORY_MODE, isOpenElsewhere } from "../storage/file/calls.ts";
 import type { KernelLock } from "../storage/file/kernel-lock.ts";
 import { claimDirectory } from "../storage/file/lock.ts";
-import { createSmallFile } from "../storage/file/user.ts";
+import { createSmallFile, giveNewDirectories } from "../storage/file/user.ts";
 
 const RETRY_MS = 100;
 const SHARING = "To use one directory from several processes, pass shared: true to open";
@@ -102,7 +102,7 @@ export function claim(directory: string, waitMs: number, warn: (text: string) =>
     new Promise<KernelLock>((resolve, reject) => {
       const left = leftByRecovery(directory);
       if (left !== undefined) throw new ViewstampError("StorageFailed", left);
-      mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE });
+      giveNewDirectories(directory, mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE }));
       retrying<KernelLock>(
         isOpenElsewhere,
         (done) => claimDirectory(directory, done),

@@ -73,15 +73,21 @@ function aboutService({ settings, address, terms, replica }: LocalServiceOptions
     uid: process.getuid?.(),
     credential: secret === undefined ? undefined : await appCredential(parseSecrets(secret)[0], systemClock.wallNow()),
   });
+  /** Those that have the description, which release 0.5.0 expects as the first frame. */
   const contacts = new Set<Connection>();
+  const pending = new Set<Connection>();
   let successor: Connection | undefined;
   const send = (connection: Connection, text: string): void => connection.send(new TextEncoder().encode(text));
   return (connection) => ({
     opened() {
-      contacts.add(connection);
-      if (successor !== undefined) send(connection, HAND_OVER);
+      pending.add(connection);
       describe().then(
-        (about) => send(connection, JSON.stringify(about)),
+        (about) => {
+          if (!pending.delete(connection)) return;
+          contacts.add(connection);
+          send(connection, JSON.stringify(about));
+          if (successor !== undefined) send(connection, HAND_OVER);
+        },
         () => connection.close("the node could not describe itself"),
       );
     },
@@ -91,6 +97,6 @@ function aboutService({ settings, address, terms, replica }: LocalServiceOptions
       for (const other of contacts) if (other !== successor) send(other, HAND_OVER);
       void replica.stop();
     },
-    closed: () => void contacts.delete(connection),
+    closed: () => void (pending.delete(connection) || contacts.delete(connection)),
   });
 }

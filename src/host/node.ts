@@ -81,7 +81,7 @@ export async function startNode(settings: NodeSettings, parts: NodeParts): Promi
       advertised: setup.advertise ?? replica.url,
     };
     const { maxClients } = setup.limits;
-    const offer = offerOf({ ...settings, listen, machines });
+    const offer = offerOf({ ...settings, listen, machines }, guard);
     let { shared } = settings;
     const terms: LocalServiceOptions["terms"] = () => ({ guard, offer, shared });
     const endService = await serveDirectory({ settings, lock, address, terms, replica, maxClients, active, warn });

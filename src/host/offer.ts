@@ -1,6 +1,7 @@
 /**
  * Decides whether a process of a shared directory should have the node instead of its owner. Each move gains a port, a
- * secret or quota and gives up nothing, so the node never moves back.
+ * secret or quota and gives up nothing, except quota for the secret of an open port. So
+ * the node never moves back.
  * @module
  */
 import type { MachineVersion } from "../protocol/machine.ts";
@@ -15,6 +16,8 @@ export interface Offer {
   readonly cluster: string | undefined;
   readonly guard: Guard | undefined;
   readonly quotaBytes: number;
+  /** The quota is a limit that the user has set, and no takeover has lowered it. */
+  readonly isLimit: boolean;
   readonly machines: readonly MachineVersion[];
   readonly modules: readonly string[];
 }
@@ -37,14 +40,20 @@ export interface Comparison {
 const QUOTA_TOLERANCE = 1.1;
 const REASONS_TO_MOVE = ["port", "secret", "larger quota"];
 
-export function offerOf({ listen, cluster, replica, heapBytes, machines, modules }: NodeSettings): Offer {
+/** `required` is what a running node must keep. Any other secret is worth nothing to it. */
+export function offerOf(
+  { listen, cluster, replica, heapBytes, machines, modules, takeover }: NodeSettings,
+  required?: Guard,
+): Offer {
+  const guard = guardOf(replica);
   return {
     listen: listen === undefined ? undefined : listenAddress(listen),
     cluster: cluster
       ?.map(({ id, url }) => `${id}=${url}`)
       .sort()
       .join(),
-    guard: guardOf(replica),
+    guard: keeps(guard, required) ? guard : undefined,
+    isLimit: replica.maxStateBytes !== undefined && replica.maxStateBytes >= (takeover?.quotaBytes ?? 0),
     quotaBytes: replica.maxStateBytes ?? coreMemoryDefaults(heapBytes).maxStateBytes!,
     machines: machines.map(({ name, version }) => ({ name, version })),
     modules,
@@ -58,15 +67,21 @@ export function compare(given: Offer, { url, guard, offer, shared }: CurrentNode
   const needs = beyond(own, theirs);
   // A process may name its machines only by their module.
   const hasSameModule = own.machines.length === 0 && own.modules.length > 0 && `${own.modules}` === `${theirs.modules}`;
-  const losses = beyond(hasSameModule ? { ...theirs, machines: [] } : theirs, own);
+  const isExposed = theirs.listen !== undefined && needs.includes("secret");
+  const losses = beyond(hasSameModule ? { ...theirs, machines: [] } : theirs, own).filter(
+    (loss) => !isExposed || loss !== "larger quota",
+  );
   const stays = (obstacle: string): Comparison => ({ needs, obstacle });
-  // A port that this process would not be allowed to open gains nothing.
+  // A port that this process would not be allowed to open gains nothing, and a default does not lift a limit.
   const gains = needs.filter(
-    (need) => REASONS_TO_MOVE.includes(need) && (need === "larger quota" || keeps(own.guard, guard)),
+    (need) =>
+      REASONS_TO_MOVE.includes(need) &&
+      (need === "larger quota" ? own.isLimit || !theirs.isLimit : keeps(own.guard, guard)),
   );
   if (losses.length > 0) return stays(`this process lacks the owner's ${losses.join(", ")}`);
   if (gains.length === 0 && !keeps(own.guard, guard)) return stays("this process lacks the secret that the node had");
-  if (gains.length === 0 || own.cluster !== theirs.cluster) return stays("such a change waits until the owner leaves");
+  if (gains.length === 0 || own.cluster !== theirs.cluster || needs.includes("list of secrets"))
+    return stays("such a change waits until the owner leaves");
   if (shared !== true) return stays(offer ? "the owner does not pass shared: true" : "the owner runs release 0.5.0");
   return { needs, obstacle: undefined };
 }
@@ -75,8 +90,9 @@ export function compare(given: Offer, { url, guard, offer, shared }: CurrentNode
 function beyond(one: Offer, other: Offer): string[] {
   const has = {
     port: one.listen !== undefined && one.listen !== other.listen,
-    secret:
-      !keeps(other.guard, one.guard) || one.guard?.secrets.some((secret) => !other.guard?.secrets.includes(secret)),
+    secret: !keeps(other.guard, one.guard),
+    // It may be one that the owner has revoked.
+    "list of secrets": other.guard && one.guard?.secrets.some((secret) => !other.guard?.secrets.includes(secret)),
     "larger quota": one.quotaBytes > other.quotaBytes * QUOTA_TOLERANCE,
     "cluster list": one.cluster !== undefined && one.cluster !== other.cluster,
   };

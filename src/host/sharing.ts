@@ -60,6 +60,7 @@ export class Sharing {
   /** Ruled out once a hand-over has failed, or this process's node twice in a row. It would move back and forth. */
   #handOver: "possible" | "asked" | "ruled out" = "possible";
   #guard: Guard | undefined;
+  #quotaBytes: number | undefined;
   readonly #saidNeeds: Set<string> = new Set();
   #isLeaving = false;
   #search: Promise<void> | undefined;
@@ -158,7 +159,7 @@ export class Sharing {
     if (purpose === "takeover" && !mayHoldData(directory))
       throw new ViewstampError("StorageFailed", "its data was moved or deleted. Put it back, or restart the process");
     try {
-      const share = await take(isFresh ? undefined : { guard: this.#guard });
+      const share = await take(isFresh ? undefined : { guard: this.#guard, quotaBytes: this.#quotaBytes });
       return share && { kind: "owner", share };
     } catch (error) {
       // A node that is still in this process has refused the options. Otherwise another process was faster.
@@ -189,6 +190,7 @@ export class Sharing {
   #compareWith({ about, askForNode }: Contact): void {
     const { directory, offer, warn } = this.#options;
     this.#guard = about.guard ?? (about.credential === undefined ? this.#guard : UNKNOWN_GUARD);
+    this.#quotaBytes = about.offer?.quotaBytes;
     const mayAsk = this.#handOver === "possible" && this.#eligibleAt !== Infinity && !this.#isLeaving;
     const { needs, obstacle = mayAsk ? undefined : "this process cannot run it" } = compare(offer, {
       ...about,

@@ -8,7 +8,7 @@ import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import { root } from "../runtimes.ts";
 
 /** Bundles these files, named from the root of the checkout; gives the arguments with which Node runs one of them. */
-export async function bundleSuites(files: readonly string[]): Promise<(file: string) => readonly string[]> {
+export async function bundleSuites(files: readonly string[], drive = ""): Promise<(file: string) => readonly string[]> {
   const outdir = bundleFolder();
   const threadFolder = join(outdir, "host");
   await bundleThread(threadFolder);
@@ -18,7 +18,7 @@ export async function bundleSuites(files: readonly string[]): Promise<(file: str
     outdir,
     outExtension: { ".js": ".mjs" },
     sourcesContent: false,
-    plugins: [staysInPlace(threadFolder)],
+    plugins: [staysInPlace(threadFolder, drive)],
   });
   return (file) => ["--enable-source-maps", join(outdir, `${file}.mjs`)];
 }
@@ -32,14 +32,17 @@ async function bundleThread(folder: string): Promise<void> {
 }
 
 /** A source that looks for files beside itself finds them. The one that starts the thread looks in `threadFolder`. */
-function staysInPlace(threadFolder: string): Plugin {
+function staysInPlace(threadFolder: string, drive: string): Plugin {
   return {
     name: "stays in place",
     setup: ({ onLoad }) =>
       onLoad({ filter: /\.(ts|mjs)$/ }, async ({ path }) => {
         const text = await readFile(path, "utf8");
         const place = path === join(root, "src/host/own-node.ts") ? join(threadFolder, "own-node.ts") : path;
-        return { contents: text.replace(/\bimport\.meta\.url\b/g, JSON.stringify(pathToFileURL(place))), loader: "ts" };
+        return {
+          contents: text.replace(/\bimport\.meta\.url\b/g, JSON.stringify(pathToFileURL(drive + place))),
+          loader: "ts",
+        };
       }),
   };
 }

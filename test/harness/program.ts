@@ -1,9 +1,9 @@
 // How a TypeScript program is started as a process of its own. Node would translate hundreds of sources one by one at each
 // start, which takes it five times as long as all the rest: it is given one file. Bun and Deno take the sources.
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { basename, join } from "node:path";
+import { basename, join, relative } from "node:path";
 import { type BuildOptions, buildSync } from "esbuild";
-import { isNewerNode, type Runtime, root, STRIPS_TYPES } from "../runtimes.ts";
+import { isNewerNode, PREBUNDLED, type Runtime, root } from "../runtimes.ts";
 
 /** Inside the checkout, so that packages are found from there. */
 const cacheFolder = join(root, "node_modules", ".cache", "viewstamp");
@@ -27,7 +27,7 @@ export function isNode({ name }: Runtime): boolean {
 
 export function commandFor(runtime: Runtime, file: string): readonly string[] {
   const [binary = ""] = runtime.command;
-  if (isNode(runtime) && (STRIPS_TYPES || file.endsWith(".js"))) return [binary, file];
+  if (isNode(runtime) && file.endsWith(".js")) return [binary, file];
   return isNode(runtime) ? [binary, bundleOf(file)] : [...runtime.command, file];
 }
 
@@ -40,6 +40,7 @@ export function bundleFolder(): string {
 }
 
 function bundleOf(file: string): string {
+  if (PREBUNDLED !== undefined) return join(PREBUNDLED, `${relative(root, file)}.mjs`);
   const known = bundles.get(file);
   if (known !== undefined) return known;
   const outfile = join(bundleFolder(), `${basename(file, ".ts")}.mjs`);

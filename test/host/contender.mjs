@@ -10,11 +10,15 @@ const { webSocket } = await import(pathToFileURL(`${dist}/transports/websocket.j
 const log = fs.openSync(`${data}.${name}.log`, "a");
 const record = (fact) => fs.writeSync(log, `${JSON.stringify(fact)}\n`);
 const say = (text) => fs.writeSync(1, `${text}\n`);
-const app = await open({
+const options = {
   ...{ data, shared: true, sessionTtlMs: 4000, dataWaitMs: 600_000, timeoutMs: 30_000, snapshotEveryEntries: 500 },
   ...(thread === "main" && { transport: webSocket() }),
   onTrouble() {},
-});
+};
+// Release 0.5.0 cannot run upgraded data, so it waits for an owner that can.
+const join = () =>
+  open(options).catch((error) => (error.code === "WrongMachine" ? sleep(2000).then(join) : Promise.reject(error)));
+const app = await join();
 
 process.stdin.on("data", (order) => {
   if (`${order}`.includes("close")) app.close({ graceMs: 0 }).then(() => process.exit(0));

@@ -1,4 +1,5 @@
 // Law: a session ends before its TTL exactly if the kernel shows its process gone, and its note is the original file.
+
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -7,11 +8,12 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret } from "../../mod.ts";
 import { dropNotesBeyond, endAbandonedSessions } from "../../src/host/session-notes.ts";
-import { equipment, needing } from "../harness/needs.ts";
+import { equipment, LINUX, needing, SOURCES } from "../harness/needs.ts";
+import { commandFor } from "../harness/program.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
-import { root, thisRuntime } from "../runtimes.ts";
+import { PREBUNDLED, root, thisRuntime } from "../runtimes.ts";
 import { counter } from "./counter.ts";
 import { closeAll, newDirectory, opened } from "./support.ts";
 
@@ -22,7 +24,9 @@ test.after.each(async () => {
 });
 
 async function startHolder(data, role, { prefix = [], mode = "" } = {}) {
-  const [binary, ...args] = [...prefix, ...thisRuntime().command, join(root, "test/host/holder.ts"), data, mode];
+  const file = join(root, "test/host/holder.ts");
+  const command = PREBUNDLED ? commandFor(thisRuntime(), file) : [...thisRuntime().command, file];
+  const [binary, ...args] = [...prefix, ...command, data, mode];
   const child = spawn(binary, args, { stdio: ["ignore", "pipe", "inherit"] });
   children.push(child);
   assert.is(`${await within(PROCESS_START_MS, "the holder", once(child.stdout, "data"))}`.trim(), role);
@@ -109,7 +113,7 @@ test("a process that lacks a stored machine stays a client, and its calls wait f
   assert.is(script.role, "client");
 });
 
-test("a client takes over when only the owner's thread ends", async () => {
+needing(test, SOURCES)("a client takes over when only the owner's thread ends", async () => {
   const data = newDirectory();
   await startHolder(data, "node", { mode: "thread" });
   const app = await opened({ data, machines, shared: true });
@@ -119,8 +123,21 @@ test("a client takes over when only the owner's thread ends", async () => {
   assert.not(await isFree(app, "plain"));
 });
 
+needing(
+  test,
+  LINUX,
+  equipment("flock", LINUX.isMet && !spawnSync("flock", ["-h"]).error),
+)("a node starts under flock on its own directory", () => {
+  const data = newDirectory();
+  mkdirSync(data);
+  const command = [...commandFor(thisRuntime(), join(root, "test/host/member.ts")), JSON.stringify({ data })];
+  const { stdout, stderr } = spawnSync("flock", [data, ...command], { input: "\n", timeout: PROCESS_START_MS });
+  assert.match(`${stdout}`, '"role":"node"', `${stderr}`);
+});
+
 const CONTAINER = ["unshare", "-Urfpn", "--mount-proc", "--kill-child"];
-const hasContainers = spawnSync(CONTAINER[0], [...CONTAINER.slice(1), "true"]).status === 0;
+const hasContainers =
+  process.platform === "linux" && spawnSync(CONTAINER[0], [...CONTAINER.slice(1), "true"]).status === 0;
 const inContainers = needing(test, equipment("unshare, and the right to use it", hasContainers));
 
 inContainers("an owner in a container, on a bind mount, is joined and succeeded, but keeps its session", async () => {

@@ -67,7 +67,11 @@ class Run {
     const { kind, command, dist } = pick(this.kinds());
     const [name, thread] = [`p${this.all.length}`, pick(["main", "own"])];
     const [binary, ...args] = [...command, "contender.mjs", dist, this.data, name, thread];
-    const child = spawn(binary, args, { cwd: join(this.data, ".."), detached: true });
+    const child = spawn(binary, args, {
+      cwd: join(this.data, ".."),
+      detached: true,
+      env: { ...process.env, NO_COLOR: "1" },
+    });
     const one = { name, kind, thread, child, ended: once(child, "close"), done: [], errors: "" };
     child.stderr.on("data", (text) => (one.errors = (one.errors + text).slice(-1500)));
     createInterface(child.stdout).on("line", (line) => {
@@ -132,24 +136,20 @@ class Run {
     closeSync(writer);
   }
 
-  /** Release 0.5.0 fails to open upgraded data, so it starts only beside an owner. */
-  async replenish() {
-    while (this.living.length < 3) {
-      if (this.living.some(isCurrent) && this.kinds().some((one) => !isCurrent(one))) await this.progress();
-      this.start();
-    }
+  replenish() {
+    while (this.living.length < 3) this.start();
   }
 
   async suffer(faults, total) {
     for (let count = 0; count < total; count++) {
-      await this.replenish();
+      this.replenish();
       const owner = await this.progress(count % 10 === 9 ? ["put", "lock"] : undefined);
       if (this.living.length > 3) await this.close(this.living.find((one) => one !== owner));
       const fault = faults[count % faults.length];
       this.story.push(`${fault} ${owner.name} (${owner.kind}, ${owner.thread} thread)`);
       await this[fault](owner);
     }
-    await this.replenish();
+    this.replenish();
     await this.progress();
     for (const one of this.living) await this.kill(one);
     const logs = this.all.map(({ name }) => `${this.data}.${name}.log`).filter((path) => existsSync(path));
@@ -205,9 +205,9 @@ needing(test, equipment("unshare, and the right to use it", hasContainers))(
     const built = join((await buildRelease("0.5.0")).cli, "../../..");
     for (const name of ["dist", "package.json"]) cpSync(join(built, name), join(dist, "..", name), { recursive: true });
     const released = RELEASED_KINDS.map(({ kind, command }) => ({ kind: `0.5.0 on ${kind}`, command, dist }));
-    const besideRelease = async () => {
+    const besideRelease = async (first) => {
       // A node of this release may upgrade the data for good, so each round begins with a new directory of 0.5.0.
-      for (let round = 0; round < FAULTS / 10; round++) {
+      for (let round = first; round < FAULTS / 10; round += 2) {
         const run = new Run(join(project.folder, `mixed-${round}`), () => released);
         run.start();
         await run.progress();
@@ -220,7 +220,8 @@ needing(test, equipment("unshare, and the right to use it", hasContainers))(
         ["kill", "pause", "deleteLock", "kill", "fillPool"],
         FAULTS,
       ),
-      besideRelease(),
+      besideRelease(0),
+      besideRelease(1),
     ]);
   },
 );

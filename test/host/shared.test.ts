@@ -22,6 +22,7 @@ import { MAX_FRAME_BYTES } from "../../src/protocol/transport.ts";
 import { holderOf } from "../../src/storage/file/lock.ts";
 import { placeOf, thisProcess } from "../../src/storage/file/owner.ts";
 import { webSocket } from "../../transports/websocket.ts";
+import { LINUX, needing } from "../harness/needs.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
@@ -93,7 +94,7 @@ test("a copy of the lock gives no access, even if it passes for the original", a
   assert.is((await echoed(data)).length, 1);
 });
 
-test("another container gets a socket in the directory on request, however long the path", async () => {
+needing(test, LINUX)("another container gets a socket in the directory on request, however long the path", async () => {
   for (const data of [newDirectory(), join(newDirectory(), "é".repeat(100))]) {
     const listener = await startEcho(data, () => ({ sockets: "another container" }));
     await listener.answerRequest(readdirSync(data));
@@ -114,7 +115,7 @@ test("a directory that cannot hold a socket is reported, and still serves its ow
   assert.is((await echoed(data)).length, 1);
 });
 
-test("silent connections do not keep a dialer out", async () => {
+needing(test, LINUX)("silent connections do not keep a dialer out", async () => {
   const data = newDirectory();
   await (await startEcho(data)).answerRequest(["local-1-wanted"]);
   const silent = Array.from({ length: 130 }, () => connect(join(data, "local-1-socket")).on("error", () => {}));
@@ -123,7 +124,7 @@ test("silent connections do not keep a dialer out", async () => {
   for (const socket of silent) socket.destroy();
 });
 
-test("a lock counts in a renamed directory and through hard links, but not in a copy", async () => {
+needing(test, LINUX)("a lock counts in a renamed directory and through hard links, but not in a copy", async () => {
   const isHeld = (directory) =>
     new Promise((resolve, reject) =>
       holderOf(directory, (error, holder) => (error ? reject(error) : resolve(holder !== undefined)), { watchMs: 24 }),
@@ -257,7 +258,7 @@ test("the node that created a directory tells its cluster, to which a joining ha
   assert.is((await reachNode(data, webSocket())).about.clusterId, (await app.node.status()).clusterId);
 });
 
-test("a proof that a successor has cleaned up does not vouch for the old address", async () => {
+needing(test, LINUX)("a proof that a successor has cleaned up does not vouch for the old address", async () => {
   const data = newDirectory();
   writeLock(data, () => ({ sockets: "another container" }));
   const server = createServer((socket) => {

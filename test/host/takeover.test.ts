@@ -1,4 +1,5 @@
 // Law: a takeover never opens a port without the node's secret, and a hand-over loses nothing and is never undone.
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import fs, { chownSync, existsSync, lstatSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -8,9 +9,14 @@ import { createInterface } from "node:readline";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret } from "../../mod.ts";
+import { got } from "../../src/cli/promisify.ts";
 import { guardedStart, recordGuard, UNKNOWN_GUARD } from "../../src/host/guard.ts";
+import { serveDirectory } from "../../src/host/local-service.ts";
+import { dialDirectory } from "../../src/host/local-socket.ts";
 import { compare, offerOf } from "../../src/host/offer.ts";
+import { contactNode } from "../../src/host/reach.ts";
 import { LOCK_TIMES } from "../../src/storage/file/lease.ts";
+import { lockDirectory, ownLock } from "../../src/storage/file/lock.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { needing, PATCHABLE_FS, POSIX, ROOT } from "../harness/needs.ts";
@@ -66,7 +72,7 @@ test("a larger quota gets the node, but not from a handle without shared", async
   assert.is(role, "client");
   assert.is(warnings.filter((text) => /larger quota.*shared: true/.test(text)).length, 1);
   await closeAll();
-  assert.is((await opened({ data: options.data, shared: true })).role, "node");
+  assert.is((await opened({ ...options, maxStateBytes: 32 << 20, shared: true })).role, "node");
 });
 
 test("a process that cannot open its port asks for the node only once", async () => {
@@ -100,7 +106,7 @@ test("among generated processes, the node never returns to an owner, and never l
         (own.some((one) => protection.secret.includes(one)) && allowAnonymous <= protection.allowAnonymous);
       assert.is(listen, isKept ? settings.listen : undefined);
       if (isKept) protection = settings.replica;
-      return { settings, listen, guard, offer: offerOf({ ...settings, listen }), shared: true };
+      return { settings, listen, guard, offer: offerOf({ ...settings, listen }, guard), shared: true };
     };
     start(generate());
     const all = Array.from({ length: 6 }, generate);
@@ -111,11 +117,43 @@ test("among generated processes, the node never returns to an owner, and never l
       assert.not(owners.some(({ settings }) => settings === next));
       owners.push(start(next, {}));
       if (last.listen !== undefined) assert.is(owners.at(-1).listen, last.listen);
-      assert.ok(next.heapBytes >= 0.9 * last.settings.heapBytes);
+      const { secret: had, allowAnonymous } = last.settings.replica;
+      const wasExposed = last.listen !== undefined && (had === undefined || allowAnonymous);
+      assert.ok(wasExposed || next.heapBytes >= 0.9 * last.settings.heapBytes);
+      if (had && last.listen) assert.equal(next.replica.secret, had, "no revoked secret returns");
       assert.ok((next.machines[0]?.version ?? 0) >= (last.settings.machines[0]?.version ?? 0));
     }
   }
   assert.ok(moves > 50, `${moves} moves`);
+});
+
+test("a secret for an open port outranks the quota, and a default quota lifts no limit", () => {
+  const offer = (more) => offerOf({ listen: 1, replica: {}, heapBytes: 1 << 30, machines: [], modules: [], ...more });
+  const moves = (from, to) => compare(offer(to), { offer: offer(from), shared: true }).obstacle === undefined;
+  assert.ok(moves({}, { heapBytes: 1 << 28, replica: { secret } }));
+  const limited = { replica: { maxStateBytes: 4e6 } };
+  assert.not(moves(limited, {}));
+  assert.ok(moves({ ...limited, takeover: { quotaBytes: 8e6 } }, {}));
+});
+
+test("a process that arrives during a hand-over gets the description first, as 0.5.0 expects", async () => {
+  const [data, frames] = [newDirectory(), []];
+  mkdirSync(data);
+  const held = await got((done) => lockDirectory(data, done));
+  let isAsked = false;
+  const replica = { httpNode: () => ({}), stop: () => (isAsked = true) };
+  const node = { settings: { data, replica: {} }, address: { clusterId: "c" }, terms: () => ({ shared: true }) };
+  const end = await serveDirectory({ ...node, replica, lock: ownLock(data), maxClients: 2, active: Promise.resolve() });
+  (await contactNode(data)).askForNode();
+  await until("the request", () => isAsked);
+  dialDirectory(data, "about", {
+    opened() {},
+    closed() {},
+    received: (frame) => frames.push(JSON.parse(Buffer.from(frame))),
+  });
+  await until("both frames", () => frames.length === 2);
+  await Promise.all([end(), got(held.release)]);
+  assert.is(frames[0].clusterId, "c");
 });
 
 test("a member of a cluster does not take over without a secret, also from an earlier release", () => {
@@ -149,9 +187,10 @@ needing(
   POSIX,
   ROOT,
 )("every file of root's node belongs to the directory's user, and a deleted socket returns", async () => {
-  const data = newDirectory();
-  mkdirSync(data);
-  chownSync(data, 4242, 4242);
+  const home = newDirectory();
+  const data = join(home, "new/data");
+  mkdirSync(home);
+  chownSync(home, 4242, 4242);
   const app = await opened({ data, secret });
   await app.locks.acquire("held");
   const local = join(

@@ -1,11 +1,13 @@
 // Runs the suites of storage, `open`, sharing and the CLI on Windows' build of Node: natively, or else under Wine.
 // WINDOWS_NODE names a node.exe of 22.18 or later; otherwise micromamba fetches one. An argument selects suites.
+
 import { execFileSync, spawnSync } from "node:child_process";
 import { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { bundleSuites } from "../gate/bundles.ts";
 import { isIn, QUICK } from "../gate/selection.ts";
 import { equipment, needing } from "../harness/needs.ts";
 import { root } from "../runtimes.ts";
@@ -44,12 +46,17 @@ const suites = ["storage", "storage/file", "host", "cli"]
   .flatMap((part) => readdirSync(join(root, "test", part)).map((name) => `test/${part}/${name}`))
   .filter((file) => file.endsWith(".test.ts") && !isIn(QUICK.onNodeOnly, file) && file.match(process.argv[2] ?? ""));
 
+const PROGRAMS = ["src/cli/main.ts", "test/host/holder.ts", "test/host/member.ts", "test/cli/caching-holder.ts"];
+// Wine shows the root directory as a drive.
+const argumentsOf = await bundleSuites([...suites, ...PROGRAMS], isWindows ? "" : "/Z:");
+env.VIEWSTAMP_PREBUNDLED = dirname(argumentsOf("any").at(-1));
+
 for (const file of suites)
   needing(test, WINDOWS)(`${file} passes on Windows`, () => {
     // Node under Wine cannot use a Unix pipe as its output.
     const log = join(folder, "log");
     const output = openSync(log, "w+");
-    const { status } = spawnSync(binary, [...flags, file], {
+    const { status } = spawnSync(binary, [...flags, ...argumentsOf(file)], {
       cwd: root,
       env,
       stdio: [output, output, output],
@@ -59,7 +66,8 @@ for (const file of suites)
     const text = readFileSync(log, "utf8");
     const [total, passed] = ["Total", "Passed"].map((name) => new RegExp(`${name}: +(\\d+)`).exec(text)?.[1]);
     console.log(`${file}: ${passed} of ${total}`);
-    assert.ok(status === 0 && total !== undefined && total === passed, text);
+    if (status !== 0) console.log(text);
+    assert.ok(status === 0 && total !== undefined && total === passed);
   });
 
 test.run();

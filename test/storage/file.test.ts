@@ -12,8 +12,8 @@ import type { Disk, DiskFile } from "../../src/storage/disk.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
-import { equipment, LINUX, NODE, needing } from "../harness/needs.ts";
-import { getRuntime, type RuntimeName } from "../runtimes.ts";
+import { equipment, LINUX, NODE, needing, POSIX } from "../harness/needs.ts";
+import { getRuntime, PREBUNDLED, type RuntimeName } from "../runtimes.ts";
 import { testStorage } from "./conformance.ts";
 import { close, codeOf, open, write } from "./drive.ts";
 import { entriesFrom } from "./model.ts";
@@ -176,7 +176,11 @@ async function syncedBy(run: () => Promise<void>): Promise<Set<string>> {
 }
 
 // Whoever made the directory may have been killed before it made its name durable: then a loss of power takes all of it.
-needing(files, NODE)("makes the name of an empty directory durable, whoever made that", async () => {
+needing(
+  files,
+  NODE,
+  POSIX,
+)("makes the name of an empty directory durable, whoever made that", async () => {
   const directory = newDirectory();
   mkdirSync(directory, { recursive: true });
   const start = async (): Promise<void> => {
@@ -197,7 +201,7 @@ const holder = fileURLToPath(new URL("holder.ts", import.meta.url));
 
 /** Runs a program as number 1 among its own processes, as a container does. */
 const CONTAINER = ["unshare", "-Urfp", "--mount-proc", "--kill-child"];
-const hasContainers = spawnSync(CONTAINER[0]!, [...CONTAINER.slice(1), "true"]).status === 0;
+const hasContainers = LINUX.isMet && spawnSync(CONTAINER[0]!, [...CONTAINER.slice(1), "true"]).status === 0;
 
 /** Holds the directory in another process, until it has acknowledged some writes. */
 function hold(runtime: RuntimeName, directory: string, within: readonly string[] = []) {
@@ -229,7 +233,7 @@ function hold(runtime: RuntimeName, directory: string, within: readonly string[]
 killed(
   "is refused to others while it lives, and free at once when it is dead, with all that was acknowledged",
   async () => {
-    for (const runtime of ["node", "bun", "deno"] as const) {
+    for (const runtime of PREBUNDLED ? ["node"] : ["node", "bun", "deno"]) {
       const directory = newDirectory();
       const other = hold(runtime, directory);
       await other.busy;

@@ -55,7 +55,7 @@ async function opened(disk: CrashDisk): Promise<Storage> {
 
 const strangers = suite("files of others in a data directory");
 
-strangers("are left alone, and say nothing about the data", async () => {
+needing(strangers, POSIX)("are left alone, and say nothing about the data", async () => {
   const kept = ["notes.tmp", "folder.tmp", "aside-notes", "log-000000001", "log-1", ".#link", "log-00000001.bak"];
   const directory = await lived();
   for (const name of ["notes.tmp", "aside-notes", "log-1", "log-00000001.bak"])
@@ -81,7 +81,7 @@ strangers("are left alone, and say nothing about the data", async () => {
   }
 });
 
-strangers("that stand where the data should be are no absence", async () => {
+needing(strangers, POSIX)("that stand where the data should be are no absence", async () => {
   const linked = await lived();
   rmSync(join(linked, "log-00000001"));
   symlinkSync(join(folder, "nowhere"), join(linked, "log-00000001"));

@@ -27,7 +27,7 @@ import { type CallDisk, onEventLoop, onThreadPool } from "./inline-calls.ts";
 import type { LockTimes } from "./lease.ts";
 import { type DirectoryLock, lockDirectory } from "./lock.ts";
 import { isLockName } from "./lock-files.ts";
-import { giveToUser } from "./user.ts";
+import { giveNewDirectories, giveToUser } from "./user.ts";
 
 /** `times` overrides the timing of the directory lock. `call` makes small syncs. */
 export function fileDisk(directory: string, times?: LockTimes, call: CallDisk = onThreadPool): Disk {
@@ -57,6 +57,7 @@ class FileDisk implements Disk {
     }
     fs.mkdir(this.name, { recursive: true, mode: DIRECTORY_MODE }, (error, made) => {
       if (error !== null) return done(unusable(this.name, error));
+      giveNewDirectories(this.name, made);
       const locked: Callback<DirectoryLock> = (fault, lock) => {
         if (fault !== undefined) return done(fault instanceof ViewstampError ? fault : unusable(this.name, fault));
         this.#lock = lock;

@@ -4,7 +4,7 @@
  * @module
  */
 import { spawnSync } from "node:child_process";
-import { closeSync, constants, openSync } from "node:fs";
+import { closeSync, constants, openSync, readFileSync, statfsSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -32,6 +32,12 @@ const BSD_EXLOCK = 0x20;
 const WINDOWS_EXLOCK = 0x1000_0000;
 const WINDOWS_TEMPORARY = 0x40;
 
+/**
+ * The types of `statfs` whose locks Linux keeps by itself: ext4, XFS, Btrfs, ZFS, F2FS, bcachefs, tmpfs and overlayfs.
+ * Others, such as the shared folders of a virtual machine, have granted one lock twice.
+ */
+const LOCAL_FILE_SYSTEMS = [0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0xf2f52010, 0xca451a4e, 0x1021994, 0x794c7630];
+
 const borrowed = new Map<string, KernelLock>();
 
 /** Declares that the parent thread holds the lock until this thread has ended. */
@@ -55,12 +61,42 @@ function acquire(directory: string): KernelLock | "busy" {
   // On Windows, nothing else could list a locked directory, or copy a locked file in it.
   const standIn = process.platform === "win32" ? join(tmpdir(), `viewstamp-${identity.replace(":", "-")}`) : undefined;
   const release = lock(standIn ?? directory);
-  if (release === "busy") return release;
+  if (release === "busy") return isHeldByWrapper(directory) ? NONE : release;
   // Bun leaves a worker's descriptors open when it ends, so the lock would outlive its holder.
   if (isMainThread || !("bun" in process.versions))
-    return { scope: kernel && `${kernel} ${standIn ?? identity}`, release };
+    return {
+      scope: kernel && isReliable(standIn ?? directory) ? `${kernel} ${standIn ?? identity}` : undefined,
+      release,
+    };
   release();
   return NONE;
+}
+
+/** Whether the lock that is held on `path` excludes others. A runtime may ignore a flag, and a mount may grant anything. */
+function isReliable(path: string): boolean {
+  try {
+    if (process.platform === "linux" && !LOCAL_FILE_SYSTEMS.includes(statfsSync(path).type >>> 0)) return false;
+    const second = lock(path);
+    if (second !== "busy") second();
+    return second === "busy";
+  } catch {
+    return false;
+  }
+}
+
+/** Whether this process runs under `flock DIRECTORY command`, whose lock is held on its behalf. */
+function isHeldByWrapper(directory: string): boolean {
+  try {
+    const { ino } = statSync(directory, { bigint: true });
+    for (let pid = process.ppid; pid > 0; ) {
+      const [, name, parent] = /\((.*)\) \S (\d+)/s.exec(readFileSync(`/proc/${pid}/stat`, "utf8")) ?? [];
+      if (name === "flock" && new RegExp(` ${pid} \\S+:${ino} `).test(readFileSync("/proc/locks", "utf8"))) return true;
+      pid = Number(parent);
+    }
+  } catch {
+    // Without `/proc`, the holder counts as an owner.
+  }
+  return false;
 }
 
 function lock(path: string): Outcome {
@@ -104,21 +140,11 @@ function flock(descriptor: number): boolean {
 }
 
 function byFlags(path: string, flags: number): Outcome {
-  const open = (): number | "busy" => {
-    try {
-      return openSync(path, flags);
-    } catch (error) {
-      if (["EAGAIN", "EBUSY"].includes(codeIn(error))) return "busy";
-      throw error;
-    }
-  };
-  const descriptor = open();
-  if (descriptor === "busy") return descriptor;
-  const excludesOthers = (): boolean => {
-    const second = open();
-    if (second === "busy") return true;
-    closeSync(second);
-    throw new Error("the runtime ignores O_EXLOCK");
-  };
-  return keptIfLocked(excludesOthers, () => closeSync(descriptor));
+  try {
+    const descriptor = openSync(path, flags);
+    return () => closeSync(descriptor);
+  } catch (error) {
+    if (["EAGAIN", "EBUSY"].includes(codeIn(error))) return "busy";
+    throw error;
+  }
 }

@@ -61,6 +61,8 @@ export interface CurrentLock extends LockName {
 const held = new Map<string, LockName>();
 /** The ids of locks that this process has released but failed to remove. */
 const givenBack = new Set<string>();
+/** For each directory, the lock file by which this thread has just been refused. */
+const lastSeen = new Map<string, LockFile>();
 
 /** Locks an existing directory, or fails with `DataInUse`. */
 export function lockDirectory(
@@ -87,24 +89,52 @@ export function lockDirectory(
   retrying(isOpenElsewhere, once, done);
 }
 
-/**
- * Takes the kernel's lock, or fails with `DataInUse`. Changes nothing. A holder that shows no sign of life is given some
- * time, because it may be dying, or only looking.
- */
-export function claimDirectory(
-  directory: string,
-  done: Callback<KernelLock>,
-  { watchMs }: LockTimes = LOCK_TIMES,
-): void {
-  const refuse = (holder: string): void => done(inUse(directory, holder), undefined);
+/** Takes the kernel's lock in order to own the directory, or fails with `DataInUse`. */
+export function claimDirectory(directory: string, done: Callback<KernelLock>, times: LockTimes = LOCK_TIMES): void {
+  const seen = lastSeen.get(directory);
+  awaitKernelLock(
+    directory,
+    (refusal, kernel) => {
+      if (kernel === undefined || seen === undefined) return done(refusal, kernel);
+      const error = errorOf(() => recallIfVanished(directory, seen, kernel));
+      if (error !== undefined) kernel.release();
+      done(error, error === undefined ? kernel : undefined);
+    },
+    times,
+  );
+}
+
+/** Files that vanished between two attempts may have been deleted. An `owner-N` in their place is waited out. */
+function recallIfVanished(directory: string, seen: LockFile, kernel: KernelLock): void {
+  lastSeen.delete(directory);
+  const { pid, home, kernel: scope } = ownerIn(seen.text);
+  if ((scope !== undefined && scope === kernel.scope) || locksIn(directory).some(({ number }) => number >= seen.number))
+    return;
+  // Without a start time the process can be proved dead, but not alive. It may have closed the directory and live on.
+  const error = errorOf(() =>
+    createSmallFile(join(directory, `owner-${seen.number}`), () => JSON.stringify({ pid, home })),
+  );
+  if (error !== undefined && codeIn(error) !== "EEXIST") throw error;
+}
+
+function refusedBy(directory: string, file: LockFile | undefined): ViewstampError {
+  if (file === undefined) return inUse(directory, "a process that holds the kernel's lock on it (flock)");
+  lastSeen.set(directory, file);
+  setTimeout(() => lastSeen.get(directory) === file && lastSeen.delete(directory), LOCK_TIMES.watchMs).unref();
+  return inUse(directory, nameOf(ownerIn(file.text)));
+}
+
+/** A holder that shows no sign of life is given some time, because it may be dying, or only looking. */
+function awaitKernelLock(directory: string, done: Callback<KernelLock>, { watchMs }: LockTimes): void {
+  const refuse = (file: LockFile | undefined): void => done(refusedBy(directory, file), undefined);
   const poll = (waitedMs: number, before?: readonly LockFile[]): void => {
     const files = failing(() => locksIn(directory), done);
     if (files === undefined) return;
     const living = files.find((file) => verdictIn(file) === "alive" || !isAmong(before ?? files, file));
-    if (living !== undefined) return refuse(holderIn(living));
+    if (living !== undefined) return refuse(living);
     const kernel = tryKernelLock(directory);
     if (kernel !== "busy") return done(undefined, kernel);
-    if (waitedMs >= watchMs) return refuse(holderIn(files.findLast((file) => verdictIn(file) !== "dead")));
+    if (waitedMs >= watchMs) return refuse(files.findLast((file) => verdictIn(file) !== "dead"));
     const ms = Math.min(FIRST_POLL_MS + waitedMs / 2, watchMs / POLLS_PER_WATCH);
     setTimeout(() => poll(waitedMs + ms, files), ms);
   };
@@ -117,7 +147,7 @@ export function holderOf(directory: string, done: Callback<string>, times: LockT
     if (hasCode(error, "DataInUse")) done(undefined, `${(error as ViewstampError).data?.["holder"]}`);
     else done(error, undefined);
   };
-  claimDirectory(
+  awaitKernelLock(
     directory,
     (error, kernel) => {
       if (kernel === undefined) return ended(error);
@@ -188,7 +218,7 @@ function judge({ directory, kernel, times }: Omit<Contender, "call">, done: Call
   if (found === undefined) return;
   const poll = (files: readonly LockFile[], polls: number): void => {
     const living = files.find((file) => !isAmong(found, file) || verdictIn(file) === "alive");
-    if (living !== undefined) return done(inUse(directory, holderIn(living)), undefined);
+    if (living !== undefined) return done(refusedBy(directory, living), undefined);
     // A process that was in the middle of dying may have ended by now.
     const doubtful = found.filter((file) => verdictIn(file, kernel) !== "dead");
     if (doubtful.length === 0 || polls === POLLS_PER_WATCH) return done(undefined, { files, doubtful });
@@ -215,6 +245,8 @@ function take(
   const self = { ...thisProcess(), kernel: kernel.scope };
   const ownerAt = (file: string): Owner => ({ ...self, place: placeOf(file) });
   const unfenced = doubtful.filter(({ kind }) => kind === "owner").slice(-MAX_UNFENCED);
+  // The kernel's lock shortens the wait, but the log's integrity does not rest on it.
+  const isSeized = doubtful.length > 0 || files.some((file) => verdictIn(file) !== "dead");
   const made: string[] = [];
   const isUnchanged = (): boolean => {
     const others = locksIn(directory).filter((file) => !made.includes(file.path));
@@ -240,7 +272,7 @@ function take(
   held.set(real, { number, id });
   const lease = new Lease(path, ownerAt(path), id, began, times, call, (name) => isLockAbove(number, name));
   return {
-    isSeized: doubtful.length > 0,
+    isSeized,
     number,
     fenced() {
       // A file that stays only makes the next owner wait.
@@ -259,10 +291,6 @@ function take(
         done(error);
       }),
   };
-}
-
-function holderIn(file: LockFile | undefined): string {
-  return file === undefined ? "a process that holds the kernel's lock on it" : nameOf(ownerIn(file.text));
 }
 
 function giveBack(path: string, id: string): void {

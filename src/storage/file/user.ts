@@ -39,6 +39,18 @@ export function giveToUser(directory: string, file: number | string): void {
   }
 }
 
+/** Gives the directories that `mkdir` has made, from `first` down to `directory`, to the owner of their parent. */
+export function giveNewDirectories(directory: string, first: string | undefined): void {
+  if (first === undefined || process.platform === "win32") return;
+  try {
+    const { uid, gid } = statSync(dirname(first));
+    if (uid === 0 || statSync(directory).uid !== 0) return;
+    for (let path = directory; path.startsWith(first); path = dirname(path)) lchownSync(path, uid, gid);
+  } catch {
+    // As in `giveToUser`.
+  }
+}
+
 /** Fails if the file exists. `text` is called once it does. The file has its user before it has any content. */
 export function createSmallFile(path: string, text: () => string = () => ""): void {
   const descriptor = openSync(path, "wx", FILE_MODE);

@@ -44,7 +44,11 @@ function writeLock(path, owner) {
 
 files.after(() => rmSync(folder, { recursive: true, force: true }));
 
-needing(files, PATCHABLE_FS)("holds nothing after a start that failed", async () => {
+needing(
+  files,
+  PATCHABLE_FS,
+  POSIX,
+)("holds nothing after a start that failed", async () => {
   const directory = newDirectory();
   const { fsync } = fs;
   try {
@@ -213,11 +217,11 @@ files("takes over from a lock whose owner is gone or was another process of the 
   }
 });
 
-files("is refused to another copy of the program in the same process", async () => {
+needing(files, LINUX)("is refused to another copy of the program in the same process", async () => {
   assert.is(await codeOf(open(fileStorage(leaveLock(await ownLock())))), "DataInUse");
 });
 
-files("is refused under another name of the same directory", async () => {
+needing(files, POSIX)("is refused under another name of the same directory", async () => {
   const directory = newDirectory();
   const storage = fileStorage(directory);
   await open(storage);
@@ -253,7 +257,7 @@ files("a lock of a process that cannot be seen from here holds as long as it cha
   }
 });
 
-files("an older lock that is alive counts beside a newer one that is left over", async () => {
+needing(files, LINUX)("an older lock that is alive counts beside a newer one that is left over", async () => {
   const own = await ownLock();
   const directory = leaveLock({ ...own, pid: 2 ** 22 + 1 });
   writeLock(join(directory, "lock-3"), own);

@@ -12,7 +12,7 @@ import { tryKernelLock } from "../../../src/storage/file/kernel-lock.ts";
 import { lockDirectory } from "../../../src/storage/file/lock.ts";
 import { fileStorage } from "../../../src/storage/file.ts";
 import { logStorage } from "../../../src/storage/log-storage.ts";
-import { equipment, needing, PATCHABLE_FS, POSIX, ROOT } from "../../harness/needs.ts";
+import { equipment, LINUX, needing, PATCHABLE_FS, POSIX, ROOT } from "../../harness/needs.ts";
 import { close, codeOf, open, write } from "../drive.ts";
 import { viewNumbered } from "../model.ts";
 
@@ -42,13 +42,48 @@ needing(test, KERNEL_LOCK)(
     leaveOwner(directory, "lock-1", kernel.scope);
     assert.is(await codeOf(locked(directory)), "DataInUse");
     kernel.release();
-    assert.not(await isSeized(directory));
+    // The lock is taken before any timer can run. An unusual file system gives no scope.
+    const isAtOnce = async () => {
+      let hasWaited = false;
+      setImmediate(() => (hasWaited = true));
+      const lock = await locked(directory);
+      const result = !hasWaited;
+      assert.ok(lock.isSeized);
+      await got(lock.release);
+      return result;
+    };
+    assert.is(await isAtOnce(), kernel.scope !== undefined);
     for (const scope of [undefined, "another kernel"]) {
       leaveOwner(directory, "lock-1", scope);
-      assert.ok(await isSeized(directory));
+      assert.not(await isAtOnce());
     }
   },
 );
+
+needing(
+  test,
+  PATCHABLE_FS,
+  LINUX,
+)("the lock of a FUSE mount proves nothing", () => {
+  const { statfsSync } = fs;
+  fs.statfsSync = () => ({ type: 0x65735546 });
+  syncBuiltinESMExports();
+  const kernel = tryKernelLock(newDirectory());
+  fs.statfsSync = statfsSync;
+  syncBuiltinESMExports();
+  kernel.release();
+  assert.is(kernel.scope, undefined);
+});
+
+test("a lock file that vanishes between two attempts is waited out", async () => {
+  const directory = newDirectory();
+  leaveOwner(directory, "lock-1");
+  const refused = codeOf(locked(directory));
+  leaveOwner(directory, "lock-1", "renewed");
+  assert.is(await refused, "DataInUse");
+  rmSync(join(directory, "lock-1"));
+  assert.ok(await isSeized(directory));
+});
 
 test("an owner whose lock file was deleted is waited out, until a successor has fenced the log", async () => {
   const directory = newDirectory();
