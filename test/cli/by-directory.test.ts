@@ -52,7 +52,7 @@ for (const [name, setUp] of Object.entries(setUps))
     assert.is(await run("call", "counter.add", "2"), "2");
     await run("jobs", "add", "mail", "1");
     assert.match(await run("jobs"), "mail");
-    await run("lock", "report", "--", "true");
+    await run("lock", "report", "--", process.execPath, "--version");
     assert.match(await run("snapshot", "save", `${data}.backup`), "the state of cluster");
   });
 

@@ -30,7 +30,9 @@ const WINDOWS = equipment(
   "wine and micromamba",
   isWindows || (has("wine") && (given !== undefined || has("micromamba"))),
 );
-const [binary, ...flags] = isWindows ? [process.execPath] : ["wine", given ?? join(folder, "node/node.exe")];
+const [binary, ...flags] = isWindows
+  ? [process.execPath]
+  : ["wine", given ?? join(folder, "node/node.exe"), "--require", "./test/host/wine.cjs"];
 
 if (WINDOWS.isMet && !isWindows) {
   const from = ["-c", "conda-forge", "--override-channels", "--platform", "win-64"];
@@ -42,11 +44,29 @@ if (WINDOWS.isMet && !isWindows) {
   if (process.env.WINEPREFIX === undefined) test.after(() => void spawnSync("wineserver", ["-k"], { env }));
 }
 
+/** These run `sh`, send signals that Windows lacks, or make symbolic links. */
+const POSIX_ONLY = [
+  "backups",
+  "child",
+  "commands",
+  "interruption",
+  "locks",
+  "machine-option",
+  "operations",
+  "restore-paths",
+  "secured",
+  "watch",
+].map((name) => `cli/${name}.`);
 const suites = ["storage", "storage/file", "host", "cli"]
   .flatMap((part) => readdirSync(join(root, "test", part)).map((name) => `test/${part}/${name}`))
-  .filter((file) => file.endsWith(".test.ts") && !isIn(QUICK.onNodeOnly, file) && file.match(process.argv[2] ?? ""));
+  .filter(
+    (file) =>
+      file.endsWith(".test.ts") &&
+      !isIn([...QUICK.onNodeOnly, ...POSIX_ONLY], file) &&
+      file.match(process.argv[2] ?? ""),
+  );
 
-const PROGRAMS = ["src/cli/main.ts", "test/host/holder.ts", "test/host/member.ts", "test/cli/caching-holder.ts"];
+const PROGRAMS = ["src/cli/main.ts", "test/host/holder.ts", "test/host/member.ts", "test/compat/notes-machine.ts"];
 // Wine shows the root directory as a drive.
 const argumentsOf = await bundleSuites([...suites, ...PROGRAMS], isWindows ? "" : "/Z:");
 env.VIEWSTAMP_PREBUNDLED = dirname(argumentsOf("any").at(-1));
@@ -66,7 +86,7 @@ for (const file of suites)
     const text = readFileSync(log, "utf8");
     const [total, passed] = ["Total", "Passed"].map((name) => new RegExp(`${name}: +(\\d+)`).exec(text)?.[1]);
     console.log(`${file}: ${passed} of ${total}`);
-    if (status !== 0) console.log(text);
+    if (status !== 0 || total !== passed) console.log(text);
     assert.ok(status === 0 && total !== undefined && total === passed);
   });
 
