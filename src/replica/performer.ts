@@ -74,7 +74,10 @@ export function performWith(options: PerformerOptions): (effect: Effect, stepped
         return emit({ ...effect.what, pauseMs: Math.max(0, environment.now() - steppedAt) });
       case "setAside":
       case "halt":
+        return end(effect);
       case "stopped":
+        // The last step may have compacted the log, which frees the disk only once it is written.
+        durability.flush();
         return end(effect);
     }
   };

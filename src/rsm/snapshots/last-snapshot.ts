@@ -33,6 +33,7 @@ export class LastSnapshot {
     if (this.#phase === "saving") return this.#failed();
     if (state.appliedSeqno < log.end || !results.maySave) return isLate;
     this.#phase = "saving";
+    snapshots.policy.stopping(state.appliedSeqno);
     snapshots.save();
     return this.advance(isLate);
   }

@@ -115,13 +115,21 @@ export class SnapshotPolicy {
     const stateBytes = this.#stateBytes();
     this.#sample = { at: now, executedBytes, stateBytes };
     this.#peakBytes = Math.max(this.#peakBytes, stateBytes);
-    const isNearPeak = this.#peakBytes - stateBytes < Math.max(this.#peakBytes * SHRUNK_SHARE, snapshotEveryBytes / 2);
-    if (isNearPeak || this.#nearPeakAt === undefined) this.#nearPeakAt = now;
+    if (!this.#isShrunk(stateBytes) || this.#nearPeakAt === undefined) this.#nearPeakAt = now;
     if (now - this.#nearPeakAt < SHRUNK_FOR_MS) return;
     this.#peakBytes = stateBytes;
     this.#nearPeakAt = now;
     this.#dueThrough = applied;
     this.shrunkAt = applied;
+  }
+
+  /** The node is about to save its last snapshot. A restart from that would not know the peak. */
+  stopping(applied: number): void {
+    if (this.#isShrunk(this.#stateBytes())) this.shrunkAt = applied;
+  }
+
+  #isShrunk(bytes: number): boolean {
+    return this.#peakBytes - bytes >= Math.max(this.#peakBytes * SHRUNK_SHARE, this.#options.snapshotEveryBytes / 2);
   }
 
   /**
