@@ -22,6 +22,7 @@ import type { Operations, Participant, Participants } from "./participants.ts";
 import { type Handler, isThenable, type MachineFault, type MachineHooks, type Parts } from "./parts.ts";
 import { copying, emptyState, encodedState, migratedState, restorationOf, stateOf, watchSnapshot } from "./state.ts";
 import { ReusableContext } from "./step-context.ts";
+import { Table } from "./table.ts";
 import { TableState } from "./table-state.ts";
 import { mayReachPromise } from "./valibot-inspection.ts";
 
@@ -191,10 +192,14 @@ export class MachineRunner {
     return evaluate && this.#guard(name, undefined, () => evaluate(this.#state, input(), session));
   }
 
-  get problem(): string | undefined {
+  get #missingTable(): string | undefined {
     const missing = this.#declaredTables.find((name) => !this.#tables?.names.includes(name));
-    if (missing !== undefined && this.#parts === this.chain.at(-1))
-      return `init of machine "${this.name}" has the table "${missing}", but the stored state does not; create the table in migrate of a new version`;
+    if (missing === undefined || this.#parts !== this.chain.at(-1)) return undefined;
+    return `init of machine "${this.name}" has the table "${missing}", but the stored state does not; create the table in migrate of a new version`;
+  }
+
+  get problem(): string | undefined {
+    if (this.#missingTable !== undefined) return this.#missingTable;
     if (this.#areTicksHeld())
       return `the ticks of machine "${this.name}" wait until its queues have room for more jobs; start more workers`;
     // Reading the deadline clears the reported problem of a tick that is no longer due. Only a primary reads it
@@ -446,6 +451,7 @@ export class MachineRunner {
     this.#parts = this.#partsOf(version);
     this.#state = state;
     this.#failures.clear();
+    if (this.#missingTable !== undefined) this.#report("restore", undefined, this.#missingTable);
     for (const callee of this.#callees.values()) callee.isCounted = this.account !== undefined;
   }
 
@@ -486,6 +492,10 @@ export class MachineRunner {
       if (isThenable(value))
         throw new TypeError(
           "a handler returned a promise, but machines must be synchronous; do asynchronous work in the client",
+        );
+      if (this.#tables !== undefined && value instanceof Table)
+        throw new TypeError(
+          "a handler cannot return a Table; write `void table.set(…)`, or return its rows in an array",
         );
       if (!isLogged) return this.#bounded(encodeAnswer(value));
       const reply = this.#bounded(encodeReply({ type: "ok", value }));

@@ -7,7 +7,7 @@ import { decodeValue, encodeValue, STATE_DEPTH } from "../protocol/codec/values.
 import { ViewstampError } from "../protocol/errors.ts";
 import type { StateRestoration } from "./definition.ts";
 import { isThenable, type Parts } from "./parts.ts";
-import { hasTables, TABLES_FORMAT, TableRestoration, TableState } from "./table-state.ts";
+import { hasTables, TABLES_FORMAT, TableRestoration, TableState, tableNames } from "./table-state.ts";
 
 /** `watchSnapshot` compares this many values. */
 const SAMPLED_VALUES = 100;
@@ -37,7 +37,20 @@ export function emptyState(parts: Parts): object {
 export function migratedState(parts: Parts, previous: object): object {
   const state = parts.migrate?.(previous instanceof TableState ? previous.copy() : previous);
   if (!isState(state)) throw new TypeError(`migrate of version ${parts.version} did not return a state`);
+  // An upgrade cannot be undone, so it must not lose a table by mistake.
+  const missing = declaredTables(parts).find((name) => !tableNames(state).includes(name));
+  if (missing !== undefined)
+    throw new TypeError(`migrate of version ${parts.version} must return a Table in "${missing}", as its init does`);
   return hasTables(state) ? tableState(parts, state) : state;
+}
+
+function declaredTables(parts: Parts): readonly string[] {
+  try {
+    return parts.snapshot === undefined ? tableNames(parts.init()) : [];
+  } catch {
+    // A version that clusters only pass through needs no working `init`.
+    return [];
+  }
 }
 
 function tableState(parts: Parts, state: object): TableState {

@@ -26,10 +26,14 @@ interface TableField {
   readonly rows: Rows;
 }
 
-/** Runs no getter, because a state without tables may have any. */
+/** The fields that hold a table. Runs no getter, because a state without tables may have any. */
+export function tableNames(state: object): readonly string[] {
+  if (Symbol.iterator in state) return [];
+  return Object.keys(state).filter((name) => rowsOf(Object.getOwnPropertyDescriptor(state, name)?.value) !== undefined);
+}
+
 export function hasTables(state: object): boolean {
-  if (Symbol.iterator in state) return false;
-  return Object.keys(state).some((name) => rowsOf(Object.getOwnPropertyDescriptor(state, name)?.value) !== undefined);
+  return tableNames(state).length > 0;
 }
 
 export class TableState {

@@ -51,7 +51,13 @@ export class Table<Key extends string | number | bigint | readonly (string | num
       throw new TypeError("new Table takes [key, row] pairs, such as a Map or the result of Object.entries");
     const source = rowsOf(entries);
     this.#rows = source?.fork() ?? new Rows();
-    Object.defineProperty(this, ROWS, { value: this.#rows });
+    const asMap = (): unknown => new Map(this);
+    Object.defineProperties(this, {
+      [ROWS]: { value: this.#rows },
+      // Without these, a test's deep comparison would find all tables equal, and a log would show them empty.
+      contents: { get: asMap, enumerable: true },
+      [Symbol.for("nodejs.util.inspect.custom")]: { value: asMap },
+    });
     if (source === undefined) for (const [key, row] of entries) this.set(key, row);
     // No snapshot would hold what `table[key] = row` stores.
     Object.preventExtensions(this);

@@ -301,9 +301,11 @@ function textOf({ machine, where, viewstamp, error }: MachineFault): string {
   return `machine "${machine}" failed in ${where}${at}: ${why}${lineOf(error)}${advice}`;
 }
 
-/** The top stack frame of the error, which points into the machine's code. */
+/** The top stack frame of the error outside a `Table`, which points into the machine's code. */
 function lineOf(error: unknown): string {
-  const [, line] = /\n\s*at ([^\n]+)/.exec((error instanceof Error && error.stack) || "") ?? [];
+  const stack = (error instanceof Error && error.stack) || "";
+  const frames = Array.from(stack.matchAll(/\n\s*at ([^\n]+)/g), ([, frame = ""]) => frame);
+  const line = frames[frames.findLastIndex((frame) => /^(new )?_?Table[. ]/.test(frame)) + 1];
   return line === undefined ? "" : ` (at ${line})`;
 }
 

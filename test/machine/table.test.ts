@@ -1,3 +1,4 @@
+import { inspect, isDeepStrictEqual } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -133,8 +134,34 @@ test("a table that was added without a migration is reported", () => {
     assert.is(host.machine.problem(), undefined);
     host.restore(drain(withState(init).machine.snapshot()));
     assert.match(host.machine.problem(), /the table "rows".*migrate/);
+    assert.is(host.faults[0]?.error, host.machine.problem());
   }
   assert.is(new Host(second).restore(drain(new Host(plain).machine.snapshot())).machine.problem(), undefined);
+});
+
+test("a migration that loses a table of init is refused", () => {
+  const slips = [structuredClone, ({ changed }) => ({ changed }), (old) => ({ ...old, kept: new Map(old.kept) })];
+  for (const slip of slips) {
+    const host = new Host(defineMachine({ ...common, version: 3, previous: second, migrate: (old) => slip(old) }));
+    host.machine.begin([{ name: "m", version: 1 }]);
+    host.machine.upgrade([{ name: "m", version: 2 }]);
+    assert.not.ok(host.machine.upgrade([{ name: "m", version: 3 }]));
+    assert.match(String(host.faults[0]?.error), 'a Table in "kept"');
+    assert.equal(host.ask("m", "read"), [ROWS, 1]);
+  }
+});
+
+test("a deep comparison and a log see the rows", () => {
+  const [one, same, other] = [1, 1, 2].map((cents) => new Table([["ada", { cents }]]));
+  assert.ok(isDeepStrictEqual(one, same));
+  assert.not.ok(isDeepStrictEqual(one, other));
+  assert.match(inspect(one), /ada.*cents: 1/);
+});
+
+test("a command that returns the result of set is told the remedy", () => {
+  const host = withState(init, { commands: { put: command(v.number(), ({ kept }: State, n) => kept.set(n, n)) } });
+  host.run("m", "put", 1);
+  assert.match(String(host.faults[0]?.error), "void table.set");
 });
 
 test("a gauge shows how near the other fields are to their limit", () => {
