@@ -20,7 +20,7 @@ export interface Account<State> {
   /** The part of `bytes` that finished jobs keep after `drop`, so that their ids stay taken. */
   readonly idBytes?: (state: State) => number;
   /** See `Counted.failedBytes`. */
-  readonly failedBytes?: (state: State) => number;
+  readonly failedBytes?: (state: State, queue?: string) => number;
   /** The part of `bytes` that counts towards the locks' reserve. */
   readonly lockBytes?: (state: State) => number;
   /** See `Counted.workerBytes`. */

@@ -82,7 +82,8 @@ export class CombinedMemory implements MachineMemory {
 
   backlogOf(queue: string): number {
     return this.#router.running.reduce(
-      (sum, { account, state }) => sum + (account?.backlogBytes?.(state, queue) ?? 0),
+      (sum, { account, state }) =>
+        sum + (account?.backlogBytes?.(state, queue) ?? 0) + (account?.failedBytes?.(state, queue) ?? 0),
       0,
     );
   }

@@ -45,7 +45,7 @@ export interface Counted {
   readonly valueBytes: number;
   /** The part of `bytes` that the ids of finished jobs take. */
   readonly idBytes: number;
-  /** The part of `idBytes` that is kept only because the jobs have failed. Any new job may add to it. */
+  /** The part of `idBytes` that is kept only because the jobs have failed. Any new job may add to it, so it counts as backlog. */
   readonly failedBytes: number;
   /** About what workers with their queues take, and what waits for results take. */
   readonly workerBytes: number;
@@ -122,6 +122,7 @@ export interface MachineMemory {
   bytes(): number;
   /** `undefined` if no running machine has the command. */
   calleeOf(command: Uint8Array): Callee | undefined;
+  /** With the queue's part of `failedBytes`. */
   backlogOf(queue: string): number;
   /** How much a command is assumed to add until the state is measured again. */
   expectedBytes(command: Uint8Array): number;

@@ -183,7 +183,7 @@ const CLAIMS = {
   "guides/job-order": [says`a worker runs ${src("jobs/client/client")("concurrency")} job at`],
   "guides/job-schedules": [says`interval of at least ${jobs("MIN_EVERY_MS")}.`],
   "guides/job-management": [
-    says`at most ${jobs("RETAINED_JOBS")} done jobs, with ${jobs("RETAINED_BYTES")} in total`,
+    says`at most ${jobs("RETAINED_JOBS")} done jobs. Their data, results and steps may take ${jobs("RETAINED_BYTES")}.`,
     says`kept for at most ${RETAINED_MS.done}, and failed jobs for ${RETAINED_MS.failed}.`,
   ],
   "guides/lock-cache": [

@@ -80,6 +80,17 @@ for (const [way, [count, handler]] of Object.entries(WAYS_IN))
     assert.is((await jobs.counts("mail")).waiting, 0);
   });
 
+test("children that wait for room hold up none of another queue, and are added if their parent fails", async () => {
+  const { jobs, runUntilRefused } = await start();
+  jobs.work("pay", () => "declined");
+  await runUntilRefused(1, async (job) => {
+    for (let n = 0; n < 75; n++) await Promise.race([job.child(`${n}`, "mail", TEXT), job.step(`next ${n}`, () => {})]);
+    throw new Error(await job.child("pay", "pay", 0));
+  });
+  assert.match(await jobs.result("q", "0").catch(({ message }) => message), "declined");
+  assert.is((await jobs.counts("mail")).waiting, 75);
+});
+
 test("the commands of a user's machine that add jobs are refused before other writes", async () => {
   const { orders, write } = await start();
   let refusal: Error | undefined;
@@ -96,7 +107,7 @@ test("the ids that commits leave behind stop those commits, and not other writes
   await write();
 });
 
-test("failed jobs all stay, and stop new jobs before other writes", async () => {
+test("failed jobs all stay, and stop the new jobs of their queue before anything else", async () => {
   const { jobs, write } = await start();
   jobs.work("q", () => Promise.reject("\u20ac".repeat(100)), { concurrency: 50, onError() {} });
   let count = 0;
@@ -113,6 +124,7 @@ test("failed jobs all stay, and stop new jobs before other writes", async () => 
   )
     await until("all have failed", async () => (await jobs.counts("q")).failed === count, PATIENCE_MS);
   await write();
+  await jobs.add("other", 0);
   assert.is(await jobs.prune("q", "failed"), count);
   await batch();
 });

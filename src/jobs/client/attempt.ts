@@ -151,6 +151,7 @@ export class Attempt implements AttemptControl {
         if (journal?.hasRunningSteps) this.abort(fenced(this));
         this.#vacate(false);
       };
+      if (this.isLive && this.#isLast(error instanceof PermanentError)) journal?.link.flushChildren();
       return journal === undefined ? report() : journal.afterSteps(report);
     }
     this.#vacate(false);

@@ -30,8 +30,10 @@ export class JournalLink {
   readonly #attempt: AttemptControl;
   readonly #reader: JournalReader;
   #unsent: Unsent[] = [];
-  /** The children that wait for room. Other records pass them. */
-  #parked: Unsent[] = [];
+  /** The children that wait for room, by their queue. Other records pass them. */
+  readonly #parked: Map<string, Unsent[]> = new Map();
+  /** After a refusal children go `singly`, because only one at a time may use the reserve. See also `flushChildren`. */
+  #children: "together" | "singly" | "regardless" = "together";
   #knownLength = 0;
   /** When the first open record ends by itself, by this process's clock. */
   #dueAt = Infinity;
@@ -49,7 +51,7 @@ export class JournalLink {
   }
 
   get lacksRoom(): boolean {
-    return this.#parked.length > 0;
+    return this.#parked.size > 0;
   }
 
   /** `valueBytes` is the size of the record's value or job. */
@@ -57,8 +59,9 @@ export class JournalLink {
     const { name, error = "", buffers = "", job } = record;
     const characters = name.length + error.length + buffers.length + (job?.queue.length ?? 0);
     const unsent = { record, bytes: 144 + 3 * characters + valueBytes };
-    if (job !== undefined && this.lacksRoom) {
-      this.#parked.push(unsent);
+    const parked = job && this.#parked.get(job.queue);
+    if (parked !== undefined) {
+      parked.push(unsent);
       return this.#reader.changed();
     }
     this.#unsent.push(unsent);
@@ -87,11 +90,19 @@ export class JournalLink {
       this.lacksRoom ? MIN_ROOM_RETRY_MS : MAX_TIME_LIMIT_MS,
       Math.max(0, this.#dueAt - timers.now()),
     );
-    const ask = (): void => {
-      this.#unsent = this.#unsent.concat(this.#parked.splice(0));
-      this.#sending ??= this.#send();
-    };
-    this.#timer ??= timers.setTimer(ms, ask, true);
+    this.#timer ??= timers.setTimer(ms, () => this.#sendParked(), true);
+  }
+
+  /** The job will not run again, so its children cannot wait for room. They take that of its steps. */
+  flushChildren(): void {
+    this.#children = "regardless";
+    if (this.lacksRoom) this.#sendParked();
+  }
+
+  #sendParked(): void {
+    this.#unsent = this.#unsent.concat(...this.#parked.values());
+    this.#parked.clear();
+    this.#sending ??= this.#send();
   }
 
   stopTimer(): void {
@@ -128,19 +139,24 @@ export class JournalLink {
     return this.#unsent.length > 0 || this.received < this.#knownLength || isOverdue;
   }
 
-  /** A parent without an unfinished child may add one from the reserve, so the first of several is tried alone. */
   #park(refused: Unsent[], cause: unknown): void {
+    this.#unsent.unshift(...refused);
+    if (this.#children === "together") this.#children = "singly";
+    if (this.#children === "regardless" || refused.length > 1) return;
     const queue = refused[0]!.record.job!.queue;
-    const message = `parents wait for room to add children to queue ${JSON.stringify(queue)}; give that queue workers, or see viewstamp status`;
+    const message = `parents wait for room to add children to queue ${JSON.stringify(queue)}; give that queue workers, or a shorter retention if the children have ids; viewstamp status shows what takes the room`;
     this.#attempt.owner.refused(new ViewstampError("QuotaExceeded", message, { cause, data: { queue } }));
-    const alone = refused.splice(0, refused.length > 1 ? 1 : 0);
-    this.#parked = [...refused, ...this.#unsent.filter(({ record }) => record.job !== undefined), ...this.#parked];
-    this.#unsent = [...alone, ...this.#unsent.filter(({ record }) => record.job === undefined)];
+    this.#parked.set(
+      queue,
+      this.#unsent.filter(({ record }) => record.job?.queue === queue),
+    );
+    this.#unsent = this.#unsent.filter(({ record }) => record.job?.queue !== queue);
   }
 
   /** Children travel apart from steps and from those of other queues, so that their refusal affects nothing else. */
   #takeBatch(): Unsent[] {
     const queue = this.#unsent[0]?.record.job?.queue;
+    if (queue !== undefined && this.#children === "singly") return this.#unsent.splice(0, 1);
     let room = this.#attempt.owner.connection.batchBytes;
     const end = this.#unsent.findIndex(({ record, bytes }, index) => {
       room -= bytes;
@@ -159,7 +175,9 @@ export class JournalLink {
       from: this.received,
       records,
       maxBytes: connection.batchBytes,
-      ...(can.waitForRoom && records[0]?.job !== undefined && { waitsForRoom: true as const }),
+      ...(can.waitForRoom &&
+        this.#children !== "regardless" &&
+        records[0]?.job !== undefined && { waitsForRoom: true as const }),
     };
     for (let retries = 0; this.#attempt.holdsJob; retries++) {
       try {

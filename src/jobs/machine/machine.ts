@@ -207,7 +207,7 @@ const ACCOUNT: Account<Tables> = {
   outsideBytes: ({ ledger }) => ledger.outsideBytes,
   droppableOutsideBytes: ({ ledger }) => ledger.droppableOutsideBytes,
   idBytes: ({ ledger }) => ledger.idBytes,
-  failedBytes: ({ ledger }) => ledger.failedBytes,
+  failedBytes: ({ ledger }, queue) => (queue === undefined ? ledger : ledger.of(queue)).failedBytes,
   backlogBytes: (tables, queue) => (queue === undefined ? tables : tables.queues.get(queue))?.backlogBytes ?? 0,
   workerBytes,
   followBytes,

@@ -15,9 +15,9 @@ import { Queue } from "../../util/queue.ts";
 import type { Uses } from "../components.ts";
 import {
   areIdsLarger,
+  leastRoomForJobs,
   roomForClients,
   roomForFirstRecords,
-  roomForJobs,
   roomForWrites,
   roomInReserve,
   type Usage,
@@ -160,8 +160,7 @@ export class MemoryLimits {
     const overReplies = this.#replyRefusal(live, request);
     // No command has less room than a job for the longest queue. Well below that, the input need not be decoded.
     const fitsAny =
-      usage === undefined ||
-      (isMeasured && growth + usage.quota * OWN_SHARE < roomForJobs(usage, usage.counted.backlogBytes, true));
+      usage === undefined || (isMeasured && growth + usage.quota * OWN_SHARE < leastRoomForJobs(usage, true));
     this.#checked = undefined;
     if (fitsAny && overReplies === undefined) return undefined;
     const access = state.machine.access("command", request.body);

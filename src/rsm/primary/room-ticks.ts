@@ -7,7 +7,7 @@ import { RESERVES } from "../../protocol/heap-shares.ts";
 import type { RoomTick, Shortage, Work } from "../../protocol/machine-memory.ts";
 import { hasFeature } from "../../protocol/machine-versions.ts";
 import type { Uses } from "../components.ts";
-import { droppableLimits, roomForJobs, roomForSteps, roomForWrites, type Usage } from "../state/quota.ts";
+import { droppableLimits, leastRoomForJobs, roomForSteps, roomForWrites, type Usage } from "../state/quota.ts";
 
 type Dependencies = Uses<"state" | "meter" | "log">;
 
@@ -55,7 +55,7 @@ export class RoomTicks {
 /** Room is short from the first threshold, at which one queue with the whole backlog would take no more jobs. */
 function shortageOf(usage: Usage, { begunBytes, shortage: logged }: Work): Shortage | undefined {
   const reserve = usage.quota * RESERVES.work;
-  if (roomForJobs(usage, usage.counted.backlogBytes) > (logged ? reserve * SLACK : 0)) return undefined;
+  if (leastRoomForJobs(usage, false) > (logged ? reserve * SLACK : 0)) return undefined;
   const asSteps = (room: number): number => Math.floor(room / usage.outsideWeight);
   const reserveBytes = asSteps(reserve);
   // Other data that overshoots, or a node with a smaller quota, must not take the reserve from jobs that have begun.

@@ -47,8 +47,13 @@ function weightOf(bytes: number, outsideBytes: number, outsideWeight: number): n
 /** Other queues' backlogs count half, so the handlers of a full queue can still add to them. */
 export function roomForJobs(usage: Usage, ownBacklogBytes: number, keepsIds = false): number {
   const { backlogBytes, idBytes, failedBytes } = usage.counted;
-  const bytes = (backlogBytes + ownBacklogBytes) / 2 + (keepsIds ? idBytes : failedBytes);
+  const bytes = (backlogBytes + failedBytes + ownBacklogBytes) / 2 + (keepsIds ? idBytes - failedBytes : 0);
   return roomForWrites(usage) - Math.ceil((bytes * usage.jobWeight) / BACKLOG_PER_FREE);
+}
+
+/** The room of a queue that had the whole backlog. No queue has less. */
+export function leastRoomForJobs(usage: Usage, keepsIds: boolean): number {
+  return roomForJobs(usage, usage.counted.backlogBytes + usage.counted.failedBytes, keepsIds);
 }
 
 export function roomForWrites({ quota, charge }: Usage): number {

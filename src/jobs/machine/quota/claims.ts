@@ -37,11 +37,17 @@ export function recordClaim(tables: Tables, input: unknown): Claim {
   return job === undefined || hasBegun(job) ? "record" : "firstRecord";
 }
 
-/** Children are new jobs. But a parent with no unfinished child may add one as a record, so parents cannot deadlock. */
+/**
+ * Children are new jobs. But a parent with no unfinished child may add one as a record, so parents cannot deadlock. So
+ * may any parent while the child's queue is within its share of the reserve, because its other children may sleep.
+ */
 export function journalClaim(tables: Tables, input: unknown): Claim | undefined {
   const { queue, id, records } = input as JournalInput;
-  const children = records.length + (tables.job(queue, id)?.extras.waits?.children ?? 0);
-  return childQueues(input) !== undefined && children > 1 ? undefined : recordClaim(tables, input);
+  const [target] = childQueues(input) ?? [];
+  if (target === undefined) return recordClaim(tables, input);
+  const isOnlyChild = (tables.job(queue, id)?.extras.waits?.children ?? 0) === 0;
+  const isWithinShare = (tables.queues.get(target)?.begunBytes ?? 0) < (tables.shortage?.shareBytes ?? 0) / 2;
+  return records.length === 1 && (isOnlyChild || isWithinShare) ? recordClaim(tables, input) : undefined;
 }
 
 export function childQueues(input: unknown): string[] | undefined {

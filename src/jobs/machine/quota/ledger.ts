@@ -16,6 +16,8 @@ export class Balance {
   backlogBytes = 0;
   /** The part of `backlogBytes` that jobs have added since they began: steps and children. */
   begunBytes = 0;
+  /** What stays of jobs only because they have failed. */
+  failedBytes = 0;
 }
 
 class QueueBalance extends Balance {
@@ -31,7 +33,6 @@ export class Ledger extends Balance {
   droppableBytes = 0;
   droppableOutsideBytes = 0;
   idBytes = 0;
-  failedBytes = 0;
   /** What the unfinished children of each queue's jobs take in other queues. */
   readonly childBytes: Map<string, number> = new Map();
   readonly #tariff: Tariff;
@@ -75,7 +76,9 @@ export class Ledger extends Balance {
     const kept = change * (bytes + groupBytes - droppable);
     if (isRetained(job)) {
       this.idBytes += kept;
-      if (hasGeneratedId(job)) this.failedBytes += kept;
+      if (!hasGeneratedId(job)) return;
+      queue.failedBytes += kept;
+      this.failedBytes += kept;
     } else {
       this.#countChild(job, change * begun);
       queue.backlogBytes += kept;
