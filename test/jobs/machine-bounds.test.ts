@@ -112,6 +112,20 @@ test("no limit on bytes deletes a failed job, and a huge one costs the others no
   assert.equal([shown(), replica.state.ledger.failedBytes], [[], 0]);
 });
 
+test("done jobs give up their rows only once those take more room than the payloads", () => {
+  const replica = new Replica();
+  const finish = () => {
+    const attempt = begin(replica, { data: new Uint8Array(3000) }, []);
+    replica.work(A, 0, [done(attempt, "result")]);
+    replica.machine.snapshot.account.drop(replica.state, 20_000);
+    assert.is(replica.ask("get", { queue: "q", id: attempt.id }).result, "result");
+  };
+  times(40, finish);
+  assert.is(replica.ask("counts", "q").done, 40);
+  times(200, finish);
+  assert.ok(replica.ask("counts", "q").done < 100);
+});
+
 test("a result of the greatest depth outlasts a retention of no jobs", () => {
   const replica = new Replica();
   const result = times(MAX_VALUE_DEPTH, () => 0).reduce((inner) => [inner], 0);

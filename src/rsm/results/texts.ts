@@ -28,12 +28,13 @@ export function divergedText(divergence: Divergence, versions: readonly MachineV
 
 /** `end` is the end of the primary's log, which no member's recorded result exceeds. */
 export function noLeaderText(divergence: Divergence, end: number, versions: readonly MachineVersion[]): string {
-  const fault = knownFault(versions);
-  const cause =
-    fault && `${fault}. No build can repeat those results, so copy the data directory and accept the new ones`;
+  const cause = knownFault(versions);
   return (
     `the cluster serves nothing, because no member that is up has the served results: ${difference(divergence, cause)}. No data was changed. ` +
-    "Start a node with the build and runtime that served them. To accept the new results instead, which changes what clients " +
+    (cause === ""
+      ? "Start"
+      : "After that fault no build repeats the results, so copy the data directory and accept the new ones. Otherwise start") +
+    " a node with the build and runtime that served them. To accept the new results instead, which changes what clients " +
     `were told, restart a member with --accept-results-through ${end} (the option acceptResultsThrough)`
   );
 }

@@ -15,7 +15,7 @@ export function migrate(old: Tables, rules: Rules): Tables {
   const tables = (old.hasCorruptIndexes ? rebuilt(old) : old).migrate(rules);
   // A stale timer may have brought back a worker whose session has ended. A live one enrols again at the resync.
   for (const [key, worker] of [...tables.workers])
-    if (worker.state === "busy" && tables.heldBy(key).length === 0) tables.writeWorker(worker, undefined);
+    if (tables.heldBy(key).length === 0) tables.writeWorker(worker, undefined);
   return tables;
 }
 

@@ -18,7 +18,7 @@ export function drop(tables: Tables, keepBytes: number): void {
   for (let count = 0; count < 2 * MAX_BATCH && execution.budget > 0 && isOver(); count++) {
     // Recent outcomes go last, because their callers are probably about to ask.
     if (tables.ledger.droppableBytes === 0) return tables.recentOutcomes.shrinkTo(keepBytes);
-    const job = tables.ledger.nextToDrop() as Job;
+    const job = tables.ledger.nextToDrop(tables.rules) as Job;
     if (isRetained(job) && job.extras.droppedAt === undefined) tables.dropped++;
     if (!isRetained(job)) tables.writeJob(withoutDiagnostics(job));
     // A disposable job comes up twice: it gives up its payload, and later its row.

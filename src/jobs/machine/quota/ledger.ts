@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { Rules } from "../rules.ts";
 import { isRetained, type Job, type Position } from "../state/rows.ts";
 import { JobIndex, type JobStore } from "../store/job-store.ts";
 import type { Handle } from "../store/records.ts";
@@ -40,11 +41,16 @@ export class Ledger extends Balance {
   readonly #queues: Map<string, QueueBalance> = new Map();
   /** Done and cancelled jobs give way first, then the diagnostics of unfinished jobs, and failed jobs last. */
   readonly #droppable: readonly JobIndex<Position>[];
+  /** The done and cancelled jobs that have only their row left to give. */
+  readonly #bareRows: JobIndex<Position>;
+  /** What those can free, less what the other done and cancelled jobs can. */
+  #bareSurplus = 0;
 
   constructor(store: JobStore, tariff: Tariff) {
     super();
     this.#tariff = tariff;
     this.#store = store;
+    this.#bareRows = new JobIndex(store, store.byDrop);
     this.#droppable = [store.byDrop, store.byOrder, store.byDrop].map((order) => new JobIndex(store, order));
   }
 
@@ -52,7 +58,11 @@ export class Ledger extends Balance {
     return this.#queues.get(queue) ?? EMPTY;
   }
 
-  nextToDrop(): Job | undefined {
+  nextToDrop({ keepsFailedJobs }: Rules): Job | undefined {
+    const [bare, whole] = [this.#bareRows.firstJob(), this.#droppable[0]!.firstJob()];
+    // Payloads go first, but bare rows must leave room for the newest results. Earlier versions go by age alone.
+    const isSpared = keepsFailedJobs && this.#bareSurplus < 0;
+    if (bare !== undefined && (whole === undefined || (!isSpared && bare.extras.droppedAt! < whole.order))) return bare;
     return this.#droppable.find(({ size }) => size > 0)?.firstJob();
   }
 
@@ -70,7 +80,9 @@ export class Ledger extends Balance {
     if (droppable > 0) {
       this.droppableBytes += change * droppable;
       this.droppableOutsideBytes += change * Math.min(droppable, outside);
-      const index = this.#droppable[job.state === "failed" ? 2 : isRetained(job) ? 0 : 1]!;
+      const isBare = job.state !== "failed" && job.extras.droppedAt !== undefined;
+      if (job.state !== "failed" && isRetained(job)) this.#bareSurplus += (isBare ? change : -change) * droppable;
+      const index = isBare ? this.#bareRows : this.#droppable[job.state === "failed" ? 2 : isRetained(job) ? 0 : 1]!;
       index.count({ at: 0, order: job.extras.droppedAt ?? job.order }, handle, change);
     }
     const kept = change * (bytes + groupBytes - droppable);
