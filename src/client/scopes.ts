@@ -11,6 +11,8 @@ export interface Scope {
   isOpen: boolean;
   /** Set for the callback of a lock. */
   readonly release?: () => void;
+  /** Set if the scope answers for the locks that are taken inside it without a callback. */
+  readonly acquired?: (release: () => void) => void;
 }
 
 interface Storage {
@@ -37,6 +39,16 @@ export function nextOrder(): number {
 /** The open scopes around the caller, outermost first. */
 export function currentScopes(): Scope[] {
   return storage?.getStore()?.filter(({ isOpen }) => isOpen) ?? [];
+}
+
+/** Call with a lock that has no callback, in the context of its request. */
+export function tracked<Lock extends { release(): Promise<unknown> } | null>(request: Promise<Lock>): Promise<Lock> {
+  const acquired = storage?.getStore()?.findLast((scope) => scope.acquired)?.acquired;
+  if (acquired === undefined) return request;
+  return request.then((lock) => {
+    acquired(() => void lock?.release().catch(() => {}));
+    return lock;
+  });
 }
 
 export function inScope<Result>(

@@ -66,7 +66,7 @@ saga("an undo that a deploy has removed fails, and the others run", async ({ run
     await step(job, "a");
     await step(job, job.isUndoing ? "renamed" : "b", { undoAttempts: 2 }).then(giveUp);
   });
-  assert.match(error, /^not undone: "b".*did not reach/);
+  assert.match(error, /^not undone: "b".*stopped at "renamed".*job.version/);
   assert.equal(effects, ["a", "b", "undo a"]);
 });
 
@@ -270,6 +270,63 @@ saga("misuse of undo gets a typed error, and the step does not run", async ({ ap
   assert.match(error, "inside an undo");
   assert.equal(effects, ["a"]);
   await rejection(app.jobs.cancel("q", "j", { undo: "no" }), "InvalidOptions");
+});
+
+saga(
+  "a retry keeps the steps and the key if no undo has run, and a late result is reported",
+  async ({ app, run, step, undo, effects, errors }) => {
+    const keys: string[] = [];
+    const late = gate();
+    await run(
+      async (job) => {
+        await step(job, "plain", { undo: undefined });
+        await job.step("charge", () => keys.push(job.idempotencyKey) === 1 && late, { undo, timeLimitMs: 10 });
+      },
+      { attempts: 1 },
+    );
+    assert.match(errors.at(-1).message, '"charge" (cut short)');
+    late.open();
+    await app.jobs.retry("q", "j");
+    await app.jobs.result("q", "j");
+    assert.equal([effects, keys[1]], [["plain"], keys[0]]);
+    assert.match(errors.at(-1).message, "returned after its time limit");
+  },
+);
+
+saga(
+  "a retry of a parent repeats only the undo that failed in its grandchild",
+  async ({ app, run, step, undo, effects, get }) => {
+    const refund = flaky(1);
+    const { error } = await run(async (job) => {
+      await step(job, `${job.data}`, job.data === 2 && { undo: refund, undoAttempts: 1 });
+      await (job.data === 2 ? giveUp() : job.child("c", "q", job.data + 1, { undo }));
+    });
+    assert.match(error, 'not undone: "c" (the child has undos left)');
+    await app.jobs.retry("q", "j");
+    await app.advance(1000);
+    const job = await get();
+    assert.equal([job.state, job.error.startsWith("not undone"), refund.runs], ["failed", false, 2]);
+    assert.equal(effects, ["0", "1", "2", "undo 1", "undo 0"]);
+  },
+);
+
+saga("a replay that stops does not keep a lock of acquire", async ({ app, run, step, effects }) => {
+  await run(async (job) => {
+    await using _ = await app.locks.acquire("l");
+    await step(job, "a");
+    await job.step("cancel", () => app.jobs.cancel("q", "j"));
+    await step(job, "b");
+  });
+  assert.equal(effects, ["a", "undo a"]);
+  assert.ok(await app.locks.acquire("l", { ifAvailable: true }));
+});
+
+saga("every try that times out gets five minutes to return before the undos", async ({ app, run, step, undo, get }) => {
+  const options = { undo, attempts: 3, backoffMs: 200_000, timeLimitMs: 100_000 };
+  await run((job) => step(job, "a").then(() => job.step("b", hang, options)), {}, 690_000);
+  assert.is((await get()).state, "running");
+  await app.advance(20_000);
+  assert.is((await get()).state, "delayed");
 });
 
 test.run();

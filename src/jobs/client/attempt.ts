@@ -334,7 +334,7 @@ export class Attempt implements AttemptControl {
     if (journal?.replay.hasUndo !== true) return report();
     if (isLive) this.#state = "stopping";
     this.#abortSignal(error);
-    journal.afterSteps(report, "undoableSteps");
+    journal.afterSteps(report);
   }
 
   #warnOfUnasked(): void {

@@ -31,8 +31,8 @@ import { TIMEOUTS } from "./timeouts.ts";
 
 type Phase =
   | { readonly type: "running" | "done" | "ended" }
-  /** No further call begins. The callbacks follow when the running steps, or those with an undo, are recorded. */
-  | { readonly type: "ending"; readonly callbacks: (() => void)[]; awaits: "allSteps" | "undoableSteps" }
+  /** No further call begins. The callbacks follow when the running steps are recorded. */
+  | { readonly type: "ending"; readonly callbacks: (() => void)[] }
   /** Whatever the handler may be busy with began at `since`. */
   | { readonly type: "suspended"; readonly since: number; readonly wasPatient: boolean; hasResumed: boolean };
 
@@ -155,6 +155,8 @@ export class JournalRun implements JournalReader, TryOwner {
   }
 
   tryEnded(): void {
+    // A try that has just timed out gets the full time of a straggler.
+    if (this.#phase.type === "running" && this.#mustAwaitSteps) this.#activeAt = this.#now();
     if (!this.#isUnderWay && this.#timer !== undefined && !this.hasRunningSteps) this.#startWindDown();
     else if (this.link.sending === undefined) this.changed();
   }
@@ -180,14 +182,13 @@ export class JournalRun implements JournalReader, TryOwner {
   }
 
   /** Admits no further call. Calls back once the running steps are recorded, or at once if the run is over. */
-  afterSteps(callback: () => void, awaits: "allSteps" | "undoableSteps" = "allSteps"): void {
+  afterSteps(callback: () => void): void {
     if (this.#phase.type === "running") {
-      this.#phase = { type: "ending", callbacks: [], awaits };
+      this.#phase = { type: "ending", callbacks: [] };
       this.#activeAt = this.#now();
       this.#tries.cancelStarts();
     }
     if (this.#phase.type !== "ending") return callback();
-    if (awaits === "undoableSteps") this.#phase.awaits = awaits;
     this.#phase.callbacks.push(callback);
     this.#turn();
   }
@@ -196,8 +197,7 @@ export class JournalRun implements JournalReader, TryOwner {
   stopWaiting(): boolean {
     const { taken, timeLimitMs } = this.#attempt;
     if (this.#phase.type === "ending") {
-      if (this.replay.hasUndo) this.afterSteps(() => {}, "undoableSteps");
-      else this.end(false);
+      if (!this.#mustAwaitSteps) this.end(false);
       return true;
     }
     if (this.#phase.type !== "running" || this.link.sending !== undefined || this.replay.hasReady) return false;
@@ -205,7 +205,7 @@ export class JournalRun implements JournalReader, TryOwner {
     if ((taken.patienceMs ?? 0) >= 2 * timeLimitMs && !this.replay.hasNewCalls) return false;
     const move = this.#nextMove(Infinity);
     if (move.type !== "suspend") return false;
-    if (this.#tries.hasUndoable) this.#attempt.restartTimeLimit();
+    if (this.#mustAwaitSteps) this.#attempt.restartTimeLimit();
     else this.#suspend(move, this.#startedAt);
     return true;
   }
@@ -225,6 +225,11 @@ export class JournalRun implements JournalReader, TryOwner {
     }
     if (isHandlerRunning) this.#startWindDown();
     if (phase.type === "ending") for (const callback of phase.callbacks) callback();
+  }
+
+  /** A step that is given up at a time limit could take effect after the undos. */
+  get #mustAwaitSteps(): boolean {
+    return this.replay.hasUndo && this.hasRunningSteps;
   }
 
   get #isUnderWay(): boolean {
@@ -328,8 +333,7 @@ export class JournalRun implements JournalReader, TryOwner {
     if (this.link.sending !== undefined) return;
     const idleMs = this.#now() - this.#activeAt;
     if (phase.type === "ending") {
-      const isAwaiting = phase.awaits === "allSteps" ? this.hasRunningSteps : this.#tries.hasUndoable;
-      if (isAwaiting && idleMs < TIMEOUTS.stragglerMs) this.#turnAfter(TIMEOUTS.stragglerMs - idleMs, true);
+      if (this.hasRunningSteps && idleMs < TIMEOUTS.stragglerMs) this.#turnAfter(TIMEOUTS.stragglerMs - idleMs, true);
       else this.end(this.#attempt.isHandlerRunning);
     } else if (gapMs > 0) this.#awaitGap(gapMs, idleMs);
     else {
@@ -356,6 +360,7 @@ export class JournalRun implements JournalReader, TryOwner {
     const isRunning = this.#phase.type === "running";
     if (entry.record.state === "due") {
       if (isRunning || isNested(call)) this.#tries.begin(call);
+      if (isRunning && this.#mustAwaitSteps) this.#activeAt = this.#now();
       return this.changed();
     }
     // The steps of an aborted handler are recorded only for their undos.

@@ -60,9 +60,16 @@ export function notAwaited(name: string, cause: unknown): ViewstampError {
   return new ViewstampError("InvalidInput", message, { cause, data: { name } });
 }
 
-export function notDeclared(name: string, cause: unknown): ViewstampError {
-  const reason =
-    cause === undefined ? "keep the call and its undo until their jobs have ended" : `it threw ${textOf(cause)}`;
+export function returnedLate(name: string): ViewstampError {
+  const message = `step ${quoted(name)} has returned after its time limit, so it took effect although that try had failed`;
+  return new ViewstampError("Timeout", message, { data: { name } });
+}
+
+export function notDeclared(name: string, cause: unknown, unrecorded: string | undefined): ViewstampError {
+  let reason = "it must make the same calls as before, with their undos";
+  if (unrecorded !== undefined)
+    reason = `it stopped at ${quoted(unrecorded)}, which this job never ran; put a new call behind job.version`;
+  if (cause !== undefined) reason = `it threw ${textOf(cause)}`;
   const message = `the replayed handler did not reach the undo of ${quoted(name)}; ${reason}`;
   return new ViewstampError("InvalidInput", message, { cause, data: { name } });
 }

@@ -2,12 +2,14 @@
  * Runs the functions of steps, within their time limits, and records how each try ends.
  * @module
  */
+
 import { offAbort, onAbort } from "../../client/aborts.ts";
 import { inScope, nextOrder, type Scope } from "../../client/scopes.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { AttemptControl } from "./attempt-control.ts";
 import { type Call, isNested, type TryResult, type TryScope } from "./delivery.ts";
 import type { JournalLink } from "./journal-link.ts";
+import { returnedLate } from "./misuses.ts";
 import type { Replay } from "./replay.ts";
 import { failedTry, type Step, succeededTry } from "./step-records.ts";
 
@@ -29,7 +31,7 @@ export interface TryOwner {
 }
 
 export class StepTries {
-  /** A try with an undo stays here after its time limit, because it may still return. */
+  /** In a job with an undo, a try stays here after its time limit, because it may still return. */
   readonly running: Set<Try> = new Set();
   /** The tries that wait for the record of their start, by name. */
   readonly #starting: Map<string, Try> = new Map();
@@ -39,10 +41,6 @@ export class StepTries {
   constructor(attempt: AttemptControl, owner: TryOwner) {
     this.#attempt = attempt;
     this.#owner = owner;
-  }
-
-  get hasUndoable(): boolean {
-    return [...this.running].some(({ call }) => call.step!.undo !== undefined);
   }
 
   /** The calls that the end of a running try will settle. */
@@ -87,7 +85,7 @@ export class StepTries {
     const { link } = this.#owner;
     const startedAt = this.#now();
     const result = await runTry(scope, call.scopes, { name, run, timeLimitMs }, (error) => {
-      if (undo === undefined) this.running.delete(one);
+      if (!this.#owner.replay.hasUndo) this.running.delete(one);
       this.#record(one, { error }, startedAt);
       this.#owner.tryEnded();
     });
@@ -96,9 +94,11 @@ export class StepTries {
       // A request that is aborted may still have reached its service.
       if (ownsStart && "error" in result && this.#attempt.isLive) link.write({ name, kind: "undo", state: "void" });
       this.#record(one, result, startedAt);
-    } else if (undo !== undefined && "value" in result && this.#owner.isRecording) {
+    } else if (undo !== undefined && "value" in result) {
       const { fields, bytes } = succeededTry(result.value, this.#attempt);
-      if (fields.fault === undefined) link.write({ name, kind: "undo", state: "due", ...fields }, bytes);
+      this.#attempt.warn(returnedLate(name));
+      if (fields.fault === undefined && this.#owner.isRecording)
+        link.write({ name, kind: "undo", state: "due", ...fields }, bytes);
     }
     this.#owner.tryEnded();
   }

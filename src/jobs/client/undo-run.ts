@@ -3,6 +3,7 @@
  * functions, and calls those that are due, newest first. A try that fails ends the run, and the machine counts it.
  * @module
  */
+import { inScope, nextOrder, type Scope } from "../../client/scopes.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import type { RecordInput } from "../machine/journal/calls.ts";
 import { callOf } from "../machine/journal/notes.ts";
@@ -97,7 +98,7 @@ export class UndoRun implements JournalReader {
 
   async #watch(handler: () => unknown): Promise<void> {
     try {
-      await handler();
+      await inScope(acquisitionScope(), handler);
       this.#handler = { type: "ended" };
     } catch (error) {
       this.#handler = { type: "ended", error };
@@ -119,7 +120,11 @@ export class UndoRun implements JournalReader {
         } else if (entry.record.state !== "due") delivery.settle(delivery.pending.get(entry.record.name)!, entry);
       } else if (this.#declared.get(name) !== undefined) return;
       else if (this.#declared.has(name) || !(await this.#changesWithin(this.#declarationMs())))
-        throw notDeclared(name, this.#handler.error);
+        throw notDeclared(
+          name,
+          this.#handler.error,
+          [...this.#declared.keys()].find((call) => !this.has(call)),
+        );
     }
   }
 
@@ -171,6 +176,19 @@ export class UndoRun implements JournalReader {
     this.changed();
     return never();
   }
+}
+
+/** Stands for the locks that the handler takes with `acquire`, because its `finally` blocks may never run. */
+function acquisitionScope(): Scope {
+  const releases: (() => void)[] = [];
+  return {
+    order: nextOrder(),
+    isOpen: true,
+    acquired: (release) => releases.push(release),
+    release(): void {
+      for (const release of releases.splice(0)) release();
+    },
+  };
 }
 
 /** Newest first. Each has a copy of its call's result, since the replayed handler may change its own. */

@@ -15,6 +15,7 @@ import { lengthOf } from "./state/encoded.ts";
 import { countFinish } from "./state/recent.ts";
 import {
   type Cascade,
+  hasUndosLeft,
   isFinished,
   isRetained,
   isUndoing,
@@ -25,8 +26,8 @@ import {
   withExtras,
 } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
-import { afresh, finalErrorOf, hasUndosLeft, withUndosReopened } from "./undoing.ts";
-import { wake, wakeForJobs } from "./workers/waking.ts";
+import { finalErrorOf, restarted, withUndosReopened } from "./undoing.ts";
+import { wake, wakeAll, wakeForJobs } from "./workers/waking.ts";
 
 export function cancel(execution: Execution, { queue, id, undo = true }: CancelInput): boolean {
   const job = execution.tables.job(queue, id);
@@ -56,7 +57,6 @@ function beginUndoing(execution: Execution, job: Job, outcome: Undoing["outcome"
     undoing,
     suspension: undefined,
     awaits: undefined,
-    forgets: undefined,
     patienceMs: undefined,
   });
   if (job.holder === undefined) continueUndoing(execution, { ...job, at: execution.date, extras });
@@ -73,7 +73,13 @@ export function continueUndoing(execution: Execution, job: Job): void {
   if (children + due > 0) tables.writeJob({ ...job, at, state: isBlocked ? "blocked" : stateAt(at, date) });
   else if (isRetried && started + failed === 0 && isAwaited(tables, job))
     restart(execution, { ...job, state: isBlocked ? "blocked" : "waiting" });
-  else finish(execution, { ...job, state: outcome, error: finalErrorOf(execution, job) });
+  else {
+    const error = finalErrorOf(execution, job);
+    // A cancelled job raises no alert, so a call that was cut short would go unnoticed.
+    const unreported = job.extras.unreported ?? (started > 0 ? error : undefined);
+    if (started > 0) wakeAll(execution, tables.queueOf(job));
+    finish(execution, { ...job, state: outcome, error, extras: withExtras(job.extras, { unreported }) });
+  }
   wakeForJobs(execution, job.queue);
 }
 
@@ -103,10 +109,19 @@ export function retry(execution: Execution, { queue, id, failedSteps }: RetryInp
 
 function restart(execution: Execution, ended: Job, failedSteps: boolean = false): void {
   const { tables, date, rules } = execution;
-  const extras = withExtras(ended.extras, { isKept: undefined, renewed: undefined, unreported: undefined });
+  const extras = withExtras(ended.extras, {
+    isKept: undefined,
+    renewed: undefined,
+    hasFailed: undefined,
+    unreported: undefined,
+  });
   const job = { ...ended, at: date, extras };
-  if (hasUndosLeft(job)) return continueUndoing(execution, withUndosReopened(execution, job));
-  const [row, children] = forgiven(execution, extras.undoing ? afresh(execution, job) : job, failedSteps);
+  if (hasUndosLeft(job)) {
+    const reopened = withUndosReopened(execution, job);
+    if (extras.undos!.stuck > 0) beginCascade(execution, reopened, "retry");
+    return continueUndoing(execution, reopened);
+  }
+  const [row, children] = forgiven(execution, restarted(execution, job), failedSteps);
   tables.writeJob({ ...row, attempt: 0 });
   beginCascade(execution, row, "retry");
   for (const child of rules.boundsEntries ? [] : children) {

@@ -2,14 +2,16 @@
  * The row of a job that is being undone, or has been (docs/internals/undo.md). The callers write these rows.
  * @module
  */
+
 import type { AttemptOutcome } from "./calls.ts";
 import type { Execution } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
 import { callOf, NOT_UNDONE } from "./journal/notes.ts";
-import { latestUndos, NO_UNDOS, nextUndo, noteUndo, reopenFailedUndos } from "./journal/undos.ts";
+import { childOf } from "./journal/suspension.ts";
+import { latestUndos, NO_UNDOS, nextUndo, noteUndo, remainsOf, reopenFailedUndos } from "./journal/undos.ts";
 import { backoffOf, MAX_ERROR_LENGTH, SHOWN_ERROR_LENGTH } from "./limits.ts";
 import { decode, encode } from "./state/encoded.ts";
-import { type Job, type Undoing, withExtras } from "./state/rows.ts";
+import { hasUndosLeft, type Job, type Undoing, withExtras } from "./state/rows.ts";
 import { FAULT_TEXTS, type JournalRecord } from "./workers/reports.ts";
 
 /** The names of the calls that were not undone leave the rest of the job's error to its cause. */
@@ -57,7 +59,7 @@ export function endUndo(
     error: end.error ?? tries.error,
   };
   noteUndo(journal, call, { ...end, ...earlier });
-  return withUndoing(job, { tries: undefined });
+  return withUndoing(job, { tries: undefined, hasUndone: true });
 }
 
 /** The error with which a job that has undos ends. The names come first, so that they outlast `drop`. */
@@ -82,6 +84,7 @@ export function finalErrorOf(execution: Execution, job: Job): string | undefined
 
 function describe(journal: Journal, note: JournalRecord): string {
   const name = callOf(note);
+  if (note.fault !== undefined) return `${JSON.stringify(name)} (the child has undos left)`;
   const { fault } = journal.latest(name) ?? {};
   const doubt = fault === "unstorable" || fault === "full" ? FAULT_TEXTS.unstorable : "cut short";
   const reasons: Partial<Record<JournalRecord["state"], string>> = {
@@ -91,24 +94,32 @@ function describe(journal: Journal, note: JournalRecord): string {
   return `${JSON.stringify(name)} (${reasons[note.state] ?? doubt})`;
 }
 
-export function hasUndosLeft({ extras: { undoing, undos } }: Job): boolean {
-  return undoing !== undefined && undos!.due + undos!.failed + undos!.children > 0;
-}
-
+/** The caller passes the retry on to the children that have undos left. */
 export function withUndosReopened(execution: Execution, job: Job): Job {
   const journal = new Journal(execution.tables, job);
   execution.budget -= journal.length;
   reopenFailedUndos(journal);
-  return journal.row(withUndoing(job, { tries: undefined }));
+  const at = execution.date;
+  for (const name of [...latestUndos(journal, "started")].filter(({ fault }) => fault).map(callOf)) {
+    const { child } = journal.latest(name) ?? {};
+    const row = childOf(execution.tables, job, { name, child });
+    const isRetried = row !== undefined && row.holder === undefined && hasUndosLeft(row);
+    if (isRetried)
+      for (const state of ["forgotten", "open"] as const) journal.append({ name, kind: "child", state, at, child });
+    noteUndo(journal, name, isRetried ? { state: "started", at, child } : { ...remainsOf(row), at });
+  }
+  return journal.row(withUndoing(job, { tries: undefined, hasUndone: true }));
 }
 
-/** An undone job as it was added, with a new idempotency key. */
-export function afresh({ tables }: Execution, job: Job): Job {
+/** An undone job as it was added, with a new idempotency key. If no undo has run, its steps and its key still hold. */
+export function restarted({ tables }: Execution, job: Job): Job {
+  if (job.extras.undoing?.hasUndone !== true) return { ...job, extras: withExtras(job.extras, { undoing: undefined }) };
   const records = {
     journal: undefined,
     waits: undefined,
     steps: undefined,
     messages: undefined,
+    forgets: undefined,
     unseenFrom: undefined,
   };
   const changes = { undos: NO_UNDOS, undoing: undefined, progress: undefined, keyOrder: tables.nextOrder() };

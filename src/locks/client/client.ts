@@ -2,7 +2,9 @@
  * The lock client: the Web Locks API (W3C) for a whole cluster, and what goes beyond it.
  * @module
  */
+
 import type { ClientCore } from "../../client/contract.ts";
+import { tracked } from "../../client/scopes.ts";
 import { tracing } from "../../client/tracing.ts";
 import { shownName } from "../machine/names.ts";
 import { CachedLocks } from "./cache/cached-locks.ts";
@@ -173,7 +175,7 @@ export class LockClient {
   acquire(name: string, options?: LockOptions): Promise<AcquiredLock | null> {
     try {
       const use = options === undefined ? this.#takePlain(name) : undefined;
-      return use === undefined ? this.#acquireAs(name, options) : use.promised();
+      return tracked(use === undefined ? this.#acquireAs(name, options) : use.promised());
     } catch (error) {
       // The method was called detached from its client.
       return Promise.reject(error);
@@ -242,10 +244,11 @@ export class LockClient {
   /** With `ifAvailable`, resolves with `null` unless all of the locks are free. */
   acquireAll(names: readonly string[], options: GroupOptions): Promise<AcquiredLocks | null>;
   acquireAll(names: readonly string[], options?: GroupOptions): Promise<AcquiredLocks | null> {
-    return new Promise((resolve, reject) => {
+    const request = new Promise<AcquiredLocks | null>((resolve, reject) => {
       refuseUnknownOptions(options, "acquireAll");
       this.#takeAll(names, options, { granted: (held) => resolve(held ?? null), failed: reject, isCallback: false });
     });
+    return tracked(request);
   }
 
   /**

@@ -47,7 +47,13 @@ export const JOURNAL_MUTANTS = [
   mutant("the cause that ends an attempt is kept", ERRORS, "[cause].concat(errors)", "[]", "as a cause"),
   mutant("a failure before RetryAfter is kept", REPLAY, "this.#unpassed.push(entry);", "", "only RetryAfter"),
   mutant("a short replay forgets a failure", REPLAY, "index > lastUnasked", "true", "fails early"),
-  mutant("a failure is reported while a step runs", RUN, "isAwaiting &&", "false &&", "running steps first"),
+  mutant(
+    "a failure is reported while a step runs",
+    RUN,
+    "this.hasRunningSteps && idleMs",
+    "false && idleMs",
+    "running steps first",
+  ),
   mutant("a hung step is awaited without bound", "src/jobs/client/timeouts.ts", "300_000", "1e12", "five minutes"),
   mutant("the time limit hides the handler's error", ATTEMPT, "journal?.stopWaiting()", "false", "its time limit"),
   mutant(

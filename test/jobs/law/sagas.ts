@@ -123,12 +123,14 @@ function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {
     yield `the last attempt of ${id} is not reported once`;
   const isNamed = (name) => error.includes(`"${name}" (`);
   const firstUndo = undos[0]?.began ?? Infinity;
+  const firstUndoable = tries.find(({ node }) => node.undo)?.began;
+  for (const { name, began, ended, isOrphan } of tries)
+    if (began >= firstUndoable && ended > firstUndo && !isOrphan) yield `${name} ran beside an undo`;
   const calls = new Map<string, Loose>();
   for (const { name, node } of tries.filter(({ node }) => node.undo)) {
     const own = tries.filter((one) => one.name === name);
     const isUnsure = own.some((one) => one.isOrphan || one.wasAborted);
     calls.set(name, { node, effects: own.filter(({ value }) => value), mayBeNamed: isUnsure || ledger.crashes > 0 });
-    if (own.some((one) => !one.isOrphan && one.ended > firstUndo)) yield `${name} ran beside an undo`;
     const isCutShort = own.some((one) => one.wasAborted && !one.value);
     if (isCutShort && !isNamed(name) && !undos.some((one) => one.name === name))
       yield `${name} was cut short in silence`;

@@ -22,7 +22,6 @@ import type { JournalRecord, Suspend } from "../workers/reports.ts";
 import { wake, wakeForJobs } from "../workers/waking.ts";
 import { forget } from "./forgetting.ts";
 import { Journal } from "./journal.ts";
-import { NOT_UNDONE } from "./notes.ts";
 import { endCall, noteUndo, undoOf } from "./undos.ts";
 
 /** The parent, and the child's name in its journal. */
@@ -177,22 +176,18 @@ export function endChild(execution: Execution, link: ParentLink, ref: JobRef, ch
       : bytes > OUT_OF_ROOM.length && isOutOfRoom(tables, parent.queue));
   const ending = endingOf(isTooLarge ? { ...child, error: OUT_OF_ROOM } : child, date);
   journal.end(open, ending.fault === undefined ? ending : { ...ending, child: open.child });
-  if (hasUndo) endCall(journal, link.name, date, child === undefined || mayHaveEffects(child));
-  // The next tick goes on with the undoing, so that the end of a child does not reach up through all its ancestors.
-  if (hasUndo && isUndoing(parent) && parent.holder === undefined && journal.undos!.children === 0)
-    return void tables.writeJob(journal.row({ ...parent, at: date }));
+  if (hasUndo) endCall(journal, link.name, date, child);
   let { extras } = parent;
   // The handler has never seen this failure, so retrying the parent retries the child.
-  if (isFinished(parent.state) && child?.state !== "done") {
+  if ((isFinished(parent.state) || isUndoing(parent)) && child?.state !== "done") {
     const index = journal.indexOf(link.name)!;
     const { forgets = [], unseenFrom = index } = extras;
     extras = withExtras(extras, rules.boundsEntries ? { unseenFrom } : { forgets: forgets.concat(index) });
   }
+  // The next tick goes on with the undoing, so that the end of a child does not reach up through all its ancestors.
+  if (hasUndo && isUndoing(parent) && parent.holder === undefined && journal.undos!.children === 0)
+    return void tables.writeJob(journal.row({ ...parent, at: date, extras }));
   writeAndWake(execution, journal.row({ ...parent, extras }), wakeDelayOf(journal, date - open.at));
-}
-
-function mayHaveEffects({ state, holder, error }: Job): boolean {
-  return state === "done" || holder !== undefined || error?.startsWith(NOT_UNDONE) === true;
 }
 
 /** The delay grows with the age of a fan-out, so the number of its replays grows only with the logarithm of its duration. */

@@ -2,13 +2,13 @@
  * The state of each call's undo, as notes in the journal (docs/internals/undo.md).
  * @module
  */
-import type { Undos } from "../state/rows.ts";
+import { hasUndosLeft, type Job, type Undos } from "../state/rows.ts";
 import type { JournalRecord } from "../workers/reports.ts";
 import type { RecordInput } from "./calls.ts";
 import type { Journal } from "./journal.ts";
-import { undoNameOf } from "./notes.ts";
+import { NOT_UNDONE, undoNameOf } from "./notes.ts";
 
-export const NO_UNDOS: Undos = { started: 0, children: 0, due: 0, failed: 0, floor: -1 };
+export const NO_UNDOS: Undos = { started: 0, children: 0, stuck: 0, due: 0, failed: 0, floor: -1 };
 
 export function undoOf(journal: Journal, call: string): JournalRecord | undefined {
   const note = journal.undos && journal.latest(undoNameOf(call));
@@ -31,9 +31,10 @@ export function nextUndo(journal: Journal): JournalRecord | undefined {
 export function noteUndo(journal: Journal, call: string, fields: Omit<JournalRecord, "name" | "kind">): void {
   const old = undoOf(journal, call);
   const undos = { ...(journal.undos ?? NO_UNDOS) };
-  const count = ({ state, child }: typeof fields, change: 1 | -1): void => {
+  const count = ({ state, child, fault }: typeof fields, change: 1 | -1): void => {
     if (state === "started" || state === "due" || state === "failed") undos[state] += change;
     if (child !== undefined) undos.children += change;
+    if (fault !== undefined) undos.stuck += change;
   };
   if (old !== undefined) count(old, -1);
   count(fields, 1);
@@ -58,12 +59,22 @@ export function endTry(journal: Journal, { name, state, value, buffers }: Record
     noteUndo(journal, name, { state: state!, at, value, buffers });
 }
 
-/** Call after the end of a step or child is recorded. A child that `mayHaveEffects` stays in doubt. */
-export function endCall(journal: Journal, name: string, at: number, mayHaveEffects: boolean = false): void {
+/** Call after the end of a step or child is recorded. */
+export function endCall(journal: Journal, name: string, at: number, child?: Job): void {
   const note = undoOf(journal, name);
   if (note === undefined || note.state === "void") return;
   if (journal.latest(name)?.state === "done") noteUndo(journal, name, { state: "due", at });
-  else if (note.child !== undefined) noteUndo(journal, name, { state: mayHaveEffects ? "started" : "void", at });
+  else if (note.child !== undefined) noteUndo(journal, name, { ...remainsOf(child), at });
+}
+
+/** The note for a child that has given no result. It stays `started` if the child may have left an effect. */
+export function remainsOf(child: Job | undefined): Pick<JournalRecord, "state" | "fault"> {
+  if (child === undefined) return { state: "started" };
+  if (hasUndosLeft(child)) return { state: "started", fault: "failed" };
+  const { state, holder, error, extras } = child;
+  const isCutShort = state === "cancelled" && extras.undoing === undefined && (holder ?? extras.journal) !== undefined;
+  const isClean = (state === "failed" || state === "cancelled") && !isCutShort && !error?.startsWith(NOT_UNDONE);
+  return { state: isClean ? "void" : "started" };
 }
 
 /** Deleting the last note of each failed undo makes it due again, in its old order. */

@@ -119,6 +119,8 @@ export interface Undos {
   readonly started: number;
   /** Those of `started` whose children are unfinished. */
   readonly children: number;
+  /** Those of `started` whose children have ended with undos left. */
+  readonly stuck: number;
   readonly due: number;
   readonly failed: number;
   /** The index of the last start. No record up to it is ever removed. */
@@ -133,6 +135,8 @@ export interface Undoing {
   readonly stopping: bigint | undefined;
   /** The failed tries of the next undo. */
   readonly tries?: { readonly count: number; readonly since: number; readonly error: string } | undefined;
+  /** Whether an undo has been tried, so that the job can no longer continue. */
+  readonly hasUndone?: true;
   /** Its parent was retried meanwhile. */
   readonly isRetried?: true;
 }
@@ -302,9 +306,13 @@ export function isLastAttempt(job: Job): boolean {
   return usedAttempts(job) >= job.attempts;
 }
 
+export function hasUndosLeft({ extras: { undoing, undos } }: Job): boolean {
+  return undoing !== undefined && undos!.due + undos!.failed + undos!.children + undos!.stuck > 0;
+}
+
 /** Only a job's data and results let an operator repeat its failed undo. */
 export function keepsPayload({ extras }: Job): boolean {
-  return (extras.undos?.failed ?? 0) > 0;
+  return (extras.undos?.failed ?? 0) + (extras.undos?.stuck ?? 0) > 0;
 }
 
 export function isChild({ extras }: Job): boolean {
