@@ -108,22 +108,22 @@ export class Table<Key extends string | number | bigint | readonly (string | num
    * Iterates in order, starting at the first key that is not before `from`. The loop may change the table, and then
    * continues with the next key that the table has.
    */
-  entries(from?: Key): IterableIterator<[Key, ReadonlyRow<Row>]> {
-    return copies(this.#rows.scan("entries", copyOf(from)));
+  entries(from?: Key | Partial<Key>): IterableIterator<[Key, ReadonlyRow<Row>]> {
+    return copies(this.#rows.scan("entries", copyOf(from as Key | undefined)));
   }
 
   /** Like `entries`, in descending order, starting at the last key that is not after `from`. */
-  reversed(from?: Key): IterableIterator<[Key, ReadonlyRow<Row>]> {
-    return copies(this.#rows.scan("reversed", copyOf(from)));
+  reversed(from?: Key | Partial<Key>): IterableIterator<[Key, ReadonlyRow<Row>]> {
+    return copies(this.#rows.scan("reversed", copyOf(from as Key | undefined)));
   }
 
   /** The keys of `entries(from)`. */
-  *keys(from?: Key): IterableIterator<Key> {
-    for (const [key] of this.#rows.scan("entries", copyOf(from))) yield copyOf(key as Key);
+  *keys(from?: Key | Partial<Key>): IterableIterator<Key> {
+    for (const [key] of this.#rows.scan("entries", copyOf(from as Key | undefined))) yield copyOf(key as Key);
   }
 
   /** The rows of `entries(from)`. */
-  *values(from?: Key): IterableIterator<ReadonlyRow<Row>> {
+  *values(from?: Key | Partial<Key>): IterableIterator<ReadonlyRow<Row>> {
     for (const [, row] of this.entries(from)) yield row;
   }
 

@@ -48,7 +48,7 @@ compiles("a row can be read, and stored again with changes", () => {
   accounts.set("ada", { cents: 1 });
   // @ts-expect-error
   new Table<{ id: string }, number>();
-  const [first] = new Table<[number, string], unknown>();
+  const [first] = new Table<[number, string], unknown>().entries([7]);
   yes<Same<typeof first, [[number, string], unknown] | undefined>>();
 });
 
