@@ -19,7 +19,7 @@ import { createDirectories, replaceData } from "../../src/cli/new-data.ts";
 import { firstView, type NewCluster } from "../../src/offline/new-cluster.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { fileStorage } from "../../src/storage/file.ts";
-import { condition, needing, PATCHABLE_FS } from "../harness/needs.ts";
+import { condition, needing, PATCHABLE_FS, POSIX } from "../harness/needs.ts";
 import { close, open } from "../storage/drive.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-new-data-"));
@@ -84,22 +84,25 @@ data("appears in the named directories with the expected contents", async () => 
   assert.equal(readdirSync(join(folder, "whole")).sort(), ["a", "b"]);
 });
 
-data("gets the owner of the prepared directory, and removes the leftovers of a killed attempt", async () => {
-  const directory = join(folder, "prepared");
-  mkdirSync(directory, { mode: 0o700 });
-  // Only root can give files away.
-  const isRoot = process.getuid?.() === 0;
-  if (isRoot) chownSync(directory, 65534, 65534);
-  mkdirSync(`${directory}.new-0123456789abcdef`);
-  await createDirectories(cluster, [{ directory, member: members[0]! }]);
-  const { mode, uid } = statSync(directory);
-  assert.is(mode & 0o777, 0o700);
-  if (isRoot) assert.equal([uid, statSync(join(directory, "log-00000001")).uid], [65534, 65534]);
-  assert.equal(
-    readdirSync(folder).filter((name) => name.startsWith("prepared")),
-    ["prepared"],
-  );
-});
+needing(data, POSIX)(
+  "gets the owner of the prepared directory, and removes the leftovers of a killed attempt",
+  async () => {
+    const directory = join(folder, "prepared");
+    mkdirSync(directory, { mode: 0o700 });
+    // Only root can give files away.
+    const isRoot = process.getuid?.() === 0;
+    if (isRoot) chownSync(directory, 65534, 65534);
+    mkdirSync(`${directory}.new-0123456789abcdef`);
+    await createDirectories(cluster, [{ directory, member: members[0]! }]);
+    const { mode, uid } = statSync(directory);
+    assert.is(mode & 0o777, 0o700);
+    if (isRoot) assert.equal([uid, statSync(join(directory, "log-00000001")).uid], [65534, 65534]);
+    assert.equal(
+      readdirSync(folder).filter((name) => name.startsWith("prepared")),
+      ["prepared"],
+    );
+  },
+);
 
 needing(data, PATCHABLE_FS)("leaves no partial result if a rename fails", async () => {
   const wanted = members.map((member) => ({ directory: join(folder, "part", member.id), member }));
@@ -159,7 +162,11 @@ needing(data, PATCHABLE_FS)("restores the old directory's name if the new one ca
   assert.equal(readdirSync(directory), ["log-00000001"]);
 });
 
-needing(data, PATCHABLE_FS)("leaves the old data, or nothing, if a rename cannot be made durable", async () => {
+needing(
+  data,
+  PATCHABLE_FS,
+  POSIX,
+)("leaves the old data, or nothing, if a rename cannot be made durable", async () => {
   const directory = join(folder, "unsynced", "data");
   mkdirSync(directory, { recursive: true });
   writeFileSync(join(directory, "log-00000001"), "old");

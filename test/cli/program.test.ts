@@ -12,6 +12,7 @@ import { makeStyle, wantsColor } from "../../src/cli/output/terminal.ts";
 import { runCli } from "../../src/cli/run.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { VERSION } from "../../src/protocol/release.ts";
+import { needing, POSIX } from "../harness/needs.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
@@ -151,7 +152,8 @@ looks("uses colours only where they are enabled", () => {
   assert.is(makeStyle(false).red("x"), "x");
 });
 
-looks("never blocks a node's log, but waits for a slow reader of data", async () => {
+// Writes to a pipe always block on Windows.
+needing(looks, POSIX)("never blocks a node's log, but waits for a slow reader of data", async () => {
   const terminal = new URL("../../src/cli/output/terminal.ts", import.meta.url);
   const [binary = "", ...flags] = thisRuntime().command;
   const folder = mkdtempSync(join(tmpdir(), "viewstamp-terminal-"));

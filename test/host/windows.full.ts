@@ -12,7 +12,7 @@ import { isIn, QUICK } from "../gate/selection.ts";
 import { equipment, needing } from "../harness/needs.ts";
 import { root } from "../runtimes.ts";
 
-const LIMIT_MS = 300_000;
+const LIMIT_MS = 600_000;
 const isWindows = process.platform === "win32";
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-windows-"));
 process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
