@@ -70,7 +70,8 @@ export class TestNode {
     };
     const setup = setupOf(all, await loadHost(all));
     const environment = { ...setup.environment, wallNow: () => Date.now() + this.skewMs };
-    this.replica = await launch({ ...setup, environment });
+    // With an uptime, each change of the skew would add a tick to the log, which the tests expect to stay as it is.
+    this.replica = await launch({ ...setup, environment, uptime: undefined });
     await within(HANG_MS, "the node becomes active", active.promise);
   }
 

@@ -123,6 +123,7 @@ test("replicas whose ticks add different jobs have different hashes", () => {
   const hashOf = (data) => {
     const state = new ReplicatedState(new SteppedMachines([machineOf((ctx) => ctx.addJob("q", data))]).machine);
     state.apply({ kind: "tick", vid: 1, seqno: 1, time: 0, body: encodeValue(1e12) });
+    state.apply({ kind: "tick", vid: 1, seqno: 2, time: 0, body: new Uint8Array() });
     return state.hash;
   };
   assert.is(hashOf(1), hashOf(1));

@@ -117,7 +117,7 @@ test("a commit needs the rights of all its parts, and room only for what it adds
     needs.map(formatRight).join(" "),
     "locks:write:l kv:read:c kv:write:k viewstampJobs:write:mail viewstampJobs:write:q",
   );
-  assert.equal(growth, { grows: true, reserve: "work" });
+  assert.equal(growth, { grows: true, reserve: "work", addsFrom: "q", addsTo: ["mail"] });
   assert.equal(access({ jobs: [mail] }).addsTo, ["mail"]);
   assert.is(access({ ...parts, writes: [{ key: "k", delete: true }] }).grows, false);
 });

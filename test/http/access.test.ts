@@ -26,6 +26,7 @@ const JOB_COMMANDS = {
   resume: queue,
   retry: { queue, id: "j" },
   cancel: { queue, id: "j" },
+  reschedule: { queue, id: "j", delayMs: 1 },
   retryAll: { queue, state: "failed" },
   cancelAll: { queue, state: "waiting" },
   send: { queue, id: "j", name: "m" },
