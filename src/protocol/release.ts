@@ -2,4 +2,4 @@
  * This release's version, for `viewstamp --version` and a node's status. A test compares it with package.json.
  * @module
  */
-export const VERSION = "0.5.0";
+export const VERSION = "0.6.0";
