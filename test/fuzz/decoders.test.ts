@@ -37,6 +37,7 @@ import {
   URL_OF_NODE,
   type WireClient,
 } from "../auth/kit.ts";
+import { until } from "../harness/until.ts";
 import { HANG_MS, within } from "../harness/within.ts";
 import { carriedValue } from "../protocol/arbitraries.ts";
 import { anyClientMessage, anyHello, anyHelloReply, anyPeerMessage, anyServerMessage } from "../protocol/messages.ts";
@@ -317,6 +318,7 @@ fuzz("HTTP requests to a node", 2, async () => {
     observer,
   });
   await within(HANG_MS, "the node becomes active", active);
+  await until("the tick with the host's uptime is executed", async () => (await replica.status()).hash !== 0);
   const before = await replica.status();
   const bearer = `Authorization: Bearer ${jwt(claimsOf("billing", "admin"), OTHER_SECRET)}`;
   const upgrade =

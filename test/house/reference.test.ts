@@ -37,9 +37,9 @@ test("the gauges are those of a primary with the built-in machines", async () =>
   const cluster = await startCluster({ nodes: 1, machines: builtInMachines });
   const { gauges } = await cluster.status("a").finally(() => cluster.close());
   const page = read("docs/reference/gauges.md");
-  // The state is measured in the background, and this node has no jobs and no certificate.
+  // The state is measured in the background, and this node has no jobs, no tables and no certificate.
   const isOptional = (name: string) =>
-    /(state|lock|backlog|droppable|begun|job_id)_bytes$|^(room_is_short|jobs_that_fit|certificate_)/.test(name);
+    /(state|lock|backlog|droppable|begun|job_id|field)_bytes$|^(room_is_short|jobs_that_fit|certificate_)/.test(name);
   const reported = gauges.map(({ name }) => name.replace(/\.(le\..*|sum|count)$/, ""));
   const isListed = (name: string) =>
     page.includes(`\`${name}\``) || page.includes(`\`${name.replace("viewstampJobs.", "")}\``);
