@@ -78,6 +78,15 @@ saga("an undo that a deploy has added covers the recorded step", async ({ app, r
   assert.equal(effects, ["a", "undo a"]);
 });
 
+saga("a step that only a forgotten failure led to is undone", async ({ run, step, effects }) => {
+  const card = flaky(1);
+  await run(async (job) => {
+    await job.step("card", card).catch((error) => step(job, "wallet").then(() => fail(error)));
+    giveUp();
+  });
+  assert.equal([card.runs, effects], [2, ["wallet", "undo wallet"]]);
+});
+
 saga("the steps of every attempt are undone, also if their names differ", async ({ run, step, effects }) => {
   await run((job) => step(job, `a${job.attempt}`).then(fail), { attempts: 2 });
   assert.equal(effects, ["a1", "a2", "undo a2", "undo a1"]);

@@ -122,8 +122,6 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["a step that returns after its own limit is lost", TRIES, "fields.fault === undefined", "false"],
     ["a step that threw is named", TRIES, "ownsStart &&", "false &&"],
     ["a later try's failure hides one that was cut short", TRIES, "this.#run(one, false)", "this.#run(one, true)"],
-    ["a failure that led to a step is deleted", UNDOS, "undos.floor = journal.length", "undefined"],
-    ["a replay for an undo forgets that failure", UNDO_RUN, "records.slice(0, end)", "records"],
     ["an undo has one try", UNDOING, "count + 1 < attempts", "false"],
     ["a failed undo is not reported", UNDOING, "{ unreported }", "{}"],
     ["a parent does not wait for its children", UNDOS, "undos.children += change", "undefined"],
@@ -136,6 +134,8 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["the last attempt is not marked", ATTEMPT, "isLast === true", "false"],
   ],
   undo: [
+    ["a failure that led to a step is deleted", UNDOS, "undos.floor = journal.length", "undefined", "led to"],
+    ["a replay for an undo forgets that failure", UNDO_RUN, "records.slice(0, end)", "records", "led to"],
     ["dying is no try of an undo", ATTEMPTS, "lost, failure", "lost, undefined", "throwing or dying"],
     ["a failure cancels no child", LIFECYCLE, 'beginCascade(execution, job, "undo");', ";", "however many"],
     ["a commit beats an earlier cancel", ATTEMPTS, "if (isUndoing(job)) throw", "if (false) throw", "after the cancel"],
