@@ -33,7 +33,8 @@ for (const name of RELEASE_NAMES)
       const versions = (list) => list.map(({ key, version }) => [key, version]);
       assert.equal(versions(entries), versions(JSON.parse(readFileSync(RELEASES[name].expected, "utf8")).entries));
     } finally {
-      await node.kill();
+      node.signal("SIGKILL");
+      await node.exited;
     }
   });
 
