@@ -47,6 +47,15 @@ test("a start reserves room, and a small result fits even into a full journal", 
   assert.is(replica.state.job("q", "j").extras.undos.due, 2);
 });
 
+test("without room, a started step is still recorded, and the next one begins the undoing", () => {
+  const { replica, write } = charged();
+  write(start("b"));
+  replica.state.shortage = { freeBytes: 0, maxBegunBytes: 0, reserveBytes: 0, shareBytes: 0 };
+  write({ kind: "step", name: "b", value: "receipt" });
+  assert.match(write(start("c")).stop.error, "JobOutOfRoom");
+  assert.is(replica.state.job("q", "j").extras.undos.due, 2);
+});
+
 test("a job that reaches the limit on records is undone", () => {
   const { replica, write } = charged();
   const pages = Array.from({ length: 30 }, (_, page) =>

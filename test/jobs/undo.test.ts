@@ -87,6 +87,21 @@ saga("a step that only a forgotten failure led to is undone", async ({ run, step
   assert.equal([card.runs, effects], [2, ["wallet", "undo wallet"]]);
 });
 
+saga("a slow branch declares its undo after the replayed handler has ended", async ({ app, run, undo, effects }) => {
+  const [lost, replayed] = [gate<string>(), gate()];
+  const handler = (job) => {
+    const slow = Promise.resolve(job.isUndoing && replayed).then(() => job.step("a", () => lost, options));
+    return Promise.race([slow, job.sleep("deadline", 10)]).then(giveUp);
+  };
+  const options = { undo, undoAttempts: 1 };
+  await run(handler, {}, 100);
+  lost.open("a");
+  await app.advance(1000);
+  replayed.open();
+  await app.advance(0);
+  assert.equal(effects, ["undo a"]);
+});
+
 saga("the steps of every attempt are undone, also if their names differ", async ({ run, step, effects }) => {
   await run((job) => step(job, `a${job.attempt}`).then(fail), { attempts: 2 });
   assert.equal(effects, ["a1", "a2", "undo a2", "undo a1"]);
@@ -176,7 +191,7 @@ saga(
     const { state } = await run(async (job) => {
       await step(job, "a");
       void app.jobs.cancel("q", "j");
-      await job.commit({ writes: [{ key: "shipped", value: 1 }] });
+      await job.commit({ writes: [{ key: "shipped", value: "yes" }] });
       effects.push("committed");
     });
     assert.equal([state, effects, await app.kv.get("shipped")], ["cancelled", ["a", "undo a"], undefined]);

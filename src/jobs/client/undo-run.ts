@@ -128,11 +128,11 @@ export class UndoRun implements JournalReader {
     }
   }
 
-  /** Even if the handler has ended, a slow branch may still be under way once the replay has passed over a gap. */
+  /** Even if the handler has ended, a slow branch that has lost a race may still be under way. */
   #declarationMs(): number {
     const { type } = this.#handler;
     if (type === "running") return TIMEOUTS.stragglerMs;
-    return type === "ended" && this.#delivery.passedGapMs === 0 ? 0 : TIMEOUTS.longGapMs;
+    return type === "ended" && this.#declared.size === 0 ? 0 : TIMEOUTS.longGapMs;
   }
 
   #changesWithin(ms: number): Promise<boolean> {

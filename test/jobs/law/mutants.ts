@@ -157,8 +157,6 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["a failed undo loses its payloads", ROWS, "extras.undos?.failed", "undefined"],
     ["a start reserves no room", COMMAND, "date), isReserved", "date), false"],
     ["clusters share their keys", "src/jobs/machine/workers/hand-over.ts", "salt.text", '""'],
-  ],
-  "../memory/draining": [
     ["lack of room loses a step's result", COMMAND, "if (journal.undos === undefined) {", "if (true) {"],
   ],
   "long-lived": [
