@@ -202,6 +202,7 @@ export const RECIPES: Record<string, (d: Driver) => unknown> = {
   "viewstampJobs.cancel": added,
   "viewstampJobs.cancelAll": (d) => ({ queue: added(d).queue, state: "waiting" }),
   "viewstampJobs.retry": cancelled,
+  "viewstampJobs.reschedule": (d) => ({ ...added(d), delayMs: HOUR }),
   "viewstampJobs.retryAll": (d) => ({ queue: cancelled(d).queue, state: "cancelled" }),
   "viewstampJobs.remove": cancelled,
   "viewstampJobs.prune": (d) => ({ queue: cancelled(d).queue, state: "cancelled" }),
