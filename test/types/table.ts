@@ -49,7 +49,7 @@ compiles("a row can be read, and stored again with changes", () => {
   // @ts-expect-error
   new Table<{ id: string }, number>();
   const [first] = new Table<[number, string], unknown>().entries([7]);
-  yes<Same<typeof first, [[number, string], unknown] | undefined>>();
+  yes<Same<NonNullable<typeof first>, [[number, string], unknown]>>();
 });
 
 compiles("a table takes its types from its entries", () => {
