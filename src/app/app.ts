@@ -9,8 +9,9 @@ import { commit } from "../commit/client.ts";
 import { commitOf, JobClient, type JobClientSetup } from "../jobs/client/client.ts";
 import type { Commit, Committed } from "../jobs/client/commit-types.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
-import { viewstampJobs } from "../jobs/machine/machine.ts";
-import { kv } from "../kv/machine.ts";
+import { JOBS_SIGNATURE } from "../jobs/machine/signature.ts";
+import type { kv } from "../kv/machine.ts";
+import { KV_SIGNATURE } from "../kv/signature.ts";
 import type { LockClientOptions } from "../locks/client/options.ts";
 import { ClusterLocks } from "../locks/cluster-locks.ts";
 import { LOCK_MACHINE } from "../locks/machine/messages.ts";
@@ -90,7 +91,7 @@ export const DRAINING_LOCK = "~viewstamp/draining";
 
 /** The lock client and the workers limit their own commands, so other calls cannot crowd out a release or an outcome. */
 export function reservedSlots(machine: string): number | undefined {
-  return machine === LOCK_MACHINE.name || machine === viewstampJobs.name ? Infinity : undefined;
+  return machine === LOCK_MACHINE.name || machine === JOBS_SIGNATURE.name ? Infinity : undefined;
 }
 
 /**
@@ -99,7 +100,7 @@ export function reservedSlots(machine: string): number | undefined {
  */
 export function calledMachines(own: readonly AnyMachine[]): readonly CalledMachine[] {
   checkOption(Array.isArray(own) && own.every(isMachine), "machines", "an array of results of defineMachine", own);
-  const all: CalledMachine[] = [LOCK_MACHINE, kv, viewstampJobs];
+  const all: CalledMachine[] = [LOCK_MACHINE, KV_SIGNATURE, JOBS_SIGNATURE];
   for (const machine of own) {
     if (all.some(({ name }) => name === machine.name)) {
       const text = `there are two machines named "${machine.name}"; list each of your own once, and no built-in one`;
@@ -114,7 +115,6 @@ export function calledMachines(own: readonly AnyMachine[]): readonly CalledMachi
 export function appOn(core: ClientCore, setup: AppSetup): App {
   const { machines, lockOptions, node, defaultGraceMs } = setup;
   const { environment } = core;
-  const clientOf = <Of extends AnyMachine>(machine: Of) => typedClient(core, machine, stayOpen) as MachineClient<Of>;
   const locks = new ClusterLocks(core, lockOptions);
   const jobs = new JobClient(core, commit, { ...setup.jobOptions, close: stayOpen });
   const closeLocks = takeClose(locks);
@@ -142,9 +142,9 @@ export function appOn(core: ClientCore, setup: AppSetup): App {
   return {
     role: node === undefined ? "client" : "node",
     locks,
-    kv: clientOf(kv),
+    kv: typedClient(core, KV_SIGNATURE, stayOpen) as App["kv"],
     jobs,
-    machines: Object.fromEntries(machines.map((machine) => [machine.name, clientOf(machine)])),
+    machines: Object.fromEntries(machines.map((machine) => [machine.name, typedClient(core, machine, stayOpen)])),
     commit: (request, options) => commitOf(jobs)(request, options),
     close,
     [Symbol.asyncDispose]: () => close(),

@@ -6,6 +6,7 @@
 import { isMachine } from "../machine/define.ts";
 import type { AnyCommand, AnyMachine, AnyQuery, InputOf, NoticeOf, OutputOf } from "../machine/definition.ts";
 import { checkInput } from "../machine/input.ts";
+import type { Signature } from "../machine/signature.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { invalidOption, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
 import type { SessionId } from "../protocol/session.ts";
@@ -144,11 +145,11 @@ export async function connectClient(
  */
 export function typedClient(
   core: ClientCore,
-  machines: AnyMachine | readonly AnyMachine[],
+  machines: Signature | readonly Signature[],
   close: () => Promise<void> = () => core.close(),
 ): ClientMembers {
   const members = new Members(core, close);
-  return isMachine(machines) ? clientOfOne(core, members, machines) : clientOfMany(core, members, machines);
+  return "commands" in machines ? clientOfOne(core, members, machines) : clientOfMany(core, members, machines);
 }
 
 function checkMachines(machine: unknown, machines: unknown): readonly AnyMachine[] {
@@ -202,12 +203,12 @@ class Members implements ClientMembers {
 
 type NoticeHandler = (notice: unknown, session: SessionId) => void;
 
-function clientOfOne(core: ClientCore, members: Members, machine: AnyMachine): ClientMembers {
+function clientOfOne(core: ClientCore, members: Members, machine: Signature): ClientMembers {
   const onNotice = (handler: NoticeHandler): (() => void) => core.onNotice(machine.name, handler);
   return Object.freeze(Object.assign(members, callsOf(core, machine), { onNotice }));
 }
 
-function clientOfMany(core: ClientCore, members: Members, machines: readonly AnyMachine[]): ClientMembers {
+function clientOfMany(core: ClientCore, members: Members, machines: readonly Signature[]): ClientMembers {
   const onNotice = (name: string, handler: NoticeHandler): (() => void) => core.onNotice(name, handler);
   const calls = machines.map((machine) => [machine.name, Object.freeze(callsOf(core, machine))] as const);
   return Object.freeze(Object.assign(members, Object.fromEntries(calls), { onNotice }));
@@ -215,7 +216,7 @@ function clientOfMany(core: ClientCore, members: Members, machines: readonly Any
 
 type UntypedCaller = (input: unknown, options?: QueryOptions) => Promise<unknown>;
 
-function callsOf(core: ClientCore, machine: AnyMachine): Record<string, unknown> {
+function callsOf(core: ClientCore, machine: Signature): Record<string, unknown> {
   // A command or query overrides a built-in client method of the same name.
   const calls: Record<string, unknown> = { ...machine.client?.methods?.(core as never) };
   for (const name of Object.keys(machine.commands)) {
@@ -235,7 +236,7 @@ function callsOf(core: ClientCore, machine: AnyMachine): Record<string, unknown>
 }
 
 /** Bad input rejects before anything is sent. */
-function checked(machine: AnyMachine, kind: "command" | "query", name: string, call: UntypedCaller): UntypedCaller {
+function checked(machine: Signature, kind: "command" | "query", name: string, call: UntypedCaller): UntypedCaller {
   return (input, options) => {
     try {
       checkInput(machine, kind, name, input);

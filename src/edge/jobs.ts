@@ -5,7 +5,7 @@
 import type { AddOptions } from "../jobs/client/types.ts";
 import type { JobsMachine } from "../jobs/machine/machine.ts";
 import { JOB_OPTIONS } from "../jobs/machine/options.ts";
-import { lowestVersionOfInput } from "../jobs/machine/versions.ts";
+import { lowestVersion } from "../jobs/machine/versions.ts";
 import { machineCalls } from "./calls.ts";
 import { checkOptions } from "./checks.ts";
 import type { Settings } from "./send.ts";
@@ -20,7 +20,7 @@ export function jobCalls(settings: Settings): EdgeApp["jobs"] {
     checkOptions(options, ADD_OPTIONS, "add");
     const { signal, timeoutMs, at, ...job } = options;
     const input = { ...job, queue, data, at: at instanceof Date ? at.getTime() : at };
-    const lowest = lowestVersionOfInput("add", input);
+    const lowest = lowestVersion("add", input);
     return (lowest.version === 1 ? machine : version2).add(
       lowest.input as typeof input,
       { signal, timeoutMs } as AddOptions,

@@ -19,7 +19,7 @@ import { MAX_SLOTS, TUNING_NAMES } from "../client/options.ts";
 import { commit } from "../commit/client.ts";
 import { JobClient } from "../jobs/client/client.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
-import { viewstampJobs } from "../jobs/machine/machine.ts";
+import { JOBS_SIGNATURE } from "../jobs/machine/signature.ts";
 import { refuseUnknown } from "../protocol/option-checks.ts";
 import { systemEnvironment, warn } from "../setup/environment.ts";
 import { processName } from "../setup/process-name.ts";
@@ -47,7 +47,7 @@ export async function connectJobs<Queues extends object = UntypedQueues, Returns
     ...options,
     transport: options.transport ?? webSocketDialer(),
     environment: systemEnvironment,
-    machines: [viewstampJobs],
+    machines: [JOBS_SIGNATURE],
     reservedSlots: () => MAX_SLOTS,
     warn,
   });

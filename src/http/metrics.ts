@@ -4,7 +4,7 @@
  * @module
  */
 
-import { JOB_STATES } from "../jobs/machine/state/rows.ts";
+import { JOB_STATES } from "../jobs/machine/limits.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import type { Gauge } from "../protocol/machine.ts";
 import type { Distribution, Metrics } from "../replica/metrics.ts";

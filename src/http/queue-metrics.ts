@@ -3,7 +3,7 @@
  * @module
  */
 import type { QueueInfo } from "../jobs/machine/calls.ts";
-import { JOB_STATES } from "../jobs/machine/state/rows.ts";
+import { JOB_STATES } from "../jobs/machine/limits.ts";
 import type { Family, Sample } from "./prometheus.ts";
 
 const MAX_LABELLED_QUEUES = 100;

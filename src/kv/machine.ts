@@ -2,17 +2,16 @@
  * The replicated key-value map, in its current version (docs/guides/kv.md).
  * @module
  */
-import * as v from "valibot";
+
+import type * as v from "valibot";
 import { withAccount } from "../machine/account.ts";
 import { builtIn, withDowntime } from "../machine/built-in.ts";
 import { command, defineMachine, query } from "../machine/define.ts";
-import type { CommandContext, Machine, QueryContext, Touched, VersionedInput } from "../machine/definition.ts";
-import { withShortcut } from "../machine/input.ts";
+import type { CommandContext, Machine, QueryContext, Touched } from "../machine/definition.ts";
 import { type Operations, withOperations } from "../machine/participants.ts";
 import { encodeValue } from "../protocol/codec/values.ts";
 import type { VersionedMap } from "../util/versioned-map.ts";
 import type {
-  KvChangesAfter,
   KvCommands,
   KvCompareAndSet,
   KvCompared,
@@ -33,20 +32,21 @@ import { EntryMap } from "./counted-map.ts";
 import { listSchema, MAX_PAGE_ENTRIES, pageOf } from "./pages.ts";
 import { readableEntries } from "./ranges.ts";
 import { errorOf, refusal } from "./refusals.ts";
+import {
+  changesSchema,
+  compareSchema2,
+  compareSchema3,
+  incrementSchema,
+  keysSchema,
+  putSchema,
+  scanSchema,
+  transactionSchema,
+} from "./schemas.ts";
+import { lowestOfThree, lowestVersion } from "./signature.ts";
 import { account, changedKeys, MAX_DELETES, type Store, storeOf } from "./state.ts";
 import { StoreRestoration, snapshotOf } from "./state-snapshot.ts";
 import { kvVersion1 } from "./v1.ts";
-import {
-  isPlainPut,
-  type KvState,
-  type KvVersioned,
-  keySchema as key,
-  MAX_TTL_MS,
-  unpacked,
-  valueSchema as value,
-  versionSchema as version,
-  versionOf,
-} from "./values.ts";
+import { type KvState, type KvVersioned, keySchema as key, unpacked, versionOf } from "./values.ts";
 
 export type * from "./calls.ts";
 export type { KvClientParts, KvMethods } from "./client/methods.ts";
@@ -63,58 +63,8 @@ export type { KvList, KvPage, KvWanted } from "./pages.ts";
 export type { KvEntry, KvKept, KvLongText, KvPack, KvState, KvValue, KvVersioned } from "./values.ts";
 export { MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "./values.ts";
 
-/** The maximum number of checks or writes in a transaction, and of keys in `getMany`. */
-const MAX_BATCH = 1000;
-
 /** Leaves room for the versions of a full batch within the default limit on a reply. */
 const MAX_GET_MANY_BYTES = 224 * 1024;
-
-const ttlMs = v.optional(v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(MAX_TTL_MS)));
-const fence = v.optional(
-  v.pipe(v.bigint("a fencing token is a bigint, such as lock.token"), v.minValue(1n), v.maxValue(2n ** 63n - 1n)),
-);
-const putSchema: v.GenericSchema<KvPut> = withShortcut(
-  v.strictObject({ key, value, ttlMs, ephemeral: v.optional(v.boolean()), fence }),
-  isPlainPut,
-);
-const deleteSchema: v.GenericSchema<KvDelete> = v.strictObject({ key, delete: v.literal(true), fence });
-const writeSchema = v.lazy((write) => ("delete" in Object(write) ? deleteSchema : putSchema));
-const compareFields = { key, version, value: v.optional(value) };
-type Field<Name extends keyof KvTransaction> = v.OptionalSchema<
-  v.GenericSchema<NonNullable<KvTransaction[Name]>>,
-  undefined
->;
-export const transactionFields: { readonly checks: Field<"checks">; readonly writes: Field<"writes"> } = {
-  checks: v.optional(v.pipe(v.array(v.strictObject({ key, version })), v.maxLength(MAX_BATCH))),
-  writes: v.optional(
-    v.pipe(
-      v.array(writeSchema),
-      v.maxLength(MAX_BATCH),
-      v.check(
-        (writes) => new Set(writes.map((write) => write.key)).size === writes.length,
-        "a transaction may write each key only once",
-      ),
-    ),
-  ),
-};
-const transactionSchema: v.GenericSchema<KvTransaction> = v.strictObject(transactionFields);
-const incrementSchema: v.GenericSchema<KvIncrement> = v.strictObject({
-  key,
-  by: v.optional(v.pipe(v.number(), v.safeInteger())),
-  ttlMs,
-});
-const keysSchema: v.GenericSchema<readonly string[]> = v.pipe(v.array(key), v.maxLength(MAX_BATCH));
-const scanSchema: v.GenericSchema<KvScan> = v.strictObject({
-  prefix: key,
-  after: v.optional(key),
-  at: v.optional(version),
-});
-const changesSchema: v.GenericSchema<KvChangesAfter> = v.strictObject({
-  prefix: key,
-  after: version,
-  skip: v.optional(version),
-  steady: v.optional(v.boolean()),
-});
 
 const kvVersion2 = defineMachine({
   name: "kv",
@@ -137,7 +87,7 @@ const kvVersion2 = defineMachine({
       names: (name) => [name],
       grows: false,
     }),
-    compareAndSet: compareCommand(v.strictObject(compareFields)),
+    compareAndSet: compareCommand(compareSchema2),
     transact: withOperations(
       command(transactionSchema, (state: KvState, transaction, ctx) => transact(storeOf(state), transaction, ctx), {
         names: touchedBy,
@@ -226,7 +176,7 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
     version: 3,
     previous: kvVersion2,
     migrate: (state) => state,
-    commands: { ...kvVersion2.commands, compareAndSet: compareCommand(v.strictObject({ ...compareFields, ttlMs })) },
+    commands: { ...kvVersion2.commands, compareAndSet: compareCommand(compareSchema3) },
     client: { lowestVersion: lowestOfThree, errorOf, methods: methodsOf },
   }),
   (state, ms) => void (storeOf(state).downtimeMs += ms),
@@ -239,24 +189,6 @@ function compareCommand(schema: v.GenericSchema<KvCompareAndSet>): KvCommands["c
     names: (wanted) => [wanted.key],
     grows: (wanted) => wanted.value !== undefined,
   });
-}
-
-function lowestOfThree(name: string, input: unknown): VersionedInput {
-  if (name !== "compareAndSet" || !("ttlMs" in Object(input))) return lowestVersion(name, input);
-  const { ttlMs, ...plain } = input as KvCompareAndSet;
-  return ttlMs === undefined ? { version: 1, input: plain } : { version: 3, input };
-}
-
-/** Version 1 refuses unknown fields even if they are `undefined`, so a plain `put` is sent without them. */
-function lowestVersion(name: string, input: unknown): VersionedInput {
-  if (name !== "put") {
-    const isInVersion1 = Object.hasOwn(kvVersion1.commands, name) || Object.hasOwn(kvVersion1.queries, name);
-    return { version: isInVersion1 ? 1 : 2, input };
-  }
-  if (isPlainPut(input)) return { version: 1, input };
-  const { ttlMs, ephemeral = false, fence, ...plain } = Object(input) as KvPut;
-  const isInVersion1 = ttlMs === undefined && ephemeral === false && fence === undefined;
-  return isInVersion1 ? { version: 1, input: plain } : { version: 2, input };
 }
 
 function touchedBy({ checks = [], writes = [] }: KvTransaction): readonly Touched[] {

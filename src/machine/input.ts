@@ -2,12 +2,14 @@
  * Validates input against its schema: in the client before it is sent, and again on every replica.
  * @module
  */
+
 import { type BaseIssue, type GenericSchema, safeParse } from "valibot";
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { suggestion } from "../util/spelling.ts";
-import type { AnyMachine, Schema } from "./definition.ts";
+import type { Schema } from "./definition.ts";
 import { isThenable } from "./parts.ts";
+import type { Signature } from "./signature.ts";
 import { fieldsAt, hasAsyncPart, isValibot, reachesPromise } from "./valibot-inspection.ts";
 
 /** Why a schema refused an input. */
@@ -139,7 +141,7 @@ function stepOf(key: unknown, first: boolean): string {
  * Validates a call in the client. The input is then sent unchanged, and the replicas parse it again.
  * @throws {ViewstampError} `UnknownCommand`, or `InvalidInput` with `data.path`
  */
-export function checkInput(machine: AnyMachine, kind: "command" | "query", name: string, input: unknown): void {
+export function checkInput(machine: Signature, kind: "command" | "query", name: string, input: unknown): void {
   const calls = kind === "command" ? machine.commands : machine.queries;
   const call = Object.hasOwn(calls, name) ? calls[name] : undefined;
   if (call === undefined) {

@@ -3,7 +3,7 @@
  * @module
  */
 import type { ServerMessage } from "../protocol/client-messages.ts";
-import { encodePeerFrames } from "../protocol/codec/wire.ts";
+import { encodePeerFrames } from "../protocol/codec/wire-peer.ts";
 import type { ReplicatedMachine } from "../protocol/machine.ts";
 import type { PeerMessage } from "../protocol/messages.ts";
 import type { ClusterId, Member } from "../protocol/view.ts";

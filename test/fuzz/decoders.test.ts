@@ -23,6 +23,7 @@ import {
 import * as hellos from "../../src/protocol/codec/hello-codec.ts";
 import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
 import * as wire from "../../src/protocol/codec/wire.ts";
+import * as peerWire from "../../src/protocol/codec/wire-peer.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { memory } from "../../transports/memory.ts";
 import {
@@ -119,7 +120,9 @@ function decoding(corpus: readonly Uint8Array[], ...decoders: ((bytes: Uint8Arra
 
 const few = <Value>(one: fc.Arbitrary<Value>): fc.Arbitrary<Value[]> => fc.array(one, { minLength: 1, maxLength: 3 });
 
-fuzz("peer frames", 18, () => decoding(samples(few(anyPeerMessage), wire.encodePeerFrame), wire.decodePeerFrame));
+fuzz("peer frames", 18, () =>
+  decoding(samples(few(anyPeerMessage), peerWire.encodePeerFrame), peerWire.decodePeerFrame),
+);
 fuzz("client frames", 14, () =>
   decoding(samples(few(anyClientMessage), wire.encodeClientFrame), wire.decodeClientFrame),
 );

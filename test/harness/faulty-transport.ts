@@ -1,7 +1,8 @@
 // A transport whose links can be cut, one direction at a time, and whose messages spring traps. A cut is silent, like a
 // broken cable: frames wait and arrive late, in order, when it heals; ends of connections are not noticed meanwhile.
 import { decodeHello } from "../../src/protocol/codec/hello-codec.ts";
-import { decodeClientFrame, decodePeerFrame, decodeServerFrame } from "../../src/protocol/codec/wire.ts";
+import { decodeClientFrame, decodeServerFrame } from "../../src/protocol/codec/wire.ts";
+import { decodePeerFrame } from "../../src/protocol/codec/wire-peer.ts";
 import type {
   Closed,
   Connection,

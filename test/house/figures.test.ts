@@ -18,6 +18,7 @@ const jobs = src("jobs/machine/limits");
 const kv = src("kv/values");
 const kvHistory = src("kv/history");
 const kvMachine = src("kv/machine");
+const kvSchemas = src("kv/schemas");
 const kvPins = src("kv/pinned-scans");
 const leases = src("http/api/leases");
 const locks = src("locks/machine/messages");
@@ -160,8 +161,8 @@ const CLAIMS = {
     says`| key | any string of up to ${kv("MAX_KEY_LENGTH")} UTF-16`,
     says`| value | ${kv("MAX_VALUE_BYTES")} of bytes, or a string of ${kv("MAX_VALUE_BYTES") / 2} code units`,
     says`| ttlMs | a whole number from 1, up to ${kv("MAX_TTL_MS")} |`,
-    says`| transact | ${kvMachine("MAX_BATCH")} checks and ${kvMachine("MAX_BATCH")} writes, …(${core.maxBodyBytes} by default)`,
-    says`| getMany | ${kvMachine("MAX_BATCH")} keys and ${kvMachine("MAX_GET_MANY_BYTES")} of values`,
+    says`| transact | ${kvSchemas("MAX_BATCH")} checks and ${kvSchemas("MAX_BATCH")} writes, …(${core.maxBodyBytes} by default)`,
+    says`| getMany | ${kvSchemas("MAX_BATCH")} keys and ${kvMachine("MAX_GET_MANY_BYTES")} of values`,
     says`| page of list | …at most ${src("kv/pages")("MAX_PAGE_ENTRIES")}) or about ${src("kv/pages")("PAGE_BYTES")} |`,
     says`deletePrefix deletes up to ${src("kv/state")("MAX_DELETES")} keys`,
     says`the last ${kvHistory("MAX_HISTORY_CHANGES")} changes or ${kvHistory("MAX_HISTORY_BYTES")} in memory`,

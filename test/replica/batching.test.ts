@@ -1,7 +1,7 @@
 // One batch per turn, and nothing leaves before what it promises is durable.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { decodePeerFrame } from "../../src/protocol/codec/wire.ts";
+import { decodePeerFrame } from "../../src/protocol/codec/wire-peer.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { DRIVER_LIMITS } from "../../src/replica/contract.ts";
 import type { Effect } from "../../src/rsm/events.ts";

@@ -1,12 +1,8 @@
 // Peers and clients that a test plays by hand, against the replica on a stage.
 import type { ClientMessage, ServerMessage, StatusMessage } from "../../src/protocol/client-messages.ts";
 import { decodeHello, decodeHelloReply, encodeHello, encodeHelloReply } from "../../src/protocol/codec/hello-codec.ts";
-import {
-  decodePeerFrame,
-  decodeServerFrame,
-  encodeClientFrame,
-  encodePeerFrame,
-} from "../../src/protocol/codec/wire.ts";
+import { decodeServerFrame, encodeClientFrame } from "../../src/protocol/codec/wire.ts";
+import { decodePeerFrame, encodePeerFrame } from "../../src/protocol/codec/wire-peer.ts";
 import type { AgreedOptions, Hello, HelloReply, Welcome } from "../../src/protocol/hello.ts";
 import type { Fetch, PeerMessage } from "../../src/protocol/messages.ts";
 import type { Connection } from "../../src/protocol/transport.ts";

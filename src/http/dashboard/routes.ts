@@ -5,7 +5,7 @@
 import { Hono } from "hono";
 import { bodyLimit } from "hono/body-limit";
 import * as v from "valibot";
-import { JOB_STATES } from "../../jobs/machine/state/rows.ts";
+import { JOB_STATES } from "../../jobs/machine/limits.ts";
 import { keySchema, MAX_KEY_LENGTH } from "../../kv/values.ts";
 import { MAX_NAME_LENGTH } from "../../locks/machine/messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";

@@ -7,8 +7,8 @@ import { checkInput } from "../../machine/input.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { checkOption, refuseUnknown } from "../../protocol/option-checks.ts";
 import type { Added } from "../machine/calls.ts";
-import { viewstampJobs } from "../machine/machine.ts";
 import { JOB_OPTIONS } from "../machine/options.ts";
+import { JOBS_SIGNATURE } from "../machine/signature.ts";
 import { type Addition, additionOf } from "./adding.ts";
 import { type CallQueue, fitsInBatch } from "./call-queue.ts";
 import type { JobsConnection } from "./connection.ts";
@@ -62,7 +62,7 @@ function checked(queue: string, item: Item, index: number): Addition {
   try {
     refuseUnknown(item, ITEM_FIELDS, "a job");
     const addition = additionOf(item.data, item);
-    checkInput(viewstampJobs, "command", "add", { queue, ...addition.job });
+    checkInput(JOBS_SIGNATURE, "command", "add", { queue, ...addition.job });
     return addition;
   } catch (error) {
     throw extended(error, `jobs[${index}]`, { index, added: [] });

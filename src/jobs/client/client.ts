@@ -41,8 +41,8 @@ import {
   MAX_REPLY_BYTES,
   MAX_TIME_LIMIT_MS,
 } from "../machine/limits.ts";
-import { viewstampJobs } from "../machine/machine.ts";
 import { JOB_OPTIONS, SCHEDULE_FIELDS } from "../machine/options.ts";
+import { JOBS_SIGNATURE } from "../machine/signature.ts";
 import { addMany } from "./add-many.ts";
 import { additionOf } from "./adding.ts";
 import { CallQueue } from "./call-queue.ts";
@@ -100,7 +100,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
 
   /** For `connectJobs` and `open`. The core must not have opened a session yet. */
   constructor(core: ClientCore, commit: CommitFunction, setup: JobClientSetup = {}) {
-    const client = typedClient(core, viewstampJobs, setup.close) as JobsConnection["client"];
+    const client = typedClient(core, JOBS_SIGNATURE, setup.close) as JobsConnection["client"];
     const { timeoutMs, closeMs, maxOutstanding } = numbersOf(setup);
     this.#client = client;
     this.#connection = {
@@ -113,7 +113,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
       timeoutMs,
       closeMs,
       closed: this.#closed.signal,
-      version: new ClusterVersion(core.environment, viewstampJobs.version),
+      version: new ClusterVersion(core.environment, JOBS_SIGNATURE.version),
       commit: (request, options, attempt) => commit(core, request, options, attempt, this.#calls),
       flushAdds: () => this.#calls.flush(),
       batchBytes: DEFAULT_BATCH_BYTES,
@@ -143,7 +143,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     refuseUnknown(options, ADD_OPTIONS, "add");
     const { signal, timeoutMs } = options;
     const addition = additionOf(data, options);
-    checkInput(viewstampJobs, "command", "add", { queue, ...addition.job });
+    checkInput(JOBS_SIGNATURE, "command", "add", { queue, ...addition.job });
     return this.#calls.add(queue, addition, { signal, timeoutMs } as CallOptions);
   }
 
@@ -497,7 +497,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     state: JobState,
     options?: CallOptions,
   ): Promise<number> {
-    checkInput(viewstampJobs, "command", command, { queue, state });
+    checkInput(JOBS_SIGNATURE, "command", command, { queue, state });
     const found = (await this.#call(this.#client.counts, queue, options))[state];
     let total = 0;
     while (total < found) {

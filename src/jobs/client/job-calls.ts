@@ -17,8 +17,8 @@ import {
   MAX_STEP_NAME_LENGTH,
   MAX_TIME_LIMIT_MS,
 } from "../machine/limits.ts";
-import { viewstampJobs } from "../machine/machine.ts";
 import { JOB_OPTIONS } from "../machine/options.ts";
+import { JOBS_SIGNATURE } from "../machine/signature.ts";
 import { additionOf } from "./adding.ts";
 import { type AttemptControl, needsUpgrade } from "./attempt-control.ts";
 import type { Committed } from "./commit-types.ts";
@@ -113,7 +113,7 @@ export class JobCalls {
       refuseUnknown(options, CHILD_OPTIONS, "child");
       const addition = additionOf(data, options);
       const job = { queue, ...addition.job };
-      checkInput(viewstampJobs, "command", "add", job);
+      checkInput(JOBS_SIGNATURE, "command", "add", job);
       const undo = this.#undoOf(options, undefined);
       return this.#run.wait({ name, kind: "child", job, ...(undo && { undo: undo.retries }) }, addition.bytes, undo);
     });

@@ -2,7 +2,7 @@
  * The limits and defaults of the jobs machine. They decide what commands do, so a change needs a new machine version.
  * @module
  */
-import type { FinishedState } from "./calls.ts";
+import type { FinishedState, JobState } from "./calls.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -120,3 +120,14 @@ export function backoffOf({ backoffMs, attempt }: { readonly backoffMs: number; 
   const doubled = backoffMs * (1 << Math.min(attempt - 1, 30));
   return Math.max(backoffMs, Math.min(doubled, MAX_DOUBLED_BACKOFF_MS));
 }
+
+/** In the order in which `list` shows them. */
+export const JOB_STATES: readonly JobState[] = [
+  "running",
+  "waiting",
+  "delayed",
+  "blocked",
+  "failed",
+  "cancelled",
+  "done",
+];

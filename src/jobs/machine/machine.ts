@@ -87,7 +87,7 @@ import { type JobsVersion, type Rules, rulesOf } from "./rules.ts";
 import { fire, onSlotTimer, runSchedule, schedule, unschedule } from "./schedules.ts";
 import {
   addManySchema2,
-  bulkSchema,
+  cancelAllSchema2,
   configureSchema2,
   fireSchema,
   followSchema,
@@ -95,6 +95,7 @@ import {
   namePageSchema,
   nameSchema,
   pruneSchema,
+  retryAllSchema2,
   SCHEMAS,
   scheduleRefSchema,
   sendSchema2,
@@ -104,7 +105,7 @@ import {
 import { configure, setPaused, updateSettings } from "./settings.ts";
 import { restoration, snapshotOf } from "./state/snapshot.ts";
 import { Tables } from "./state/tables.ts";
-import { lowestVersionOfInput } from "./versions.ts";
+import { lowestVersion } from "./versions.ts";
 import { heldJob, stopKeepingApart } from "./workers/attempts.ts";
 import { clearSession, endSession, follow, followCanWait, work } from "./workers/sessions.ts";
 import { onWakeTimeout, wakeForJobs } from "./workers/waking.ts";
@@ -322,8 +323,8 @@ function define(version: JobsVersion): AnyMachine {
         ...named,
         grows: false,
       }),
-      retryAll: adding(bulkSchema("failed", "cancelled"), retryAll, byQueue),
-      cancelAll: executing(bulkSchema("waiting", "delayed", "blocked", "running"), cancelAll, evenAtQuota),
+      retryAll: adding(retryAllSchema2, retryAll, byQueue),
+      cancelAll: executing(cancelAllSchema2, cancelAll, evenAtQuota),
       runSchedule: adding(scheduleRefSchema, runSchedule, byQueue),
       step: withHints(
         executing(
@@ -351,13 +352,7 @@ function define(version: JobsVersion): AnyMachine {
       queue: query(nameSchema, findQueue, named),
       ...(rules.showsLargeResults && { stepResult: query(stepRefSchema4, findStepResult, byQueue) }),
     },
-    client: {
-      errorOf,
-      lowestVersion: (name, input) =>
-        name in commands || name in queries || name === "journal" || name === "reschedule"
-          ? lowestVersionOfInput(name, input)
-          : { version: name === "stepResult" ? 4 : 2, input },
-    },
+    client: { errorOf, lowestVersion },
   });
 }
 

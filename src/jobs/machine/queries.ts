@@ -19,14 +19,14 @@ import type {
 } from "./calls.ts";
 import { wholeDateOf } from "./execution.ts";
 import { journalInfoOf } from "./journal/timeline.ts";
-import { MAX_NAME_LENGTH, MAX_QUEUES, MAX_REPLY_BYTES, MAX_SCHEDULES, SHOWN_STEPS } from "./limits.ts";
+import { JOB_STATES, MAX_NAME_LENGTH, MAX_QUEUES, MAX_REPLY_BYTES, MAX_SCHEDULES, SHOWN_STEPS } from "./limits.ts";
 import { isHeldBack } from "./quota/thresholds.ts";
 import type { Rules } from "./rules.ts";
 import { decode } from "./state/encoded.ts";
 import { firstOf } from "./state/indexes.ts";
 import { type JobQueue, positionOf } from "./state/queue.ts";
 import { finishedRecently } from "./state/recent.ts";
-import { byState, defined, JOB_STATES, type Job, type Schedule, sizeOf } from "./state/rows.ts";
+import { byState, defined, type Job, type Schedule, sizeOf } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
 
 const DEFAULT_PAGE_JOBS = 100;

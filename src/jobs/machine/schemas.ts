@@ -34,6 +34,7 @@ import type {
 } from "./control-calls.ts";
 import type { JournalInput, RecordInput } from "./journal/calls.ts";
 import {
+  JOB_STATES,
   MAX_ATTEMPTS,
   MAX_BATCH,
   MAX_CONCURRENCY,
@@ -54,7 +55,6 @@ import {
   MIN_EVERY_MS,
 } from "./limits.ts";
 import type { JobsVersion } from "./rules.ts";
-import { JOB_STATES } from "./state/rows.ts";
 
 const whole = (min: number, max: number): v.GenericSchema<number> =>
   v.pipe(v.number(), v.integer(), v.minValue(min), v.maxValue(max));
@@ -138,9 +138,12 @@ export const configureSchema2: v.GenericSchema<ConfigureInput> = v.strictObject(
   retention: v.nullish(v.strictObject({ done: retained, failed: retained, cancelled: retained })),
 });
 
-export function bulkSchema(...states: JobState[]): v.GenericSchema<BulkInput> {
+function bulkSchema(...states: JobState[]): v.GenericSchema<BulkInput> {
   return v.strictObject({ queue, state: v.picklist(states), limit: v.optional(whole(1, MAX_BATCH)) });
 }
+
+export const retryAllSchema2: v.GenericSchema<BulkInput> = bulkSchema("failed", "cancelled");
+export const cancelAllSchema2: v.GenericSchema<BulkInput> = bulkSchema("waiting", "delayed", "blocked", "running");
 
 export const stepSchema2: v.GenericSchema<AttemptRef & StepValue> = v.strictObject({
   queue,
@@ -388,7 +391,7 @@ const schemas2: VersionedSchemas = {
   }),
 };
 
-export const SCHEMAS: Readonly<Record<JobsVersion, VersionedSchemas>> = {
+export const SCHEMAS: Readonly<Record<JobsVersion, VersionedSchemas> & { 4: Required<VersionedSchemas> }> = {
   1: {
     add: checkedJob(v.strictObject({ queue, ...jobFields })),
     work: v.strictObject(workFields),

@@ -10,6 +10,20 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const OUTCOME_FIELDS = ["detail", "buffers", "next"];
 
+/** The calls that version 2 adds. */
+const NEW_CALLS: ReadonlySet<string> = new Set([
+  "addMany",
+  "configure",
+  "pause",
+  "resume",
+  "retryAll",
+  "cancelAll",
+  "runSchedule",
+  "step",
+  "send",
+  "queue",
+]);
+
 /** The fields that version 2 adds to the inputs of version 1. */
 const NEW_FIELDS: Readonly<Record<string, readonly string[]>> = {
   add: [...addedIn(2, JOB_OPTIONS), "buffers", "trace"],
@@ -26,13 +40,15 @@ const NEEDS_VERSION_4: Readonly<Record<string, (input: Fields) => boolean>> = {
   cancel: (input) => has(input, "undo"),
   retry: (input) => has(input, "failedSteps"),
   reschedule: () => true,
+  stepResult: () => true,
   work: (input) =>
     input["level"] === 4 || has(input, "salt") || some(input["outcomes"], ({ next }) => has(next, "lacksRoom")),
   journal: (input) => has(input, "waitsForRoom") || some(input["records"], (record) => has(record, "undo", "state")),
 };
 
-/** For any call that version 2 has not added. A version refuses unknown fields even if they are `undefined`. */
-export function lowestVersionOfInput(name: string, input: unknown): VersionedInput {
+/** A version refuses unknown fields even if they are `undefined`. */
+export function lowestVersion(name: string, input: unknown): VersionedInput {
+  if (NEW_CALLS.has(name)) return { version: 2, input };
   if (NEEDS_VERSION_4[name]?.(Object(input))) return { version: 4, input };
   if (name === "journal" || (name === "work" && Object(input).level !== undefined)) return { version: 3, input };
   const fields = NEW_FIELDS[name];

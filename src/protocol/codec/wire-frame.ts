@@ -12,6 +12,16 @@ import { parse, type Schema } from "./wire-schemas.ts";
 
 const FRAME_VERSION = 1;
 
+/**
+ * Messages share a frame up to this size. A receiver sees only whole frames, so large ones would make a slow connection
+ * look dead. A longer message gets a frame of its own.
+ */
+const SHARED_FRAME_BYTES = 64 * 1024;
+
+export function targetBytesOf(maxBytes = MAX_FRAME_BYTES): number {
+  return Math.min(maxBytes, SHARED_FRAME_BYTES);
+}
+
 /** Writes and reads the content of one message type. `read` throws `BadMessage`. */
 export interface MessageCodec<M> {
   readonly code: number;

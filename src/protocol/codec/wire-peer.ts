@@ -2,6 +2,7 @@
  * The wire layout of the messages between nodes.
  * @module
  */
+
 import * as v from "valibot";
 import type { Invoke, Located, PeerMessage, SnapshotChunk } from "../messages.ts";
 import { badMessage } from "./bytes.ts";
@@ -16,7 +17,14 @@ import {
 } from "./log-codec.ts";
 import { runtimeName, servedResult } from "./result-schemas.ts";
 import { readValue, writeValue } from "./values.ts";
-import { type CodecTable, checked, type MessageCodec } from "./wire-frame.ts";
+import {
+  type CodecTable,
+  checked,
+  type FrameCodec,
+  frameCodec,
+  type MessageCodec,
+  targetBytesOf,
+} from "./wire-frame.ts";
 import {
   able,
   accepted,
@@ -230,3 +238,20 @@ export const peerCodecs: CodecTable<PeerMessage> = {
     }),
   ),
 };
+
+const peer: FrameCodec<PeerMessage> = frameCodec(peerCodecs);
+
+/** Returns one frame of any size. `encodePeerFrames` respects the limit. */
+export function encodePeerFrame(messages: readonly PeerMessage[]): Uint8Array<ArrayBuffer> {
+  return peer.encode(messages);
+}
+
+/** Packs the messages into frames, in order. A single message above `maxBytes` fails an assertion. */
+export function encodePeerFrames(messages: readonly PeerMessage[], maxBytes?: number): Uint8Array<ArrayBuffer>[] {
+  return peer.encodeMany(messages, maxBytes, targetBytesOf(maxBytes));
+}
+
+/** @throws {ViewstampError} `BadMessage` */
+export function decodePeerFrame(frame: Uint8Array): PeerMessage[] {
+  return peer.decode(frame);
+}

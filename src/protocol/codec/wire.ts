@@ -1,41 +1,16 @@
 /**
- * Converts messages to frames and back. Decoding validates each message as far as possible without context, and throws
- * `BadMessage` for any other bytes. Decoded bodies, entries and chunks are views of the frame.
+ * Converts the messages between clients and nodes to frames and back. Decoding validates each message as far as possible
+ * without context, and throws `BadMessage` for any other bytes. Decoded bodies are views of the frame.
  * @module
  */
 import type { ClientMessage, ConnectionMessage, ServerMessage } from "../client-messages.ts";
-import type { PeerMessage } from "../messages.ts";
-import { MAX_FRAME_BYTES } from "../transport.ts";
 import { clientCodecs, serverCodecs } from "./wire-client.ts";
-import { type FrameCodec, frameCodec } from "./wire-frame.ts";
-import { peerCodecs } from "./wire-peer.ts";
-
-/**
- * Messages share a frame up to this size. A receiver sees only whole frames, so large ones would make a slow connection
- * look dead. A longer message gets a frame of its own.
- */
-const SHARED_FRAME_BYTES = 64 * 1024;
+import { type FrameCodec, frameCodec, targetBytesOf } from "./wire-frame.ts";
 
 type ClientFrameMessage = ClientMessage | ConnectionMessage;
 
-const peer: FrameCodec<PeerMessage> = frameCodec(peerCodecs);
 const client: FrameCodec<ClientFrameMessage> = frameCodec(clientCodecs);
 const server: FrameCodec<ServerMessage> = frameCodec(serverCodecs);
-
-/** Returns one frame of any size. `encodePeerFrames` respects the limit. */
-export function encodePeerFrame(messages: readonly PeerMessage[]): Uint8Array<ArrayBuffer> {
-  return peer.encode(messages);
-}
-
-/** Packs the messages into frames, in order. A single message above `maxBytes` fails an assertion. */
-export function encodePeerFrames(messages: readonly PeerMessage[], maxBytes?: number): Uint8Array<ArrayBuffer>[] {
-  return peer.encodeMany(messages, maxBytes, targetBytesOf(maxBytes));
-}
-
-/** @throws {ViewstampError} `BadMessage` */
-export function decodePeerFrame(frame: Uint8Array): PeerMessage[] {
-  return peer.decode(frame);
-}
 
 export function encodeClientFrame(messages: readonly ClientFrameMessage[]): Uint8Array<ArrayBuffer> {
   return client.encode(messages);
@@ -64,8 +39,4 @@ export function encodeServerFrames(messages: readonly ServerMessage[], maxBytes?
 /** @throws {ViewstampError} `BadMessage` */
 export function decodeServerFrame(frame: Uint8Array): ServerMessage[] {
   return server.decode(frame);
-}
-
-function targetBytesOf(maxBytes = MAX_FRAME_BYTES): number {
-  return Math.min(maxBytes, SHARED_FRAME_BYTES);
 }

@@ -5,7 +5,7 @@
  */
 
 import { quoted } from "../../auth/rights.ts";
-import { decodePeerFrame } from "../../protocol/codec/wire.ts";
+import { decodePeerFrame } from "../../protocol/codec/wire-peer.ts";
 import type { Hello, Rejection } from "../../protocol/hello.ts";
 import type { SupportedVersions } from "../../protocol/machine.ts";
 import type { PeerMessage } from "../../protocol/messages.ts";

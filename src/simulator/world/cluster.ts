@@ -4,7 +4,8 @@
  */
 
 import type { ClientCore } from "../../client/contract.ts";
-import { decodeClientFrame, decodePeerFrame, decodeServerFrame, encodePeerFrame } from "../../protocol/codec/wire.ts";
+import { decodeClientFrame, decodeServerFrame } from "../../protocol/codec/wire.ts";
+import { decodePeerFrame, encodePeerFrame } from "../../protocol/codec/wire-peer.ts";
 import type { ReplicatedMachine } from "../../protocol/machine.ts";
 import type { PeerMessage } from "../../protocol/messages.ts";
 import type { CoreOptions } from "../../protocol/options.ts";

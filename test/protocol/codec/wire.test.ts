@@ -13,17 +13,19 @@ import {
 } from "../../../src/protocol/codec/hello-codec.ts";
 import {
   decodeClientFrame,
-  decodePeerFrame,
   decodeServerFrame,
   encodeClientFrame,
   encodeClientFrames,
-  encodePeerFrame,
-  encodePeerFrames,
   encodeServerFrame,
   encodeServerFrames,
 } from "../../../src/protocol/codec/wire.ts";
 import { clientCodecs, serverCodecs } from "../../../src/protocol/codec/wire-client.ts";
-import { peerCodecs } from "../../../src/protocol/codec/wire-peer.ts";
+import {
+  decodePeerFrame,
+  encodePeerFrame,
+  encodePeerFrames,
+  peerCodecs,
+} from "../../../src/protocol/codec/wire-peer.ts";
 import type { Invoke, PeerMessage } from "../../../src/protocol/messages.ts";
 import type { Member, View } from "../../../src/protocol/view.ts";
 import { badMessageOf, damaged, differenceOf, onlyBadMessage } from "../arbitraries.ts";

@@ -1,6 +1,7 @@
 // Lets a script wait for a node's next message or event, and kill the node at that instant.
 import type { ServerMessage } from "../../../src/protocol/client-messages.ts";
-import { decodePeerFrame, decodeServerFrame } from "../../../src/protocol/codec/wire.ts";
+import { decodeServerFrame } from "../../../src/protocol/codec/wire.ts";
+import { decodePeerFrame } from "../../../src/protocol/codec/wire-peer.ts";
 import type { PeerMessage } from "../../../src/protocol/messages.ts";
 import type { ReplicaEvent } from "../../../src/replica/contract.ts";
 import type { SimCluster } from "../../../src/simulator/world/cluster.ts";

@@ -2,23 +2,13 @@
  * The rows of the machine's tables. A row is replaced and never changed, because a snapshot may still be reading it.
  * @module
  */
+
 import { assert } from "../../../protocol/errors.ts";
 import type { SessionId } from "../../../protocol/session.ts";
 import type { FinishedState, JobRef, JobState, QueueLimits, RunOptions, ScheduleInfo } from "../calls.ts";
-import { RETAINED_MS } from "../limits.ts";
+import { JOB_STATES, RETAINED_MS } from "../limits.ts";
 import type { JobsVersion } from "../rules.ts";
 import { type Encoded, lengthOf } from "./encoded.ts";
-
-/** In the order in which `list` shows them. */
-export const JOB_STATES: readonly JobState[] = [
-  "running",
-  "waiting",
-  "delayed",
-  "blocked",
-  "failed",
-  "cancelled",
-  "done",
-];
 
 /** The sort key of every index. */
 export interface Position {

@@ -6,6 +6,7 @@
 import type { StateRestoration } from "../../../machine/definition.ts";
 import { Reader, Writer } from "../../../protocol/codec/bytes.ts";
 import type { SessionId } from "../../../protocol/session.ts";
+import { JOB_STATES } from "../limits.ts";
 import { type JobsVersion, rulesOf } from "../rules.ts";
 import { unpack } from "../store/packing.ts";
 import type { Frozen, Handle } from "../store/records.ts";
@@ -14,7 +15,6 @@ import type { RecentOutcome } from "./recent.ts";
 import {
   type Cascade,
   checkpointsSize,
-  JOB_STATES,
   type Job,
   NO_EXTRAS,
   NO_FOLLOWERS,

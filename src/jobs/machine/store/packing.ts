@@ -5,8 +5,9 @@
  */
 import { Reader, Writer } from "../../../protocol/codec/bytes.ts";
 import { readValue, writeValue } from "../../../protocol/codec/values.ts";
+import { JOB_STATES } from "../limits.ts";
 import { copyOf, type Encoded } from "../state/encoded.ts";
-import { expiryOf, isRetained, JOB_STATES, type Job, keyOf, NO_EXTRAS, NO_FOLLOWERS, sizeOf } from "../state/rows.ts";
+import { expiryOf, isRetained, type Job, keyOf, NO_EXTRAS, NO_FOLLOWERS, sizeOf } from "../state/rows.ts";
 import { SortFields, writeNumber, writePosition, writeText } from "./sort-fields.ts";
 
 /** The sort fields. `RANK` is the priority of a waiting job, or the order at which a finished one was dropped. */

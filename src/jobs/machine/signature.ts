@@ -1,0 +1,44 @@
+/**
+ * `viewstampJobs` as its clients see it.
+ * @module
+ */
+import { callsWith, type Signature } from "../../machine/signature.ts";
+import { errorOf } from "./refusals.ts";
+import * as schemas from "./schemas.ts";
+import { lowestVersion } from "./versions.ts";
+
+const VERSION = 4;
+const { list, ...versionedCommands } = schemas.SCHEMAS[VERSION];
+
+export const JOBS_SIGNATURE: Signature = {
+  name: "viewstampJobs",
+  version: VERSION,
+  commands: callsWith({
+    ...versionedCommands,
+    remove: schemas.jobRefSchema,
+    prune: schemas.pruneSchema,
+    unschedule: schemas.scheduleRefSchema,
+    fire: schemas.fireSchema,
+    follow: schemas.followSchema,
+    addMany: schemas.addManySchema2,
+    configure: schemas.configureSchema2,
+    pause: schemas.nameSchema,
+    resume: schemas.nameSchema,
+    retryAll: schemas.retryAllSchema2,
+    cancelAll: schemas.cancelAllSchema2,
+    runSchedule: schemas.scheduleRefSchema,
+    step: schemas.stepSchema2,
+    send: schemas.sendSchema2,
+  }),
+  queries: callsWith({
+    list,
+    get: schemas.jobRefSchema,
+    counts: schemas.nameSchema,
+    queues: schemas.namePageSchema,
+    schedules: schemas.namePageSchema,
+    getSchedule: schemas.nameSchema,
+    queue: schemas.nameSchema,
+    stepResult: schemas.stepRefSchema4,
+  }),
+  client: { errorOf, lowestVersion },
+};

@@ -1,0 +1,60 @@
+/**
+ * `kv` as its clients see it.
+ * @module
+ */
+import type { VersionedInput } from "../machine/definition.ts";
+import { callsWith, type Signature } from "../machine/signature.ts";
+import type { KvCompareAndSet, KvPut } from "./calls.ts";
+import { methodsOf } from "./client/methods.ts";
+import { listSchema } from "./pages.ts";
+import { errorOf } from "./refusals.ts";
+import {
+  changesSchema,
+  compareSchema3,
+  incrementSchema,
+  keysSchema,
+  putSchema,
+  scanSchema,
+  transactionSchema,
+} from "./schemas.ts";
+import { isPlainPut, keySchema } from "./values.ts";
+
+const CALLS_OF_VERSION_1: ReadonlySet<string> = new Set(["put", "delete", "compareAndSet", "get", "list"]);
+
+export const KV_SIGNATURE: Signature = {
+  name: "kv",
+  version: 3,
+  commands: callsWith({
+    put: putSchema,
+    delete: keySchema,
+    compareAndSet: compareSchema3,
+    transact: transactionSchema,
+    increment: incrementSchema,
+    deletePrefix: keySchema,
+    forgetFences: keySchema,
+  }),
+  queries: callsWith({
+    get: keySchema,
+    getWithTtl: keySchema,
+    getMany: keysSchema,
+    list: listSchema,
+    scan: scanSchema,
+    changes: changesSchema,
+  }),
+  client: { lowestVersion: lowestOfThree, errorOf, methods: methodsOf },
+};
+
+export function lowestOfThree(name: string, input: unknown): VersionedInput {
+  if (name !== "compareAndSet" || !("ttlMs" in Object(input))) return lowestVersion(name, input);
+  const { ttlMs, ...plain } = input as KvCompareAndSet;
+  return ttlMs === undefined ? { version: 1, input: plain } : { version: 3, input };
+}
+
+/** Version 1 refuses unknown fields even if they are `undefined`, so a plain `put` is sent without them. */
+export function lowestVersion(name: string, input: unknown): VersionedInput {
+  if (name !== "put") return { version: CALLS_OF_VERSION_1.has(name) ? 1 : 2, input };
+  if (isPlainPut(input)) return { version: 1, input };
+  const { ttlMs, ephemeral = false, fence, ...plain } = Object(input) as KvPut;
+  const isInVersion1 = ttlMs === undefined && ephemeral === false && fence === undefined;
+  return isInVersion1 ? { version: 1, input: plain } : { version: 2, input };
+}

@@ -1,0 +1,17 @@
+/**
+ * What a client needs of a machine. The built-in machines have it apart, to keep their code out of a client's bundle.
+ * @module
+ */
+import type { AnyMachine, Schema } from "./definition.ts";
+
+type Calls = Readonly<Record<string, { readonly schema: Schema }>>;
+
+/** A machine without its state and handlers. Every machine is its own signature. */
+export interface Signature extends Pick<AnyMachine, "name" | "version" | "client"> {
+  readonly commands: Calls;
+  readonly queries: Calls;
+}
+
+export function callsWith(schemas: Readonly<Record<string, Schema>>): Calls {
+  return Object.fromEntries(Object.entries(schemas).map(([name, schema]) => [name, { schema }]));
+}

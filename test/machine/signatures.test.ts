@@ -1,0 +1,31 @@
+// Law: a client that has only a built-in machine's signature checks and sends each call as with the machine itself.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
+import { JOBS_SIGNATURE } from "../../src/jobs/machine/signature.ts";
+import { kv } from "../../src/kv/machine.ts";
+import { KV_SIGNATURE } from "../../src/kv/signature.ts";
+import { chainOf } from "../../src/machine/chain.ts";
+
+for (const [machine, signature] of [
+  [kv, KV_SIGNATURE],
+  [viewstampJobs, JOBS_SIGNATURE],
+]) {
+  test(`the signature of ${machine.name} has the machine's version, calls, schemas and client parts`, () => {
+    for (const field of ["name", "version", "client"]) assert.equal(signature[field], machine[field]);
+    for (const kind of ["commands", "queries"]) {
+      assert.equal(Object.keys(signature[kind]).sort(), Object.keys(machine[kind]).sort());
+      for (const [name, { schema }] of Object.entries(machine[kind]))
+        assert.ok(signature[kind][name].schema === schema, name);
+    }
+  });
+
+  test(`a call of ${machine.name} without later fields is sent in the first version that has it`, () => {
+    for (const name of Object.keys({ ...machine.commands, ...machine.queries })) {
+      const first = chainOf(machine).find(({ commands, queries }) => name in commands || name in queries);
+      assert.is(signature.client.lowestVersion(name, {}).version, first.version, name);
+    }
+  });
+}
+
+test.run();
