@@ -9,10 +9,23 @@ type Shares<Name extends string> = Readonly<Record<Name, number>>;
 const WORK_UNDER_WAY = 1 / 16;
 
 /**
- * A backlog may take this many times the room that it leaves for its handlers. So may the ids of finished jobs. The jobs
- * machine reads this in execution, so a change needs a new version of it.
+ * The thresholds of a shortage of room for jobs. "Reserve" is `RESERVES.work`. The jobs machine reads the first four in
+ * execution, so a change to those needs a new version of it. Only the primary reads the others.
  */
-export const BACKLOG_PER_FREE = 3;
+export const SHORTAGE = {
+  /** A backlog may take this many times the room that it leaves for its handlers. So may the ids of finished jobs. */
+  backlogPerFree: 3,
+  /** A queue that is held back runs fresh jobs singly up to this backlog, at which other queues still take jobs. */
+  backlogPerFreeRunningSingly: 4,
+  /** Within this part of its share of the reserve, a queue is not held back and takes any single child. */
+  unhinderedShare: 0.5,
+  /** A change of less than this part of a reserve is not worth an entry, so the logged figures lag by as much. */
+  slack: 0.25,
+  /** The part of the reserve that first records leave to begun jobs. The rest lets jobs begin while keys fill the quota. */
+  keptForBegunJobs: 0.5,
+  /** After this long, one first record passes without room. */
+  firstRecordWaitMs: 5000,
+} as const;
 
 /** Room above the quota, as parts of the quota. The three reserves of the locks overlap, so they cost only the largest. */
 export const RESERVES: Shares<Reserve | "droppable"> = {

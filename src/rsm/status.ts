@@ -10,10 +10,10 @@ import type { MemoryUse } from "../protocol/machine-memory.ts";
 import { versionOf, versionsOf, withoutPassive, withoutSystem } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import { primaryOf } from "../protocol/view.ts";
+import { quotaGauges } from "../quota/room.ts";
 import type { SnapshotReceiver } from "./backup/snapshot-receiver.ts";
 import type { Components } from "./components.ts";
 import { divergedText } from "./results/texts.ts";
-import { quotaGauges } from "./state/quota.ts";
 
 /** Send this only once the view is durable. The cluster id is then durable too, because it was written first. */
 export function clusterInfoOf(

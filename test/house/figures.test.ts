@@ -4,7 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { RETAINED_MS } from "../../src/jobs/machine/limits.ts";
 import { semaphoreName } from "../../src/locks/machine/names.ts";
-import { HEAP_SHARES, RESERVES } from "../../src/protocol/heap-shares.ts";
+import { HEAP_SHARES, RESERVES, SHORTAGE } from "../../src/protocol/heap-shares.ts";
 import { CORE_OPTIONS, CORE_DEFAULTS as core } from "../../src/protocol/options.ts";
 import { DRIVER_LIMITS as driver } from "../../src/replica/contract.ts";
 import { coreMemoryDefaults, driverMemoryDefaults } from "../../src/setup/memory-defaults.ts";
@@ -97,7 +97,7 @@ const CLAIMS = {
     says`besides its tables | ${src("machine/table-state")("MAX_FIELD_BYTES")} together`,
     says`its reserve is used up, which is ${RESERVES.work} above`,
     says`their reserve is used up, which is ${RESERVES.lockRequests} above`,
-    says`job goes on every ${src("rsm/primary/first-record-wait")("FIRST_RECORD_WAIT_MS")}.`,
+    says`job goes on every ${SHORTAGE.firstRecordWaitMs}.`,
     says`two more with an undo | ${jobs("MAX_RECORDS")} |`,
     says`| the result of one step | ${jobs("MAX_STEP_RESULT_BYTES")} |`,
     says`| generations of children | ${jobs("MAX_GENERATIONS")} |`,

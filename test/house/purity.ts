@@ -3,7 +3,7 @@ import { importsOf, lineOf, type Source, walk } from "./source.ts";
 
 /** Deterministic code. */
 const core = [
-  /^src\/(util|protocol|paxos|config|rsm|machine|gateway)\//,
+  /^src\/(util|protocol|paxos|config|quota|rsm|machine|gateway)\//,
   /^src\/kv\/(?!client\/)/,
   /^src\/commit\/(?!client\.ts)/,
   /^src\/(locks|jobs)\/machine\//,

@@ -2,7 +2,7 @@
 
 import { RESERVES } from "../../src/protocol/heap-shares.ts";
 import { NOTHING_COUNTED } from "../../src/protocol/machine-memory.ts";
-import { LONG_VALUES_SHARE, roomForJobs, roomForWrites, roomInReserve, usageOf } from "../../src/rsm/state/quota.ts";
+import { LONG_VALUES_SHARE, roomForJobs, roomForWrites, roomInReserve, usageOf } from "../../src/quota/room.ts";
 import { coreOptionsOf } from "../../src/setup/core-options.ts";
 import { constantsOf } from "../house/figures.ts";
 import { Driver } from "./driver.ts";

@@ -5,7 +5,7 @@
 import type { ClusterReport, NodeAnswer } from "../../client/admin/cluster-report.ts";
 import type { Standing, TimelineRow } from "../../jobs/client/describing.ts";
 import type { JobInfo, JobRef, JobState, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
-import type { StepRef } from "../../jobs/machine/journal/step-result.ts";
+import type { StepRef } from "../../jobs/machine/journal/timeline.ts";
 import type { Gauge } from "../../protocol/machine.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { PastView } from "../../replica/view-history.ts";

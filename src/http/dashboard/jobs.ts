@@ -16,7 +16,7 @@ import type {
   ScheduleInput,
   ScheduleSpec,
 } from "../../jobs/machine/calls.ts";
-import type { StepRef } from "../../jobs/machine/journal/step-result.ts";
+import type { StepRef } from "../../jobs/machine/journal/timeline.ts";
 import { type JobsMachine, viewstampJobs } from "../../jobs/machine/machine.ts";
 import { checkInput } from "../../machine/input.ts";
 import type { Need } from "../../protocol/access.ts";

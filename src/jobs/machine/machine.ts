@@ -44,7 +44,6 @@ import type {
   WorkInput,
   WorkReply,
 } from "./calls.ts";
-import { onDue, recordStep, send } from "./checkpoints.ts";
 import type {
   AddManyInput,
   AttemptRef,
@@ -59,8 +58,8 @@ import type { Execution } from "./execution.ts";
 import type { JournalInput } from "./journal/calls.ts";
 import { writeJournal } from "./journal/command.ts";
 import { continueDeferredWork } from "./journal/deferred.ts";
-import { findStepResult } from "./journal/step-result.ts";
-import { journalInfoOf, withTimeline } from "./journal/timeline.ts";
+import { findStepResult, journalInfoOf, withTimeline } from "./journal/timeline.ts";
+import { recordStep } from "./legacy/checkpoints.ts";
 import { migrate } from "./legacy/migration.ts";
 import { cancel, cancelAll, prune, remove, reschedule, retry, retryAll } from "./lifecycle.ts";
 import { MAX_BATCH } from "./limits.ts";
@@ -106,6 +105,7 @@ import { configure, setPaused, updateSettings } from "./settings.ts";
 import { restoration, snapshotOf } from "./state/snapshot.ts";
 import { Tables } from "./state/tables.ts";
 import { lowestVersion } from "./versions.ts";
+import { onDue, send } from "./waits.ts";
 import { heldJob, stopKeepingApart } from "./workers/attempts.ts";
 import { clearSession, endSession, follow, followCanWait, work } from "./workers/sessions.ts";
 import { onWakeTimeout, wakeForJobs } from "./workers/waking.ts";

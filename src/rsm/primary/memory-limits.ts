@@ -9,30 +9,18 @@ import { ANY_QUEUE, type CallAccess } from "../../protocol/access.ts";
 import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { RESERVES } from "../../protocol/heap-shares.ts";
-import type { Callee, Claim, MemoryUse, RoomTick } from "../../protocol/machine-memory.ts";
+import type { Callee, MemoryUse, RoomTick } from "../../protocol/machine-memory.ts";
 import { ID_ADVICE, isReadable, largestUseText } from "../../protocol/memory-uses.ts";
+import { isRefusedAtOnce, type Kind, kindOf, RoomWait, roomFor, roomForAddedJobs } from "../../quota/admission.ts";
+import { areIdsLarger, leastRoomForJobs, roomForWrites, type Usage } from "../../quota/room.ts";
 import { Queue } from "../../util/queue.ts";
 import type { Uses } from "../components.ts";
-import {
-  areIdsLarger,
-  leastRoomForJobs,
-  roomForClients,
-  roomForFirstRecords,
-  roomForWrites,
-  roomInReserve,
-  type Usage,
-} from "../state/quota.ts";
 import { retainedBytes } from "../state/sessions.ts";
-import { FirstRecordWait } from "./first-record-wait.ts";
-import { roomForAddedJobs } from "./job-admission.ts";
 import type { LiveSession } from "./live-sessions.ts";
 import { RoomTicks } from "./room-ticks.ts";
 import { UnmeasuredCommands } from "./unmeasured-commands.ts";
 
 type Dependencies = Uses<"state" | "meter" | "log">;
-
-/** The kinds of commands that take room. Each is refused at another level. */
-type Kind = "jobs" | "writes" | "countedWrites" | "work" | "firstRecord" | "worker" | "follow" | "locks";
 
 /**
  * The part of the quota that a kind without a reserve may take between two measurements, regardless of the others.
@@ -80,19 +68,10 @@ export class MemoryLimits {
   #expectedReplyBytes = 0;
   readonly #ticks: RoomTicks;
   #now = 0;
-  readonly #firstRecords: FirstRecordWait = new FirstRecordWait();
+  readonly #wait: RoomWait = new RoomWait();
   /** Listing the uses visits every queue, so refusals share the list while the usage stays the same. */
   #uses: { readonly usage: Usage | undefined; readonly list: readonly MemoryUse[] } = { usage: undefined, list: [] };
-  readonly #unmeasured: Readonly<Record<Kind, UnmeasuredCommands>> = {
-    jobs: new UnmeasuredCommands(),
-    countedWrites: new UnmeasuredCommands(),
-    writes: new UnmeasuredCommands(),
-    firstRecord: new UnmeasuredCommands(),
-    work: new UnmeasuredCommands(),
-    follow: new UnmeasuredCommands(),
-    worker: new UnmeasuredCommands(),
-    locks: new UnmeasuredCommands(),
-  };
+  readonly #unmeasured: Partial<Record<Kind, UnmeasuredCommands>> = {};
   /** The kind of the command that was checked last, if it takes room and the state is near the quota. */
   #checked: Kind | undefined;
 
@@ -132,8 +111,9 @@ export class MemoryLimits {
     this.#inputs.push({ callee, inputBytes: bytes, allowance });
     this.#pending.commands++;
     this.#pending.bytes += bytes + allowance;
-    if (this.#checked === "firstRecord") this.#firstRecords.appended(entry.body.length);
-    if (this.#checked !== undefined) this.#unmeasured[this.#checked].add(entry.seqno, bytes);
+    if (this.#checked === undefined) return;
+    this.#wait.appended(this.#checked, entry.body.length);
+    this.#unmeasuredOf(this.#checked).add(entry.seqno, bytes);
   }
 
   executed(entry: Entry, reply: Uint8Array | undefined): void {
@@ -173,39 +153,26 @@ export class MemoryLimits {
     const jobRoom = memory && access.grows ? roomForAddedJobs(usage, memory, access, claim) : undefined;
     // A user's command changes its own machine too, so its growth is estimated as that of any write.
     const kind =
-      jobRoom === undefined || access.addsFrom === ANY_QUEUE ? this.#kindOf(access, claim, usage, isCounted) : "jobs";
+      jobRoom === undefined || access.addsFrom === ANY_QUEUE ? kindOf(access, claim, usage, isCounted) : "jobs";
     this.#checked = kind;
     if (kind === undefined) return ifItFits;
     if (kind === "writes" && !isMeasured) return MEASURING;
     // What a counted command adds is known once it is executed, so it waits only for pending commands.
-    this.#unmeasured[kind].measured(isCounted && kind !== "locks" ? state.appliedSeqno : meter.through);
-    const room = jobRoom ?? this.#roomFor(kind, access, usage, request);
+    this.#unmeasuredOf(kind).measured(isCounted && kind !== "locks" ? state.appliedSeqno : meter.through);
+    const room = jobRoom ?? roomFor(kind, access, usage, request.body.length);
     if ((isCounted ? this.#pending.bytes : growth) < room) return ifItFits;
     meter.hurry();
     if (this.#fitsOwnShare(kind, access, usage.quota, room, meter.allowanceOf(callee))) return ifItFits;
-    if (kind === "firstRecord" && this.#firstRecords.letsPass(request.body.length, this.#now)) return ifItFits;
+    if (this.#wait.letsPass(kind, request.body.length, this.#now)) return ifItFits;
     // The estimate of the growth may be too high, so it only makes the client wait.
     if (room > 0) return MEASURING;
-    // The session's last command may have been a delete that made room. A backlog is counted and needs no measurement,
-    // and waiting for one would hold up the handlers that share the session.
-    const isBacklog = 2 * (usage.counted.backlogBytes + usage.counted.idBytes) > usage.bytes && kind === "jobs";
+    // The session's last command may have been a delete that made room.
     const isCurrent = state.appliedSeqno >= live.lastCommandAt && meter.through >= live.lastUncountedAt;
-    return isBacklog || kind === "firstRecord" || isCurrent ? this.#quotaExceeded(request, access) : MEASURING;
+    return isRefusedAtOnce(kind, usage) || isCurrent ? this.#quotaExceeded(request, access) : MEASURING;
   }
 
-  #kindOf(
-    { grows, reserve }: CallAccess,
-    claim: Claim | undefined,
-    usage: Usage,
-    isCounted: boolean,
-  ): Kind | undefined {
-    if (!grows) return claim === "worker" || claim === "follow" ? claim : undefined;
-    // Once the machine knows of the shortage, it bounds records itself.
-    const isShort = usage.counted.work?.shortage !== undefined;
-    if (isShort && claim === "record") return undefined;
-    if (isShort && claim === "firstRecord") return claim;
-    if (reserve !== undefined) return reserve === "work" ? "work" : "locks";
-    return isCounted ? "countedWrites" : "writes";
+  #unmeasuredOf(kind: Kind): UnmeasuredCommands {
+    return (this.#unmeasured[kind] ??= new UnmeasuredCommands());
   }
 
   /**
@@ -213,15 +180,9 @@ export class MemoryLimits {
    * the room. A command therefore waits only for those of its own kind.
    */
   #fitsOwnShare(kind: Kind, { reserve }: CallAccess, quota: number, room: number, allowance: number): boolean {
-    const own = this.#unmeasured[kind];
+    const own = this.#unmeasuredOf(kind);
     if (reserve !== undefined && kind !== "jobs") return own.growth(0) < Math.min(room, quota * RESERVES[reserve]);
     return own.growth(allowance) < Math.min(room, quota * OWN_SHARE);
-  }
-
-  #roomFor(kind: Kind, { reserve }: CallAccess, usage: Usage, { body }: Request): number {
-    if (kind === "firstRecord") return roomForFirstRecords(usage, body.length);
-    if (kind === "worker" || kind === "follow") return roomForClients(usage, kind);
-    return reserve === undefined ? roomForWrites(usage) : roomInReserve(usage, reserve);
   }
 
   /**

@@ -3,16 +3,14 @@
  * no replica may consult its own in execution.
  * @module
  */
-import { RESERVES } from "../../protocol/heap-shares.ts";
-import type { RoomTick, Shortage, Work } from "../../protocol/machine-memory.ts";
+import { SHORTAGE } from "../../protocol/heap-shares.ts";
+import type { RoomTick } from "../../protocol/machine-memory.ts";
 import { hasFeature } from "../../protocol/machine-versions.ts";
+import { droppableLimits, type Usage } from "../../quota/room.ts";
+import { isAlike, shortageOf } from "../../quota/shortage.ts";
 import type { Uses } from "../components.ts";
-import { droppableLimits, leastRoomForJobs, roomForSteps, roomForWrites, type Usage } from "../state/quota.ts";
 
 type Dependencies = Uses<"state" | "meter" | "log">;
-
-/** A change of less than this part of a reserve is not worth an entry. */
-const SLACK = 1 / 4;
 
 export class RoomTicks {
   readonly #node: Dependencies;
@@ -48,24 +46,6 @@ export class RoomTicks {
     if (this.#dropSeqno > state.appliedSeqno && (excess < reserveBytes || this.#dropSeqno === log.end))
       return undefined;
     this.#dropSeqno = log.end + 1;
-    return { keepBytes: Math.floor(maxBytes - reserveBytes * SLACK) };
+    return { keepBytes: Math.floor(maxBytes - reserveBytes * SHORTAGE.slack) };
   }
-}
-
-/** Room is short from the first threshold, at which one queue with the whole backlog would take no more jobs. */
-function shortageOf(usage: Usage, { begunBytes, shortage: logged }: Work): Shortage | undefined {
-  const reserve = usage.quota * RESERVES.work;
-  if (leastRoomForJobs(usage, false) > (logged ? reserve * SLACK : 0)) return undefined;
-  const asSteps = (room: number): number => Math.floor(room / usage.outsideWeight);
-  const reserveBytes = asSteps(reserve);
-  // Other data that overshoots, or a node with a smaller quota, must not take the reserve from jobs that have begun.
-  const promised = Math.min(logged?.maxBegunBytes ?? Infinity, begunBytes + reserveBytes);
-  const maxBegunBytes = Math.max(promised, begunBytes + asSteps(roomForSteps(usage)));
-  return { freeBytes: Math.max(0, asSteps(roomForWrites(usage))), reserveBytes, maxBegunBytes };
-}
-
-function isAlike(a: Shortage | undefined, b: Shortage | undefined): boolean {
-  if (a === undefined || b === undefined) return a === b;
-  const change = Math.max(Math.abs(a.freeBytes - b.freeBytes), Math.abs(a.maxBegunBytes - b.maxBegunBytes));
-  return a.reserveBytes === b.reserveBytes && change <= a.reserveBytes * SLACK;
 }

@@ -17,9 +17,9 @@ import {
 import { hasFeature } from "../../protocol/machine-versions.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { NodeId, View } from "../../protocol/view.ts";
+import { roomForWrites, type Usage, usageOf } from "../../quota/room.ts";
 import type { Slice } from "../scheduler.ts";
 import { GrowthEstimate } from "./growth-estimate.ts";
-import { roomForWrites, type Usage, usageOf } from "./quota.ts";
 import type { ReplicatedState } from "./state.ts";
 
 /** A routine measurement waits this many times as long as the last one took, and at least `MIN_REST_MS`. */

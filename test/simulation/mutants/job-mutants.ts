@@ -14,7 +14,7 @@ const ATTEMPTS = "src/jobs/machine/workers/attempts.ts";
 const STARTING = "src/jobs/machine/workers/starting.ts";
 const READY = "src/jobs/machine/state/ready.ts";
 const RATE = "src/jobs/machine/workers/rate.ts";
-const CHECKPOINTS = "src/jobs/machine/checkpoints.ts";
+const WAITS = "src/jobs/machine/waits.ts";
 const JOURNAL_COMMAND = "src/jobs/machine/journal/command.ts";
 const ROWS = "src/jobs/machine/state/rows.ts";
 const ATTEMPT = "src/jobs/client/attempt.ts";
@@ -171,9 +171,9 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   mutant(
     "a message that is sent before the wait is lost",
     [38],
-    CHECKPOINTS,
+    WAITS,
     "withExtras(job.extras, { messages })",
     "job.extras",
   ),
-  mutant("a message does not end the wait for it", [38], CHECKPOINTS, "if (open !== undefined) {", "if (false) {"),
+  mutant("a message does not end the wait for it", [38], WAITS, "if (open !== undefined) {", "if (false) {"),
 ];

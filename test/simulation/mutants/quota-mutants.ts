@@ -19,7 +19,7 @@ export const QUOTA_MUTANTS: readonly Mutant[] = [
   mutant("begun jobs are held back too", STARTING, "const begun = tables.shortage &&", "const begun = undefined &&"),
   mutant(
     "the steps of begun jobs are refused at the quota",
-    "src/rsm/primary/memory-limits.ts",
+    "src/quota/admission.ts",
     "const isShort =",
     "const isShort = false &&",
   ),

@@ -3,6 +3,7 @@
  * @module
  */
 
+import { SHORTAGE } from "../../../protocol/heap-shares.ts";
 import type { Claim } from "../../../protocol/machine-memory.ts";
 import type { SessionId } from "../../../protocol/session.ts";
 import type { AddInput, JobRef, WorkInput } from "../calls.ts";
@@ -46,7 +47,8 @@ export function journalClaim(tables: Tables, input: unknown): Claim | undefined 
   const [target] = childQueues(input) ?? [];
   if (target === undefined) return recordClaim(tables, input);
   const isOnlyChild = (tables.job(queue, id)?.extras.waits?.children ?? 0) === 0;
-  const isWithinShare = (tables.queues.get(target)?.begunBytes ?? 0) < (tables.shortage?.shareBytes ?? 0) / 2;
+  const isWithinShare =
+    (tables.queues.get(target)?.begunBytes ?? 0) < (tables.shortage?.shareBytes ?? 0) * SHORTAGE.unhinderedShare;
   return records.length === 1 && (isOnlyChild || isWithinShare) ? recordClaim(tables, input) : undefined;
 }
 

@@ -1,5 +1,5 @@
 /**
- * What a shortage of room changes in the tables. `room.ts` has the conditions.
+ * What a shortage of room changes in the tables. `thresholds.ts` has the conditions.
  * @module
  */
 import type { Shortage, Work } from "../../../protocol/machine-memory.ts";

@@ -4,15 +4,13 @@
  * @module
  */
 
-import { BACKLOG_PER_FREE } from "../../../protocol/heap-shares.ts";
+import { SHORTAGE } from "../../../protocol/heap-shares.ts";
 import { RESERVED_RESULT_BYTES } from "../limits.ts";
 import type { JobQueue } from "../state/queue.ts";
 import type { Job } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 
-/** A queue that is held back still runs fresh jobs singly up to this backlog, at which other queues still take jobs. */
-const MAX_BACKLOG_PER_FREE_RUNNING_SINGLY = BACKLOG_PER_FREE + 1;
-
+/** Beyond this many in a full state, each queue runs only one job. */
 const MAX_RUNNING_WHEN_FULL = 4096;
 
 /** Short enough to outlast `drop`. */
@@ -26,10 +24,11 @@ export function holdsBackFreshJobs(tables: Tables, queue: JobQueue, running: num
   const { name, backlogBytes, begunBytes, jobs } = queue;
   // Each fresh parent may add a child from the reserve, so its queue answers for its children.
   const childBytes = rules.admitsChildren ? (ledger.childBytes.get(name) ?? 0) : 0;
-  if (begunBytes + childBytes <= Math.max(shortage.freeBytes, shortage.shareBytes / 2)) return false;
+  if (begunBytes + childBytes <= Math.max(shortage.freeBytes, shortage.shareBytes * SHORTAGE.unhinderedShare))
+    return false;
   if (running > 0) return true;
   // The begun jobs may sleep for weeks, while the fresh ones would end at once and so end the shortage.
-  if (backlogBytes + childBytes < MAX_BACKLOG_PER_FREE_RUNNING_SINGLY * shortage.freeBytes) return false;
+  if (backlogBytes + childBytes < SHORTAGE.backlogPerFreeRunningSingly * shortage.freeBytes) return false;
   // A begun job may be blocked by the key of a fresh one, so those go on one at a time while writes still have room.
   return jobs.blocked.size === 0 || shortage.freeBytes <= shortage.reserveBytes;
 }
@@ -39,12 +38,9 @@ export function isHeldBack(tables: Tables, queue: JobQueue): boolean {
   return tables.rules.admitsChildren && holdsBackFreshJobs(tables, queue, 0) && queue.ready.hasOnlyFreshJobs;
 }
 
-/**
- * A job is unpacked onto the heap when it starts. In a full state, beyond a fixed number of them, each queue runs only one.
- * The logged `freeBytes` lags by up to a quarter of the reserve.
- */
+/** A job is unpacked onto the heap when it starts, so a full state runs only a fixed number. */
 export function holdsBackAllJobs({ shortage, counts }: Tables, { ready }: JobQueue): boolean {
-  if (shortage === undefined || shortage.freeBytes > shortage.reserveBytes / 4) return false;
+  if (shortage === undefined || shortage.freeBytes > shortage.reserveBytes * SHORTAGE.slack) return false;
   return counts.running >= MAX_RUNNING_WHEN_FULL && ready.held > 0;
 }
 
@@ -68,5 +64,7 @@ export function resumeAt({ shortage }: Tables, { addedAt }: Job, at: number): nu
 
 /** A machine's ticks wait where `add` would be refused. */
 export function maxBacklogOfTicks({ shortage }: Tables): number {
-  return shortage === undefined ? Infinity : Math.max(BACKLOG_PER_FREE * shortage.freeBytes, shortage.reserveBytes);
+  return shortage === undefined
+    ? Infinity
+    : Math.max(SHORTAGE.backlogPerFree * shortage.freeBytes, shortage.reserveBytes);
 }

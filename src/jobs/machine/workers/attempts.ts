@@ -5,7 +5,6 @@
 
 import type { SessionId } from "../../../protocol/session.ts";
 import type { AttemptOutcome, FailedAttempt } from "../calls.ts";
-import { suspended } from "../checkpoints.ts";
 import type { AttemptRef } from "../control-calls.ts";
 import type { Execution } from "../execution.ts";
 import { Journal } from "../journal/journal.ts";
@@ -38,6 +37,7 @@ import {
 } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { afterFailedTry } from "../undoing.ts";
+import { suspended } from "../waits.ts";
 import { wakeAll, wakeForJobs, wakeForLostAttempts } from "./waking.ts";
 
 /** Why an attempt has ended without an outcome. */

@@ -5,11 +5,11 @@
 
 import type { SessionId } from "../../../protocol/session.ts";
 import type { FollowAnswer, FollowInput, WorkInput, WorkReply } from "../calls.ts";
-import { stepValuesOf } from "../checkpoints.ts";
 import type { ProgressReport } from "../control-calls.ts";
 import type { Execution } from "../execution.ts";
 import { Journal } from "../journal/journal.ts";
 import { resume } from "../journal/suspension.ts";
+import { stepValuesOf } from "../legacy/checkpoints.ts";
 import {
   JOB_WRITE_COST,
   MAX_CONCURRENCY,

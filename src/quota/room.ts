@@ -3,11 +3,10 @@
  * writes, then work that is under way, and locks last. Each `roomFor` is in bytes of heap.
  * @module
  */
-import type { Reserve } from "../../protocol/access.ts";
-import { assert } from "../../protocol/errors.ts";
-import { BACKLOG_PER_FREE, RESERVES } from "../../protocol/heap-shares.ts";
-import type { Gauge } from "../../protocol/machine.ts";
-import type { Counted } from "../../protocol/machine-memory.ts";
+import type { Reserve } from "../protocol/access.ts";
+import { RESERVES, SHORTAGE } from "../protocol/heap-shares.ts";
+import type { Gauge } from "../protocol/machine.ts";
+import type { Counted } from "../protocol/machine-memory.ts";
 
 /** Long values get this much of the budget outside the heap. Watches and snapshots keep the overwritten ones alive. */
 export const LONG_VALUES_SHARE: number = 3 / 4;
@@ -48,7 +47,7 @@ function weightOf(bytes: number, outsideBytes: number, outsideWeight: number): n
 export function roomForJobs(usage: Usage, ownBacklogBytes: number, keepsIds = false): number {
   const { backlogBytes, idBytes, failedBytes } = usage.counted;
   const bytes = (backlogBytes + failedBytes + ownBacklogBytes) / 2 + (keepsIds ? idBytes - failedBytes : 0);
-  return roomForWrites(usage) - Math.ceil((bytes * usage.jobWeight) / BACKLOG_PER_FREE);
+  return roomForWrites(usage) - Math.ceil((bytes * usage.jobWeight) / SHORTAGE.backlogPerFree);
 }
 
 /** The room of a queue that had the whole backlog. No queue has less. */
@@ -64,15 +63,6 @@ export function roomForWrites({ quota, charge }: Usage): number {
 export function roomForSteps({ quota, charge, lockBytes }: Usage): number {
   const reserved = Math.min(Math.max(0, charge - quota), lockBytes, quota * RESERVES.heldLocks);
   return quota * (1 + RESERVES.work) - charge + reserved;
-}
-
-/** Half of the reserve, so that jobs still begin while keys fill the quota. The other half is for those that have begun. */
-export function roomForFirstRecords({ counted: { work }, outsideWeight }: Usage, recordBytes: number): number {
-  assert(work?.shortage !== undefined, "first records are ordinary writes until room is short");
-  const { shortage, begunBytes } = work;
-  // The record itself must fit too, but waiting can free no more than the begun jobs hold.
-  const needed = begunBytes + Math.min(recordBytes, begunBytes);
-  return (shortage.maxBegunBytes - shortage.reserveBytes / 2 - needed) * outsideWeight;
 }
 
 /** Workers and waits for results are counted apart, so that neither keeps out the other. */
@@ -106,7 +96,8 @@ export function quotaGauges(usage: Usage, longestBacklogBytes: number): Gauge[] 
   const { backlogBytes, droppableBytes, idBytes, work } = usage.counted;
   const within = (name: string, value: number, room: number): Gauge[] =>
     value === 0 && room <= 0 ? [] : [{ name, value, limit: Math.max(0, Math.ceil(value + room)) }];
-  const asJobs = (room: number): number => (room / jobWeight) * (BACKLOG_PER_FREE / (BACKLOG_PER_FREE + 1));
+  const asJobs = (room: number): number =>
+    (room / jobWeight) * (SHORTAGE.backlogPerFree / (SHORTAGE.backlogPerFree + 1));
   const jobRoom = asJobs(roomForJobs(usage, longestBacklogBytes));
   const gauges = [
     ...(work || backlogBytes > 0 ? within("backlog_bytes", backlogBytes, jobRoom) : []),

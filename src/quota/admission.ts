@@ -1,0 +1,88 @@
+/**
+ * Which threshold applies to a command (docs/internals/memory.md).
+ * @module
+ */
+import type { CallAccess } from "../protocol/access.ts";
+import { RESERVES, SHORTAGE } from "../protocol/heap-shares.ts";
+import type { Claim, MachineMemory } from "../protocol/machine-memory.ts";
+import { areIdsLarger, roomForClients, roomForJobs, roomForWrites, roomInReserve, type Usage } from "./room.ts";
+import { roomForFirstRecords } from "./shortage.ts";
+
+/** The kinds of commands that take room. Each is refused at another level. */
+export type Kind = "jobs" | "writes" | "countedWrites" | "work" | "firstRecord" | "worker" | "follow" | "locks";
+
+export function kindOf(
+  { grows, reserve }: CallAccess,
+  claim: Claim | undefined,
+  usage: Usage,
+  isCounted: boolean,
+): Kind | undefined {
+  if (!grows) return claim === "worker" || claim === "follow" ? claim : undefined;
+  // Once the machine knows of the shortage, it bounds records itself.
+  const isShort = usage.counted.work?.shortage !== undefined;
+  if (isShort && claim === "record") return undefined;
+  if (isShort && claim === "firstRecord") return claim;
+  if (reserve !== undefined) return reserve === "work" ? "work" : "locks";
+  return isCounted ? "countedWrites" : "writes";
+}
+
+export function roomFor(kind: Kind, { reserve }: CallAccess, usage: Usage, bytes: number): number {
+  if (kind === "firstRecord") return roomForFirstRecords(usage, bytes);
+  if (kind === "worker" || kind === "follow") return roomForClients(usage, kind);
+  return reserve === undefined ? roomForWrites(usage) : roomInReserve(usage, reserve);
+}
+
+/**
+ * The room for the jobs of a call. It is `undefined` if the call adds none, or if accepted jobs could deadlock without it.
+ * Such a call is work that is under way.
+ */
+export function roomForAddedJobs(
+  usage: Usage,
+  memory: MachineMemory,
+  access: CallAccess,
+  claim: Claim | undefined,
+): number | undefined {
+  const { addsTo = [], keepsIds, addsFrom } = access;
+  if (addsTo.length === 0) return undefined;
+  const backlog = Math.max(...addsTo.map((queue) => memory.backlogOf(queue)));
+  const reserve = (usage.quota * RESERVES.work) / usage.jobWeight;
+  // A short queue takes any commit. So does a queue that one job enters from a longer one, which lets a cycle go on.
+  const drains =
+    addsFrom !== undefined && (backlog < reserve || (addsTo.length === 1 && backlog <= memory.backlogOf(addsFrom)));
+  // Ids outlast their jobs, so running more jobs would not free them.
+  const fillsWithIds = keepsIds === true && areIdsLarger(usage) && usage.counted.idBytes > reserve;
+  if ((drains || claim !== undefined) && !fillsWithIds) return undefined;
+  // Clients may keep a queue full, so a commit has the room of an empty one.
+  return roomForJobs(usage, addsFrom === undefined ? backlog : 0, keepsIds);
+}
+
+/** Jobs are counted and need no measurement, and waiting for one would hold up the handlers that share the session. */
+export function isRefusedAtOnce(kind: Kind, { counted, bytes }: Usage): boolean {
+  return kind === "firstRecord" || (kind === "jobs" && 2 * (counted.backlogBytes + counted.idBytes) > bytes);
+}
+
+/**
+ * A job's first record waits for begun jobs to make room. It holds a slot that they may need, so the wait must end even
+ * if no room appears. All first records share one wait, so that only one at a time passes without room.
+ */
+export class RoomWait {
+  #since: number | undefined;
+  /** The size of the record whose append ends the wait: the largest that waits, or the one that was let pass. */
+  #awaitedBytes = 0;
+
+  /** Notes a command that finds no room, and returns whether it may pass all the same. */
+  letsPass(kind: Kind, bytes: number, now: number): boolean {
+    if (kind !== "firstRecord") return false;
+    this.#since ??= now;
+    const isOverdue = now - this.#since >= SHORTAGE.firstRecordWaitMs;
+    this.#awaitedBytes = isOverdue ? bytes : Math.max(this.#awaitedBytes, bytes);
+    return isOverdue;
+  }
+
+  /** Room for a small record is no progress for a large one, so a stream of small ones must not restart its wait. */
+  appended(kind: Kind, bytes: number): void {
+    if (kind !== "firstRecord" || bytes < this.#awaitedBytes) return;
+    this.#since = undefined;
+    this.#awaitedBytes = 0;
+  }
+}
