@@ -71,12 +71,29 @@ function standaloneThread() {
   return { ...code, outdir: "dist/host/standalone", plugins: [ownListener, byRuntime] };
 }
 
+/**
+ * esbuild makes each entry point import every chunk that it reaches, for side effects that none has. Node takes longer
+ * to resolve those imports than to load most of the chunks.
+ */
+async function splitFiles(options) {
+  const { outputFiles } = await build({ ...modules, ...options, write: false });
+  return outputFiles.map(({ path, text }) => ({ path, text: text.replace(/^import "[./]+chunk-\w+\.c?js";\n/gm, "") }));
+}
+
+function write(path, text) {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, text);
+}
+
+async function buildModules(options) {
+  for (const { path, text } of await splitFiles(options)) write(path, text);
+}
+
 const OWN_URL = 'require("node:url").pathToFileURL(__filename).href';
 
 /** esbuild splits only ES modules. Entry points must share their classes, so each split file is converted afterwards. */
 async function buildCommonJs(options) {
-  const { outputFiles } = await build({ ...modules, ...options, outExtension: { ".js": ".cjs" }, write: false });
-  for (const { path, text } of outputFiles) {
+  for (const { path, text } of await splitFiles({ ...options, outExtension: { ".js": ".cjs" } })) {
     const licences = Object.entries(ESM_ONLY).filter(([name]) => text.includes(`node_modules/${name}/`));
     const { code } = await transform(text.replaceAll("import.meta.url", OWN_URL), {
       format: "cjs",
@@ -85,8 +102,7 @@ async function buildCommonJs(options) {
       supported: { "dynamic-import": false },
       banner: ['"use strict";', ...licences.map(([name, file]) => licenceOf(name, file))].join("\n"),
     });
-    mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, code);
+    write(path, code);
   }
 }
 
@@ -127,9 +143,9 @@ const esmEntries = {
   "entry/cli": "./src/cli/main.ts",
 };
 await Promise.all([
-  build({ ...modules, ...ownCode(esmEntries), sourcemap: true }),
-  build({ ...modules, ...bundledWs() }),
-  build({ ...modules, ...standaloneThread() }),
+  buildModules(ownCode(esmEntries)),
+  buildModules(bundledWs()),
+  buildModules(standaloneThread()),
   buildCommonJs(ownCode({ ...publicEntries, ...serverOnly }, Object.keys(ESM_ONLY))),
   buildCommonJs(bundledWs()),
 ]);

@@ -11,15 +11,30 @@ export function licenceOf(name, file) {
   return `/*! ${name}\n${readFileSync(`node_modules/${name}/${file}`, "utf8")}*/`;
 }
 
+/** The source of an object that evaluates the expression at its first use. */
+const lazily = (expression) => `new Proxy(function () {}, {
+  get: (_, name) => ${expression}[name],
+  construct: (_, parts) => new (${expression})(...parts),
+})`;
+
 const sources = {
-  "ws-client": 'export { default } from "./node_modules/ws/lib/websocket.js";',
+  // A process whose only connection is to its own node never dials. `import()` would split a client's bundle in two.
+  "ws-client": `export default ${lazily('require("./node_modules/ws/lib/websocket.js")')};`,
   "ws-server": 'export * from "ws"; export { default } from "ws";',
-  // An import reads every export, and from Node 22 on that loads all of undici. Node before 20.16 needs the fallback.
-  http: `import modules from "node:module";
-    module.exports = globalThis.process?.getBuiltinModule?.("http") ?? Reflect.get(modules, "createRequire")(process.execPath)("http");`,
 };
 
-/** Turns each `require` of a built-in module into an import. */
+/** `ws` requires these at once, but uses them only for `wss:` and for compression. */
+const RARELY_USED = ["https", "tls", "zlib"];
+
+/**
+ * An import would load the module at once and read every export, which for `http` loads all of undici. Node before 20.16
+ * needs the fallback.
+ */
+const builtinSource = (name) => `import modules from "node:module";
+  const load = () => globalThis.process?.getBuiltinModule?.("${name}") ?? Reflect.get(modules, "createRequire")(process.execPath)("${name}");
+  module.exports = ${RARELY_USED.includes(name) ? lazily("load()") : "load()"};`;
+
+/** Replaces each `require` of a built-in module, which an ES module lacks. */
 const virtualModules = {
   name: "virtual modules",
   setup({ onResolve, onLoad }) {
@@ -28,7 +43,7 @@ const virtualModules = {
       return isBuiltin(path) ? { path, external: true } : undefined;
     });
     onLoad({ filter: /./, namespace: "virtual" }, ({ path }) => ({
-      contents: sources[path] ?? `import builtin from "node:${path.replace(/^node:/, "")}"; module.exports = builtin;`,
+      contents: sources[path] ?? builtinSource(path),
       resolveDir: ".",
     }));
   },

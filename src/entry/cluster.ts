@@ -15,10 +15,9 @@ import type { Storage } from "../protocol/storage.ts";
 import type { Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
 import type { ReplicaEvent } from "../replica/contract.ts";
-import { launch, type Replica } from "../replica/replica.ts";
+import type { Replica } from "../replica/replica.ts";
 import { systemEnvironment } from "../setup/environment.ts";
-import { type Host, loadHost } from "../setup/host.ts";
-import { type ReplicaOptions, setupOf } from "../setup/replica-setup.ts";
+import type { ReplicaOptions } from "../setup/replica-setup.ts";
 import { memoryStorage } from "../storage/memory.ts";
 import { type ConnectManyOptions, connect } from "./client.ts";
 
@@ -116,9 +115,10 @@ export async function startCluster(options: AnyClusterOptions): Promise<LocalClu
       "InvalidOptions",
       `nodes must be a whole number from 1 to ${MAX_NODES}, not ${shownValue(nodes)}`,
     );
+  const { launch, loadHost, setupOf } = await import("../setup/launch.ts");
   // Connections in memory use no file descriptors, so the limit on open files does not apply.
   const { security } = await loadHost(options);
-  const cluster = new Cluster(options, nodes, { security });
+  const cluster = new Cluster(options, nodes, (node) => launch(setupOf(node, { security })));
   try {
     await cluster.start();
   } catch (error) {
@@ -146,6 +146,8 @@ interface AnyClusterOptions extends LocalClusterOptions {
   readonly machines?: readonly AnyMachine[];
 }
 
+type Launch = (options: ReplicaOptions) => Promise<Replica>;
+
 interface Node {
   readonly storage: Storage;
   replica: Replica | undefined;
@@ -158,7 +160,7 @@ class Cluster implements LocalCluster<ClientClose> {
   readonly urls: readonly string[];
   readonly transport: Transport;
   readonly #options: AnyClusterOptions;
-  readonly #host: Host;
+  readonly #launch: Launch;
   readonly #network: MemoryNetwork = memoryNetwork();
   readonly #cluster: Readonly<Record<NodeId, string>>;
   readonly #nodes: Map<NodeId, Node>;
@@ -166,8 +168,8 @@ class Cluster implements LocalCluster<ClientClose> {
   #becameActive: () => void = () => {};
   #closed = false;
 
-  constructor(options: AnyClusterOptions, nodes: number, host: Host) {
-    this.#host = host;
+  constructor(options: AnyClusterOptions, nodes: number, launch: Launch) {
+    this.#launch = launch;
     this.#options = options;
     this.ids = Array.from({ length: nodes }, (_, index) => String.fromCharCode("a".charCodeAt(0) + index));
     this.#cluster = Object.fromEntries(this.ids.map((id) => [id, `memory://${id}`]));
@@ -243,7 +245,7 @@ class Cluster implements LocalCluster<ClientClose> {
         return observer?.(id, event);
       },
     };
-    const starting = launch(setupOf(options, this.#host)).then((replica) => {
+    const starting = this.#launch(options).then((replica) => {
       node.replica = replica;
       // A replica can also stop by itself, after an error.
       void replica.stopped.then(() => {

@@ -8,7 +8,7 @@ import { assert } from "../protocol/errors.ts";
 import type { Transport } from "../protocol/transport.ts";
 import type { ReplicaEvent } from "../replica/contract.ts";
 import { loadHost } from "../setup/host.ts";
-import { launchReplica } from "../setup/replica.ts";
+import { launchReplica } from "../setup/launch.ts";
 import { setupOf } from "../setup/replica-setup.ts";
 import { ownLock } from "../storage/file/lock.ts";
 import { fileStorage } from "../storage/file.ts";

@@ -2,8 +2,10 @@
  * Several machines in one cluster.
  * @module
  */
+import { ViewstampError } from "../protocol/errors.ts";
+import { compareIds } from "../protocol/view.ts";
+import { isMachine } from "./define.ts";
 import type { AnyMachine } from "./definition.ts";
-import { checkMachines } from "./replicated.ts";
 
 /**
  * Lists the machines that a cluster runs side by side, for the `machines` option of replicas and clients. Their names
@@ -33,4 +35,25 @@ import { checkMachines } from "./replicated.ts";
 export function combine<const Machines extends readonly AnyMachine[]>(...machines: Machines): Machines {
   checkMachines(machines);
   return machines;
+}
+
+/**
+ * Validates the machines of a cluster and returns them sorted by name.
+ * @throws {ViewstampError} `InvalidOptions`
+ */
+export function checkMachines(machines: AnyMachine | readonly AnyMachine[]): readonly AnyMachine[] {
+  const list: readonly unknown[] = Array.isArray(machines) ? machines : [machines];
+  if (list.length === 0) throw new ViewstampError("InvalidOptions", "a cluster needs at least one machine");
+  const names = new Set<string>();
+  const checked = list.map((machine) => {
+    if (!isMachine(machine)) throw new ViewstampError("InvalidOptions", "a machine must be created with defineMachine");
+    if (names.has(machine.name))
+      throw new ViewstampError(
+        "InvalidOptions",
+        `there are two machines named "${machine.name}"; names must be unique`,
+      );
+    names.add(machine.name);
+    return machine;
+  });
+  return checked.sort((a, b) => compareIds(a.name, b.name));
 }

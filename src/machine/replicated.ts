@@ -2,9 +2,9 @@
  * Combines the machines of a cluster into the single `ReplicatedMachine` that the core replicates.
  * @module
  */
+
 import type { CallAccess, ReadScope } from "../protocol/access.ts";
 import { calleeOf } from "../protocol/calls.ts";
-import { ViewstampError } from "../protocol/errors.ts";
 import type {
   Applied,
   CheckedRestoration,
@@ -19,9 +19,8 @@ import type {
   SupportedVersions,
 } from "../protocol/machine.ts";
 import type { SessionId } from "../protocol/session.ts";
-import { compareIds } from "../protocol/view.ts";
 import type { CallKind } from "./access.ts";
-import { isMachine } from "./define.ts";
+import { checkMachines } from "./combine.ts";
 import type { AnyMachine } from "./definition.ts";
 import { digester } from "./digest.ts";
 import { type Executor, isIntercepting, tryDecodeCall } from "./interceptor.ts";
@@ -42,27 +41,6 @@ import { abandon, chunksOf, SnapshotRestoration, type StateStream } from "./snap
  */
 export function replicated(machines: AnyMachine | readonly AnyMachine[], hooks: MachineHooks = {}): ReplicatedMachine {
   return new Combination(checkMachines(machines), hooks);
-}
-
-/**
- * Validates the machines of a cluster and returns them sorted by name.
- * @throws {ViewstampError} `InvalidOptions`
- */
-export function checkMachines(machines: AnyMachine | readonly AnyMachine[]): readonly AnyMachine[] {
-  const list: readonly unknown[] = Array.isArray(machines) ? machines : [machines];
-  if (list.length === 0) throw new ViewstampError("InvalidOptions", "a cluster needs at least one machine");
-  const names = new Set<string>();
-  const checked = list.map((machine) => {
-    if (!isMachine(machine)) throw new ViewstampError("InvalidOptions", "a machine must be created with defineMachine");
-    if (names.has(machine.name))
-      throw new ViewstampError(
-        "InvalidOptions",
-        `there are two machines named "${machine.name}"; names must be unique`,
-      );
-    names.add(machine.name);
-    return machine;
-  });
-  return checked.sort((a, b) => compareIds(a.name, b.name));
 }
 
 export class Combination implements ReplicatedMachine {

@@ -1,27 +1,7 @@
-/**
- * Starts one node of a cluster.
- *
- * @example
- * ```ts
- * import { startReplica } from "viewstamp";
- * import { fileStorage } from "viewstamp/storage/file";
- *
- * const cluster = { a: "ws://10.0.0.1:7001", b: "ws://10.0.0.2:7001", c: "ws://10.0.0.3:7001" };
- * const replica = await startReplica({
- *   id: "a", cluster, machine: stock, storage: fileStorage("data/a"),
- * });
- * ```
- * @module
- */
-import { exposureWarning } from "../auth/exposure.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { NodeId } from "../protocol/view.ts";
-import type { ReplicaSetup } from "../replica/contract.ts";
-import { type Replica as Launched, launch } from "../replica/replica.ts";
-import { type Host, loadHost } from "./host.ts";
-import { type ReplicaOptions, setupOf } from "./replica-setup.ts";
-import { checkRuntimeForNode } from "./runtime.ts";
+import type { ReplicaOptions } from "./replica-setup.ts";
 
 /** A running node, as `startReplica` gives it. */
 export interface Replica extends AsyncDisposable {
@@ -59,6 +39,7 @@ export interface Replica extends AsyncDisposable {
  * @throws {ViewstampError} `InvalidOptions`, `AddressInUse`, `DataInUse`, `StorageFailed`, `WrongMachine`, `Closed`
  */
 export async function startReplica(options: ReplicaOptions): Promise<Replica> {
+  const { launchReplica, loadHost, setupOf } = await import("./launch.ts");
   const host = await loadHost(options);
   const setup = setupOf(options, host);
   const { httpRoutes } = await import("../http/app.ts");
@@ -75,21 +56,6 @@ export async function startReplica(options: ReplicaOptions): Promise<Replica> {
     stop,
     [Symbol.asyncDispose]: stop,
   };
-}
-
-/** Starts a node, and warns of what is unwise in its setup. */
-export async function launchReplica(setup: ReplicaSetup, host: Host, signal?: AbortSignal): Promise<Launched> {
-  checkRuntimeForNode(setup.listen);
-  const replica = await launch(setup, signal);
-  for (const text of host.warnings ?? []) replica.emit({ event: "warning", text });
-  const exposure = exposureWarning(replica.url, setup.security, setup.transport.sharesServer);
-  if (exposure !== undefined) replica.emit({ event: "warning", text: exposure });
-  if (setup.cluster.length === 2)
-    replica.emit({
-      event: "warning",
-      text: "two nodes have no fault tolerance, because the majority of two is two: use three",
-    });
-  return replica;
 }
 
 export type { NodeStatus } from "../protocol/client-messages.ts";

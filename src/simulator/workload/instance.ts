@@ -5,9 +5,10 @@
 
 import { withSystem } from "../../gateway/system.ts";
 import { chainOf } from "../../machine/chain.ts";
+import { checkMachines } from "../../machine/combine.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import type { MachineFault, Parts } from "../../machine/parts.ts";
-import { Combination, checkMachines } from "../../machine/replicated.ts";
+import { Combination } from "../../machine/replicated.ts";
 import { rowsOf } from "../../machine/table.ts";
 import { hasTables } from "../../machine/table-state.ts";
 
