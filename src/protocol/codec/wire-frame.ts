@@ -18,7 +18,7 @@ const FRAME_VERSION = 1;
  */
 const SHARED_FRAME_BYTES = 64 * 1024;
 
-export function targetBytesOf(maxBytes = MAX_FRAME_BYTES): number {
+export function targetBytesOf(maxBytes: number = MAX_FRAME_BYTES): number {
   return Math.min(maxBytes, SHARED_FRAME_BYTES);
 }
 
