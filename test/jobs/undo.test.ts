@@ -70,6 +70,60 @@ saga("an undo that a deploy has removed fails, and the others run", async ({ run
   assert.equal(effects, ["a", "b", "undo a"]);
 });
 
+saga("steps that a deploy has added above an undo are passed over", async ({ app, run, step, effects, errors }) => {
+  const handler = async (job) => {
+    if (app.now > 0) await Promise.all([step(job, "new"), step(job, "plain", { undo: undefined })]);
+    await step(job, "a");
+    if (app.now > 0) await step(job, "between");
+    await step(job, "b");
+    await job.waitFor("go");
+    effects.push("the end");
+  };
+  await run(handler, { timeLimitMs: 10_000 }, 1000);
+  await app.jobs.cancel("q", "j");
+  await app.advance(5000);
+  assert.equal(effects, ["a", "b", "undo b", "undo a"]);
+  assert.equal(errors.map(({ data }) => data.names), [["new", "plain", "between"]]);
+});
+
+saga("an undo that reads the result of an added step fails", async ({ run, step, undo, effects }) => {
+  const { error } = await run(async (job) => {
+    const rate = job.isUndoing && (await step(job, "rate"));
+    await step(job, "a", { undo: () => undo(2 * rate), undoAttempts: 1 });
+    await job.step("ship", giveUp);
+  });
+  assert.match(error, /^not undone: "a".*"rate" has no result.*job.version/);
+  assert.equal(effects, ["a"]);
+});
+
+for (const [what, deployed] of Object.entries({
+  "a step after the job's last call": (job) => job.step("last", fail).then(() => job.step("ship", fail)),
+  "an added wait": (job) => job.waitFor("approval"),
+  "an endless loop of steps": async (job) => {
+    for (let n = 0; ; n++) await job.step(`${n}`, fail);
+  },
+}))
+  saga(`a replay for an undo does not pass over ${what}`, async ({ run, step, effects }) => {
+    const { error } = await run(async (job) => {
+      if (job.isUndoing) return deployed(job).then(() => effects.push("the end"));
+      await step(job, "a", { undoAttempts: 1 });
+      await job.step("last", () => {}).then(giveUp);
+    });
+    assert.match(error, /^not undone: "a".*job.version/);
+    assert.equal(effects, ["a"]);
+  });
+
+saga("a call of the job inside an undo fails that undo at once", async ({ run, step, effects }) => {
+  const handler = async (job) => {
+    await step(job, "a");
+    await step(job, "b", { undo: () => step(job, "refund") });
+    await step(job, "c", { undo: () => job.commit() }).then(giveUp);
+  };
+  const { state, error } = await run(handler, {}, 0);
+  assert.equal([state, effects], ["failed", ["a", "b", "c", "undo a"]]);
+  for (const call of ["commit", "refund"]) assert.match(error, `"${call}" cannot be called inside an undo`);
+});
+
 saga("an undo that a deploy has added covers the recorded step", async ({ app, run, step, effects }) => {
   await run(async (job) => {
     await step(job, "a", app.now === 0 && { undo: undefined });

@@ -20,6 +20,7 @@ import { JobCalls } from "./job-calls.ts";
 import { notAsked, onlyReplayed } from "./misuses.ts";
 import type { Entry } from "./replay.ts";
 import { chainOf } from "./stored-errors.ts";
+import { harmless } from "./stray-rejections.ts";
 import type { SuspendedRuns } from "./suspended-runs.ts";
 import { TIMEOUTS } from "./timeouts.ts";
 import type { UndoRun } from "./undo-run.ts";
@@ -263,7 +264,7 @@ export class Attempt implements AttemptControl {
   #abortSignal(reason: Error): void {
     this.#span?.end("aborted");
     this.#abortReason ??= reason;
-    this.#controller?.abort(this.#abortReason);
+    this.#controller?.abort(harmless(this.#abortReason));
   }
 
   /** A result that cannot be stored does not fail the attempt, because that would repeat work that has succeeded. */
@@ -380,7 +381,7 @@ export class Attempt implements AttemptControl {
   #signal(): AbortSignal {
     this.#controller ??= checkedController(() => this.#checkSession());
     this.#checkSession();
-    if (this.#abortReason !== undefined) this.#controller.abort(this.#abortReason);
+    if (this.#abortReason !== undefined) this.#controller.abort(harmless(this.#abortReason));
     return this.#controller.signal;
   }
 }

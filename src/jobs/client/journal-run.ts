@@ -27,6 +27,7 @@ import { type Move, nextMove } from "./next-move.ts";
 import { type Entry, Replay } from "./replay.ts";
 import type { Step, Undo } from "./step-records.ts";
 import { StepTries, type TryOwner } from "./step-tries.ts";
+import { harmless } from "./stray-rejections.ts";
 import { TIMEOUTS } from "./timeouts.ts";
 
 type Phase =
@@ -151,7 +152,8 @@ export class JournalRun implements JournalReader, TryOwner {
     if (type === "suspended") return releaseLocks(call.scopes);
     if ("error" in result && !call.promise.isUsed) this.#unheeded.set(call, result.error);
     if (type === "done") this.#reportUnheeded();
-    this.refused(call.name, "error" in result ? result.error : fenced(this.#attempt));
+    if ("error" in result && !this.#attempt.isLive && type !== "done") harmless(result.error);
+    this.refused(call.name, "error" in result ? result.error : this.#fenced());
   }
 
   tryEnded(): void {
@@ -176,8 +178,7 @@ export class JournalRun implements JournalReader, TryOwner {
       const error = call.own && "error" in call.own ? call.own.error : this.replay.entry(call.name)?.record.error;
       if (call.step !== undefined && error !== undefined && !trying.has(call)) this.#unheeded.set(call, error);
     }
-    this.end(isHandlerRunning);
-    this.#phase = { type: "done" };
+    this.end(isHandlerRunning, "done");
     this.#reportUnheeded();
   }
 
@@ -211,17 +212,17 @@ export class JournalRun implements JournalReader, TryOwner {
   }
 
   /** The attempt is over. Its waits reject if the handler or a lock's callback would otherwise hang on them. */
-  end(isHandlerRunning: boolean): void {
+  end(isHandlerRunning: boolean, type: "ended" | "done" = "ended"): void {
     const phase = this.#phase;
     this.link.stopTimer();
     if (!this.#isUnderWay) return;
     this.#stopTimer();
-    this.#phase = { type: "ended" };
+    this.#phase = { type };
     this.#tries.cancelStarts();
     const trying = this.#tries.calls;
     for (const call of this.#delivery.pending.values()) {
       const isNeeded = call.step !== undefined || call.scopes.some(isOpen);
-      if (isNeeded && !trying.has(call)) call.reject(fenced(this.#attempt));
+      if (isNeeded && !trying.has(call)) call.reject(this.#fenced());
     }
     if (isHandlerRunning) this.#startWindDown();
     if (phase.type === "ending") for (const callback of phase.callbacks) callback();
@@ -236,13 +237,19 @@ export class JournalRun implements JournalReader, TryOwner {
     return this.#phase.type === "running" || this.#phase.type === "ending";
   }
 
-  /** A rejection in a branch that is not awaited would end the process, so the handler first gets time to end without one. */
+  /** A branch that outlives a done job loses its work, which must not pass in silence. */
+  #fenced(): Error {
+    const error = fenced(this.#attempt);
+    return this.#phase.type === "done" ? error : harmless(error);
+  }
+
+  /** The application may exit at any unhandled rejection, so the handler first gets time to end without one. */
   #startWindDown(): void {
     this.#stopTimer();
     const waits = [...this.#delivery.pending.values()].filter(({ step }) => step === undefined);
     if (waits.length === 0) return;
     const reject = (): void => {
-      for (const wait of waits) wait.reject(fenced(this.#attempt));
+      for (const wait of waits) wait.reject(this.#fenced());
     };
     const ms = this.hasRunningSteps ? TIMEOUTS.stragglerMs : TIMEOUTS.windDownMs;
     this.#timer = this.#attempt.owner.connection.timers.setTimer(ms, reject, this.hasRunningSteps);
@@ -317,7 +324,7 @@ export class JournalRun implements JournalReader, TryOwner {
     }
     for (const { timeout } of outer) if (timeout !== undefined) throw timeout;
     const mayBegin = outer.length > 0 ? this.isRecording : this.#attempt.isLive && this.#phase.type === "running";
-    if (!mayBegin) throw fenced(this.#attempt);
+    if (!mayBegin) throw this.#fenced();
     if (outer.length === 0) this.replay.passFailures();
     return true;
   }

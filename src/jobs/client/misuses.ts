@@ -74,6 +74,17 @@ export function notDeclared(name: string, cause: unknown, unrecorded: string | u
   return new ViewstampError("InvalidInput", message, { cause, data: { name } });
 }
 
+export function passedOver(names: readonly string[]): ViewstampError {
+  const message = `to reach its undos, the replayed handler has passed over ${listed(names)}, which this job never ran; put a new step behind job.version`;
+  return invalid(message, { names });
+}
+
+export function noResult(name: string): ViewstampError {
+  return invalid(`${quoted(name)} has no result, because this job never ran it; put a new step behind job.version`, {
+    name,
+  });
+}
+
 export function notAsked(names: readonly string[]): ViewstampError {
   const message = `the job is done, but its handler never asked for ${listed(names)}, which an earlier run has recorded; if a step was renamed, its work has run again`;
   return invalid(message, { names });

@@ -78,10 +78,14 @@ export class Replay {
     return this.hasReady && missing.record.state !== "open" && this.#ready.every(wasUnderWay);
   }
 
+  /** The last call of the earlier runs, until the handler asks for it. */
+  get lastCallAhead(): string | undefined {
+    return this.#lastInherited === undefined || this.#asked.has(this.#lastInherited) ? undefined : this.#lastInherited;
+  }
+
   /** Whether an earlier run got further than the handler is now. */
   get isBehind(): boolean {
-    const isUnasked = this.#lastInherited !== undefined && !this.#asked.has(this.#lastInherited);
-    return isUnasked || this.#firstUnasked() < Math.min(this.#inherited, this.#records.length);
+    return this.lastCallAhead !== undefined || this.#firstUnasked() < Math.min(this.#inherited, this.#records.length);
   }
 
   /** Whether the handler is repeating what an earlier run has done. */

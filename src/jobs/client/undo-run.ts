@@ -9,14 +9,20 @@ import type { RecordInput } from "../machine/journal/calls.ts";
 import { callOf } from "../machine/journal/notes.ts";
 import type { JournalRecord } from "../machine/workers/reports.ts";
 import { type AttemptControl, never } from "./attempt-control.ts";
-import { Delivery, isTry, releaseLocks, scopesOf } from "./delivery.ts";
+import { type Call, Delivery, isTry, releaseLocks, scopesOf } from "./delivery.ts";
+import { PermanentError } from "./failures.ts";
 import { JournalLink, type JournalReader } from "./journal-link.ts";
-import { insideUndo, notDeclared, usedTwice } from "./misuses.ts";
+import { insideUndo, noResult, notDeclared, passedOver, usedTwice } from "./misuses.ts";
 import { Replay } from "./replay.ts";
 import type { Step, Undo } from "./step-records.ts";
 import { newTryScope, runTry } from "./step-tries.ts";
+import { chainOf } from "./stored-errors.ts";
+import { harmless } from "./stray-rejections.ts";
 import { TIMEOUTS } from "./timeouts.ts";
 import { capture, revive } from "./values.ts";
+
+/** A loop over new steps might never end. */
+const MAX_PASSED_OVER = 100;
 
 export class UndoRun implements JournalReader {
   readonly link: JournalLink;
@@ -30,6 +36,9 @@ export class UndoRun implements JournalReader {
   #handler: { readonly type: "running" | "stalled" | "ended"; readonly error?: unknown } = { type: "running" };
   #onChange: (() => void) | undefined;
   #isReplayOver = false;
+  readonly #passedOver: string[] = [];
+  /** The error of a call inside an undo. Every further try would make that call again. */
+  #misuse: Error | undefined;
 
   constructor(attempt: AttemptControl) {
     this.#attempt = attempt;
@@ -60,8 +69,9 @@ export class UndoRun implements JournalReader {
   }
 
   commit(): Promise<never> {
-    if (!this.isReplaying) throw insideUndo("commit");
-    return this.#stall();
+    if (!this.isReplaying) throw (this.#misuse = insideUndo("commit"));
+    this.#stall();
+    return never();
   }
 
   received(record: JournalRecord): void {
@@ -88,6 +98,7 @@ export class UndoRun implements JournalReader {
       this.#isReplayOver = true;
       for (const { scopes } of this.#delivery.pending.values()) releaseLocks(scopes);
     }
+    if (this.#passedOver.length > 0) this.#attempt.warn(passedOver(this.#passedOver));
     for (const { name, value } of due) {
       const undo = this.#declared.get(name);
       // Another attempt may have made this call. The next run replays that one.
@@ -119,13 +130,35 @@ export class UndoRun implements JournalReader {
           if (!(await this.#changesWithin(gapMs))) delivery.passedGapMs = gapMs;
         } else if (entry.record.state !== "due") delivery.settle(delivery.pending.get(entry.record.name)!, entry);
       } else if (this.#declared.get(name) !== undefined) return;
-      else if (this.#declared.has(name) || !(await this.#changesWithin(this.#declarationMs())))
+      else if (this.#declared.has(name) || !(await this.#goesOn(name)))
         throw notDeclared(
           name,
           this.#handler.error,
           [...this.#declared.keys()].find((call) => !this.has(call)),
         );
     }
+  }
+
+  /** Waits for the handler. If it stays stuck at a step that a deploy has added, that step is passed over. */
+  async #goesOn(target: string): Promise<boolean> {
+    const step = this.#addedStep(target);
+    if (step === undefined) return this.#changesWithin(this.#declarationMs());
+    // The step may instead have been cut short, beside a slow branch that has the undo.
+    const ms = Math.min(TIMEOUTS.longGapMs, this.#attempt.timeLimitMs / 2);
+    if (this.#passedOver.length === 0 && (await this.#changesWithin(ms))) return true;
+    this.#passedOver.push(step.name);
+    this.#delivery.pending.delete(step.name);
+    step.resolve(missingResult(step.name));
+    return true;
+  }
+
+  /** The deploy may have removed the target. Only a later recorded call then keeps the handler from running to its end. */
+  #addedStep(target: string): Call | undefined {
+    if (this.#handler.type === "ended" || this.#passedOver.length === MAX_PASSED_OVER) return undefined;
+    if ((this.#replay.lastCallAhead ?? target) === target) return undefined;
+    return [...this.#delivery.pending.values()].find(
+      ({ name, kind }) => kind === "step" && !this.has(name) && !this.#replay.hasStarted(name),
+    );
   }
 
   /** Even if the handler has ended, a slow branch that has lost a race may still be under way. */
@@ -153,29 +186,39 @@ export class UndoRun implements JournalReader {
     const result = await runTry(newTryScope(this.#attempt), [], { name, run, timeLimitMs }, (error) =>
       this.#attempt.abandon(error),
     );
-    if ("error" in result) throw result.error;
+    if ("error" in result) {
+      const isMisuse = this.#misuse !== undefined && chainOf(result.error).has(this.#misuse);
+      throw isMisuse ? new PermanentError(this.#misuse!.message, { cause: result.error }) : result.error;
+    }
     this.link.write({ name, kind: "undo", state: "done", ms: Math.round(timers.now() - startedAt) });
     await this.link.sending;
   }
 
   #ask(name: string, kind: JournalRecord["kind"], undo: Undo | undefined): Promise<unknown> {
-    if (!this.isReplaying) throw insideUndo(name);
+    if (!this.isReplaying) throw (this.#misuse = insideUndo(name));
     if (this.#declared.has(name)) throw usedTwice(name);
     this.#declared.set(name, undo);
     const { promise } = this.#delivery.open(name, kind, scopesOf(this.#attempt));
     const { state = "open" } = this.#replay.entry(name)?.record ?? {};
-    if (state === "open" || state === "due" || this.#isReplayOver) return this.#stall();
-    this.changed();
+    if (state === "open" || state === "due" || this.#isReplayOver) this.#stall();
+    else this.changed();
     return promise;
   }
 
-  #stall(): Promise<never> {
+  #stall(): void {
     // An undo may need the same lock.
     releaseLocks(scopesOf(this.#attempt));
     if (this.#handler.type === "running") this.#handler = { type: "stalled" };
     this.changed();
-    return never();
   }
+}
+
+/** Throws when it is read, where `undefined` would let an undo go on with a wrong value. */
+function missingResult(step: string): unknown {
+  const refuse = (): never => {
+    throw harmless(noResult(step));
+  };
+  return new Proxy({}, { get: (_, key) => (key === "then" ? undefined : refuse()), has: refuse, ownKeys: refuse });
 }
 
 /** Stands for the locks that the handler takes with `acquire`, because its `finally` blocks may never run. */
