@@ -4,6 +4,7 @@
  * snapshot format must not either (docs/operations/upgrading.md).
  * @module
  */
+import type { UptimeReading } from "../protocol/uptime.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine } from "./definition.ts";
 import type { Parts } from "./parts.ts";
@@ -29,10 +30,10 @@ const withInheritedState: WeakSet<object> = new WeakSet();
 /** Maps the `previous` of each built-in machine to what it was when the inherited version was the newest. */
 const formerPrevious: WeakMap<object, unknown> = new WeakMap();
 
-/** Makes a machine's TTLs count downtime. The hook is not enumerable, so that no user's machine inherits it. */
+/** Tells a machine of downtime. The hook is not enumerable, so that no user's machine inherits it. */
 export function withDowntime<Machine extends AnyMachine>(
   machine: Machine,
-  count: (state: ReturnType<Machine["init"]>, ms: number) => void,
+  count: (state: ReturnType<Machine["init"]>, ms: number, reading: UptimeReading | undefined) => void,
 ): Machine {
   return Object.freeze(Object.defineProperty({ ...machine }, "countDowntime", { value: count }));
 }

@@ -4,6 +4,7 @@
  */
 
 import type { SessionId } from "../protocol/session.ts";
+import type { UptimeReading } from "../protocol/uptime.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 import type { Account } from "./account.ts";
 import type {
@@ -80,7 +81,7 @@ export interface Parts extends Omit<AnyMachine, Typed> {
   };
   readonly migrate?: (state: object) => object;
   /** See `withDowntime`. */
-  readonly countDowntime?: (state: object, ms: number) => void;
+  readonly countDowntime?: (state: object, ms: number, reading: UptimeReading | undefined) => void;
 }
 
 /** Whether the value has a `then` method. If so, its rejection is suppressed, so that it cannot end the process. */

@@ -366,7 +366,7 @@ export class MachineRunner {
   tick(context: EntryContext): readonly Notice[] {
     if (context.keepBytes !== undefined || context.shortage !== undefined) return this.#makeRoom(context);
     if (context.downtimeMs !== undefined) {
-      this.#parts.countDowntime?.(this.#state, context.downtimeMs);
+      this.#parts.countDowntime?.(this.#state, context.downtimeMs, context.uptime);
       return [];
     }
     const due = this.#ownDeadline(context.calendarOffset);

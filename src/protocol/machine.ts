@@ -6,6 +6,7 @@
 import type { CallAccess, ReadScope } from "./access.ts";
 import type { MachineMemory, Shortage } from "./machine-memory.ts";
 import type { SessionId } from "./session.ts";
+import type { UptimeReading } from "./uptime.ts";
 import type { Viewstamp } from "./view.ts";
 
 /** What a machine may know when it executes an entry. */
@@ -23,6 +24,8 @@ export interface EntryContext {
   readonly shortage?: Shortage | null | undefined;
   /** Set in a tick that only corrects the clocks, and runs no handler: the further time that `now` has failed to count. */
   readonly downtimeMs?: number | undefined;
+  /** The reading of the primary's clocks from which that follows. */
+  readonly uptime?: UptimeReading | undefined;
   /** The machines that a tick leaves out. */
   readonly except?: readonly string[] | undefined;
 }

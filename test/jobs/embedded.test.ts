@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, memoryStorage, startReplica } from "../../mod.ts";
 import { builtInMachines } from "../../src/cli/built-in.ts";
-import { connectJobs } from "../../src/entry/jobs.ts";
+import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
 import { memory } from "../../transports/memory.ts";
@@ -52,6 +52,18 @@ test("it is a member of a cluster that runs jobs", async () => {
   await using jobs = await connectJobs(options);
   assert.ok((await jobs.add("mail", 1)).added);
   assert.equal(await namesOf(b), ["kv", "locks", "viewstampJobs"]);
+});
+
+test("equal jobs that precede any worker get keys that differ in more than their date and position", async () => {
+  const saltOfNewCluster = async () => {
+    const options = { cluster: { a: "memory://a" }, transport: memory() };
+    await using _ = await startReplica({ ...options, id: "a", machine: viewstampJobs, storage: memoryStorage() });
+    await using jobs = await connectJobs(options);
+    await jobs.add("q", 0, { id: "j" });
+    jobs.work("q", (job) => job.idempotencyKey.split("-")[0]);
+    return await jobs.result("q", "j");
+  };
+  assert.is.not(await saltOfNewCluster(), await saltOfNewCluster());
 });
 
 test.run();

@@ -83,7 +83,10 @@ saga("steps that a deploy has added above an undo are passed over", async ({ app
   await app.jobs.cancel("q", "j");
   await app.advance(5000);
   assert.equal(effects, ["a", "b", "undo b", "undo a"]);
-  assert.equal(errors.map(({ data }) => data.names), [["new", "plain", "between"]]);
+  assert.equal(
+    errors.map(({ data }) => data.names),
+    [["new", "plain", "between"]],
+  );
 });
 
 saga("an undo that reads the result of an added step fails", async ({ run, step, undo, effects }) => {

@@ -4,7 +4,7 @@
  */
 
 import { type Account, withAccount } from "../../machine/account.ts";
-import { builtIn } from "../../machine/built-in.ts";
+import { builtIn, withDowntime } from "../../machine/built-in.ts";
 import { command, defineMachine, query } from "../../machine/define.ts";
 import type {
   AnyMachine,
@@ -107,6 +107,7 @@ import { Tables } from "./state/tables.ts";
 import { lowestVersion } from "./versions.ts";
 import { onDue, send } from "./waits.ts";
 import { heldJob, stopKeepingApart } from "./workers/attempts.ts";
+import { saltFrom } from "./workers/hand-over.ts";
 import { clearSession, endSession, follow, followCanWait, work } from "./workers/sessions.ts";
 import { onWakeTimeout, wakeForJobs } from "./workers/waking.ts";
 
@@ -236,7 +237,10 @@ function accountOf(rules: Rules): Account<Tables> {
  * await startReplica({ id, cluster, storage, machines: [locks, viewstampJobs] });
  * ```
  */
-export const viewstampJobs: JobsMachine = builtIn(define(4), 1) as unknown as JobsMachine;
+export const viewstampJobs: JobsMachine = builtIn(
+  withDowntime(define(4), (tables, _, reading) => saltFrom(tables as Tables, reading)),
+  1,
+) as unknown as JobsMachine;
 
 function define(version: JobsVersion): AnyMachine {
   const rules = rulesOf(version);

@@ -219,7 +219,7 @@ export class ReplicatedState {
     if (typeof value === "object" && "uptime" in value) {
       const earlier = this.#uptime;
       this.#uptime = value.uptime ?? undefined;
-      return { ...context, downtimeMs: downtimeBetween(earlier, this.#uptime) };
+      return { ...context, downtimeMs: downtimeBetween(earlier, this.#uptime), uptime: this.#uptime };
     }
     if (typeof value === "object") {
       if ("except" in value) return { ...context, except: value.except };

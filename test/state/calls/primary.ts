@@ -45,7 +45,12 @@ export function primaryActions(g: Generator): Actions {
   };
   const countDowntime = () => {
     if (g.versions[SYSTEM] >= FEATURE_LEVELS.downtime)
-      g.entry("tick", { room: { downtimeMs: pick(0, 70, 900, DAY_MS) } });
+      g.entry("tick", {
+        room: {
+          downtimeMs: pick(0, 70, 900, DAY_MS),
+          uptime: pick(undefined, { clockId: "host", uptimeMs: 1.5, wallMs: 2.5, errorMs: 10 }),
+        },
+      });
   };
   return {
     countDowntime: [1, countDowntime],

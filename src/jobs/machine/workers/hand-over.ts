@@ -3,6 +3,7 @@
  * @module
  */
 import { encodeShortLived } from "../../../protocol/codec/values.ts";
+import type { UptimeReading } from "../../../protocol/uptime.ts";
 import { crc32 } from "../../../util/crc32.ts";
 import type { WorkReply } from "../calls.ts";
 import type { Execution } from "../execution.ts";
@@ -23,6 +24,17 @@ export function detailsOf(tables: Tables, job: Job): Partial<WorkReply["jobs"][n
   if (!isUndoing(job)) return isLastAttempt(job) ? { idempotencyKey, isLast: true } : { idempotencyKey };
   const [, , attempt = job.attempt] = nextUndo(new Journal(tables, job))?.plan ?? [];
   return { idempotencyKey, attempt, isUndoing: true };
+}
+
+/** A reading precedes the first command, and no two clusters log the same: it names a host and a fraction of a millisecond. */
+export function saltFrom(tables: Tables, reading: UptimeReading | undefined): void {
+  if (reading === undefined) return;
+  const { clockId, uptimeMs, wallMs } = reading;
+  const digits = (ms: number): string =>
+    crc32(encodeShortLived([clockId, ms]))
+      .toString(16)
+      .padStart(8, "0");
+  tables.salt ??= { text: digits(uptimeMs) + digits(wallMs), afterOrder: tables.lastOrder };
 }
 
 /** Follows from what the state had when the job was added, so a backup from before its first attempt gives the same. */
