@@ -2,10 +2,12 @@
  * The flags of `viewstamp jobs` that describe a job, a schedule or a queue's limits, and their readers.
  * @module
  */
+
 import { fromJson } from "../../client/http/json.ts";
 import { parseDate } from "../../jobs/client/dates.ts";
 import type { AddOptions } from "../../jobs/client/types.ts";
 import type { Debounce, QueueLimits, RunOptions, ScheduleSpec } from "../../jobs/machine/calls.ts";
+import { type LimitKind, QUEUE_LIMITS } from "../../jobs/machine/controls.ts";
 import {
   MAX_ATTEMPTS,
   MAX_DELAY_MS,
@@ -52,13 +54,23 @@ export const SCHEDULE_FLAGS: OptionSpecs = {
   overlap: flag("HOW", "schedule: allow (default) or skip a slot while the last job is unfinished"),
 };
 
-export const LIMIT_FLAGS: OptionSpecs = {
-  concurrency: flag("N", "configure: the most attempts at once, or none"),
-  "group-concurrency": flag("N", "configure: the most attempts of one group at once, or none"),
-  rate: flag("N/MS", "configure: at most N attempts in MS, or none"),
-  "max-waiting": flag("N", "configure: refuse add while N jobs wait, or none"),
-  retention: flag("JSON", 'configure: such as {"done":{"count":100,"ms":60000}}, or none for the default'),
+const LIMIT_KINDS: Record<LimitKind, { value: string; none: string; read(args: Arguments, name: string): unknown }> = {
+  count: { value: "N", none: "none", read: (args, name) => args.integer(name) },
+  rate: { value: "N/MS", none: "none", read: (args, name) => rateOf(args.text(name)) },
+  retention: {
+    value: "JSON",
+    none: "none for the default",
+    read: (args, name) => dataOf(args.text(name), `--${name}`),
+  },
 };
+
+const LIMITS = QUEUE_LIMITS.map(([limit, [kind, , help]]) => {
+  return { limit, name: limit.replace(/[A-Z]/g, "-$&").toLowerCase(), help, ...LIMIT_KINDS[kind] };
+});
+
+export const LIMIT_FLAGS: OptionSpecs = Object.fromEntries(
+  LIMITS.map(({ name, value, help, none }) => [name, flag(value, `configure: ${help}, or ${none}`)]),
+);
 
 export function addOptionsOf(args: Arguments): Required<Pick<AddOptions, JobOption>> {
   const at = parseDate(args.text("at", ""));
@@ -81,17 +93,10 @@ export function scheduleOptionsOf(args: Arguments): Omit<ScheduleSpec, "queue" |
 }
 
 export function limitsOf(args: Arguments): QueueLimits {
-  const limit = <Value>(name: string, read: (name: string) => Value): Value | null | undefined => {
-    if (!args.has(name)) return undefined;
-    return args.text(name) === "none" ? null : read(name);
-  };
-  return {
-    concurrency: limit("concurrency", args.integer),
-    groupConcurrency: limit("group-concurrency", args.integer),
-    rate: limit("rate", (name) => rateOf(args.text(name))),
-    maxWaiting: limit("max-waiting", args.integer),
-    retention: limit("retention", (name) => dataOf(args.text(name), "--retention") as QueueLimits["retention"]),
-  };
+  const given = LIMITS.filter(({ name }) => args.has(name));
+  return Object.fromEntries(
+    given.map(({ limit, name, read }) => [limit, args.text(name) === "none" ? null : read(args, name)]),
+  );
 }
 
 export function dataOf(json: string | undefined, what: string = "the data"): unknown {

@@ -2,12 +2,14 @@
  * `viewstamp jobs`: shows and manages queues, jobs and schedules.
  * @module
  */
+
 import process from "node:process";
 import { text as readAll } from "node:stream/consumers";
 import { toJson } from "../../client/http/json.ts";
-import { connectJobs, type JobClient, type JobInfo, type JobState, type QueueInfo } from "../../entry/jobs.ts";
+import { connectJobs, type JobClient, type JobInfo, type QueueInfo } from "../../entry/jobs.ts";
 import { parseDate } from "../../jobs/client/dates.ts";
 import { jobsWithoutWorker, previewOf, standingOf } from "../../jobs/client/describing.ts";
+import { BULK_STATES } from "../../jobs/machine/controls.ts";
 import { JOB_STATES, MAX_BATCH } from "../../jobs/machine/limits.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
@@ -47,7 +49,6 @@ interface Context {
 
 const MAX_SHOWN_ERROR_LENGTH = 80;
 const MAX_SHOWN_DATA_LENGTH = 60;
-const UNFINISHED: JobState[] = ["waiting", "delayed", "blocked", "running"];
 
 const ACTIONS: Readonly<Record<string, Action>> = {
   queues: { takes: [], help: "print each queue's workers and counts (the default)", run: queues },
@@ -76,9 +77,9 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   },
   reschedule: { ...change("reschedule", "move a job to another time", dueOf), options: DUE_FLAGS },
   remove: change("remove", "delete a finished job, which frees its id"),
-  "retry-all": changeAll("retryAll", "retried", ["failed", "cancelled"], "retry the failed or cancelled jobs"),
-  "cancel-all": changeAll("cancelAll", "cancelled", UNFINISHED, "cancel the jobs of an unfinished state"),
-  prune: changeAll("prune", "deleted", ["done", "failed", "cancelled"], "delete the done, failed or cancelled jobs"),
+  "retry-all": changeAll("retryAll", "retried", "retry the failed or cancelled jobs"),
+  "cancel-all": changeAll("cancelAll", "cancelled", "cancel the jobs of an unfinished state"),
+  prune: changeAll("prune", "deleted", "delete the done, failed or cancelled jobs"),
   pause: switchQueue("pause", "start no more of the queue's jobs"),
   resume: switchQueue("resume", "end a pause"),
   configure: { takes: ["QUEUE"], help: "set the given limits, and print all", options: LIMIT_FLAGS, run: configure },
@@ -245,14 +246,9 @@ function change(
 }
 
 /** `field` names the count in the JSON output. */
-function changeAll(
-  method: "retryAll" | "cancelAll" | "prune",
-  field: string,
-  states: JobState[],
-  help: string,
-): Action {
+function changeAll(method: keyof typeof BULK_STATES, field: string, help: string): Action {
   const run = async ({ client, args, terminal }: Context, queue: string, state: string): Promise<undefined> => {
-    const count = await client[method](queue, oneOf("the state", state, states) as never);
+    const count = await client[method](queue, oneOf("the state", state, BULK_STATES[method]) as never);
     terminal.data(args.has("json") ? jsonOf({ queue, state, [field]: count }) : String(count));
   };
   return { takes: ["QUEUE", "STATE"], help: `${help}; print how many`, run };

@@ -1,5 +1,5 @@
 /**
- * Describes the valibot schemas of built-in commands for OpenAPI 3.0. Checks that span several fields are left out.
+ * Describes the valibot schemas of commands and routes for OpenAPI 3.0. Checks that span several fields are left out.
  * @module
  */
 
@@ -8,6 +8,7 @@ export type Json = Readonly<Record<string, unknown>>;
 /** What valibot's schemas say about themselves. Each field exists only for some types. */
 interface Inspected {
   readonly type: string;
+  readonly default?: unknown;
   readonly wrapped: Inspected;
   readonly entries: Readonly<Record<string, Inspected>>;
   readonly options: readonly string[];
@@ -25,7 +26,7 @@ export function jsonSchemaOf(schema: unknown, hidden: readonly string[] = []): J
   const bound = (name: string): number | undefined => pipe?.find((check) => check.type === name)?.requirement;
   switch (type) {
     case "optional":
-      return jsonSchemaOf(wrapped);
+      return { ...jsonSchemaOf(wrapped), default: (schema as Inspected).default };
     case "nullish":
       return { ...jsonSchemaOf(wrapped), nullable: true };
     case "unknown":

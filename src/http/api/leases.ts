@@ -12,9 +12,10 @@ import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import { HttpError, invalidInput } from "../errors.ts";
 import { type ApiCaller, cancelledError } from "./caller.ts";
+import { type Json, jsonSchemaOf } from "./json-schema.ts";
 import { inputOf, nameOf, parametersOf } from "./request.ts";
 
-const DEFAULT_TTL_MS = 10_000;
+export const DEFAULT_TTL_MS = 10_000;
 const MAX_WAIT_MS = 86_400_000;
 /** A request that does not wait still waits this long for the answer of a client that has the lock cached. */
 const CACHE_ANSWER_MS = 2000;
@@ -34,6 +35,8 @@ const optionsSchema = v.strictObject(
   },
   "is not valid: the body is a JSON object with ttlMs, waitMs, mode, owner or steal",
 );
+
+export const LOCK_OPTIONS: Json = jsonSchemaOf(optionsSchema)["properties"] as Json;
 
 const leaseSchema = v.strictObject(
   { ttlMs: v.optional(wholeMs) },

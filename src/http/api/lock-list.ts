@@ -14,8 +14,8 @@ import { invalidInput } from "../errors.ts";
 import type { ApiCaller } from "./caller.ts";
 import { parametersOf, wholeNumber } from "./request.ts";
 
-const DEFAULT_LIMIT = 100;
-const MAX_LIMIT = 1000;
+export const DEFAULT_LIMIT = 100;
+export const MAX_LIMIT = 1000;
 
 export async function listLocks(caller: ApiCaller): Promise<Response> {
   const { prefix = "", after, limit } = parametersOf(caller.request, ["prefix", "after", "limit"]);

@@ -4,10 +4,13 @@
  */
 
 import { STATUSES } from "../../client/http/statuses.ts";
+import { MAX_COMMIT_ITEMS } from "../../commit/calls.ts";
 import { MAX_BATCH } from "../../jobs/machine/limits.ts";
 import { viewstampJobs } from "../../jobs/machine/machine.ts";
 import { JOB_OPTIONS, type JobOption, SCHEDULE_FIELDS } from "../../jobs/machine/options.ts";
 import { ANY_VALUE, type Json, jsonSchemaOf } from "./json-schema.ts";
+import { DEFAULT_TTL_MS, LOCK_OPTIONS } from "./leases.ts";
+import { DEFAULT_LIMIT, MAX_LIMIT } from "./lock-list.ts";
 
 type JobsCommand = keyof typeof viewstampJobs.commands;
 
@@ -118,15 +121,18 @@ function keyPaths(): Json {
 }
 
 function lockPaths(): Json {
-  const options = {
-    ttlMs: { ...WHOLE, default: 10_000, description: "How long the lease lasts after the grant and each renewal." },
-    waitMs: { ...WHOLE, maximum: 86_400_000, default: 0, description: "How long to wait in the queue." },
-    mode: { type: "string", enum: ["exclusive", "shared"], default: "exclusive" },
-    owner: { type: "string", maxLength: 256, description: "A label for listings." },
-    steal: { ...FLAG, default: false, description: "Takes the lock from its holders. It needs the admin right." },
-  };
+  const options = withNotes(LOCK_OPTIONS, {
+    ttlMs: {
+      minimum: 0,
+      default: DEFAULT_TTL_MS,
+      description: "How long the lease lasts after the grant and each renewal.",
+    },
+    waitMs: { description: "How long to wait in the queue." },
+    owner: { default: undefined, description: "A label for listings." },
+    steal: { description: "Takes the lock from its holders. It needs the admin right." },
+  });
   const request = object(
-    { name: TEXT, mode: { type: "string", enum: options.mode.enum }, owner: TEXT, ageMs: WHOLE },
+    { name: TEXT, mode: { ...options["mode"], default: undefined }, owner: TEXT, ageMs: WHOLE },
     { token: TOKEN, cached: FLAG, permits: WHOLE, availableInMs: { type: "number" } },
   );
   const requests = { type: "array", items: request };
@@ -151,7 +157,7 @@ function lockPaths(): Json {
     "/v1/leases": {
       post: operation("createLease", "Create a lease without a lock", [...WRITE_ERRORS, 413, 507], {
         parameters: retryParameters(),
-        requestBody: json({ type: "object", properties: { ttlMs: options.ttlMs }, additionalProperties: false }),
+        requestBody: json({ type: "object", properties: { ttlMs: options["ttlMs"] }, additionalProperties: false }),
         ok: { ...json(object({ lease: TEXT })), headers: DRIFT },
       }),
     },
@@ -173,7 +179,12 @@ function jobPaths(): Json {
   const fields = { ...fieldsOf("add", ["data", ...JOB_OPTIONS]), at };
   const job = { type: "object", properties: fields, additionalProperties: false };
   const batch = { type: "array", items: { ...job, properties: { ...fields, at: WHOLE } }, maxItems: MAX_BATCH };
-  const list = (items: Json, description: string): Json => ({ type: "array", items, maxItems: 1000, description });
+  const list = (items: Json, description: string): Json => ({
+    type: "array",
+    items,
+    maxItems: MAX_COMMIT_ITEMS,
+    description,
+  });
   const write = object({ key: TEXT }, { value: VALUE, delete: FLAG, ttlMs: WHOLE, fence: object({ $bigint: TOKEN }) });
   const commit = {
     holding: list(TEXT, "Ids of leases. If one has ended, the commit is refused with Fenced."),
@@ -245,8 +256,15 @@ function inputOf(name: JobsCommand, ...hidden: string[]): Json {
 }
 
 function fieldsOf(command: JobsCommand, names: readonly string[]): Json {
-  const fields = inputOf(command)["properties"] as Record<string, Json>;
-  return Object.fromEntries(names.map((name) => [name, { ...fields[name], ...OPTION_NOTES[name as JobOption] }]));
+  return withNotes(inputOf(command)["properties"] as Json, OPTION_NOTES, names);
+}
+
+function withNotes(
+  fields: Json,
+  notes: Record<string, Json>,
+  names: readonly string[] = Object.keys(fields),
+): Record<string, Json> {
+  return Object.fromEntries(names.map((name) => [name, { ...(fields[name] as Json), ...notes[name] }]));
 }
 
 function callPaths(): Json {
@@ -270,7 +288,7 @@ function callPaths(): Json {
 }
 
 function pageParameters(): Json[] {
-  const limit = { type: "integer", minimum: 1, maximum: 1000, default: 100 };
+  const limit = { type: "integer", minimum: 1, maximum: MAX_LIMIT, default: DEFAULT_LIMIT };
   return [
     parameter("query", "after", TEXT, "The next of the previous page."),
     parameter("query", "limit", limit, "The maximum number of entries."),

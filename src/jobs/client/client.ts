@@ -31,6 +31,7 @@ import type {
   QueueLimits,
   ScheduleInfo,
 } from "../machine/calls.ts";
+import { QUEUE_LIMITS } from "../machine/controls.ts";
 import {
   MAX_BATCH,
   MAX_CONCURRENCY,
@@ -61,7 +62,7 @@ import { Worker, type WorkerSetup } from "./worker.ts";
 const CALL_OPTIONS = ["signal", "timeoutMs"];
 const ADD_OPTIONS = [...JOB_OPTIONS, ...CALL_OPTIONS];
 const LIST_OPTIONS = ["state", "after", "limit", "newestFirst", "search", "consistency", ...CALL_OPTIONS];
-const LIMIT_NAMES = ["concurrency", "rate", "groupConcurrency", "maxWaiting", "retention"];
+const LIMIT_NAMES = QUEUE_LIMITS.map(([name]) => name);
 /** The assumed limit, until the first session reports the cluster's own. */
 const DEFAULT_BATCH_BYTES = 128 * 1024;
 

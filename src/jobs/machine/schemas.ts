@@ -32,6 +32,7 @@ import type {
   RetryInput,
   StepValue,
 } from "./control-calls.ts";
+import { BULK_STATES } from "./controls.ts";
 import type { JournalInput, RecordInput } from "./journal/calls.ts";
 import {
   JOB_STATES,
@@ -138,12 +139,12 @@ export const configureSchema2: v.GenericSchema<ConfigureInput> = v.strictObject(
   retention: v.nullish(v.strictObject({ done: retained, failed: retained, cancelled: retained })),
 });
 
-function bulkSchema(...states: JobState[]): v.GenericSchema<BulkInput> {
+function bulkSchema(states: readonly JobState[]): v.GenericSchema<BulkInput> {
   return v.strictObject({ queue, state: v.picklist(states), limit: v.optional(whole(1, MAX_BATCH)) });
 }
 
-export const retryAllSchema2: v.GenericSchema<BulkInput> = bulkSchema("failed", "cancelled");
-export const cancelAllSchema2: v.GenericSchema<BulkInput> = bulkSchema("waiting", "delayed", "blocked", "running");
+export const retryAllSchema2: v.GenericSchema<BulkInput> = bulkSchema(BULK_STATES.retryAll);
+export const cancelAllSchema2: v.GenericSchema<BulkInput> = bulkSchema(BULK_STATES.cancelAll);
 
 export const stepSchema2: v.GenericSchema<AttemptRef & StepValue> = v.strictObject({
   queue,
@@ -171,7 +172,7 @@ export const jobRefSchema: v.GenericSchema<JobRef> = v.strictObject({ queue, id 
 
 export const pruneSchema: v.GenericSchema<PruneInput> = v.strictObject({
   queue,
-  state: v.picklist(["done", "failed", "cancelled"]),
+  state: v.picklist(BULK_STATES.prune),
 });
 
 const outcomeFields = {

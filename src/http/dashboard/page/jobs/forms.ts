@@ -4,6 +4,7 @@
  */
 
 import type { JobRef, QueueLimits, RunOptions } from "../../../../jobs/machine/calls.ts";
+import { BULK_STATES, type LimitKind, QUEUE_LIMITS } from "../../../../jobs/machine/controls.ts";
 import type { JobOption } from "../../../../jobs/machine/options.ts";
 import { el, elWith, userText, type View } from "../html.ts";
 import type { Change } from "./common.ts";
@@ -12,17 +13,19 @@ import type { Change } from "./common.ts";
 type Field = readonly [path: string, label: string, kind?: "text"];
 type Options = Record<string, unknown>;
 
-const LIMITS: readonly Field[] = [
-  ["concurrency", "Concurrency"],
-  ["groupConcurrency", "Group concurrency"],
-  ["rate.limit", "Rate: attempts"],
-  ["rate.perMs", "Rate: per ms"],
-  ...["done", "failed", "cancelled"].flatMap((state): Field[] => [
-    [`retention.${state}.count`, `Keep ${state}: jobs`],
-    [`retention.${state}.ms`, `Keep ${state}: ms`],
-  ]),
-  ["maxWaiting", "Max waiting"],
-];
+const LIMIT_FIELDS: Readonly<Record<LimitKind, (name: string, label: string) => Field[]>> = {
+  count: (name, label) => [[name, label]],
+  rate: (name, label) => [
+    [`${name}.limit`, `${label}: attempts`],
+    [`${name}.perMs`, `${label}: per ms`],
+  ],
+  retention: (name) =>
+    BULK_STATES.prune.flatMap((state): Field[] => [
+      [`${name}.${state}.count`, `Keep ${state}: jobs`],
+      [`${name}.${state}.ms`, `Keep ${state}: ms`],
+    ]),
+};
+const LIMITS = QUEUE_LIMITS.flatMap(([name, [kind, label]]) => LIMIT_FIELDS[kind](name, label));
 
 const RUN_OPTIONS: Readonly<Record<keyof RunOptions, readonly Field[]>> = {
   key: [["key", "Key", "text"]],

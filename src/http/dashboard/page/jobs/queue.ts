@@ -2,9 +2,11 @@
  * The page of one queue: its limits, its controls and its jobs.
  * @module
  */
+
 import { h } from "preact";
 import { useState } from "preact/hooks";
 import type { JobState, QueueInfo } from "../../../../jobs/machine/calls.ts";
+import { BULK_STATES, type LimitKind, QUEUE_LIMITS } from "../../../../jobs/machine/controls.ts";
 import type { JobRow } from "../../api.ts";
 import { call, usePoll } from "../api-client.ts";
 import { bytes, count, duration, plural } from "../format.ts";
@@ -79,19 +81,17 @@ function activityOf(info: QueueInfo): View {
 }
 
 function limitsOf({ limits = {} }: QueueInfo): View {
-  const { concurrency, groupConcurrency, rate, maxWaiting, retention } = limits;
-  const limit = (value: number | null | undefined): string => (typeof value === "number" ? count(value) : "no limit");
+  const { rate, retention } = limits;
   const kept = Object.entries(retention ?? {}).map(([state, { count: jobs, ms } = {}]) => {
     const bounds = [jobs === undefined ? [] : plural(jobs, "job"), ms === undefined ? [] : duration(ms)].flat();
     return el("span", `${state}: ${bounds.join(", ") || "default"}`);
   });
-  return facts({
-    Concurrency: limit(concurrency),
-    "Group concurrency": limit(groupConcurrency),
-    Rate: rate ? `${count(rate.limit)} per ${count(rate.perMs)} ms` : "no limit",
-    "Max waiting": limit(maxWaiting),
-    Retention: kept.length === 0 ? "default" : kept,
-  });
+  const views: Record<LimitKind, (value: unknown) => View> = {
+    count: (value) => (typeof value === "number" ? count(value) : "no limit"),
+    rate: () => (rate ? `${count(rate.limit)} per ${count(rate.perMs)} ms` : "no limit"),
+    retention: () => (kept.length === 0 ? "default" : kept),
+  };
+  return facts(Object.fromEntries(QUEUE_LIMITS.map(([name, [kind, label]]) => [label, views[kind](limits[name])])));
 }
 
 function countsOf(queue: string, chosen: JobState | undefined, info: QueueInfo | undefined): View {
@@ -156,7 +156,7 @@ function Jobs({ queue, state, hasControls, info, changes, mayControl }: ListProp
   });
   // During a search, "all" would seem to mean the matches.
   const total = mayControl && search === "" && state !== undefined && state !== "done" ? (info?.counts[state] ?? 0) : 0;
-  const verb = state === "failed" || state === "cancelled" ? "Retry" : "Cancel";
+  const verb = BULK_STATES.retryAll.some((one) => one === state) ? "Retry" : "Cancel";
   const empty = polled.data?.next === undefined ? "No job matches." : "No match so far. Next continues the search.";
   return elWith(
     "section.panel",
