@@ -29,6 +29,7 @@ import type { ClusterId, Member } from "../protocol/view.ts";
 import { systemEnvironment } from "../setup/environment.ts";
 import { retrying } from "../storage/exhaustion.ts";
 import { isOpenElsewhere } from "../storage/file/calls.ts";
+import { MUTEX_NAME } from "../storage/file/kernel-lock.ts";
 import { userOf } from "../storage/file/user.ts";
 import { fileStorage } from "../storage/file.ts";
 import { firstBeside, newBeside } from "../storage/names.ts";
@@ -39,6 +40,8 @@ const MAX_LOG_INDEX = 2 ** 39;
 
 /** The file that `rm data/*` leaves behind. */
 const GIT_IGNORE = ".gitignore";
+/** A directory with only these files counts as empty. */
+const WITHOUT_DATA = [GIT_IGNORE, MUTEX_NAME];
 
 const NEVER: AbortSignal = new AbortController().signal;
 
@@ -85,7 +88,7 @@ export async function emptyDirectory(directory: string): Promise<string> {
     throw error;
   });
   if (found === undefined) return await missingDirectory(directory);
-  if (found.some((name) => name !== GIT_IGNORE))
+  if (found.some((name) => !WITHOUT_DATA.includes(name)))
     throw new ViewstampError("InvalidInput", `${directory} is not empty; choose a new or empty directory`);
   return await realpath(directory);
 }
@@ -114,7 +117,7 @@ export async function createDirectories(
     }
     for (const { temporary, directory } of made) {
       if (existsSync(directory)) await inherit(temporary, directory);
-      await rm(join(directory, GIT_IGNORE), { force: true });
+      for (const name of WITHOUT_DATA) await rm(join(directory, name), { force: true });
       await renameDirectory(temporary, directory, () => named.push(directory));
     }
     for (const { directory } of made) await discardLeftovers(resolve(directory));

@@ -1,4 +1,5 @@
 // `viewstamp snapshot restore` and `recover` in places and on files that people name by mistake, or by another name.
+
 import {
   existsSync,
   lstatSync,
@@ -35,7 +36,7 @@ import { fileDisk } from "../../src/storage/file/disk.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { crc32 } from "../../src/util/crc32.ts";
 import { entry } from "../simulation/oracle/scene.ts";
-import { close, open, perform } from "../storage/drive.ts";
+import { close, MUTEX, open, perform } from "../storage/drive.ts";
 import { life } from "../storage/process-run.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
 
@@ -121,7 +122,7 @@ places("a symlink to a directory is followed and kept", async () => {
   const { code, err } = await restore(BACKUP, `a=${link}`);
   assert.is(code, 0, err);
   assert.ok(lstatSync(link).isSymbolicLink());
-  assert.equal(readdirSync(target).sort(), ["log-00000001", "mark-00000001", "snapshot-00000002"]);
+  assert.equal(readdirSync(target).sort(), ["log-00000001", "mark-00000001", ...MUTEX, "snapshot-00000002"]);
 
   const forced = await viewstamp("recover", link, "--force", "--id", "a", "--url", "ws://a:1");
   assert.is(forced.code, 0, forced.err);

@@ -111,7 +111,8 @@ class Run {
 
   deleteLock() {
     for (const name of readdirSync(this.data))
-      if (name.startsWith("lock-")) rmSync(join(this.data, name), { force: true });
+      if (name.startsWith("lock-") || (name === "mutex" && Math.random() < 0.5))
+        rmSync(join(this.data, name), { force: true });
     this.start();
   }
 

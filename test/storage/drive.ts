@@ -80,3 +80,6 @@ export async function codeOf(promise: Promise<unknown>): Promise<unknown> {
   }
   return "none";
 }
+
+/** What the kernel's lock leaves in a directory. */
+export const MUTEX = globalThis.process?.platform === "win32" ? [] : ["mutex"];

@@ -23,7 +23,10 @@ modes("a new directory is 0700, and its lock, log, watermark and snapshot are 06
   await open(storage);
   await perform(storage, life);
   const names = readdirSync(directory);
-  assert.equal(new Set(names.map((name) => name.split("-")[0])), new Set(["lock", "log", "mark", "owner", "snapshot"]));
+  assert.equal(
+    new Set(names.map((name) => name.split("-")[0])),
+    new Set(["lock", "log", "mark", "mutex", "owner", "snapshot"]),
+  );
   if (hasModes) assert.equal([...new Set(names.map((name) => modeOf(directory, name)))], ["600"]);
   if (hasModes) assert.is(modeOf(directory), "700");
   await close(storage);

@@ -1,4 +1,5 @@
 // The file storage keeps the contract on real files, and its lock outlives no process.
+
 import { spawn, spawnSync } from "node:child_process";
 import fs, { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
@@ -15,7 +16,7 @@ import { logStorage } from "../../src/storage/log-storage.ts";
 import { equipment, LINUX, NODE, needing, POSIX } from "../harness/needs.ts";
 import { getRuntime, PREBUNDLED, type RuntimeName } from "../runtimes.ts";
 import { testStorage } from "./conformance.ts";
-import { close, codeOf, open, write } from "./drive.ts";
+import { close, codeOf, MUTEX, open, write } from "./drive.ts";
 import { entriesFrom } from "./model.ts";
 import { at } from "./process-run.ts";
 
@@ -44,7 +45,7 @@ files("makes nothing before it is opened, and the directory then", async () => {
   await open(storage);
   assert.ok(existsSync(directory));
   await close(storage);
-  assert.equal(readdirSync(directory).sort(), ["log-00000001", "mark-00000001"]);
+  assert.equal(readdirSync(directory).sort(), ["log-00000001", "mark-00000001", ...MUTEX]);
 });
 
 /** A real disk that counts its syncs, and can keep them from being reported. */

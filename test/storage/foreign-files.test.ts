@@ -1,4 +1,5 @@
 // Files in a data directory that are not this storage's, or not where it left them: never removed, never taken for data.
+
 import { execFileSync } from "node:child_process";
 import fs, {
   copyFileSync,
@@ -27,7 +28,7 @@ import { crc32 } from "../../src/util/crc32.ts";
 import { LINUX, needing, PATCHABLE_FS, POSIX } from "../harness/needs.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { CrashDisk } from "./crash-disk.ts";
-import { close, codeOf, open, perform } from "./drive.ts";
+import { close, codeOf, MUTEX, open, perform } from "./drive.ts";
 import { after, EMPTY, entriesFrom, type Happening, textOf, viewNumbered } from "./model.ts";
 import { at, filesOf, life, SMALL_SEGMENT, storageOn } from "./process-run.ts";
 
@@ -77,7 +78,7 @@ needing(strangers, POSIX)("are left alone, and say nothing about the data", asyn
     const state = await open(storage);
     await close(storage);
     assert.is(textOf(state), stateAfter(life.slice(0, 5)), `start ${start}`);
-    assert.equal(readdirSync(directory).sort(), [...kept, "log-00000001", "mark-00000001"].sort());
+    assert.equal(readdirSync(directory).sort(), [...kept, "log-00000001", "mark-00000001", ...MUTEX].sort());
   }
 });
 
@@ -92,7 +93,7 @@ needing(strangers, POSIX)("that stand where the data should be are no absence", 
     const error = await open(fileStorage(directory)).catch((fault: unknown) => fault);
     assert.is((error as { code?: string }).code, "StorageFailed");
     assert.match((error as Error).message, "log-00000001");
-    assert.equal(readdirSync(directory).sort(), ["log-00000001", "mark-00000001"]);
+    assert.equal(readdirSync(directory).sort(), ["log-00000001", "mark-00000001", ...MUTEX]);
   }
 });
 
@@ -141,7 +142,7 @@ needing(strangers, POSIX)("a pipe where a segment should be is waited for by nob
   const error = await within(PROCESS_START_MS, "the start ends", opened);
   assert.is((error as { code?: string }).code, "StorageFailed");
   assert.match((error as Error).message, "log-00000001");
-  assert.equal(readdirSync(directory).sort(), ["log-00000001", "mark-00000001"]);
+  assert.equal(readdirSync(directory).sort(), ["log-00000001", "mark-00000001", ...MUTEX]);
 });
 
 strangers("a path that no system takes is refused at the door", () => {

@@ -1,16 +1,19 @@
 /**
- * A lock on a directory that the kernel keeps while its holder is paused, and ends with it. It adds no file to the
- * directory, so it cannot be deleted, and does not disturb a copy (docs/internals/shared-directory.md).
+ * A lock on a directory that the kernel keeps while its holder is paused, and ends with it. It is taken on an
+ * empty file, because users' scripts may lock the directory itself (docs/internals/shared-directory.md).
  * @module
  */
+
 import { spawnSync } from "node:child_process";
-import { closeSync, constants, openSync, readFileSync, statfsSync, statSync } from "node:fs";
+import { closeSync, constants, openSync, statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { isMainThread } from "node:worker_threads";
 import { codeIn } from "../errors.ts";
+import { errorOf } from "../steps.ts";
 import { identityOf, ownKernel } from "./owner.ts";
+import { createSmallFile } from "./user.ts";
 
 export interface KernelLock {
   /** Holders with the same scope exclude each other. `undefined` if that cannot be told, or if nothing is held. */
@@ -25,6 +28,9 @@ type Outcome = (() => void) | "busy";
 interface DenoFiles {
   openSync(path: string): { tryLockSync(isExclusive: boolean): boolean; close(): void };
 }
+
+/** Never removed, so that successive owners lock the same inode. */
+export const MUTEX_NAME = "mutex";
 
 const NONE: KernelLock = { scope: undefined, release() {} };
 /** `node:fs` passes these flags on, but does not name them. */
@@ -45,7 +51,12 @@ export function borrowKernelLock(directory: string, scope: string | undefined): 
   borrowed.set(directory, { ...NONE, scope });
 }
 
-/** Never waits. Where the system has no such lock, it succeeds without a scope. */
+/** Without the file, the lease decides alone. So a failure is left to the lease to report. */
+export function createMutex(directory: string): void {
+  if (process.platform !== "win32") errorOf(() => createSmallFile(join(directory, MUTEX_NAME)));
+}
+
+/** Never waits, and leaves the directory as it is. Where there is no such lock, it succeeds without a scope. */
 export function tryKernelLock(directory: string): KernelLock | "busy" {
   try {
     return borrowed.get(directory) ?? acquire(directory);
@@ -58,16 +69,17 @@ export function tryKernelLock(directory: string): KernelLock | "busy" {
 function acquire(directory: string): KernelLock | "busy" {
   const [kernel, identity] = [ownKernel(), identityOf(directory)];
   if (identity === undefined) return NONE;
-  // On Windows, nothing else could list a locked directory, or copy a locked file in it.
+  // On Windows, nothing else could copy a directory with a locked file.
   const standIn = process.platform === "win32" ? join(tmpdir(), `viewstamp-${identity.replace(":", "-")}`) : undefined;
-  const release = lock(standIn ?? directory);
-  if (release === "busy") return isHeldByWrapper(directory) ? NONE : release;
+  const path = standIn ?? join(directory, MUTEX_NAME);
+  // A holder keeps its inode in use, so a file that replaces a deleted one has another scope.
+  const scopeNow = (): string => `${kernel} ${standIn ?? `${identity} ${identityOf(path)}`}`;
+  const scope = scopeNow();
+  const release = lock(path);
+  if (release === "busy") return release;
   // Bun leaves a worker's descriptors open when it ends, so the lock would outlive its holder.
   if (isMainThread || !("bun" in process.versions))
-    return {
-      scope: kernel && isReliable(standIn ?? directory) ? `${kernel} ${standIn ?? identity}` : undefined,
-      release,
-    };
+    return { scope: kernel && isReliable(path) && scope === scopeNow() ? scope : undefined, release };
   release();
   return NONE;
 }
@@ -82,21 +94,6 @@ function isReliable(path: string): boolean {
   } catch {
     return false;
   }
-}
-
-/** Whether this process runs under `flock DIRECTORY command`, whose lock is held on its behalf. */
-function isHeldByWrapper(directory: string): boolean {
-  try {
-    const { ino } = statSync(directory, { bigint: true });
-    for (let pid = process.ppid; pid > 0; ) {
-      const [, name, parent] = /\((.*)\) \S (\d+)/s.exec(readFileSync(`/proc/${pid}/stat`, "utf8")) ?? [];
-      if (name === "flock" && new RegExp(` ${pid} \\S+:${ino} `).test(readFileSync("/proc/locks", "utf8"))) return true;
-      pid = Number(parent);
-    }
-  } catch {
-    // Without `/proc`, the holder counts as an owner.
-  }
-  return false;
 }
 
 function lock(path: string): Outcome {

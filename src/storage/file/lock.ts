@@ -18,7 +18,7 @@ import { retrying } from "../exhaustion.ts";
 import { errorOf } from "../steps.ts";
 import { isOpenElsewhere } from "./calls.ts";
 import { type CallDisk, onThreadPool } from "./inline-calls.ts";
-import { type KernelLock, tryKernelLock } from "./kernel-lock.ts";
+import { createMutex, type KernelLock, tryKernelLock } from "./kernel-lock.ts";
 import { clocks, Lease, LOCK_TIMES, type LockTimes, lockText } from "./lease.ts";
 import { isAmong, isLockAbove, type LockFile, locksIn, remove } from "./lock-files.ts";
 import { nameOf, type Owner, originOf, ownerIn, placeOf, thisProcess, type Verdict, verdictOn } from "./owner.ts";
@@ -92,6 +92,7 @@ export function lockDirectory(
 /** Takes the kernel's lock in order to own the directory, or fails with `DataInUse`. */
 export function claimDirectory(directory: string, done: Callback<KernelLock>, times: LockTimes = LOCK_TIMES): void {
   const seen = lastSeen.get(directory);
+  createMutex(directory);
   awaitKernelLock(
     directory,
     (refusal, kernel) => {
@@ -118,7 +119,7 @@ function recallIfVanished(directory: string, seen: LockFile, kernel: KernelLock)
 }
 
 function refusedBy(directory: string, file: LockFile | undefined): ViewstampError {
-  if (file === undefined) return inUse(directory, "a process that holds the kernel's lock on it (flock)");
+  if (file === undefined) return inUse(directory, "a process that holds the kernel's lock on it");
   lastSeen.set(directory, file);
   setTimeout(() => lastSeen.get(directory) === file && lastSeen.delete(directory), LOCK_TIMES.watchMs).unref();
   return inUse(directory, nameOf(ownerIn(file.text)));

@@ -1,4 +1,5 @@
 // The lock of a data directory: one process at a time, and none that is gone.
+
 import { execFileSync, spawn } from "node:child_process";
 import fs, {
   mkdirSync,
@@ -25,7 +26,7 @@ import { fileStorage } from "../../../src/storage/file.ts";
 import { logStorage } from "../../../src/storage/log-storage.ts";
 import { LINUX, needing, PATCHABLE_FS, POSIX } from "../../harness/needs.ts";
 import { PROCESS_START_MS, within } from "../../harness/within.ts";
-import { close, codeOf, open, write } from "../drive.ts";
+import { close, codeOf, MUTEX, open, write } from "../drive.ts";
 import { viewNumbered } from "../model.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-lock-"));
@@ -59,7 +60,7 @@ needing(
     fs.fsync = fsync;
     syncBuiltinESMExports();
   }
-  assert.equal(readdirSync(directory), []);
+  assert.equal(readdirSync(directory), MUTEX);
   const storage = fileStorage(directory);
   await open(storage);
   await close(storage);
@@ -137,6 +138,7 @@ function writeLater(directory: string): void {
 /** Locks without their numbers. */
 function namesIn(directory: string): string[] {
   return readdirSync(directory)
+    .filter((name) => !MUTEX.includes(name))
     .map((name) => name.replace(/^(lock|owner)-\d+$/, "$1"))
     .sort();
 }
@@ -244,7 +246,7 @@ files("a lock of a process that cannot be seen from here holds as long as it cha
     const error = await open(quickStorage(directory)).catch((fault: unknown) => fault);
     clearInterval(beats);
     assert.is((error as ViewstampError).code, "DataInUse");
-    assert.equal(readdirSync(directory), ["lock-7"], "nothing was touched");
+    assert.equal(readdirSync(directory), ["lock-7", ...MUTEX], "nothing was touched");
     const storage = quickStorage(directory);
     await open(storage);
     assert.equal(
@@ -253,7 +255,7 @@ files("a lock of a process that cannot be seen from here holds as long as it cha
       "it stands still: its owner is gone",
     );
     await close(storage);
-    assert.equal(readdirSync(directory).sort(), ["log-00000001", "mark-00000001"]);
+    assert.equal(readdirSync(directory).sort(), ["log-00000001", "mark-00000001", ...MUTEX]);
   }
 });
 

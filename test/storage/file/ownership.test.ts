@@ -1,4 +1,5 @@
 // Law: at most one process answers from a directory, and a former owner cannot damage its successor's data.
+
 import { spawnSync } from "node:child_process";
 import fs, { chownSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
@@ -8,12 +9,12 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { got } from "../../../src/cli/promisify.ts";
 import { fileDisk } from "../../../src/storage/file/disk.ts";
-import { tryKernelLock } from "../../../src/storage/file/kernel-lock.ts";
+import { createMutex, tryKernelLock } from "../../../src/storage/file/kernel-lock.ts";
 import { lockDirectory } from "../../../src/storage/file/lock.ts";
 import { fileStorage } from "../../../src/storage/file.ts";
 import { logStorage } from "../../../src/storage/log-storage.ts";
 import { equipment, LINUX, needing, PATCHABLE_FS, POSIX, ROOT } from "../../harness/needs.ts";
-import { close, codeOf, open, write } from "../drive.ts";
+import { close, codeOf, MUTEX, open, write } from "../drive.ts";
 import { viewNumbered } from "../model.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-ownership-"));
@@ -37,6 +38,7 @@ needing(test, KERNEL_LOCK)(
   "the kernel's lock protects a silent owner, and proves only its own holder dead",
   async () => {
     const directory = newDirectory();
+    createMutex(directory);
     const kernel = tryKernelLock(directory);
     assert.is(await codeOf(locked(directory)), "DataInUse", "without any file");
     leaveOwner(directory, "lock-1", kernel.scope);
@@ -68,11 +70,41 @@ needing(
   const { statfsSync } = fs;
   fs.statfsSync = () => ({ type: 0x65735546 });
   syncBuiltinESMExports();
-  const kernel = tryKernelLock(newDirectory());
+  const directory = newDirectory();
+  createMutex(directory);
+  const kernel = tryKernelLock(directory);
   fs.statfsSync = statfsSync;
   syncBuiltinESMExports();
   kernel.release();
   assert.is(kernel.scope, undefined);
+});
+
+needing(
+  test,
+  LINUX,
+  KERNEL_LOCK,
+)("a script's flock on the directory neither blocks the node nor waits for it", async () => {
+  const directory = newDirectory();
+  const descriptor = fs.openSync(directory, "r");
+  await isSeized(directory, () => assert.is(spawnSync("flock", ["-xn", "0"], { stdio: [descriptor] }).status, 0));
+  assert.not(await isSeized(directory));
+  fs.closeSync(descriptor);
+});
+
+needing(
+  test,
+  POSIX,
+  KERNEL_LOCK,
+)("a mutex that replaces a deleted one proves nothing about its holder", async () => {
+  const directory = newDirectory();
+  createMutex(directory);
+  const kernel = tryKernelLock(directory);
+  leaveOwner(directory, "lock-1", kernel.scope);
+  rmSync(join(directory, "mutex"));
+  const refused = codeOf(locked(directory));
+  leaveOwner(directory, "lock-1", "renewed");
+  assert.is(await refused, "DataInUse");
+  kernel.release();
 });
 
 test("a lock file that vanishes between two attempts is waited out", async () => {
@@ -91,7 +123,7 @@ test("an owner whose lock file was deleted is waited out, until a successor has 
   assert.ok(await isSeized(directory));
   assert.ok(await isSeized(directory, (lock) => lock.fenced()));
   assert.not(await isSeized(directory));
-  assert.equal(readdirSync(directory), []);
+  assert.equal(readdirSync(directory), MUTEX);
 });
 
 needing(
@@ -176,6 +208,7 @@ needing(
   await open(storage);
   await close(storage);
   chownSync(join(directory, "log-00000001"), 4242, 4242);
+  rmSync(join(directory, "mutex"));
   await open(storage);
   for (const name of readdirSync(directory)) assert.is(statSync(join(directory, name)).uid, 4242, name);
   await close(storage);
