@@ -54,7 +54,6 @@ export interface Guard {
 export interface Takeover {
   /** The last that this process has seen on the node. */
   readonly guard: Guard | undefined;
-  readonly quotaBytes: number | undefined;
 }
 
 export interface NodeAddress {

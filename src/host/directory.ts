@@ -16,10 +16,11 @@ import { DIRECTORY_MODE, isOpenElsewhere } from "../storage/file/calls.ts";
 import type { KernelLock } from "../storage/file/kernel-lock.ts";
 import { claimDirectory } from "../storage/file/lock.ts";
 import { createSmallFile, giveNewDirectories } from "../storage/file/user.ts";
+import type { NodeSettings } from "./contract.ts";
 
 const RETRY_MS = 100;
 const SHARING = "To use one directory from several processes, pass shared: true to open";
-const OF_NEW_DIRECTORY = /^((lock|owner|log|mark|snapshot|local)-\d+.*|lost\+found)$/;
+const OF_NEW_DIRECTORY = /^((lock|owner|log|mark|snapshot|local)-\d+.*|mutex|lost\+found)$/;
 
 export class Directory {
   readonly #storage: Storage;
@@ -38,9 +39,12 @@ export class Directory {
     return this.#state;
   }
 
-  /** @throws {ViewstampError} `DataInUse` after `waitMs`, `StorageFailed` */
-  open(waitMs: number, warn: (text: string) => void): Promise<void> {
-    return onceFree(`${this.#storage.place}`, waitMs, warn, () => this.#openOnce());
+  /**
+   * Resolves to the settings to go on with.
+   * @throws {ViewstampError} `DataInUse` after `dataWaitMs`, `StorageFailed`
+   */
+  async open(settings: NodeSettings, warn: (text: string) => void): Promise<NodeSettings> {
+    return (await onceFree(settings, warn, () => this.#openOnce())).settings;
   }
 
   /** Stores a newer view. That is one record, so a crash leaves the old view or the new one. */
@@ -95,9 +99,10 @@ export class Directory {
 
 /**
  * Takes the kernel's lock for a node's thread, so that only the winner of a directory starts one.
- * @throws {ViewstampError} `DataInUse` after `waitMs`, `StorageFailed`
+ * @throws {ViewstampError} `DataInUse` after `dataWaitMs`, `StorageFailed`
  */
-export function claim(directory: string, waitMs: number, warn: (text: string) => void): Promise<KernelLock> {
+export function claim(settings: NodeSettings, warn: (text: string) => void): Promise<Freed<KernelLock>> {
+  const directory = settings.data;
   const once = (): Promise<KernelLock> =>
     new Promise<KernelLock>((resolve, reject) => {
       const left = leftByRecovery(directory);
@@ -111,20 +116,29 @@ export function claim(directory: string, waitMs: number, warn: (text: string) =>
     }).catch((error) => {
       throw error instanceof ViewstampError ? error : unusable(directory, error);
     });
-  return onceFree(directory, waitMs, warn, once);
+  return onceFree(settings, warn, once);
+}
+
+interface Freed<T> {
+  readonly result: T;
+  /** With the rest of `dataWaitMs`. A process that has waited for an owner succeeds it, and is no fresh start. */
+  readonly settings: NodeSettings;
 }
 
 async function onceFree<T>(
-  directory: string,
-  waitMs: number,
+  settings: NodeSettings,
   warn: (text: string) => void,
   attempt: () => Promise<T>,
-): Promise<T> {
+): Promise<Freed<T>> {
+  const { data: directory, dataWaitMs: waitMs } = settings;
   const text = `${directory} is in use; waiting up to ${waitMs} ms (dataWaitMs) for the other process to leave. ${SHARING}`;
   const began = systemClock.now();
   for (let isFirst = true; ; isFirst = false) {
     try {
-      return await attempt();
+      const result = await attempt();
+      const dataWaitMs = Math.max(0, Math.ceil(began + waitMs - systemClock.now()));
+      const takeover = settings.takeover ?? (isFirst ? undefined : { guard: undefined });
+      return { result, settings: { ...settings, dataWaitMs, takeover } };
     } catch (error) {
       if (!hasCode(error, "DataInUse")) throw error;
       if (systemClock.now() - began >= waitMs) throw withAdviceToShare(error as ViewstampError);

@@ -1,5 +1,5 @@
 /**
- * Keeps a takeover from opening a port without the secret that the node had. The directory records that, because a
+ * Keeps a takeover from opening a port without a secret if the node had one. The directory records that, because a
  * process may succeed an owner that it never reached.
  * @module
  */
@@ -23,11 +23,9 @@ export function guardOf({ secret, allowAnonymous = false }: NodeSettings["replic
   return secret === undefined ? undefined : { secrets: parseSecrets(secret).map(hash), allowAnonymous };
 }
 
-/** One secret in common is enough, so that a rotation passes. */
+/** Any secret will do, because a deploy may replace a leaked one outright. */
 export function keeps(own: Guard | undefined, had: Guard | undefined): boolean {
-  if (had === undefined) return true;
-  if (own === undefined || (own.allowAnonymous && !had.allowAnonymous)) return false;
-  return had.secrets.length === 0 || had.secrets.some((secret) => own.secrets.includes(secret));
+  return had === undefined || (own !== undefined && (had.allowAnonymous || !own.allowAnonymous));
 }
 
 /**
@@ -42,7 +40,7 @@ export function guardedStart(
   const had = takeover && (recordedGuard(data) ?? takeover.guard);
   if (keeps(own, had)) return { guard: own, listen };
   const why =
-    "the node required a secret that this process does not. Give every process the same secret and allowAnonymous, or stop them all to change that";
+    "the node required a secret, and this process does not. Give every process the same secret and allowAnonymous, or stop them all to change that";
   if (cluster !== undefined) throw invalidOption("secret", why);
   if (listen !== undefined) warn(`this process takes over the node of ${data} without opening its port: ${why}`);
   return { guard: had, listen: undefined };

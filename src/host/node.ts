@@ -35,7 +35,7 @@ export type StartedNode = Omit<RunningNode, "dial"> & { readonly accept: Accept 
 
 /** `undefined` if the data shows that this process is only a client. */
 export async function startNode(settings: NodeSettings, parts: NodeParts): Promise<StartedNode | undefined> {
-  const { data, dataWaitMs, inlineSync, advertise, heapBytes, memoryBytes } = settings;
+  const { data, inlineSync, advertise, heapBytes, memoryBytes } = settings;
   const { machines, transport, observer, thread } = parts;
   const host = { ...(await loadHost(settings.replica)), heapBytes, memoryBytes, thread };
   const directory = new Directory(fileStorage(data, { inlineSync }));
@@ -44,11 +44,11 @@ export async function startNode(settings: NodeSettings, parts: NodeParts): Promi
   const active = new Promise<void>((resolve) => {
     activated = resolve;
   });
-  await directory.open(dataWaitMs, warn);
+  const { takeover } = await directory.open(settings, warn);
   try {
     const lock = ownLock(data);
     assert(lock !== undefined, "an open directory is locked");
-    const { guard, listen } = guardedStart(settings, warn);
+    const { guard, listen } = guardedStart({ ...settings, takeover }, warn);
     const placement = placementOf({ ...settings, listen }, directory.state);
     if (placement === undefined) return void (await directory.close());
     const { renaming, ...addresses } = placement;

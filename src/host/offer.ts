@@ -16,7 +16,7 @@ export interface Offer {
   readonly cluster: string | undefined;
   readonly guard: Guard | undefined;
   readonly quotaBytes: number;
-  /** The quota is a limit that the user has set, and no takeover has lowered it. */
+  /** The quota is a limit that the user has set. */
   readonly isLimit: boolean;
   readonly machines: readonly MachineVersion[];
   readonly modules: readonly string[];
@@ -38,11 +38,10 @@ export interface Comparison {
 
 /** Quotas within this factor count as equal, because the versions of a runtime report slightly different heaps. */
 const QUOTA_TOLERANCE = 1.1;
-const REASONS_TO_MOVE = ["port", "secret", "larger quota"];
 
-/** `required` is what a running node must keep. Any other secret is worth nothing to it. */
+/** `required` is what a running node must keep. A weaker guard is worth nothing to it. */
 export function offerOf(
-  { listen, cluster, replica, heapBytes, machines, modules, takeover }: NodeSettings,
+  { listen, cluster, replica, heapBytes, machines, modules }: NodeSettings,
   required?: Guard,
 ): Offer {
   const guard = guardOf(replica);
@@ -53,7 +52,7 @@ export function offerOf(
       .sort()
       .join(),
     guard: keeps(guard, required) ? guard : undefined,
-    isLimit: replica.maxStateBytes !== undefined && replica.maxStateBytes >= (takeover?.quotaBytes ?? 0),
+    isLimit: replica.maxStateBytes !== undefined,
     quotaBytes: replica.maxStateBytes ?? coreMemoryDefaults(heapBytes).maxStateBytes!,
     machines: machines.map(({ name, version }) => ({ name, version })),
     modules,
@@ -67,20 +66,22 @@ export function compare(given: Offer, { url, guard, offer, shared }: CurrentNode
   const needs = beyond(own, theirs);
   // A process may name its machines only by their module.
   const hasSameModule = own.machines.length === 0 && own.modules.length > 0 && `${own.modules}` === `${theirs.modules}`;
-  const isExposed = theirs.listen !== undefined && needs.includes("secret");
+  const hasPort = (theirs.listen ?? theirs.cluster) !== undefined;
+  const isExposed = hasPort && needs.includes("secret");
+  // Which secrets an owner without a port lists makes no difference.
+  const waived = isExposed ? ["larger quota"] : hasPort ? [] : ["list of secrets"];
   const losses = beyond(hasSameModule ? { ...theirs, machines: [] } : theirs, own).filter(
-    (loss) => !isExposed || loss !== "larger quota",
+    (loss) => !waived.includes(loss),
   );
   const stays = (obstacle: string): Comparison => ({ needs, obstacle });
-  // A port that this process would not be allowed to open gains nothing, and a default does not lift a limit.
-  const gains = needs.filter(
-    (need) =>
-      REASONS_TO_MOVE.includes(need) &&
-      (need === "larger quota" ? own.isLimit || !theirs.isLimit : keeps(own.guard, guard)),
-  );
+  // A script may have a larger heap or a secret by chance, which must not disturb a server.
+  const isGain =
+    ((needs.includes("port") || isExposed) && keeps(own.guard, guard)) ||
+    (needs.includes("larger quota") && own.isLimit);
   if (losses.length > 0) return stays(`this process lacks the owner's ${losses.join(", ")}`);
-  if (gains.length === 0 && !keeps(own.guard, guard)) return stays("this process lacks the secret that the node had");
-  if (gains.length === 0 || own.cluster !== theirs.cluster || needs.includes("list of secrets"))
+  if (!isGain && !keeps(own.guard, guard)) return stays("this process lacks the secret that the node had");
+  if (!isGain && needs.includes("larger quota")) return stays("only a quota that maxStateBytes sets moves it");
+  if (!isGain || own.cluster !== theirs.cluster || (hasPort && needs.includes("list of secrets")))
     return stays("such a change waits until the owner leaves");
   if (shared !== true) return stays(offer ? "the owner does not pass shared: true" : "the owner runs release 0.5.0");
   return { needs, obstacle: undefined };

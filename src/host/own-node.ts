@@ -26,13 +26,13 @@ export async function startOwnNode(
   const observer = reporterOf(options.observer);
   const program = threadProgram(settings);
   const currentTls = typeof tls === "object" ? () => tls : tls;
-  let node =
-    whyNoThread(options) ??
-    (program === undefined ? BUNDLED : await startThread({ program, settings, tls: currentTls, observer }));
+  const thread = program === undefined ? undefined : { program, settings, tls: currentTls, observer };
+  let node = whyNoThread(options) ?? (thread === undefined ? BUNDLED : await startThread(thread));
   if (typeof node === "string") {
     const reason = node;
     const { startInMainThread } = await import("./main-thread.ts");
-    node = await startInMainThread(settings, { machines, transport, observer, thread: `main thread: ${reason}` });
+    const parts = { machines, transport, observer, thread: `main thread: ${reason}` };
+    node = await startInMainThread(thread?.settings ?? settings, parts);
     if (node !== undefined && whyNoThread(options) === undefined) announceMainThread(reason, observer);
   }
   const unshared =

@@ -5,6 +5,7 @@
  */
 
 import process from "node:process";
+import type { Timer } from "../protocol/environment.ts";
 import { hasCode, ViewstampError } from "../protocol/errors.ts";
 import type { Connection, ConnectionHandler } from "../protocol/transport.ts";
 import { systemClock, wait } from "../setup/clock.ts";
@@ -35,6 +36,8 @@ const QUIET_MS = 5000;
 const HEAD_START_MS = 2000;
 /** `open` waits this long for a node that it has asked for, and then returns as a client. */
 const HAND_OVER_MS = 15_000;
+/** The waits before a process asks again, as for a port that was busy. They are few, because each stops a healthy node. */
+const ASK_AGAIN_MS = [2000, 15_000, 60_000, 300_000];
 
 export type Role =
   | { readonly kind: "owner"; readonly share: NodeShare }
@@ -57,10 +60,10 @@ export class Sharing {
   /** From when this process may take the node over. Infinite if it never can. */
   #eligibleAt = 0;
   #failures = 0;
-  /** Ruled out once a hand-over has failed, or this process's node twice in a row. It would move back and forth. */
-  #handOver: "possible" | "asked" | "ruled out" = "possible";
+  /** Deferred once a hand-over has failed, or this process's node twice in a row. It would move back and forth. */
+  #handOver: "possible" | "asked" | "deferred" = "possible";
+  #timesAskedAgain = 0;
   #guard: Guard | undefined;
-  #quotaBytes: number | undefined;
   readonly #saidNeeds: Set<string> = new Set();
   #isLeaving = false;
   #search: Promise<void> | undefined;
@@ -159,7 +162,7 @@ export class Sharing {
     if (purpose === "takeover" && !mayHoldData(directory))
       throw new ViewstampError("StorageFailed", "its data was moved or deleted. Put it back, or restart the process");
     try {
-      const share = await take(isFresh ? undefined : { guard: this.#guard, quotaBytes: this.#quotaBytes });
+      const share = await take(isFresh ? undefined : { guard: this.#guard });
       return share && { kind: "owner", share };
     } catch (error) {
       // A node that is still in this process has refused the options. Otherwise another process was faster.
@@ -177,8 +180,10 @@ export class Sharing {
     if (role.kind === "client") this.#compareWith(role.contact);
     for (const proceed of this.#waiting) proceed();
     const enteredAt = systemClock.now();
+    const retry = role.kind === "client" && this.#handOver === "deferred" ? this.#askLater(role.contact) : undefined;
     void (role.kind === "owner" ? role.share.node.stopped : role.contact.ended).then((ending) => {
       this.#role = undefined;
+      retry?.cancel();
       if (systemClock.now() - enteredAt > MAX_PAUSE_MS) this.#failures = 0;
       if (typeof ending === "object") this.#pause();
       else if (ending !== "vacant") this.#eligibleAt = Math.max(this.#eligibleAt, systemClock.now() + HEAD_START_MS);
@@ -187,10 +192,19 @@ export class Sharing {
     return role;
   }
 
+  #askLater(contact: Contact): Timer | undefined {
+    const delayMs = ASK_AGAIN_MS[this.#timesAskedAgain];
+    const ask = (): void => {
+      this.#timesAskedAgain++;
+      this.#handOver = "possible";
+      this.#compareWith(contact);
+    };
+    return delayMs === undefined ? undefined : systemClock.setTimer(delayMs, ask, true);
+  }
+
   #compareWith({ about, askForNode }: Contact): void {
     const { directory, offer, warn } = this.#options;
     this.#guard = about.guard ?? (about.credential === undefined ? this.#guard : UNKNOWN_GUARD);
-    this.#quotaBytes = about.offer?.quotaBytes;
     const mayAsk = this.#handOver === "possible" && this.#eligibleAt !== Infinity && !this.#isLeaving;
     const { needs, obstacle = mayAsk ? undefined : "this process cannot run it" } = compare(offer, {
       ...about,
@@ -229,7 +243,7 @@ export class Sharing {
   }
 
   #pause(): void {
-    if (this.#handOver === "asked" || this.#failures > 0) this.#handOver = "ruled out";
+    if (this.#handOver === "asked" || this.#failures > 0) this.#handOver = "deferred";
     this.#eligibleAt = systemClock.now() + backoffMs(FIRST_PAUSE_MS, this.#failures++, { maxMs: MAX_PAUSE_MS });
   }
 }

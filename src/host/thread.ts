@@ -29,7 +29,8 @@ const RESOURCE_LIMITS = { maxYoungGenerationSizeMb: 12 };
 export interface ThreadOptions {
   /** The URL of the thread's program. */
   readonly program: string;
-  readonly settings: NodeSettings;
+  /** Updated once the directory is claimed, so that a takeover stays one if the node must be started another way. */
+  settings: NodeSettings;
   readonly tls: (() => TlsOptions) | undefined;
   readonly observer: (event: ReplicaEvent) => void;
 }
@@ -48,7 +49,7 @@ export function startThread(options: ThreadOptions): Promise<Start> {
   return startWith(flags, options, async (reason, url) => {
     // The application may have published the port that the system chose.
     const listen = settings.listen === undefined ? undefined : (url ?? settings.listen);
-    const node = await startWith(withoutPreloads, { ...options, settings: { ...settings, listen } });
+    const node = await startWith(withoutPreloads, { ...options, settings: { ...options.settings, listen } });
     const text =
       `the node's thread failed (${reason}), and was started again without ${flags.preloads.join(" ")}. ` +
       "Preloads also run in that thread: check isMainThread of node:worker_threads before doing what must happen once";
@@ -59,10 +60,10 @@ export function startThread(options: ThreadOptions): Promise<Start> {
 
 async function startWith(flags: ThreadFlags, options: ThreadOptions, replace?: Replace): Promise<Start> {
   const tls = options.tls?.();
-  const { data, dataWaitMs } = options.settings;
-  const deadline = systemEnvironment.now() + dataWaitMs;
-  const kernel = await claim(data, dataWaitMs, (text) => options.observer({ event: "warning", text }));
-  const settings = { ...options.settings, dataWaitMs: Math.max(0, Math.ceil(deadline - systemEnvironment.now())) };
+  const { result: kernel, settings } = await claim(options.settings, (text) =>
+    options.observer({ event: "warning", text }),
+  );
+  options.settings = settings;
   const { port1, port2 } = new MessageChannel();
   const workerData: ThreadStart = { viewstampRelease: VERSION, settings, kernelScope: kernel.scope, tls, port: port2 };
   let worker: Worker;

@@ -1,4 +1,4 @@
-// Law: a takeover never opens a port without the node's secret, and a hand-over loses nothing and is never undone.
+// Law: a takeover never opens a port to strangers that the node refused, and a hand-over loses nothing and is never undone.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -75,14 +75,28 @@ test("a larger quota gets the node, but not from a handle without shared", async
   assert.is((await opened({ ...options, maxStateBytes: 32 << 20, shared: true })).role, "node");
 });
 
-test("a process that cannot open its port asks for the node only once", async () => {
+test("a waiter without shared opens its port only with a secret, which may be a new one", async () => {
+  for (const [start, next] of [[opened], [openedAnywhere], [opened, other]]) {
+    const options = { data: newDirectory(), listen: 0, shared: false };
+    await (await opened({ ...options, secret })).close();
+    const held = await got((done) => lockDirectory(options.data, done));
+    const observer = ({ text }) => /is in use; waiting/.test(text) && held.release(() => {});
+    const { node } = await start({ ...options, secret: next, observer });
+    assert.is(node.url !== undefined, next !== undefined);
+  }
+});
+
+test("a process that cannot open its port gives the node back, and asks again later", async () => {
   const data = newDirectory();
-  const listen = (await opened({ data: newDirectory(), listen: 0 })).node.url;
+  const occupant = await opened({ data: newDirectory(), listen: 0 });
+  const listen = occupant.node.url;
   const script = await opened({ data, shared: true });
   const server = await startMember({ data, listen });
   await until("the need is said", async () => /without this one's port/.test((await server()).warnings.join()));
-  assert.is(script.role, "node");
-  assert.is(script.events.filter(({ event }) => event === "stopped").length, 1);
+  await until("the script has the node again", () => script.role === "node");
+  assert.ok(script.events.filter(({ event }) => event === "stopped").length <= 2, "at most the first retry has passed");
+  await occupant.close();
+  await until("the port opens", async () => (await server()).url === listen, PROCESS_START_MS);
 });
 
 test("among generated processes, the node never returns to an owner, and never loses what it had", () => {
@@ -101,15 +115,15 @@ test("among generated processes, the node never returns to an owner, and never l
       const { guard, listen } = guardedStart({ ...settings, takeover }, () => {});
       recordGuard(data, guard);
       const { secret: own = [], allowAnonymous } = settings.replica;
-      const isKept =
-        !protection?.secret ||
-        (own.some((one) => protection.secret.includes(one)) && allowAnonymous <= protection.allowAnonymous);
+      const isKept = !protection?.secret || (own.length > 0 && allowAnonymous <= protection.allowAnonymous);
       assert.is(listen, isKept ? settings.listen : undefined);
       if (isKept) protection = settings.replica;
       return { settings, listen, guard, offer: offerOf({ ...settings, listen }, guard), shared: true };
     };
     start(generate());
     const all = Array.from({ length: 6 }, generate);
+    for (const { replica, heapBytes } of all)
+      replica.maxStateBytes = pick(undefined, offerOf({ ...generate(), heapBytes }).quotaBytes);
     for (const owners = [start(all[0], {})]; ; moves++) {
       const last = owners.at(-1);
       const next = all.find((one) => compare(offerOf(one), last).obstacle === undefined);
@@ -127,13 +141,16 @@ test("among generated processes, the node never returns to an owner, and never l
   assert.ok(moves > 50, `${moves} moves`);
 });
 
-test("a secret for an open port outranks the quota, and a default quota lifts no limit", () => {
+test("a secret for an open port outranks the quota, and a heap or a secret alone moves nothing", () => {
   const offer = (more) => offerOf({ listen: 1, replica: {}, heapBytes: 1 << 30, machines: [], modules: [], ...more });
   const moves = (from, to) => compare(offer(to), { offer: offer(from), shared: true }).obstacle === undefined;
   assert.ok(moves({}, { heapBytes: 1 << 28, replica: { secret } }));
   const limited = { replica: { maxStateBytes: 4e6 } };
   assert.not(moves(limited, {}));
-  assert.ok(moves({ ...limited, takeover: { quotaBytes: 8e6 } }, {}));
+  const portless = { listen: undefined };
+  assert.not(moves(portless, { ...portless, heapBytes: 2 ** 32 }));
+  assert.not(moves(portless, { ...portless, replica: { secret } }));
+  assert.ok(moves({ ...portless, replica: { secret } }, { replica: { secret: other } }), "a server with a new secret");
 });
 
 test("a process that arrives during a hand-over gets the description first, as 0.5.0 expects", async () => {
