@@ -5,7 +5,7 @@
 
 import type * as v from "valibot";
 import { withAccount } from "../machine/account.ts";
-import { builtIn, withDowntime } from "../machine/built-in.ts";
+import { amended, builtIn, withDowntime } from "../machine/built-in.ts";
 import { command, defineMachine, query } from "../machine/define.ts";
 import type { CommandContext, Machine, QueryContext, Touched } from "../machine/definition.ts";
 import { type Operations, withOperations } from "../machine/participants.ts";
@@ -34,15 +34,15 @@ import { readableEntries } from "./ranges.ts";
 import { errorOf, refusal } from "./refusals.ts";
 import {
   changesSchema,
-  compareSchema2,
-  compareSchema3,
+  compareSchema,
+  compareWithoutTtlSchema,
   incrementSchema,
   keysSchema,
   putSchema,
   scanSchema,
   transactionSchema,
 } from "./schemas.ts";
-import { lowestOfThree, lowestVersion } from "./signature.ts";
+import { lowestVersion } from "./signature.ts";
 import { account, changedKeys, MAX_DELETES, type Store, storeOf } from "./state.ts";
 import { StoreRestoration, snapshotOf } from "./state-snapshot.ts";
 import { kvVersion1 } from "./v1.ts";
@@ -87,7 +87,11 @@ const kvVersion2 = defineMachine({
       names: (name) => [name],
       grows: false,
     }),
-    compareAndSet: compareCommand(compareSchema2),
+    compareAndSet: amended(
+      compareCommand(compareWithoutTtlSchema),
+      "ttlInCompareAndSet",
+      compareCommand(compareSchema),
+    ),
     transact: withOperations(
       command(transactionSchema, (state: KvState, transaction, ctx) => transact(storeOf(state), transaction, ctx), {
         names: touchedBy,
@@ -155,8 +159,6 @@ const kvVersion2 = defineMachine({
   client: { lowestVersion, errorOf, methods: methodsOf },
 });
 
-const { kind: _, ...partsOfVersion2 } = kvVersion2;
-
 /**
  * A key-value map with versions, expiring keys, transactions and fencing. Keys are any JavaScript strings of up to 4096
  * UTF-16 code units. Values are up to 128 KiB of bytes, or strings of up to 65,536 code units.
@@ -171,18 +173,11 @@ const { kind: _, ...partsOfVersion2 } = kvVersion2;
  * ```
  */
 export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts = withDowntime(
-  defineMachine({
-    ...partsOfVersion2,
-    version: 3,
-    previous: kvVersion2,
-    migrate: (state) => state,
-    commands: { ...kvVersion2.commands, compareAndSet: compareCommand(compareSchema3) },
-    client: { lowestVersion: lowestOfThree, errorOf, methods: methodsOf },
-  }),
+  kvVersion2,
   (state, ms) => void (storeOf(state).downtimeMs += ms),
 ) as typeof kv;
 
-builtIn(kv, 2, { hasSameState: true });
+builtIn(kv, 2);
 
 function compareCommand(schema: v.GenericSchema<KvCompareAndSet>): KvCommands["compareAndSet"] {
   return command(schema, (state: KvState, wanted, ctx) => compareAndSet(storeOf(state), wanted, ctx), {

@@ -21,8 +21,8 @@ export const putSchema: v.GenericSchema<KvPut> = withShortcut(
 const deleteSchema: v.GenericSchema<KvDelete> = v.strictObject({ key, delete: v.literal(true), fence });
 const writeSchema = v.lazy((write) => ("delete" in Object(write) ? deleteSchema : putSchema));
 const compareFields = { key, version, value: v.optional(value) };
-export const compareSchema2: v.GenericSchema<KvCompareAndSet> = v.strictObject(compareFields);
-export const compareSchema3: v.GenericSchema<KvCompareAndSet> = v.strictObject({ ...compareFields, ttlMs });
+export const compareWithoutTtlSchema: v.GenericSchema<KvCompareAndSet> = v.strictObject(compareFields);
+export const compareSchema: v.GenericSchema<KvCompareAndSet> = v.strictObject({ ...compareFields, ttlMs });
 type Field<Name extends keyof KvTransaction> = v.OptionalSchema<
   v.GenericSchema<NonNullable<KvTransaction[Name]>>,
   undefined

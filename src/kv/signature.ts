@@ -10,7 +10,7 @@ import { listSchema } from "./pages.ts";
 import { errorOf } from "./refusals.ts";
 import {
   changesSchema,
-  compareSchema3,
+  compareSchema,
   incrementSchema,
   keysSchema,
   putSchema,
@@ -23,11 +23,11 @@ const CALLS_OF_VERSION_1: ReadonlySet<string> = new Set(["put", "delete", "compa
 
 export const KV_SIGNATURE: Signature = {
   name: "kv",
-  version: 3,
+  version: 2,
   commands: callsWith({
     put: putSchema,
     delete: keySchema,
-    compareAndSet: compareSchema3,
+    compareAndSet: compareSchema,
     transact: transactionSchema,
     increment: incrementSchema,
     deletePrefix: keySchema,
@@ -41,17 +41,15 @@ export const KV_SIGNATURE: Signature = {
     scan: scanSchema,
     changes: changesSchema,
   }),
-  client: { lowestVersion: lowestOfThree, errorOf, methods: methodsOf },
+  client: { lowestVersion, errorOf, methods: methodsOf },
 };
 
-export function lowestOfThree(name: string, input: unknown): VersionedInput {
-  if (name !== "compareAndSet" || !("ttlMs" in Object(input))) return lowestVersion(name, input);
-  const { ttlMs, ...plain } = input as KvCompareAndSet;
-  return ttlMs === undefined ? { version: 1, input: plain } : { version: 3, input };
-}
-
-/** Version 1 refuses unknown fields even if they are `undefined`, so a plain `put` is sent without them. */
+/** Version 1 refuses unknown fields even if they are `undefined`, so a plain call is sent without them. */
 export function lowestVersion(name: string, input: unknown): VersionedInput {
+  if (name === "compareAndSet" && "ttlMs" in Object(input)) {
+    const { ttlMs, ...plain } = input as KvCompareAndSet;
+    return ttlMs === undefined ? { version: 1, input: plain } : { version: 2, input };
+  }
   if (name !== "put") return { version: CALLS_OF_VERSION_1.has(name) ? 1 : 2, input };
   if (isPlainPut(input)) return { version: 1, input };
   const { ttlMs, ephemeral = false, fence, ...plain } = Object(input) as KvPut;

@@ -1,6 +1,6 @@
 /**
  * The snapshot format of `kv` version 2: the entry slices of version 1, then `{ table, rows }` slices for the side
- * tables, then `{ version }`. Version 3 adds `downtimeMs` to that, once there is any.
+ * tables, then `{ version }`. Feature level 5 adds `downtimeMs` to that, once there is any.
  * @module
  */
 import type { StateRestoration } from "../machine/definition.ts";

@@ -47,7 +47,7 @@ export class Store {
   readonly endedSessions: SideTable<true> = new SideTable(() => []);
   /** The log index of the last change. It is 0 between the migration from version 1 and the next tick or change. */
   version = 0;
-  /** All downtime so far. It stays 0 before version 3. */
+  /** All downtime so far. It stays 0 below feature level 5. */
   downtimeMs = 0;
   history: History = new History(0);
   readonly pins: PinnedScans;

@@ -4,6 +4,8 @@
  * snapshot format must not either (docs/operations/upgrading.md).
  * @module
  */
+
+import type { Feature } from "../protocol/machine-versions.ts";
 import type { UptimeReading } from "../protocol/uptime.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine } from "./definition.ts";
@@ -24,11 +26,17 @@ const origins: WeakMap<object, Origin> = new WeakMap();
 /** Maps each user's machine that was written for a built-in version older than `Origin.inherited` to that version. */
 const pinned: WeakMap<object, Parts> = new WeakMap();
 
-/** The built-in machines whose state the inherited parts can take over as it is. */
-const withInheritedState: WeakSet<object> = new WeakSet();
-
-/** Maps the `previous` of each built-in machine to what it was when the inherited version was the newest. */
-const formerPrevious: WeakMap<object, unknown> = new WeakMap();
+/**
+ * A command that behaves as `released` until the cluster has the feature. `kv` and `locks` change in this way, because
+ * users' machines have taken the version numbers above theirs, some as `kv.version + 1`.
+ */
+export function amended<Call extends (...args: never[]) => unknown>(
+  released: Call,
+  feature: Feature,
+  current: Call,
+): Call {
+  return Object.freeze(Object.assign(current.bind(undefined), current, { before: { feature, released } })) as Call;
+}
 
 /** Tells a machine of downtime. The hook is not enumerable, so that no user's machine inherits it. */
 export function withDowntime<Machine extends AnyMachine>(
@@ -38,21 +46,12 @@ export function withDowntime<Machine extends AnyMachine>(
   return Object.freeze(Object.defineProperty({ ...machine }, "countDowntime", { value: count }));
 }
 
-/**
- * Registers the exported version of a built-in machine. No later release may raise `inheritedVersion`. With
- * `hasSameState`, a user's higher version can succeed the exported one too.
- */
-export function builtIn<Machine extends AnyMachine>(
-  machine: Machine,
-  inheritedVersion: number,
-  { hasSameState = false }: { hasSameState?: boolean } = {},
-): Machine {
+/** Registers the exported version of a built-in machine. No later release may raise `inheritedVersion`. */
+export function builtIn<Machine extends AnyMachine>(machine: Machine, inheritedVersion: number): Machine {
   const inherited = newestUpTo(chainOf(machine), inheritedVersion)!;
   const register = (part: unknown, partIn: Origin["partIn"]): void => {
     if (Object(part) === part) origins.set(part as object, { inherited, partIn });
   };
-  if (hasSameState) withInheritedState.add(machine);
-  if (machine.previous !== undefined) formerPrevious.set(machine.previous, inherited.previous);
   register(machine, (version) => version);
   for (const [field, part] of Object.entries(machine))
     if (field !== "previous") register(part, (version) => version[field as keyof Parts]);
@@ -80,11 +79,6 @@ export function withInheritedParts(definition: Fields, define: (resolved: Fields
     return resolved;
   };
   const resolved = { ...resolveAll(definition) };
-  const previous = definition["previous"] as AnyMachine;
-  const version = Number(definition["version"]);
-  if (withInheritedState.has(previous) && version > previous.version) resolved["previous"] = previous;
-  if (formerPrevious.has(previous) && version === previous.version)
-    resolved["previous"] = formerPrevious.get(previous) ?? previous;
   for (const kind of ["commands", "queries"]) {
     const calls = resolved[kind];
     if (typeof calls === "object" && calls !== null && !Array.isArray(calls))

@@ -3,6 +3,7 @@
  * @module
  */
 
+import type { Feature } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { UptimeReading } from "../protocol/uptime.ts";
 import type { Viewstamp } from "../protocol/view.ts";
@@ -49,6 +50,8 @@ export interface MachineHooks {
 export interface Handler<Context> extends CommandDeclaration<unknown>, Hints<object> {
   (state: object, input: unknown, ctx: Context): unknown;
   readonly schema: Schema;
+  /** See `amended`. */
+  readonly before?: { readonly feature: Feature; readonly released: Handler<Context> };
   /** See `withOperations`. */
   readonly operations?: (state: object) => unknown;
 }

@@ -82,7 +82,7 @@ export class MachineRunner {
     this.#parts = machine as unknown as Parts;
     this.#trace = hooks.trace;
     this.#maxReplyBytes = hooks.maxReplyBytes ?? DEFAULT_MAX_REPLY_BYTES;
-    this.#step = new ReusableContext(machine.name, this.#maxReplyBytes);
+    this.#step = new ReusableContext(machine.name, this.#maxReplyBytes, (feature) => others.hasFeature(feature));
     this.#state = emptyState(this.#parts);
     this.#declaredTables = this.#tables?.names ?? [];
     this.#callees = new Map(commands.map(([name]) => [name, { isCounted: this.account !== undefined }]));
@@ -114,7 +114,8 @@ export class MachineRunner {
     const step = this.#step.begin(context, this.#dateAt(context), session);
     const outbox = this.#openOutbox("command");
     this.#tables?.begin();
-    const reply = this.#run(call, name, input, step, context.viewstamp, outbox);
+    const handler = call.before === undefined || step.hasFeature(call.before.feature) ? call : call.before.released;
+    const reply = this.#run(handler, name, input, step, context.viewstamp, outbox);
     const notices = outbox || this.#tables ? this.#endStep(isOkReply(reply), context, outbox) : step.end();
     if (outbox?.fed.addsTo.length) this.queuesFedBy.set(name, outbox.fed);
     return this.#thrown === undefined ? { reply, notices } : { reply, notices, thrown: this.#thrown };

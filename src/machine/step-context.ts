@@ -2,9 +2,11 @@
  * The `ctx` of handlers. Each machine has one such object, which is reused for every log entry.
  * @module
  */
+
 import { encodeNotice } from "../protocol/calls.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { EntryContext, Notice } from "../protocol/machine.ts";
+import type { Feature } from "../protocol/machine-versions.ts";
 import { parseSessionId, type SessionId } from "../protocol/session.ts";
 import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
 import type { CommandContext, JobAdder, SessionEndContext } from "./definition.ts";
@@ -22,12 +24,15 @@ export class ReusableContext implements CommandContext, JobAdder, SessionEndCont
   readonly random: () => number;
   readonly notify: (session: SessionId, value: unknown) => void;
   readonly addJob: JobAdder["addJob"];
+  /** For the built-in machines. */
+  readonly hasFeature: (feature: Feature) => boolean;
   #outbox: JobOutbox | undefined;
   #isActive = false;
   #notices: Notice[] | undefined;
   #random: Sfc32 | undefined;
 
-  constructor(machine: string, maxNoticeBytes: number) {
+  constructor(machine: string, maxNoticeBytes: number, hasFeature: (feature: Feature) => boolean) {
+    this.hasFeature = hasFeature;
     this.random = () => {
       this.#check();
       this.#random ??= new Sfc32(this.viewstamp);

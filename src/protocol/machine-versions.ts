@@ -35,6 +35,8 @@ export const FEATURE_LEVELS = {
   downtime: 5,
   slowQueries: 5,
   tickBackoff: 5,
+  ttlInCompareAndSet: 5,
+  consecutiveTokens: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURE_LEVELS;

@@ -88,7 +88,7 @@ test("a lease commits for its subject until it expires, even if no tick has ende
 test("a commit needs the feature level, and only the machines and the date that it uses", () => {
   assert.is(new SteppedMachines(undefined, 2).commit({ writes }), "WrongMachine");
   assert.ok(new SteppedMachines([kv]).commit({ writes, jobs: [], holding: [] }).done);
-  for (const list of [[kv], [locks, viewstampJobs], [kv, jobsVersion(1)], [kv.previous.previous, viewstampJobs]])
+  for (const list of [[kv], [locks, viewstampJobs], [kv, jobsVersion(1)], [kv.previous, viewstampJobs]])
     assert.is(new SteppedMachines(list).commit({ writes, jobs: [mail] }), "~NoParticipant");
   const undated = Object.assign(new SteppedMachines(), { calendarOffset: undefined });
   assert.is(undated.commit({ writes, jobs: [mail] }), "CalendarNotReady");

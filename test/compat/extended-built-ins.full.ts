@@ -1,4 +1,4 @@
-// A program of 0.1.0 that defines its own version 2 of `kv` and `locks` still runs, and its data opens.
+// A released program that defines its own version of `kv` and `locks` still runs, and its data opens.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -13,15 +13,20 @@ import { webSocket } from "../../transports/websocket.ts";
 import { freePorts } from "../harness/ports.ts";
 import { buildRelease } from "./release.ts";
 
-const old = await buildRelease("0.1.0");
 const current = { ...core, kv, locks, connectLocks, fileStorage, webSocket };
 
 /** The user's program, with either release of the package. */
-async function runProgram(viewstamp, url: string, folder: string, work: (store, lockClient) => Promise<void>) {
+async function runProgram(
+  viewstamp,
+  versionAfter,
+  url: string,
+  folder: string,
+  work: (store, lockClient) => Promise<void>,
+) {
   const extended = ({ kind, ...builtIn }, commands: object) =>
     viewstamp.defineMachine({
       ...builtIn,
-      version: 2,
+      version: versionAfter(builtIn),
       previous: viewstamp[builtIn.name],
       migrate: (state) => state,
       commands: { ...builtIn.commands, ...commands },
@@ -42,24 +47,29 @@ async function runProgram(viewstamp, url: string, folder: string, work: (store, 
   }
 }
 
-test("its snapshot and log open, twice", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "viewstamp-extended-"));
-  const url = `ws://127.0.0.1:${(await freePorts(1))[0]}`;
-  try {
-    await runProgram(old, url, folder, async (store, lockClient) => {
-      await lockClient.runOnce("claim", { ttlMs: 86_400_000 }, () => {});
-      for (let n = 0; n < 200; n++) await store.put({ key: `k${n}`, value: `${n} `.repeat(30) });
-    });
-    for (const count of [200, 201])
-      await runProgram(current, url, folder, async (store, lockClient) => {
-        assert.is(await store.count(), count);
-        assert.is((await store.get("k7")).value, "7 ".repeat(30));
-        assert.equal(await lockClient.runOnce("claim", { ttlMs: 1000 }, () => {}), { ran: false });
-        await lockClient.request("lock", () => store.put({ key: "new", value: "x" }));
+const PROGRAMS = { "0.1.0": () => 2, "0.5.0": ({ version }) => version + 1 };
+
+for (const [release, versionAfter] of Object.entries(PROGRAMS))
+  test(`the snapshot and log of ${release} open, twice`, async () => {
+    const old = await buildRelease(release);
+    const folder = mkdtempSync(join(tmpdir(), "viewstamp-extended-"));
+    const url = `ws://127.0.0.1:${(await freePorts(1))[0]}`;
+    try {
+      await runProgram(old, versionAfter, url, folder, async (store, lockClient) => {
+        await lockClient.runOnce("claim", { ttlMs: 86_400_000 }, () => {});
+        for (let n = 0; n < 200; n++) await store.put({ key: `k${n}`, value: `${n} `.repeat(30) });
+        await store.count();
       });
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
-});
+      for (const count of [200, 201])
+        await runProgram(current, versionAfter, url, folder, async (store, lockClient) => {
+          assert.is(await store.count(), count);
+          assert.is((await store.get("k7")).value, "7 ".repeat(30));
+          assert.equal(await lockClient.runOnce("claim", { ttlMs: 1000 }, () => {}), { ran: false });
+          await lockClient.request("lock", () => store.put({ key: "new", value: "x" }));
+        });
+    } finally {
+      rmSync(folder, { recursive: true, force: true });
+    }
+  });
 
 test.run();

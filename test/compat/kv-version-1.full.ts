@@ -29,7 +29,7 @@ const call = fc.oneof(
 test("replies and snapshots equal those of the release, for valid and invalid calls", () => {
   fc.assert(
     fc.property(fc.array(call, { maxLength: 60, size: "max" }), (calls) => {
-      const [released, current] = [new Kv(old.kv), new Kv(kv.previous.previous)];
+      const [released, current] = [new Kv(old.kv), new Kv(kv.previous)];
       for (const [index, [name, input]] of calls.entries()) {
         const body = encodeCall("kv", name, input);
         if (name !== "get" && name !== "list") sameBytes(current.runBytes(body), released.runBytes(body));

@@ -56,7 +56,7 @@ test("a fail-over does not renew a TTL, and a key expires no earlier than its TT
 });
 
 test("a client uses a cluster that runs version 1, and is told which calls need version 2", async () => {
-  await using cluster = await startCluster({ nodes: 1, machine: kv.previous.previous });
+  await using cluster = await startCluster({ nodes: 1, machine: kv.previous });
   const client = await connect({ cluster: cluster.urls, transport: cluster.transport, machine: kv });
   try {
     const { version } = await client.put({ key: "a", value: "x", ttlMs: undefined, ephemeral: false });
@@ -70,14 +70,6 @@ test("a client uses a cluster that runs version 1, and is told which calls need 
   } finally {
     await client.close();
   }
-});
-
-test("compareAndSet needs version 3 only with a TTL", async () => {
-  await using cluster = await startCluster({ nodes: 1, machine: kv.previous });
-  await using client = await connect({ cluster: cluster.urls, transport: cluster.transport, machine: kv });
-  const wanted = { key: "a", version: 0, value: "x" };
-  assert.is((await rejection(client.compareAndSet({ ...wanted, ttlMs: 5 }), ViewstampError)).code, "WrongMachine");
-  assert.ok((await client.compareAndSet({ ...wanted, ttlMs: undefined })).done);
 });
 
 test.run();

@@ -1,12 +1,16 @@
 // A user's machine that borrows from a built-in one keeps the parts that it was written for.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
+import { withSystem } from "../../src/gateway/system.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import { builtIn } from "../../src/machine/built-in.ts";
 import { chainOf } from "../../src/machine/chain.ts";
 import { command, defineMachine } from "../../src/machine/define.ts";
+import { replicated } from "../../src/machine/replicated.ts";
+import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { throwsCode } from "./support.ts";
 
 const own = command(v.null(), () => 0);
@@ -48,10 +52,19 @@ for (const machine of [kv, locks]) {
   });
 }
 
-test("a user's version above that of kv can succeed every version of kv", () => {
-  const machine = borrowing(kv, { version: 4, previous: kv });
-  assert.is(machine.previous, kv);
-  sameParts(machine, kv.previous);
+test("kv and locks keep their versions, from which users' machines may compute their own", () => {
+  assert.equal([kv.version, locks.version], [2, 2]);
+});
+
+test("until feature level 5, compareAndSet refuses a TTL as it was released", () => {
+  const send = (level, ttlMs) => {
+    const { input, version } = kv.client.lowestVersion("compareAndSet", { key: "a", version: 0, value: "x", ttlMs });
+    const context = { now: 0, viewstamp: { vid: 1, seqno: 2 } };
+    const call = encodeCall("kv", "compareAndSet", input, version);
+    const reply = decodeReply(replicated(withSystem(kv, level)).apply(call, "1.1", context).reply);
+    return reply.code ?? reply.value.done;
+  };
+  assert.equal([send(4, 5), send(4, undefined), send(5, 5)], ["InvalidInput", true, true]);
 });
 
 test("a later version of a built-in machine changes none of them", () => {
