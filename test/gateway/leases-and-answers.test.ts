@@ -96,6 +96,23 @@ test("the waiters of a dead node leave the queue, and a grant that is never coll
   assert.ok(replica.send({ type: "renew", lease: "next" }).token);
 });
 
+test("from feature level 5, an entry that ends several leases gives each grant its own token", () => {
+  const tokensAt = (level) => {
+    const replica = Object.assign(new Replica(), { machine: replicated(withSystem([kv, locks], level)) });
+    const shared = { mode: "shared" };
+    replica.acquire("holder", shared);
+    const readers = ["a", "b", "c"];
+    for (const ticket of readers) {
+      replica.acquire(`before ${ticket}`, {}, OTHER_NODE);
+      replica.acquire(ticket, shared);
+    }
+    replica.endSession(OTHER_NODE);
+    return readers.map((ticket) => Number(replica.acquire(ticket, shared).token % 2n ** 24n));
+  };
+  assert.equal(tokensAt(4), [0, 0, 0]);
+  assert.equal(tokensAt(5), [0, 1, 2]);
+});
+
 test("an attempt that does not wait ends the wait under its key, for every attempt", () => {
   const replica = new Replica();
   replica.acquire("holder");

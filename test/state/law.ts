@@ -70,6 +70,7 @@ export class Law {
     if (!isLocal(entry, call)) same(outcome, restored, () => "the outcome on a restored replica");
     this.#compare("the account", ({ machine }) => machine.memory.counted());
     checkWaking(replica, entry);
+    checkTokens(replica, entry);
 
     // Full tables hide a restore that depends on a row of another table, so the first entries get more restores.
     const isChosen = this.#random.chance(entry.seqno < 12 ? 0.3 : this.#restoreChance);
@@ -136,6 +137,16 @@ function isLocal({ kind }: Entry, call: Loose): boolean {
 
 function innerCallOf(call: Loose): Loose {
   return call.name === "gateway" ? tryDecodeCall(call.input.body) : call;
+}
+
+/** The grants that an entry makes on one lock have increasing tokens, and a cached one's range is its own. */
+function checkTokens({ router }: Replica, { seqno }: Entry): void {
+  if (!(router.find(SYSTEM)?.version >= 5)) return;
+  for (const [name, { stolen, holders }] of router.find("locks").state.from("")) {
+    const grants = [...stolen, ...holders].filter(({ token }) => token >> 24n === BigInt(seqno));
+    if (grants.some(({ token, keep }, index) => grants[index + 1]?.token < token + BigInt(keep || 1)))
+      throw new Error(`a token of the lock ${name} repeats`);
+  }
 }
 
 function checkNothingThrown({ thrown: [cause] }: Replica): void {

@@ -29,8 +29,8 @@ import {
 } from "./state.ts";
 
 /**
- * The size of the block of tokens that belongs to one log entry. The grants that an entry makes on one lock split the
- * block evenly, so no token repeats. A client uses the rest of its share to take a cached lock again without a message.
+ * The size of the block of tokens that belongs to one log entry. The grants that an entry makes on one lock take its
+ * tokens in order. A client uses the rest of the block to take a cached lock again without a message.
  */
 const TOKENS_PER_ENTRY = 1 << 24;
 
@@ -175,7 +175,7 @@ function advanceGroup(
   return true;
 }
 
-/** Turns the first `count` requests into holders. `shareTokens` assigns their final tokens later. */
+/** Turns the first `count` requests into holders. Below feature level 5, `shareTokens` replaces their tokens. */
 function grantHead(table: LockTable, name: string, count: number, granted: Granted, at: LockStep): void {
   const lock = table.get(name);
   const queue = lock.queue.after(count);
@@ -187,8 +187,15 @@ function grantHead(table: LockTable, name: string, count: number, granted: Grant
   const before = granted.byLock.get(name);
   if (before === undefined) granted.byLock.set(name, waiters);
   else for (const waiter of waiters) before.push(waiter);
-  const grants = waiters.map((waiter) => grantOf(waiter, at, true));
+  const used = at.hasFeature?.("consecutiveTokens") ? tokensUsed(lock, at) : undefined;
+  const grants = waiters.map((waiter, index) => grantOf(waiter, at, true, used === undefined ? 0 : used + index));
   table.put(name, { ...lock, holders: [...lock.holders, ...grants], queue });
+}
+
+/** An entry that ends several leases advances a queue once for each. Both lists have their newest grant last. */
+function tokensUsed({ holders, stolen }: Lock, at: LockStep): number {
+  const through = (grant: Grant | undefined): number => (grant ? Number(grant.token - firstToken(at)) + 1 : 0);
+  return Math.max(0, through(holders.at(-1)), through(stolen.at(-1)));
 }
 
 /** Notifies in grant order, so that a whole group arrives before later grants. Then notifies preempted holders. */
@@ -211,15 +218,17 @@ function notifyAll(table: LockTable, { byLock, batches }: Granted, at: LockStep)
 }
 
 /**
- * Splits the entry's tokens among its grants of one lock. Those grants are at the end of `holders`, or at the end of
- * `stolen` if the same entry has preempted them.
+ * The new grants of one lock. They are at the end of `holders`, or at the end of `stolen` if the same entry has preempted
+ * them. Below feature level 5 they split the entry's tokens evenly, which repeats tokens if the queue advances again.
  */
 function shareTokens(table: LockTable, name: string, granted: readonly Waiter[], at: LockStep): readonly Grant[] {
   const lock = table.get(name);
-  // A single grant got the whole block when it was made.
   if (granted.length === 1) return lock.holders.slice(-1);
-  const grants = granted.map((waiter, index) => grantOf(waiter, at, true, index, granted.length));
   const preempted = countPreempted(granted);
+  if (at.hasFeature?.("consecutiveTokens"))
+    return [...lock.stolen.slice(lock.stolen.length - preempted), ...lock.holders.slice(preempted - granted.length)];
+  const part = Math.floor(TOKENS_PER_ENTRY / granted.length);
+  const grants = granted.map((waiter, index) => grantOf(waiter, at, true, index * part, part));
   const holders = [...lock.holders.slice(0, preempted - granted.length), ...grants.slice(preempted)];
   const stolen = [...lock.stolen.slice(0, lock.stolen.length - preempted), ...grants.slice(0, preempted)];
   table.put(name, { ...lock, holders, stolen });
@@ -293,10 +302,15 @@ function declinable(lock: Lock): number {
   return end === -1 ? queue.length : end;
 }
 
-export function grantOf(waiter: Waiter, at: LockStep, waited: boolean, index = 0, count = 1): Grant {
+export function grantOf(
+  waiter: Waiter,
+  at: LockStep,
+  waited: boolean,
+  offset = 0,
+  part: number = TOKENS_PER_ENTRY - offset,
+): Grant {
   const { session, xid, mode, owner, permits, delayMs, keeps } = waiter;
-  const part = Math.floor(TOKENS_PER_ENTRY / count);
-  const token = index === 0 ? firstToken(at) : firstToken(at) + BigInt(index * part);
+  const token = offset === 0 ? firstToken(at) : firstToken(at) + BigInt(offset);
   const keep = keeps ? part : 0;
   return {
     session,

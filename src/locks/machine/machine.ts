@@ -297,6 +297,6 @@ function earlier(one: number | undefined, other: number | undefined): number | u
   return Math.min(one, other);
 }
 
-function at(ctx: StepContext): LockStep {
-  return { now: ctx.now, seqno: ctx.viewstamp.seqno, notify: ctx.notify };
+function at(ctx: StepContext & Pick<LockStep, "hasFeature">): LockStep {
+  return { now: ctx.now, seqno: ctx.viewstamp.seqno, notify: ctx.notify, hasFeature: ctx.hasFeature };
 }

@@ -2,6 +2,7 @@
  * The state of the lock machine: the holders and waiters of each lock, and an index of each session's requests.
  * @module
  */
+import type { Feature } from "../../protocol/machine-versions.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { VersionedMap } from "../../util/versioned-map.ts";
 import { Durations } from "./durations.ts";
@@ -18,6 +19,8 @@ export type { LockMode, Waiter };
 export interface LockStep {
   readonly now: number;
   readonly seqno: number;
+  /** Absent in a context that a user has made. */
+  readonly hasFeature?: ((feature: Feature) => boolean) | undefined;
   readonly notify: (session: SessionId, notice: LockNotice) => void;
 }
 
