@@ -40,6 +40,7 @@ import { close, MUTEX, open, perform } from "../storage/drive.ts";
 import { life } from "../storage/process-run.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
 
+const dataFilesIn = (directory) => readdirSync(directory).filter((name) => !MUTEX.includes(name));
 const folder = realpathSync(mkdtempSync(join(tmpdir(), "viewstamp-places-")));
 const BACKUP = join(folder, "state.backup");
 let made = 0;
@@ -151,7 +152,7 @@ places("a dangling symlink, a file and nested directories are refused, and nothi
 
 places("a file from a data directory is reported as such, not as a corrupt backup", async () => {
   const directory = await lived();
-  for (const name of readdirSync(directory)) {
+  for (const name of dataFilesIn(directory)) {
     const { code, err } = await restore(join(directory, name), `a=${fresh("new")}`);
     assert.is(code, 2, err);
     assert.match(
@@ -163,7 +164,7 @@ places("a file from a data directory is reported as such, not as a corrupt backu
 
 places("every tool recognizes data written by a newer version", async () => {
   const directory = await lived();
-  for (const name of readdirSync(directory)) makeNewer(join(directory, name));
+  for (const name of dataFilesIn(directory)) makeNewer(join(directory, name));
   const backup = fresh("backup");
   writeFileSync(backup, readFileSync(BACKUP));
   makeNewer(backup);
