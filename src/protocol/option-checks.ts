@@ -24,19 +24,15 @@ export function checkOption(isValid: boolean, option: string, expected: string, 
 
 /** Returns `value` if it is a number from `min` to `max`. */
 export function checkNumber(option: string, value: unknown, min: number, max: number): number {
-  checkOption(
-    typeof value === "number" && value >= min && value <= max,
-    option,
-    `a number from ${min} to ${max}`,
-    value,
-  );
+  const isValid = typeof value === "number" && value >= min && value <= max;
+  if (!isValid) checkOption(false, option, `a number from ${min} to ${max}`, value);
   return value;
 }
 
 /** Returns `value` if it is a whole number from `min` to `max`. */
 export function checkWhole(option: string, value: unknown, min: number, max: number): number {
   const isValid = typeof value === "number" && Number.isInteger(value) && value >= min && value <= max;
-  checkOption(isValid, option, `a whole number from ${min} to ${max}`, value);
+  if (!isValid) checkOption(false, option, `a whole number from ${min} to ${max}`, value);
   return value;
 }
 

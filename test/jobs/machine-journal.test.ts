@@ -3,7 +3,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { historyNameOf } from "../../src/jobs/machine/journal/notes.ts";
-import { SCHEMAS } from "../../src/jobs/machine/schemas.ts";
+import { addManySchema2, followSchema, SCHEMAS } from "../../src/jobs/machine/schemas.ts";
 import { parseInFull, parseInput } from "../../src/machine/input.ts";
 import { done, Replica } from "./support.ts";
 
@@ -71,15 +71,34 @@ test("a session that ends with a parent and its child's last attempt keeps the c
   assert.is(replica.ask("get", { queue: "q", id: "j" }).timeline[0].state, "failed");
 });
 
-test("the shortcut for a plain step accepts only what the schema accepts", () => {
-  const record = { name: "s", kind: "step", ms: 1, isNested: undefined, value: 1, buffers: undefined };
-  const input = { queue: "q", id: "j", token: 1n, from: 0, records: [record], maxBytes: 100 };
-  assert.is(Object(parseInput(SCHEMAS[4].journal, input)).value, input);
-  const values = [undefined, null, "", "a\0", "x".repeat(700), "sleep", -1, 0, 0.5, 1e16, 1n, [], [null], {}];
-  const changed = (fields) =>
-    [...Object.keys(fields), "extra"].flatMap((name) => values.map((value) => ({ ...fields, [name]: value })));
-  for (const each of [...changed(input), ...changed(record).map((one) => ({ ...input, records: [one] }))])
-    assert.equal(parseInput(SCHEMAS[4].journal, each), parseInFull(SCHEMAS[4].journal, each));
+test("the shortcuts accept only what their schemas accept", () => {
+  const [queue, id, token, maxBytes] = ["q", "j", 1n, 100];
+  const steps = { queue, id, token, from: 0, records: [{ name: "s", kind: "step", ms: 1, value: 1 }], maxBytes };
+  const outcomes = [{ id, token, ok: true, result: 1 }];
+  const texts = ["", "a\0", "sleep", ...[65, 129, 257, 513, 700].map((length) => "x".repeat(length))];
+  const values = [undefined, null, ...texts, -1, 0, 0.5, 1e9, 1e16, 1n, [], [null], {}, new Map(), new Uint8Array(1)];
+  function variantsOf(value) {
+    if (Array.isArray(value))
+      return [...values, Array(1001).fill(value[0]), ...variantsOf(value[0]).map((item) => [value[0], item])];
+    if (typeof value !== "object") return values;
+    const fields = Object.entries(value);
+    return [
+      ...values,
+      ...fields.map((_, at) => Object.fromEntries(fields.toSpliced(at, 1))),
+      ...[...fields, ["extra"]].flatMap(([name, old]) => variantsOf(old).map((one) => ({ ...value, [name]: one }))),
+    ];
+  }
+  for (const [schema, input] of [
+    [SCHEMAS[3].journal, steps],
+    [SCHEMAS[4].journal, steps],
+    [SCHEMAS[4].add, { queue, data: 1 }],
+    [addManySchema2, { queue, jobs: [{ data: 1 }] }],
+    [followSchema, { queue, ids: [id], maxBytes }],
+    [SCHEMAS[4].work, { queue, worker: 0, outcomes, take: 1, maxBytes, host: "h", level: 4 }],
+  ]) {
+    assert.is(parseInput(schema, input).value, input);
+    for (const each of variantsOf(input)) assert.equal(parseInput(schema, each), parseInFull(schema, each));
+  }
 });
 
 test.run();

@@ -38,6 +38,17 @@ const NO_KEY: PropertyDescriptor = {
   },
 };
 
+const SIGNAL_OF: unique symbol = Symbol("signal");
+
+/** Shared by all jobs. V8 keeps accessors in its old generation, where a job's own would retain the whole attempt. */
+const SIGNAL: PropertyDescriptor = {
+  enumerable: true,
+  configurable: true,
+  get(this: { [SIGNAL_OF](): AbortSignal }): AbortSignal {
+    return this[SIGNAL_OF]();
+  },
+};
+
 /** An outcome that waits to be sent, with an upper bound on its encoded size. */
 export interface Report {
   readonly job: Job;
@@ -82,10 +93,9 @@ export class Attempt implements AttemptControl {
     this.session = session;
     this.taken = taken;
     const { id, key, group, attempt, token, slot, idempotencyKey, isUndoing = false } = taken;
-    const signal = (): AbortSignal => this.#signal();
     const calls = (): JobCalls => (this.#calls ??= new JobCalls(this));
-    // Handlers destructure and spread their job, so it has only own properties, and none needs `this`.
-    this.job = {
+    // Handlers destructure and spread their job, so it has only own properties, and no method needs `this`.
+    const job: Omit<DurableJob, "signal"> = {
       id,
       data: revive(taken.data, taken.buffers),
       key,
@@ -103,10 +113,9 @@ export class Attempt implements AttemptControl {
       sleep: (name, ms) => calls().sleep(name, ms),
       waitFor: (name, options) => calls().waitFor(name, options),
       commit: (request?: object) => calls().commit(request) as never,
-      get signal(): AbortSignal {
-        return signal();
-      },
     };
+    this.job = Object.defineProperty(job, SIGNAL_OF, { value: () => this.#signal() }) as DurableJob;
+    Object.defineProperty(job, "signal", SIGNAL);
     if (idempotencyKey === undefined) Object.defineProperty(this.job, "idempotencyKey", NO_KEY);
     if ((taken.journal ?? taken.steps) !== undefined) calls();
   }

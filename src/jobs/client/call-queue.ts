@@ -196,7 +196,7 @@ export class CallQueue {
   }
 
   async #sendAdds(calls: AddCall[], isOld: boolean): Promise<void> {
-    const { client, version } = this.#connection;
+    const { unchecked, version } = this.#connection;
     const first = calls[0] as AddCall;
     const { queue, job } = first.request;
     const jobs = calls.map(({ request }) => request.job);
@@ -208,8 +208,8 @@ export class CallQueue {
     try {
       const options = this.#optionsOf(first);
       const sent = isMerged
-        ? client.addMany({ queue, jobs }, options)
-        : client.add({ queue, ...job, ...(isOld && { buffers: undefined, trace: undefined }) }, options);
+        ? unchecked.addMany({ queue, jobs }, options)
+        : unchecked.add({ queue, ...job, ...(isOld && { buffers: undefined, trace: undefined }) }, options);
       if (!job.delayMs && (job.at ?? job.debounce) === undefined) this.#onDueJob(queue);
       const answer = await sent;
       if (prefersVersion2) version.confirmed(2);

@@ -104,9 +104,18 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     const client = typedClient(core, JOBS_SIGNATURE, setup.close) as JobsConnection["client"];
     const { timeoutMs, closeMs, maxOutstanding } = numbersOf(setup);
     this.#client = client;
+    const send = (name: string) => (input: unknown, options?: CallOptions) =>
+      core.execute(JOBS_SIGNATURE.name, name, input, options) as Promise<never>;
     this.#connection = {
       core,
       client,
+      unchecked: {
+        add: send("add"),
+        addMany: send("addMany"),
+        work: send("work"),
+        journal: send("journal"),
+        follow: send("follow"),
+      },
       timers: core.environment,
       scheduler: new HandlerScheduler(core.environment, () => core.session),
       host: (setup.host || "unknown").slice(0, MAX_HOST_LENGTH),

@@ -162,7 +162,7 @@ function named(
 ): Promise<never> {
   try {
     const isName = typeof name === "string" && name !== "" && name.length <= maxLength;
-    checkOption(isName, "name", `a string of 1 to ${maxLength} characters, as in job.${form}`, name);
+    if (!isName) checkOption(false, "name", `a string of 1 to ${maxLength} characters, as in job.${form}`, name);
     return call() as Promise<never>;
   } catch (error) {
     return Promise.reject(error);

@@ -182,7 +182,7 @@ export class JournalLink {
     for (let retries = 0; this.#attempt.holdsJob; retries++) {
       try {
         connection.flushAdds();
-        const page = await connection.client.journal(input, { session, timeoutMs: Infinity });
+        const page = await connection.unchecked.journal(input, { session, timeoutMs: Infinity });
         if (page !== undefined) return this.accept(page);
         // A run needs the dates only of earlier runs' records.
         for (const record of records) this.#reader.received(recordOf(record, 0));

@@ -115,7 +115,7 @@ export class Replay {
   }
 
   get unaskedNames(): string[] {
-    if (this.#entries.size === 0) return [];
+    if (this.#inherited === 0 && this.#lastInherited === undefined) return [];
     return [...this.#entries.values()]
       .filter(({ record, index }) => !this.#isAsked(record, index))
       .map(({ record }) => record.name);

@@ -103,12 +103,14 @@ export class Results {
   }
 
   async #sendBatch(queue: string, awaited: Awaited): Promise<void> {
-    const { client, closed, batchBytes } = this.#connection;
+    const { unchecked, closed, batchBytes } = this.#connection;
     const ids = takeBatch(awaited.unsent, batchBytes);
     let answers: readonly FollowAnswer[] = [];
     try {
       const input = { queue, ids, maxBytes: batchBytes };
-      answers = await this.#calls.call({ timeoutMs: Infinity }, (options) => client.follow(input, options), 0, [queue]);
+      answers = await this.#calls.call({ timeoutMs: Infinity }, (options) => unchecked.follow(input, options), 0, [
+        queue,
+      ]);
       awaited.retries = 0;
     } catch (error) {
       if (isWorthRetry(error)) await backOff(this.#connection, awaited.retries++, closed);

@@ -43,7 +43,7 @@ export function succeededTry(result: unknown, { owner, taken }: AttemptControl):
   const room = Math.max(batchBytes, 2 * batchBytes - ENVELOPE_BYTES - 3 * (owner.queue.length + taken.id.length));
   try {
     const { value, buffers, bytes } = capture(result, "it", Math.min(MAX_STEP_RESULT_BYTES, room));
-    return { fields: { value, buffers }, bytes };
+    return { fields: buffers === undefined ? { value } : { value, buffers }, bytes };
   } catch (thrown) {
     const isRefusal = thrown instanceof ViewstampError && thrown.code === "InvalidInput";
     const error = textOf(isRefusal ? thrown.message + classNoteOf(result) : thrown).slice(0, batchBytes / 4);

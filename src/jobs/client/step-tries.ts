@@ -30,6 +30,8 @@ export interface TryOwner {
   tryEnded(): void;
 }
 
+const NO_CALLS: ReadonlySet<Call> = new Set();
+
 export class StepTries {
   /** In a job with an undo, a try stays here after its time limit, because it may still return. */
   readonly running: Set<Try> = new Set();
@@ -44,7 +46,8 @@ export class StepTries {
   }
 
   /** The calls that the end of a running try will settle. */
-  get calls(): Set<Call> {
+  get calls(): ReadonlySet<Call> {
+    if (this.running.size === 0) return NO_CALLS;
     return new Set([...this.running].filter(({ scope }) => scope.timeout === undefined).map(({ call }) => call));
   }
 
@@ -68,6 +71,7 @@ export class StepTries {
 
   /** Gives up the tries whose functions have not been called yet, and returns their calls. */
   cancelStarts(): Call[] {
+    if (this.#starting.size === 0) return [];
     const tries = [...this.#starting.values()];
     this.#starting.clear();
     for (const one of tries) {
@@ -117,7 +121,8 @@ export class StepTries {
     const isIgnored = hasThrown && ((isNested(call) && !willRetry) || !this.#attempt.isLive);
     if (isIgnored || !owner.isRecording) return owner.unrecorded(call, result);
     const ms = Math.round(this.#now() - startedAt);
-    owner.link.write({ name, kind: "step", ms, isNested: isNested(call) || call.step!.isOptional, ...fields }, bytes);
+    const record = { name, kind: "step" as const, ms, ...fields };
+    owner.link.write(isNested(call) || call.step!.isOptional ? { ...record, isNested: true } : record, bytes);
   }
 
   #now(): number {

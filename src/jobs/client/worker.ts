@@ -201,7 +201,7 @@ export class Worker implements AttemptOwner {
   }
 
   async #call(registration: Registration): Promise<void> {
-    const { client, flushAdds } = this.connection;
+    const { client, unchecked, flushAdds } = this.connection;
     const { session, attempts, reports } = registration;
     flushAdds();
     const version = this.connection.version.assumed;
@@ -212,7 +212,7 @@ export class Worker implements AttemptOwner {
     this.#isWoken = false;
     let reply: WorkReply;
     try {
-      reply = await client.work(input, { session, timeoutMs: Infinity });
+      reply = await unchecked.work(input, { session, timeoutMs: Infinity });
     } catch (error) {
       registration.mayHaveMissedJobs = true;
       this.#isWoken = true;
@@ -262,12 +262,12 @@ export class Worker implements AttemptOwner {
       take: Math.max(0, this.#room - Math.max(0, reports.length - outcomes.length)),
       maxBytes: batchBytes,
       // A stopped worker has forgotten the attempts that it hands back, and they must not count as lost.
-      running: registration.mayHaveMissedJobs && this.#phase !== "stopped" ? registration.tokens : undefined,
-      leave: this.#isClosing && attempts.size === 0 && outcomes.length === reports.length + wakes.length,
-      host: can.control ? host : undefined,
+      ...(registration.mayHaveMissedJobs && this.#phase !== "stopped" && { running: registration.tokens }),
+      ...(this.#isClosing && { leave: attempts.size === 0 && outcomes.length === reports.length + wakes.length }),
+      ...(can.control && { host }),
       ...(can.journal && { level: can.undo ? 4 : 3 }),
       ...(can.undo && !registration.hasSentSalt && { salt: this.connection.timers.randomId() }),
-      progress: can.control && progress.size > 0 ? registration.takeProgress(batchBytes / 2) : undefined,
+      ...(can.control && progress.size > 0 && { progress: registration.takeProgress(batchBytes / 2) }),
     };
   }
 

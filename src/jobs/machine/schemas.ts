@@ -56,6 +56,7 @@ import {
   MIN_EVERY_MS,
 } from "./limits.ts";
 import type { JobsVersion } from "./rules.ts";
+import { isPlainAdd, isPlainAddMany, isPlainFollow, isPlainJournal, isPlainWork } from "./shortcuts.ts";
 
 const whole = (min: number, max: number): v.GenericSchema<number> =>
   v.pipe(v.number(), v.integer(), v.minValue(min), v.maxValue(max));
@@ -120,12 +121,15 @@ function checkedJob<Job extends Omit<AddInput, "queue">>(fields: v.GenericSchema
   return knownSynchronous(checked);
 }
 
-export const addSchema2: v.GenericSchema<AddInput> = checkedJob(v.strictObject({ queue, ...jobFields2 }));
+export const addSchema2: v.GenericSchema<AddInput> = withShortcut(
+  checkedJob(v.strictObject({ queue, ...jobFields2 })),
+  isPlainAdd,
+);
 
-export const addManySchema2: v.GenericSchema<AddManyInput> = v.strictObject({
-  queue,
-  jobs: batch(checkedJob(v.strictObject(jobFields2))),
-});
+export const addManySchema2: v.GenericSchema<AddManyInput> = withShortcut(
+  v.strictObject({ queue, jobs: batch(checkedJob(v.strictObject(jobFields2))) }),
+  isPlainAddMany,
+);
 
 const limit = whole(1, Number.MAX_SAFE_INTEGER);
 const retained = v.optional(v.strictObject({ count: v.optional(counter), ms: v.optional(whole(0, MAX_DELAY_MS)) }));
@@ -273,39 +277,6 @@ const record4 = v.variant("kind", [
   }),
 ]);
 
-const isText = (value: unknown, max: number): value is string =>
-  typeof value === "string" && value !== "" && value.length <= max;
-const isWhole = (value: unknown, min: number, max: number): boolean =>
-  Number.isInteger(value) && (value as number) >= min && (value as number) <= max;
-const INPUT_FIELDS = ["queue", "id", "token", "from", "records", "maxBytes"];
-const STEP_FIELDS = ["name", "kind", "ms", "isNested", "value", "buffers"];
-
-function hasFields(value: unknown, names: readonly string[]): boolean {
-  const keys = Object.keys(Object(value));
-  return keys.length === names.length && keys.every((key, index) => key === names[index]);
-}
-
-/** The result of one step, as the worker sends it. */
-function isPlainStep(input: unknown): boolean {
-  if (!hasFields(input, INPUT_FIELDS)) return false;
-  const { queue, id, token, from, records, maxBytes } = input as JournalInput;
-  const record = Array.isArray(records) && records.length === 1 ? records[0] : undefined;
-  return (
-    hasFields(record, STEP_FIELDS) &&
-    isText(queue, MAX_NAME_LENGTH) &&
-    !queue.includes("\0") &&
-    isText(id, MAX_ID_LENGTH) &&
-    typeof token === "bigint" &&
-    isWhole(from, 0, MAX_RECORDS) &&
-    isWhole(maxBytes, 1, MAX_REPLY_BYTES) &&
-    record.kind === "step" &&
-    isText(record.name, MAX_STEP_NAME_LENGTH) &&
-    isWhole(record.ms, 0, MAX_DELAY_MS) &&
-    record.isNested === undefined &&
-    record.buffers === undefined
-  );
-}
-
 const recordsOf = (record: v.GenericSchema<RecordInput>): v.GenericSchema<readonly RecordInput[]> =>
   v.pipe(
     batch(record),
@@ -324,9 +295,12 @@ const journalFields4 = {
 };
 
 const journalSchema = (fields: v.GenericSchema<JournalInput>): v.GenericSchema<JournalInput> =>
-  withShortcut(knownSynchronous(fields), isPlainStep);
+  withShortcut(knownSynchronous(fields), isPlainJournal);
 
-export const followSchema: v.GenericSchema<FollowInput> = v.strictObject({ queue, ids: batch(id), maxBytes });
+export const followSchema: v.GenericSchema<FollowInput> = withShortcut(
+  v.strictObject({ queue, ids: batch(id), maxBytes }),
+  isPlainFollow,
+);
 
 const scheduleFields = {
   name: nameSchema,
@@ -403,7 +377,7 @@ export const SCHEMAS: Readonly<Record<JobsVersion, VersionedSchemas> & { 4: Requ
   3: { ...schemas2, work: workSchema3, journal: journalSchema(v.strictObject(journalFields3)) },
   4: {
     ...schemas2,
-    work: workSchema4,
+    work: withShortcut(workSchema4, isPlainWork),
     journal: journalSchema(v.strictObject(journalFields4)),
     cancel: v.strictObject({ queue, id, undo: v.optional(v.boolean()) }),
     retry: v.strictObject({ queue, id, failedSteps: v.optional(v.boolean()) }),
