@@ -56,7 +56,7 @@ export function writeJournal(execution: Execution, input: JournalInput, session:
     else if (kind === "step" && fits && (waitMs ?? error) === undefined) job = renewed(journal, job, name);
     isEcho &&= fits && kind === "step" && waitMs === undefined && journal.undos === undefined;
   }
-  if (journal.length > ownFrom) tables.writeJob(journal.row(withMessagesRead(journal, job, records, date)));
+  if (journal.length > ownFrom) tables.growJob(journal.row(withMessagesRead(journal, job, records, date)));
   if (childQueue !== undefined) wakeForJobs(execution, childQueue);
   if (isEcho) return undefined;
   const [page] = journal.page(from, maxBytes, date, ownFrom);

@@ -169,7 +169,8 @@ export function batchMemory(input: unknown): number {
 function droppableMemory(job: Job): number {
   if (!isRetained(job)) {
     // Failures leave nothing behind, or a full backlog that fails would take its handlers' room.
-    const losesExtras = job.extras !== NO_EXTRAS && extrasWithoutDiagnostics(job.extras) === NO_EXTRAS;
+    const losesExtras =
+      (job.extras.failures ?? job.extras.progress) !== undefined && extrasWithoutDiagnostics(job.extras) === NO_EXTRAS;
     return diagnosticsMemory(job) + shortErrorMemory(job) + (losesExtras ? EXTRAS_MEMORY : 0);
   }
   if (isDisposable(job)) return jobMemory(job);
@@ -214,10 +215,16 @@ function payloadMemory({ data, result, extras }: Job): number {
   let bytes = memoryOf(data) + memoryOf(result);
   if (extras === NO_EXTRAS) return bytes;
   bytes += extras.journal?.memory ?? 0;
-  for (const records of [extras.steps, extras.messages])
-    for (const { name, value, buffers } of records ?? [])
-      bytes += STEP_MEMORY + memoryOf(name) + memoryOf(value) + memoryOf(buffers);
+  bytes += recordsMemory(extras.steps) + recordsMemory(extras.messages);
   return bytes + memoryOf(extras.buffers) + memoryOf(extras.resultBuffers) + memoryOf(extras.trace);
+}
+
+function recordsMemory(records: Extras["steps"]): number {
+  if (records === undefined) return 0;
+  return records.reduce(
+    (sum, one) => sum + STEP_MEMORY + memoryOf(one.name) + memoryOf(one.value) + memoryOf(one.buffers),
+    0,
+  );
 }
 
 export function withoutDiagnostics(job: Job): Job {

@@ -342,7 +342,8 @@ export function sizeOf({ id, key = "", error = "", queue, data, result, extras }
   const bytes = 160 + 3 * (queue.length + id.length + key.length + error.length) + lengthOf(data) + lengthOf(result);
   if (extras === NO_EXTRAS) return bytes;
   const { group, buffers, resultBuffers, trace, debounceId, awaits, failures = [], progress, steps = [] } = extras;
-  const texts = totalLength([group, buffers, resultBuffers, trace, debounceId, awaits]);
+  const marks = lengthOf(buffers) + lengthOf(resultBuffers);
+  const texts = marks + lengthOf(group) + lengthOf(trace) + lengthOf(debounceId) + lengthOf(awaits);
   return bytes + 160 + 3 * texts + totalLength(failures) + lengthOf(progress) + checkpointsSize(steps);
 }
 

@@ -233,6 +233,21 @@ export class Tables {
     return job;
   }
 
+  /** A quicker `writeJob` for a held job whose followers or journal have grown. No index sorts by those. */
+  growJob(job: Job): void {
+    const handle = this.store.recentHandleOf(job);
+    const old = handle === undefined ? undefined : this.store.read(handle);
+    if (old?.holder === undefined || !keepsItsPlaces(old)) return this.#replaceJob(job, job);
+    for (const ledger of this.#ledgers) {
+      ledger.countJob(old, handle!, -1);
+      ledger.countJob(job, handle!, 1);
+    }
+    this.store.replaceObject(handle!, job);
+    this.#held.get(old.holder.worker)!.set(job.id, job);
+    if (job.extras.parent !== undefined) this.parentQueues?.add(job.extras.parent.queue);
+    this.#indexFollowers(old, old.followers, job.followers);
+  }
+
   deleteJob(ref: JobRef): void {
     this.#replaceJob(ref, undefined);
   }
@@ -258,7 +273,7 @@ export class Tables {
   #discard(journal: JournalRef): void {
     const isDeferred = this.rules.boundsEntries && (journal.length > SHORT_JOURNAL || this.cascades.has(journal.id));
     if (isDeferred) this.discardedJournals.set(journal.id, journal.length);
-    else this.journals.truncate(journal, 0);
+    else this.journals.delete(journal);
   }
 
   /** Inserts a job that is packed already. The caller adds it to its queue's `ids`. */
@@ -414,6 +429,11 @@ export class Tables {
   #timerChanged(at: number): void {
     if (this.#deadline !== "unknown" && at <= this.#deadline) this.#deadline = "unknown";
   }
+}
+
+/** An undo can change more of the row, and the timer of an isolated job holds the row itself. */
+function keepsItsPlaces({ state, extras }: Job): boolean {
+  return state === "running" && extras.undoing === undefined && extras.maxLostTogether === undefined;
 }
 
 /** When a delayed job is due, or a finished job is deleted. */

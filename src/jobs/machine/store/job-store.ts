@@ -99,6 +99,12 @@ export class JobStore {
     return handle;
   }
 
+  /** For a job that is not packed, and keeps its sort fields. */
+  replaceObject(handle: Handle, job: Job): void {
+    this.#objects.set(handle, job);
+    this.#cache(handle, job);
+  }
+
   delete(handle: Handle): void {
     this.#records.free(handle);
     this.#objects.delete(handle);

@@ -44,7 +44,7 @@ export class Journals {
     writePosition(writer, old.id, old.length);
     writeText(writer, name);
     writer.bytes(bytes);
-    this.restore(writer.peek());
+    this.#insert(writer.peek(), old.id, old.length, name);
     const memory = old.memory + memoryOf(writer.length);
     return { id: old.id, length: old.length + 1, bytes: old.bytes + bytes.length, memory };
   }
@@ -83,6 +83,14 @@ export class Journals {
     }
   }
 
+  /** Frees a whole journal. Its records are neighbours in both indexes, so their names need not be read. */
+  delete({ id }: JournalRef): void {
+    const isOwn = (handle: Handle): boolean => this.#fields.of(this.#records, handle).date === id;
+    const from = { id, name: "", index: 0 };
+    this.#byName.deleteWhile(from, isOwn);
+    for (const handle of this.#byIndex.deleteWhile(from, isOwn)) this.#records.free(handle);
+  }
+
   /** Of all records, in the order in which `restore` takes them. */
   handles(): Int32Array {
     return this.#byIndex.toArray();
@@ -90,11 +98,16 @@ export class Journals {
 
   restore(record: Uint8Array): void {
     const { date: id, order: index } = this.#fields.at(record, 0);
-    const name = this.#fields.text(NAME);
-    assert(this.#byIndex.find({ id, index }) === undefined, "a journal grows only at its end");
+    this.#insert(record, id, index, this.#fields.text(NAME));
+  }
+
+  #insert(record: Uint8Array, id: number, index: number, name: string): void {
+    const key = { id, name, index };
     const handle = this.#records.put(record);
-    this.#byIndex.set({ id, index }, handle);
-    if (name !== "") this.#byName.set({ id, name, index }, handle);
+    const { size } = this.#byIndex;
+    this.#byIndex.set(key, handle);
+    assert(this.#byIndex.size > size, "a journal grows only at its end");
+    if (name !== "") this.#byName.set(key, handle);
   }
 
   #contentOf(handle: Handle): Uint8Array {

@@ -99,6 +99,20 @@ export class SortedHandles<Key> {
       this.#leaf = 0;
       this.#at = this.#leaves[0]!.start;
     } else assert(this.find(key) === handle, "an index has the record that leaves it");
+    this.#deleteFound();
+  }
+
+  /** Deletes and returns the entries from the key on, up to the first that fails the test. */
+  deleteWhile(from: Key, test: (handle: Handle) => boolean): Handle[] {
+    const deleted: Handle[] = [];
+    for (let handle = this.first(from); handle !== undefined && test(handle); handle = this.first(from)) {
+      this.#deleteFound();
+      deleted.push(handle);
+    }
+    return deleted;
+  }
+
+  #deleteFound(): void {
     const leaf = this.#leaves[this.#leaf]!;
     if (this.#at === leaf.start) leaf.start++;
     else leaf.handles.copyWithin(this.#at, this.#at + 1, leaf.end--);
@@ -163,7 +177,16 @@ export class SortedHandles<Key> {
     this.#leaf = leaves.length - 1;
     this.#at = leaves[this.#leaf]!.end;
     if (this.#order(key, leaves[this.#leaf]!.handles[this.#at - 1]!) > 0) return false;
-    let low = 0;
+    // The jobs and journals in use are mostly the newest, and those that retention deletes are the oldest.
+    const oldest = leaves[0]!;
+    const fromOldest = this.#order(key, oldest.handles[oldest.start]!);
+    if (fromOldest <= 0) {
+      this.#leaf = 0;
+      this.#at = oldest.start;
+      return fromOldest === 0;
+    }
+    const previous = leaves.length > 2 ? leaves[this.#leaf - 1] : undefined;
+    let low = previous && this.#order(key, previous.handles[previous.end - 1]!) > 0 ? this.#leaf : 0;
     for (let high = leaves.length - 1; low < high; ) {
       const middle = (low + high) >>> 1;
       const { handles, end } = leaves[middle]!;

@@ -241,7 +241,7 @@ function addFollower(execution: Execution, job: Job, session: SessionId): boolea
     job.followers.length < MAX_FOLLOWERS_PER_JOB &&
     tables.follows < MAX_FOLLOWS &&
     tables.session(session).followed.size < MAX_FOLLOWS_PER_SESSION;
-  if (hasRoom) tables.writeJob({ ...job, followers: job.followers.concat(session) });
+  if (hasRoom) tables.growJob({ ...job, followers: job.followers.concat(session) });
   return hasRoom;
 }
 
