@@ -402,7 +402,10 @@ export class Core {
     // The status waits for no write, because a node whose disk hangs must answer too.
     if (message.type === "askStatus")
       return this.output.answer(client, { type: "status", xid: message.xid, status: this.status() });
-    if (message.type === "query" && message.consistency === "local") return this.#localReads.asked(client, message);
+    if (message.type === "query" && message.consistency === "local") {
+      this.#follower?.continued();
+      return this.#localReads.asked(client, message);
+    }
     if (message.type === "askDigest") return this.#digests.asked(client, message);
     if (message.type === "copy" && message.next > 0) return this.#exports.next(client, message);
     if (this.#role.kind !== "primary") return this.#redirect(client, message);

@@ -16,6 +16,9 @@ type Dependencies = Uses<
   "log" | "durability" | "state" | "time" | "wallClock" | "readiness" | "machinesRecord" | "results" | "resultExchange"
 >;
 
+/** Entries take far less CPU in a row than one per wake-up. Fewer wait for the next heartbeat, or for a local read. */
+const EXECUTION_BATCH = 16;
+
 export class Following {
   readonly kind = "follower";
   readonly view: View;
@@ -150,7 +153,8 @@ export class Following {
     this.#isAckDue = false;
     this.#acked = seqno;
     this.#toPrimary({ type: "invoked", vid: this.view.vid, seqno });
-    if (this.#deferredCommit > log.commit) scheduler.requestContinue("afterSending");
+    const batch = config.isMember() && this.#isViewActive ? EXECUTION_BATCH : 1;
+    if (this.#deferredCommit >= log.commit + batch) scheduler.requestContinue("afterSending");
   }
 
   continued(): void {

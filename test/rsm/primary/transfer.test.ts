@@ -179,6 +179,8 @@ for (const [what, piecesOf] of Object.entries(CUTS)) {
     for (let number = 1; number <= 300; number++) {
       request(world, "a", session, number);
       world.run(10);
+      // b executes each entry by itself, so that it takes its snapshots where a does.
+      world.step("b", { type: "continue" });
     }
     // b's program cuts the same state in another way.
     const { snapshot } = world.node("b").disk;
