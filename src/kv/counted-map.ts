@@ -11,6 +11,8 @@ import { type KvKept, type KvLongText, type KvPack, type KvVersioned, SHORT_VALU
 const ARRAY_BYTES = 200;
 /** The most that an encoding adds to ASCII text. */
 const HEADER_BYTES = 5;
+const NUMBER_BYTES: number = measureLeaf(0);
+const EMPTY_TEXT_BYTES: number = measureLeaf("");
 
 abstract class CountedMap<Value> extends VersionedMap<string, Value> {
   bytes = 0;
@@ -49,11 +51,11 @@ export class EntryMap extends CountedMap<KvKept> {
   protected count(key: string, kept: KvKept, sign: 1 | -1): void {
     // Counting must not throw, whatever another machine has stored.
     const { value, text, length, starts } = Object(kept) as Partial<KvVersioned & KvLongText & KvPack>;
-    let bytes = measureLeaf(key) + measureLeaf(0);
+    let bytes = measureLeaf(key) + NUMBER_BYTES;
     if (text instanceof Uint8Array) {
       const units = length ?? text.length;
       const textBytes = text.length > units + HEADER_BYTES ? 2 * units : units;
-      bytes += measureLeaf("") + textBytes;
+      bytes += EMPTY_TEXT_BYTES + textBytes;
       // Text that takes three bytes a character counts as two, so it gets less of the larger budget.
       this.valueBytes += sign * (textBytes - Math.max(0, text.length - textBytes) - ARRAY_BYTES);
     } else {

@@ -3,8 +3,8 @@
  * layer treats them as bytes.
  * @module
  */
-import { badMessage } from "./codec/bytes.ts";
-import { decodeFirstItems, decodeValue, encodeShortLived, encodeValue } from "./codec/values.ts";
+import { badMessage, Reader } from "./codec/bytes.ts";
+import { decodeFirstItems, decodeValue, encodeShortLived, encodeValue, readFirstItems } from "./codec/values.ts";
 import { ViewstampError } from "./errors.ts";
 
 /** A command or a query. */
@@ -72,11 +72,24 @@ export function decodeCall(bytes: Uint8Array): Call {
   return { machine, name, input: list[2], version };
 }
 
+/** The last callee and its bytes. Several checks need it of each command, and commands of one kind come in runs. */
+let lastCallee: Pick<Call, "machine" | "name"> | undefined;
+const lastHead: Uint8Array = /* @__PURE__ */ new Uint8Array(64);
+let lastHeadBytes = 0;
+
 /** The machine and name of a call, without decoding its input. `undefined` if the bytes do not begin like a call. */
 export function calleeOf(bytes: Uint8Array): Pick<Call, "machine" | "name"> | undefined {
+  let at = 0;
+  while (at < lastHeadBytes && bytes[at] === lastHead[at]) at++;
+  if (at === lastHeadBytes && lastCallee !== undefined) return lastCallee;
   try {
-    const [machine, name] = decodeFirstItems(bytes, 2);
-    return typeof machine === "string" && typeof name === "string" ? { machine, name } : undefined;
+    const reader = new Reader(bytes);
+    const [machine, name] = readFirstItems(reader, 2);
+    if (typeof machine !== "string" || typeof name !== "string") return undefined;
+    if (reader.offset > lastHead.length) return { machine, name };
+    for (lastHeadBytes = 0; lastHeadBytes < reader.offset; lastHeadBytes++)
+      lastHead[lastHeadBytes] = bytes[lastHeadBytes]!;
+    return (lastCallee = { machine, name });
   } catch {
     return undefined;
   }

@@ -175,11 +175,18 @@ export function measureLeaf(value: unknown): number {
 }
 
 function ownBytes(value: unknown): number {
-  if (typeof value === "string") return STRING_BYTES + value.length * (/[\u0080-\uffff]/.test(value) ? 2 : 1);
+  if (typeof value === "string") return STRING_BYTES + value.length * (isAscii(value) ? 1 : 2);
   if (typeof value === "bigint") return STRING_BYTES + Math.ceil((value < 0n ? -value : value).toString(16).length / 2);
   if (typeof value !== "object" || value === null) return 0;
   if (ArrayBuffer.isView(value)) return LARGE_OBJECT_BYTES + value.byteLength;
   return value instanceof Map || value instanceof Set ? LARGE_OBJECT_BYTES : OBJECT_BYTES;
+}
+
+/** A loop is quicker than a regular expression for most keys. */
+function isAscii(text: string): boolean {
+  if (text.length > 32) return !/[\u0080-\uffff]/.test(text);
+  for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) > 0x7f) return false;
+  return true;
 }
 
 function childrenOf(value: unknown): Iterator<unknown> | undefined {

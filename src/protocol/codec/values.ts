@@ -98,7 +98,10 @@ export function decodeValue(bytes: Uint8Array, levels: number = MAX_DEPTH): unkn
  * @throws {ViewstampError} `BadMessage`
  */
 export function decodeFirstItems(bytes: Uint8Array, maxItems: number): unknown[] {
-  const reader = new Reader(bytes);
+  return readFirstItems(new Reader(bytes), maxItems);
+}
+
+export function readFirstItems(reader: Reader, maxItems: number): unknown[] {
   const tag = reader.u8();
   if (tag !== ARRAY && (tag & 0xf0) !== SHORT_ARRAY) throw badMessage("no array");
   return readArray(reader, Math.min(maxItems, tag === ARRAY ? reader.count() : tag & 0x0f), MAX_DEPTH);
