@@ -15,7 +15,7 @@ const publicEntries = entriesOf(Object.values(readJson("deno.json").exports));
 const serverOnly = entriesOf([
   "./transports/websocket-listener.ts",
   "./transports/builtin.ts",
-  "./src/host/open-app.ts",
+  "./src/host/open-host.ts",
 ]);
 const browserShims = {
   "vendor/web-socket": "./scripts/shims/web-socket.js",
@@ -23,6 +23,8 @@ const browserShims = {
   "vendor/no-host": "./scripts/shims/no-host.js",
   "vendor/no-listener": "./scripts/shims/no-listener.js",
 };
+
+const PAGE = "./src/http/dashboard/page.generated.ts";
 
 /** Dependencies that `require` cannot load, with their licence files. The CommonJS build contains them. */
 const ESM_ONLY = { jose: "LICENSE.md" };
@@ -36,7 +38,7 @@ const byRuntime = {
     onResolve({ filter: /\/builtin\.ts$/ }, ({ kind }) =>
       kind === "entry-point" ? undefined : { path: "#builtin", external: true },
     );
-    onResolve({ filter: /\/open-app\.ts$/ }, ({ kind }) =>
+    onResolve({ filter: /\/open-host\.ts$/ }, ({ kind }) =>
       kind === "dynamic-import" ? { path: "#host", external: true } : undefined,
     );
     onResolve({ filter: /\/websocket-listener\.ts$/ }, ({ kind }) =>
@@ -46,6 +48,12 @@ const byRuntime = {
 };
 
 const modules = { absWorkingDir: root, outdir: "dist", bundle: true, splitting: true, format: "esm", target: "es2022" };
+
+/**
+ * For the builds that repeat the ES modules. Every name stays and the lines are short, so a stack trace still shows each
+ * function, which can be read in the ES modules.
+ */
+const COMPACT = { minifyWhitespace: true, minifySyntax: true, lineLimit: 100 };
 
 function ownCode(entryPoints, bundled = []) {
   return {
@@ -67,17 +75,30 @@ function standaloneThread() {
     setup: ({ onResolve }) =>
       onResolve({ filter: /\/websocket-listener\.ts$/ }, ({ resolveDir, path }) => ({ path: join(resolveDir, path) })),
   };
+  const sharedPage = {
+    name: "shared page",
+    setup: ({ onResolve }) =>
+      onResolve({ filter: /\/page\.generated\.ts$/ }, () => ({ path: `../../${outputOf(PAGE)}.js`, external: true })),
+  };
   const code = ownCode(["./src/host/viewstamp-thread.ts"]);
-  return { ...code, outdir: "dist/host/standalone", plugins: [ownListener, byRuntime] };
+  return { ...code, ...COMPACT, outdir: "dist/host/standalone", plugins: [ownListener, sharedPage, byRuntime] };
 }
 
 /**
  * esbuild makes each entry point import every chunk that it reaches, for side effects that none has. Node takes longer
  * to resolve those imports than to load most of the chunks.
  */
+const BARE_IMPORT = /^import "[./]+chunk-\w+\.c?js";\n/gm;
+
+/** esbuild keeps the doc comments of members. The declarations have those that users need. */
+const MEMBER_COMMENT = /^ +\/\*\*(?: .*|\n(?: +\*(?: .*)?\n)* *) \*\/\n/gm;
+
 async function splitFiles(options) {
   const { outputFiles } = await build({ ...modules, ...options, write: false });
-  return outputFiles.map(({ path, text }) => ({ path, text: text.replace(/^import "[./]+chunk-\w+\.c?js";\n/gm, "") }));
+  return outputFiles.map(({ path, text }) => ({
+    path,
+    text: text.replace(BARE_IMPORT, "").replace(MEMBER_COMMENT, ""),
+  }));
 }
 
 function write(path, text) {
@@ -96,6 +117,7 @@ async function buildCommonJs(options) {
   for (const { path, text } of await splitFiles({ ...options, outExtension: { ".js": ".cjs" } })) {
     const licences = Object.entries(ESM_ONLY).filter(([name]) => text.includes(`node_modules/${name}/`));
     const { code } = await transform(text.replaceAll("import.meta.url", OWN_URL), {
+      ...COMPACT,
       format: "cjs",
       platform: "node",
       // Jest refuses `import()` unless it is configured for ES modules.
@@ -139,7 +161,7 @@ const esmEntries = {
   ...nodeEntries,
   ...serverOnly,
   ...browserShims,
-  ...entriesOf(["./src/host/viewstamp-thread.ts"]),
+  ...entriesOf(["./src/host/viewstamp-thread.ts", PAGE]),
   "entry/cli": "./src/cli/main.ts",
 };
 await Promise.all([

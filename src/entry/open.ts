@@ -32,6 +32,8 @@ export async function open<
   options: OpenOptions<Machines> = {},
 ): Promise<App<Queues, Returns, Machines> & { readonly node: AppNode | undefined }> {
   // Loaded on demand, because it needs modules that a browser lacks.
-  const { openApp } = await import("../host/open-app.ts");
-  return (await openApp(options)) as unknown as App<Queues, Returns, Machines> & { readonly node: AppNode | undefined };
+  const { openHost } = await import("../host/open-host.ts");
+  return (await openHost(options)) as unknown as App<Queues, Returns, Machines> & {
+    readonly node: AppNode | undefined;
+  };
 }

@@ -79,15 +79,19 @@ export interface RunningNode extends NodeAddress {
 }
 
 /** The `workerData` of a node's thread. */
-export interface ThreadStart {
+export interface ThreadData {
   /** The release that started the thread. A bundle may find the files of another one. */
   readonly viewstampRelease: string;
+  /** Carries `ToThread` and `FromThread`. The worker's own port cannot, because watch modes and preloads post on it. */
+  readonly port: MessagePort;
+}
+
+/** The first message to a node's thread. */
+export interface ThreadStart {
   readonly settings: NodeSettings;
   /** The scope of the kernel's lock, which the parent holds for this thread. */
   readonly kernelScope: string | undefined;
   readonly tls: TlsOptions | undefined;
-  /** Carries `ToThread` and `FromThread`. The worker's own port cannot, because watch modes and preloads post on it. */
-  readonly port: MessagePort;
 }
 
 export type PlainError = Pick<ViewstampError, "code" | "message" | "data">;

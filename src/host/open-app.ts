@@ -2,6 +2,7 @@
  * `open`: starts this process's node if it has one, and connects the handle.
  * @module
  */
+
 import { workerData } from "node:worker_threads";
 import { webSocket } from "../../transports/websocket.ts";
 import { calledMachines } from "../app/app.ts";
@@ -16,15 +17,16 @@ import { mayHoldData, requireData } from "./reach.ts";
 import { reporterOf } from "./reporter.ts";
 import { completed, nodeSettingsOf, picked, SOCKET_NAMES } from "./settings.ts";
 import { type NodeShare, shareNode } from "./shared-nodes.ts";
+import type { Threads } from "./threads.ts";
 
-export async function openApp(given: OpenOptions): Promise<Handle> {
+export async function openApp(given: OpenOptions, threads: Threads): Promise<Handle> {
   if (workerData?.viewstampRelease !== undefined)
     throw invalidOption(
       "machinesUrl",
       "the module of machinesUrl calls open: move the machines to a module of their own",
     );
   const options = await completed(given);
-  const opened = await openCompleted(options);
+  const opened = await openCompleted(options, threads);
   const { data, cluster, machines = [], observer } = options;
   const settings = data === undefined ? undefined : nodeSettingsOf(options);
   const target = settings?.data ?? JSON.stringify(cluster);
@@ -32,7 +34,7 @@ export async function openApp(given: OpenOptions): Promise<Handle> {
   return opened;
 }
 
-async function openCompleted(options: OpenOptions): Promise<Handle> {
+async function openCompleted(options: OpenOptions, threads: Threads): Promise<Handle> {
   const transport = options.transport ?? webSocket(picked(options, SOCKET_NAMES));
   const client = { ...picked(options, APP_OPTION_NAMES), transport };
   if (options.data === undefined) return openClient(client);
@@ -42,7 +44,7 @@ async function openCompleted(options: OpenOptions): Promise<Handle> {
     requireData(settings.data, "create: false (VIEWSTAMP_NO_CREATE)");
   const warn = (text: string): void => reporterOf(options.observer)({ event: "warning", text });
   const take = (dataWaitMs: number, takeover?: Takeover): Promise<NodeShare | undefined> =>
-    shareNode(settings, () => startOwnNode({ ...settings, dataWaitMs, takeover }, options, transport));
+    shareNode(settings, () => startOwnNode({ ...settings, dataWaitMs, takeover }, options, transport, threads));
   const openDirectory = options.shared === true ? openShared : openAlone;
   const handle = mayBeNode(settings) ? await openDirectory({ settings, client, take, warn }) : undefined;
   if (handle !== undefined) return handle;

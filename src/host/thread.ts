@@ -3,30 +3,28 @@
  * @module
  */
 
-import process from "node:process";
-import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
+import type { MessagePort, Worker } from "node:worker_threads";
 import type { TlsOptions } from "../../transports/websocket.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import type { Timer } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { CORE_DEFAULTS } from "../protocol/options.ts";
-import { VERSION } from "../protocol/release.ts";
 import type { ReplicaEvent } from "../replica/contract.ts";
 import { systemEnvironment } from "../setup/environment.ts";
 import type { KernelLock } from "../storage/file/kernel-lock.ts";
 import { removeLocksOfThread } from "../storage/file/lock.ts";
 import { Channel } from "./channel.ts";
-import type { FromThread, NodeSettings, RunningNode, ThreadStart, ToThread } from "./contract.ts";
+import type { FromThread, NodeSettings, RunningNode, ToThread } from "./contract.ts";
 import { claim } from "./directory.ts";
-import { isNode, type ThreadFlags, threadFlags } from "./thread-flags.ts";
+import { type ThreadFlags, threadFlags } from "./thread-flags.ts";
+import type { Thread, Threads } from "./threads.ts";
 
 const TLS_REFRESH_MS = 1000;
 /** A thread that takes this much longer than it should is stuck, in a machine's code or on its disk. */
 const STUCK_MS = 5000;
-/** V8 would add a second young generation of up to 192 MiB. A runtime may ignore this; the node's own limits still hold. */
-const RESOURCE_LIMITS = { maxYoungGenerationSizeMb: 12 };
 
 export interface ThreadOptions {
+  readonly threads: Threads;
   /** The URL of the thread's program. */
   readonly program: string;
   /** Updated once the directory is claimed, so that a takeover stays one if the node must be started another way. */
@@ -64,36 +62,14 @@ async function startWith(flags: ThreadFlags, options: ThreadOptions, replace?: R
     options.observer({ event: "warning", text }),
   );
   options.settings = settings;
-  const { port1, port2 } = new MessageChannel();
-  const workerData: ThreadStart = { viewstampRelease: VERSION, settings, kernelScope: kernel.scope, tls, port: port2 };
-  let worker: Worker;
+  let thread: Thread;
   try {
-    // A file could not be the entry under an inherited `--input-type`.
-    worker = new Worker(bootstrapOf(options, flags), {
-      eval: true,
-      workerData,
-      transferList: [port2],
-      name: "viewstamp",
-      resourceLimits: RESOURCE_LIMITS,
-      ...flags.options,
-    });
+    thread = options.threads.start(options.program, flags, { settings, kernelScope: kernel.scope, tls });
   } catch (error) {
-    port1.close();
     kernel.release();
     return (error as Error).message;
   }
-  return new Promise((resolve, reject) => new NodeThread(worker, port1, options, { resolve, reject, replace, kernel }));
-}
-
-function bootstrapOf({ program, settings }: ThreadOptions, { preloads }: ThreadFlags): string {
-  // Node may skip `--import` in a worker that evaluates a script. If it did not, the modules are cached.
-  const imported = preloads.flatMap((flag) => /^--import=(.*)/.exec(flag)?.[1] ?? []);
-  const loads = [...imported, program].map((url) => `.then(() => import(${JSON.stringify(url)}))`).join("");
-  const hasTypeScript = [program, ...imported, ...settings.modules].some((url) => /\.[cm]?tsx?$/.test(url));
-  const needsTsx = isNode() && hasTypeScript && /\btsx\b/.test(`${process.execArgv} ${process.env["NODE_OPTIONS"]}`);
-  // tsx registers itself only in the main thread.
-  const first = needsTsx ? 'import("tsx/esm/api").then((tsx) => void tsx.register(), () => {})' : "Promise.resolve()";
-  return first + loads;
+  return new Promise((resolve, reject) => new NodeThread(thread, options, { resolve, reject, replace, kernel }));
 }
 
 interface Starter {
@@ -125,7 +101,7 @@ class NodeThread {
   #lastAsked = 0;
   #tlsTimer: Timer | undefined;
 
-  constructor(worker: Worker, port: MessagePort, options: ThreadOptions, start: Starter) {
+  constructor({ worker, port }: Thread, options: ThreadOptions, start: Starter) {
     this.#worker = worker;
     this.#port = port;
     this.#threadId = worker.threadId;

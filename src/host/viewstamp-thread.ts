@@ -11,28 +11,35 @@ import { VERSION } from "../protocol/release.ts";
 import { brokenInvariant } from "../replica/failures.ts";
 import { borrowKernelLock } from "../storage/file/kernel-lock.ts";
 import { Channel } from "./channel.ts";
-import type { FromThread, ThreadStart, ToThread } from "./contract.ts";
+import type { FromThread, ThreadData, ThreadStart, ToThread } from "./contract.ts";
 import { machinesIn } from "./machines.ts";
 import { type StartedNode, startNode } from "./node.ts";
 
-const { viewstampRelease, settings, kernelScope, tls: firstTls, port } = workerData as ThreadStart;
-let tls = firstTls;
+const { viewstampRelease, port } = workerData as ThreadData;
+let tls: TlsOptions | undefined;
+
+interface Loaded extends ThreadStart {
+  readonly machines: readonly AnyMachine[];
+}
 
 function post(message: FromThread): void {
   port.postMessage(message);
 }
 
-async function load(): Promise<AnyMachine[]> {
+async function load(): Promise<Loaded> {
   if (viewstampRelease !== VERSION) throw new Error(`the installed files are of viewstamp ${VERSION}`);
+  const start = await new Promise<ThreadStart>((resolve) => port.once("message", resolve));
+  const { settings } = start;
   const machines = await machinesIn(settings.modules);
   for (const { name, version } of settings.machines) {
     if (!machines.some((one) => one.name === name && one.version === version))
       throw new Error(`machinesUrl does not export version ${version} of the machine "${name}"`);
   }
-  return machines;
+  return { ...start, machines };
 }
 
-async function run(machines: readonly AnyMachine[]): Promise<ViewstampError | undefined> {
+async function run({ settings, kernelScope, tls: firstTls, machines }: Loaded): Promise<ViewstampError | undefined> {
+  tls = firstTls;
   post({ type: "loaded" });
   borrowKernelLock(settings.data, kernelScope);
   const { origins, idleTimeoutMs } = settings;
@@ -81,7 +88,7 @@ function end(error: ViewstampError | undefined): void {
 
 // A typed error, such as an invalid machine, would be the same in the main thread.
 load().then(
-  (machines) => run(machines).catch(brokenInvariant).then(end),
+  (loaded) => run(loaded).catch(brokenInvariant).then(end),
   (error) =>
     error instanceof ViewstampError
       ? end(error)

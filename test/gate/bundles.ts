@@ -38,7 +38,7 @@ function staysInPlace(threadFolder: string, drive: string): Plugin {
     setup: ({ onLoad }) =>
       onLoad({ filter: /\.(ts|mjs)$/ }, async ({ path }) => {
         const text = await readFile(path, "utf8");
-        const place = path === join(root, "src/host/own-node.ts") ? join(threadFolder, "own-node.ts") : path;
+        const place = path === join(root, "src/host/open-host.ts") ? join(threadFolder, "open-host.ts") : path;
         return {
           contents: text.replace(/\bimport\.meta\.url\b/g, JSON.stringify(pathToFileURL(drive + place))),
           loader: "ts",
