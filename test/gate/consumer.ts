@@ -15,7 +15,7 @@ export async function checkConsumer(plan: Plan, folder: string): Promise<void> {
     return plan.report.skip({ title: "consumer", reason: "needs the tarball", kind: "expected" });
   const home = join(folder, "consumer");
   install(tarball, home);
-  for (const file of ["consumer.mjs", "program.mjs", "two-builds.mjs", "import-only.mjs"])
+  for (const file of ["consumer.mjs", "program.mjs", "two-builds.mjs", "import-only.mjs", "lazy-loading.mjs"])
     copyFileSync(join(root, "test/package", file), join(home, file));
   const files = ["types.mts", "types.cts"];
   for (const file of files) writeFileSync(join(home, file), importAll(home));
@@ -28,9 +28,11 @@ export async function checkConsumer(plan: Plan, folder: string): Promise<void> {
     limitMs,
     cwd: home,
   };
-  const command = [process.execPath, join(root, "test/package/bundles.mjs")];
-  const bundles: Job = { name: "consumer bundles", command, limitMs, cwd: home };
-  await runJobs(plan, [types, bundles, ...plan.runtimes.flatMap((runtime) => jobsOn(runtime, home))]);
+  const bundles = ["bundles", "sizes"].map((name): Job => {
+    const command = [process.execPath, join(root, `test/package/${name}.mjs`)];
+    return { name: `consumer ${name}`, command, limitMs, cwd: home };
+  });
+  await runJobs(plan, [types, ...bundles, ...plan.runtimes.flatMap((runtime) => jobsOn(runtime, home))]);
 }
 
 function jobsOn(runtime: Runtime, home: string): Job[] {
@@ -45,6 +47,7 @@ function jobsOn(runtime: Runtime, home: string): Job[] {
       "tsx watch": [...watch, join(root, "node_modules/tsx/dist/cli.mjs"), "watch"],
       preloads: [...run, join(root, "test/package/preloads.mjs")],
       "import and require": [...run, "two-builds.mjs"],
+      "lazy loading": [...run, "lazy-loading.mjs"],
       "import has no effect": [...run, "import-only.mjs"],
     }),
   };
