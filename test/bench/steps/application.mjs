@@ -104,6 +104,16 @@ const run = await products[product](settings);
 await whenUp(() => run(0));
 process.on("message", async ({ steps, inFlight, ms }) => {
   const start = performance.now();
+  if (inFlight === "quiet") {
+    const times = [];
+    while (performance.now() - start < ms) {
+      await sleep(20);
+      const began = performance.now();
+      await run(steps);
+      times.push(performance.now() - began);
+    }
+    return process.send(1000 / times.sort((a, b) => a - b)[times.length >> 1]);
+  }
   let jobs = 0;
   const caller = async () => {
     for (; performance.now() - start < ms; jobs++) if ((await run(steps)) !== steps) throw new Error("a wrong result");

@@ -2,7 +2,7 @@
 // run at once and take turns under load. It needs Linux, `redis-server`, and PostgreSQL on the PATH or in VIEWSTAMP_POSTGRES.
 // The rest is installed in a temporary folder. Restate also needs Node 22 or later, and root and `ip`, for a network namespace.
 //
-//   --rows=0:1,3:1,3:64    the steps of a job, and the jobs in flight
+//   --rows=0:1,3:1,3:64    the steps of a job, and the jobs in flight; `3:quiet` rests 20 ms, and gives 1 / the median time
 //   --ms=700               the length of a turn
 //   --rounds=5             the turns of each product for each row; the figures are their medians
 //   --nodes=1,3            the tables
@@ -23,7 +23,7 @@ import { newDirectory, printTable, startServer, startViewstamp, stopServers } fr
 
 const { values: options } = parseArgs({
   options: {
-    rows: { type: "string", default: "0:1,3:1,3:64" },
+    rows: { type: "string", default: "0:1,3:1,3:64,3:quiet" },
     ms: { type: "string", default: "700" },
     rounds: { type: "string", default: "5" },
     nodes: { type: "string", default: "1,3" },
@@ -155,7 +155,7 @@ const median = (values: number[]) =>
   );
 
 async function measure(children: ChildProcess[], row: string): Promise<string[]> {
-  const [steps, inFlight] = row.split(":").map(Number);
+  const [steps, inFlight] = row.split(":").map((part) => (part === "quiet" ? part : Number(part)));
   const sides = children.map((child) => ({ child, rates: [] as number[] }));
   for (const child of children) await jobsPerSecond(child, { steps, inFlight, ms: 4 * TURN_MS });
   for (let round = 0; round < Number(options.rounds); round++)
@@ -165,7 +165,7 @@ async function measure(children: ChildProcess[], row: string): Promise<string[]>
     const ratio = median(rates.map((rate, round) => sides[0].rates[round] / rate));
     return Math.round(median(rates)).toLocaleString("en-US") + (index === 0 ? "" : ` (${ratio.toFixed(2)} ×)`);
   });
-  return [`${steps} steps, ${inFlight} in flight`, ...cells];
+  return [`${steps} steps, ${inFlight === "quiet" ? "quiet" : `${inFlight} in flight`}`, ...cells];
 }
 
 console.log([`Node ${process.versions.node}`, ...packages].join(", "));
