@@ -36,7 +36,7 @@ npm run test:full -- [options]
   --runtime=LIST   runtimes for unit and consumer: node, bun, deno, lts, current
                    (the last two are the newest LTS and the newest Node, which micromamba or conda downloads)
   --strict         fail if a test is skipped because a program or a right is missing
-  --jobs=N         run N processes at once (default 2)
+  --jobs=N         run N processes at once (default 2), and up to three times as many while a core is idle
   --patience=N     multiply every time limit by N (default VIEWSTAMP_PATIENCE, or 1)
   --cache=MODE     run lock scenarios with the lock cache on, off or both (default on; both with --full)`;
 

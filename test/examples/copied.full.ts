@@ -5,11 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { Project } from "../package/project.ts";
 import { root } from "../runtimes.ts";
 
 const scratch = mkdtempSync(join(tmpdir(), "viewstamp-examples-"));
 const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-const tarball = join(scratch, `viewstamp-${version}.tgz`);
+const tarball = new Project().tarball();
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^npm_/i.test(name)));
 
 function run(command: string, cwd: string): void {
@@ -20,7 +21,6 @@ function run(command: string, cwd: string): void {
   }
 }
 
-test.before(() => run(`npm pack --pack-destination ${scratch}`, root));
 test.after(() => rmSync(scratch, { recursive: true, force: true }));
 
 for (const name of readdirSync(join(root, "examples")).filter((one) => !["deploy", "README.md"].includes(one))) {

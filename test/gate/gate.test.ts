@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { getRuntime, root } from "../runtimes.ts";
+import { bundleSuites } from "./bundles.ts";
 import { type Plan, runJobs } from "./plan.ts";
 import { CAN_LIST_PROCESSES, type Outcome, runCommand, survivors } from "./process.ts";
 import { judgeCommand, judgeSuite, Report } from "./report.ts";
@@ -95,6 +96,27 @@ gate("kills what a program leaves behind, and says so", async () => {
 
 gate("a program that can't be started is a failure", async () => {
   assert.is(judgeCommand(await runCommand(["/no/such/program"], { limitMs: 1_000 })).failed, 1);
+});
+
+gate("jobs that overlap have different lanes, and their outcomes keep their order", async () => {
+  const plan = { runtimes: [], report: new Report(false, () => {}), match: "", full: false, jobs: 2, patience: 1 };
+  const command = [process.execPath, "-p", "process.env.VIEWSTAMP_LANE"];
+  const outcomes = await runJobs(plan, Array(2).fill({ name: "lane", command, limitMs: 20_000 }), 2, 6);
+  assert.equal(
+    outcomes.map(({ output }) => output.trim()),
+    ["0/6", "1/6"],
+  );
+});
+
+gate("a position in a bundle is shown as that in its source", async () => {
+  const file = "test/harness/within.ts";
+  const bundles = await bundleSuites([file]);
+  const lineIn = (path: string) => readFileSync(path, "utf8").split("clearTimeout")[0]!.split("\n").length;
+  const frame = `at within (file://${bundles.pathOf(file).replaceAll("\\", "/")}:${lineIn(bundles.pathOf(file))}:5)`;
+  assert.is(
+    await bundles.withSourceLines(file, frame),
+    `at within (${join(root, file)}:${lineIn(join(root, file))}:5)`,
+  );
 });
 
 gate("selects only suites and scenarios that exist", () => {

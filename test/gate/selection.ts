@@ -11,11 +11,9 @@ export const QUICK = {
     "cli/machine-option.",
     "cli/recover.",
     "edge/locks.",
-    "host/dead-process.",
     "host/growing.",
     "host/thread.",
     "http/embedded.",
-    "jobs/children.",
     "locks/api-model.",
     "offline/salvage.",
     "rsm/fuzz.",
@@ -47,11 +45,12 @@ export const QUICK = {
   /** Unit suites that the newest LTS and the newest Node run too, in `.ci/run`. They also check the tarball. */
   onNewerNodes: ["host/", "app/handle."],
 
-  /** The exceptions to `onEveryRuntime`: long random searches over code that does no I/O. */
+  /** The exceptions to `onEveryRuntime`: long runs of code that does no I/O. */
   onNodeOnly: [
     "compat/recorded-log.",
     "locks/client/chaos.",
-    "locks/client/cache-keeps-order.",
+    "locks/client/cache-",
+    "locks/machine/",
     "storage/corruption-fuzz.",
     "storage/log-crash.",
   ],
@@ -72,7 +71,7 @@ export const QUICK = {
   seeds: { fixed: 20, fresh: 20 },
 } as const;
 
-/** Suites that mostly wait for processes, disks and sockets. Twice as many of them run at once. */
+/** Suites that mostly wait for processes, disks and sockets. They start first, so that the run does not end on idle cores. */
 export const MOSTLY_WAITING = [
   "cli/",
   "storage/file.",
@@ -81,6 +80,9 @@ export const MOSTLY_WAITING = [
   "host/",
   "http/",
   "edge/",
+  "memory/",
+  "compat/stored-data.",
+  "house/programs.",
 ];
 
 /** Suites that import TypeScript files by computed paths, so Node cannot run them from a bundle. */
@@ -108,6 +110,27 @@ export const ON_NEWEST_NODE = [
 
 /** The `*.full.ts` programs that the newest LTS and the newest Node run too. */
 export const FULL_ON_NEWER_NODES = ["package/open."];
+
+/**
+ * The `*.full.ts` programs that may run beside each other, because they only compute, install or wait out long limits.
+ * The others have tight time limits, measure memory or pack the checkout, and run alone.
+ */
+export const FULL_OVERLAPPING = [
+  "adapters/",
+  "cli/long-waits.",
+  "compat/jobs-version-2.",
+  "compat/kv-version-1.",
+  "compat/locks-version-1.",
+  "compat/released-machines.",
+  "compat/second-release-bytes.",
+  "house/recipes.",
+  "http/promtool.",
+  "jobs/law.",
+  "model/",
+  "package/git.",
+  "simulation/mutants/names.",
+  "state/law.",
+];
 
 /** `file` is relative to the root of the checkout. */
 export function isIn(prefixes: readonly string[], file: string): boolean {

@@ -8,6 +8,7 @@ import { type Job, type Plan, runJobs } from "./plan.ts";
 import { judgeSuite } from "./report.ts";
 import {
   FULL_ON_NEWER_NODES,
+  FULL_OVERLAPPING,
   isIn,
   MOSTLY_WAITING,
   ON_NEWEST_NODE,
@@ -25,23 +26,26 @@ const SIMULATION_GATE = "test/simulation/gate.ts";
 export async function runUnitSuites(plan: Plan): Promise<void> {
   const files = selected(plan, ".test.ts", (file) => !isIn(QUICK.slowSuites, file));
   if (files.length === 0) return;
-  const bundled = await bundleSuites(files);
+  const bundles = await bundleSuites(files);
   const jobsOf = (some: readonly string[]): Job[] =>
     plan.runtimes.flatMap((runtime, index) =>
       some
         .filter((file) => index === 0 || alsoRunsOn(runtime.name, file, plan.full))
         .map((file) => ({
           name: `${runtime.name.padEnd(7)} ${file}`,
-          command:
-            isNode(runtime) && !isIn(UNBUNDLED, file)
-              ? [runtime.command[0]!, ...bundled(file)]
-              : [...runtime.command, file],
+          ...(isNode(runtime) && !isIn(UNBUNDLED, file)
+            ? {
+                command: [runtime.command[0]!, bundles.pathOf(file)],
+                explain: (output: string) => bundles.withSourceLines(file, output),
+              }
+            : { command: [...runtime.command, file] }),
           limitMs: UNIT_LIMIT_MS,
           judge: judgeSuite,
         })),
     );
-  await runJobs(plan, jobsOf(files.filter((file) => isIn(MOSTLY_WAITING, file))), 2 * plan.jobs);
-  await runJobs(plan, jobsOf(files.filter((file) => !isIn(MOSTLY_WAITING, file))));
+  const waiting = jobsOf(files.filter((file) => isIn(MOSTLY_WAITING, file)));
+  const others = jobsOf(files.filter((file) => !isIn(MOSTLY_WAITING, file)));
+  await runJobs(plan, [...waiting, ...others], plan.jobs, 3 * plan.jobs);
 }
 
 /** The first runtime of a run takes every suite. This decides for the others. */
@@ -77,9 +81,11 @@ export async function runSimulation(plan: Plan): Promise<void> {
   await runJobs(plan, [onNode(SIMULATION_GATE, SIMULATION_LIMIT_MS, plan.full ? {} : quick)]);
 }
 
-/** The `*.full.ts` programs, one at a time. They are slow, or need more than Node and npm, and do their own set-up. */
-export async function runFullSuites(plan: Plan): Promise<void> {
-  const jobs = suites(".full.ts", plan.match).map((file) => onNode(file, FULL_LIMIT_MS, {}));
+/** The `*.full.ts` programs. They are slow, or need more than Node and npm, and do their own set-up. */
+export async function runFullSuites(plan: Plan, folder: string): Promise<void> {
+  const jobs = suites(".full.ts", plan.match).map((file) =>
+    onNode(file, FULL_LIMIT_MS, { VIEWSTAMP_PACK_FOLDER: join(folder, "packed") }),
+  );
   const again = plan.runtimes
     .filter(({ name }) => isNewerNode(name))
     .flatMap(({ name, command }) =>
@@ -87,7 +93,9 @@ export async function runFullSuites(plan: Plan): Promise<void> {
         .filter((job) => isIn(FULL_ON_NEWER_NODES, job.name))
         .map((job) => ({ ...job, name: `${name.padEnd(7)} ${job.name}`, command: [...command, job.name] })),
     );
-  await runJobs(plan, [...jobs, ...again], 1);
+  const overlaps = (job: Job) => isIn(FULL_OVERLAPPING, job.name);
+  await runJobs(plan, [...jobs.filter((job) => !overlaps(job)), ...again], 1);
+  await runJobs(plan, jobs.filter(overlaps), 1, plan.jobs + 1);
 }
 
 /** A variable that the user has set wins over its default. */

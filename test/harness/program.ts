@@ -15,7 +15,6 @@ export const FOR_NODE: BuildOptions = {
   format: "esm",
   platform: "node",
   target: "node20",
-  sourcemap: "inline",
   logLevel: "error",
 };
 

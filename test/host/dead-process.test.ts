@@ -13,7 +13,7 @@ import { commandFor } from "../harness/program.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
-import { PREBUNDLED, root, thisRuntime } from "../runtimes.ts";
+import { root, thisRuntime } from "../runtimes.ts";
 import { counter } from "./counter.ts";
 import { closeAll, newDirectory, opened } from "./support.ts";
 
@@ -25,7 +25,8 @@ test.after.each(async () => {
 
 async function startHolder(data, role, { prefix = [], mode = "" } = {}) {
   const file = join(root, "test/host/holder.ts");
-  const command = PREBUNDLED ? commandFor(thisRuntime(), file) : [...thisRuntime().command, file];
+  // A bundle starts faster, but a thread loads its machine from the sources.
+  const command = mode === "thread" ? [...thisRuntime().command, file] : commandFor(thisRuntime(), file);
   const [binary, ...args] = [...prefix, ...command, data, mode];
   const child = spawn(binary, args, { stdio: ["ignore", "pipe", "inherit"] });
   children.push(child);

@@ -68,15 +68,15 @@ const suites = ["storage", "storage/file", "host", "cli"]
 
 const PROGRAMS = ["src/cli/main.ts", "test/host/holder.ts", "test/host/member.ts", "test/compat/notes-machine.ts"];
 // Wine shows the root directory as a drive.
-const argumentsOf = await bundleSuites([...suites, ...PROGRAMS], isWindows ? "" : "/Z:");
-env.VIEWSTAMP_PREBUNDLED = dirname(argumentsOf("any").at(-1));
+const { pathOf } = await bundleSuites([...suites, ...PROGRAMS], isWindows ? "" : "/Z:");
+env.VIEWSTAMP_PREBUNDLED = dirname(pathOf("any"));
 
 for (const file of suites)
   needing(test, WINDOWS)(`${file} passes on Windows`, () => {
     // Node under Wine cannot use a Unix pipe as its output.
     const log = join(folder, "log");
     const output = openSync(log, "w+");
-    const { status } = spawnSync(binary, [...flags, ...argumentsOf(file)], {
+    const { status } = spawnSync(binary, [...flags, pathOf(file)], {
       cwd: root,
       env,
       stdio: [output, output, output],

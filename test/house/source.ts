@@ -21,7 +21,15 @@ export interface Import {
 
 /** The rules take sources, not paths, so that a test can plant a violation. */
 export function source(path: string, text: string): Source {
-  return { path, text, tree: ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true) };
+  let tree: ts.SourceFile | undefined;
+  return {
+    path,
+    text,
+    // Parsing all sources takes seconds, and most suites need few trees.
+    get tree() {
+      return (tree ??= ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true));
+    },
+  };
 }
 
 export function readSource(path: string): Source {

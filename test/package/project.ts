@@ -41,12 +41,20 @@ export class Project {
     return this.run("npm", ["install", "--no-audit", "--no-fund", "--prefer-offline", ...packages]);
   }
 
-  /** Installs the packed checkout, or the file that `VIEWSTAMP_TARBALL` names, and these packages. */
-  installPackage(...packages: string[]): void {
-    const given = process.env["VIEWSTAMP_TARBALL"];
-    if (given === undefined) this.run("npm", ["pack", "--pack-destination", this.folder], root);
+  /** The packed checkout, or the file that `VIEWSTAMP_TARBALL` names. The programs of one run of the gate share it. */
+  tarball(): string {
+    const { VIEWSTAMP_TARBALL: given, VIEWSTAMP_PACK_FOLDER: folder = this.folder } = process.env;
+    if (given !== undefined) return given;
+    mkdirSync(folder, { recursive: true });
+    const packed = () => readdirSync(folder).find((name) => name.endsWith(".tgz"));
+    if (packed() === undefined) this.run("npm", ["pack", "--pack-destination", folder], root);
+    return join(folder, packed()!);
+  }
+
+  /** Installs the tarball and these packages. */
+  installPackage(...packages: string[]): string {
     this.write({ "package.json": { private: true } });
-    this.install(given ?? `./${readdirSync(this.folder).find((name) => name.endsWith(".tgz"))}`, ...packages);
+    return this.install(this.tarball(), ...packages);
   }
 
   /** Starts a server on Node, and waits for the line of its output that matches. */

@@ -75,10 +75,7 @@ const program = ({ head, fake, load = "import" }, timers) => `${head}
   });`;
 
 test("the tarball installs beside the runners", () => {
-  const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-  project.run("npm", ["pack", "--pack-destination", project.folder], root);
-  project.write({ "package.json": { private: true } });
-  project.install(`./viewstamp-${version}.tgz`, "vitest@4", "jest@30", "@sinonjs/fake-timers@15");
+  project.installPackage("vitest@4", "jest@30", "@sinonjs/fake-timers@15");
 });
 
 for (const [name, runner] of Object.entries(RUNNERS)) {

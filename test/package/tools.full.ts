@@ -8,7 +8,7 @@ import { root } from "../runtimes.ts";
 import { Project } from "./project.ts";
 
 const project = new Project();
-const { version, exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const TOOLS = [
   "@opentelemetry/api@1",
   "next@15",
@@ -49,9 +49,7 @@ function bundle(entry: string, outfile: string, options: object): void {
 }
 
 test("the tarball installs beside the tools, and its program serves", async () => {
-  project.run("npm", ["pack", "--pack-destination", project.folder], root);
-  project.write({ "package.json": { private: true } });
-  assert.not.match(project.install(`./viewstamp-${version}.tgz`, "--loglevel=warn"), /npm warn/);
+  assert.not.match(project.installPackage("--loglevel=warn"), /npm warn/);
   project.install(...TOOLS);
   const address = `a=ws://127.0.0.1:${await freePort()}`;
   const serve = ["serve", "--id", "a", "--cluster", address, "--data", "data", "--origins", "*", "--json"];
