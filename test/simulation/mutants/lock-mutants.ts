@@ -250,7 +250,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
   {
     name: "those let in together share a token",
     rules: [13],
-    patches: [{ file: LINE, find: "BigInt(index * part);", replace: "BigInt(0 * index * part);" }],
+    patches: [{ file: LINE, find: "BigInt(offset);", replace: "BigInt(0 * offset);" }],
   },
   {
     name: "map order differs",

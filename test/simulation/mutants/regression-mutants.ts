@@ -70,13 +70,8 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/locks/machine/granting.ts",
-        find: ".map((waiter) => ({ ...waiter, keeps: waiter.keeps && isAlone }));",
-        replace: ".map((waiter, index) => ({ ...waiter, keeps: waiter.keeps && isAlone, share: [index, count] }));",
-      },
-      {
-        file: "src/locks/machine/granting.ts",
-        find: "grantOf(waiter, at, true, index, granted.length)",
-        replace: "grantOf(waiter, at, true, ...(waiter as unknown as { share: [number, number] }).share)",
+        find: "? tokensUsed(lock, at) :",
+        replace: "? 0 * tokensUsed(lock, at) :",
       },
     ],
   },
