@@ -59,26 +59,53 @@ async function start() {
 
 const children = (job, count: number) => times(count, (n) => job.child(`${n}`, "mail", TEXT, { attempts: 1 }));
 
-/** The number of jobs that add 120 mails together, and their handler. */
+/** The number of jobs that add 120 mails together, their handler, and whether it awaits a child. */
 const WAYS_IN = {
-  "awaited children": [12, (job) => Promise.all(children(job, 10))],
+  "awaited children": [12, (job) => Promise.all(children(job, 10)), true],
   "children that are not awaited": [12, (job) => void children(job, 10)],
   "children before a commit": [12, (job) => children(job, 10) && job.commit({})],
-  "only children": [120, (job) => children(job, 1)[0]],
+  "only children": [120, (job) => children(job, 1)[0], true],
   commits: [40, (job) => job.commit({ jobs: times(3, () => ({ queue: "mail", data: TEXT, attempts: 1 })) })],
 } as const;
 
-for (const [way, [count, handler]] of Object.entries(WAYS_IN))
+for (const [way, [count, handler, isReplayed]] of Object.entries(WAYS_IN))
   test(`${way} wait for room while their worker is away, and each then runs once`, async () => {
     const { jobs, write, finished, runUntilRefused } = await start();
-    await runUntilRefused(count, handler);
+    let runs = 0;
+    await runUntilRefused(count, (job) => ++runs && handler(job));
     await write();
     let sent = 0;
     jobs.work("mail", () => write().then(() => void sent++), { concurrency: 8 });
     await finished("q", count);
     await until("all mails are sent", () => sent === 120, PATIENCE_MS);
     assert.is((await jobs.counts("mail")).waiting, 0);
+    if (!isReplayed) assert.is(runs, count);
   });
+
+test("a parent that has returned lends its slot to its children, and runs once", async () => {
+  const { jobs } = await start();
+  const runs = { parent: 0, child: 0 };
+  const handler = (job) => {
+    runs[job.id === "p" ? "parent" : "child"]++;
+    if (job.id === "p") times(120, (n) => job.child(`${n}`, "q", TEXT));
+  };
+  jobs.work("q", handler, { concurrency: 1, onError() {} });
+  await jobs.add("q", 0, { id: "p" });
+  await jobs.result("q", "p");
+  await until("all children have run", () => runs.child === 120, PATIENCE_MS);
+  assert.is(runs.parent, 1);
+});
+
+test("a step's message reaches a child that was waiting for room", async () => {
+  const { jobs, runUntilRefused } = await start();
+  await runUntilRefused(1, async (job) => {
+    const ids = times(75, String);
+    for (const id of ids) await Promise.race([job.child(id, "mail", TEXT, { id }), job.step(`next ${id}`, () => {})]);
+    const send = (id) => jobs.send("mail", id, "go").catch(({ code }) => code);
+    return job.step("go", () => Promise.all([...ids, "no child"].map(send)));
+  });
+  assert.equal(await jobs.result("q", "0"), [...times(75, () => true), "JobNotFound"]);
+});
 
 test("children that wait for room hold up none of another queue, and are added if their parent fails", async () => {
   const { jobs, runUntilRefused } = await start();

@@ -91,9 +91,10 @@ for (const end of ["awaits them", "returns", "commits"])
       const children = times(12, (n) => job.child(`${n}`, "c", TEXT.repeat(10)));
       if (end !== "returns") await (end === "commits" ? job.commit() : Promise.all(children));
     };
-    jobs.work("q", handler);
     await jobs.add("q", 0, { id: "p", attempts: 1 });
-    await until("the parent frees its slot", async () => (await jobs.get("q", "p")).isSuspended, 60_000);
+    await new Promise((onError) => jobs.work("q", handler, { onError }));
+    if (end !== "returns" && end !== "commits")
+      await until("the parent frees its slot", async () => (await jobs.get("q", "p")).isSuspended, 60_000);
     assert.ok((await jobs.counts("c")).waiting < 12);
     jobs.work("c", () => {});
     await jobs.result("q", "p", { timeoutMs: 60_000 });

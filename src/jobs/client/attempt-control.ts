@@ -5,7 +5,7 @@
 
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import type { WorkReply } from "../machine/calls.ts";
+import type { JobRef, WorkReply } from "../machine/calls.ts";
 import type { NextRun } from "../machine/control-calls.ts";
 import type { Capabilities } from "./cluster-version.ts";
 import type { JobsConnection } from "./connection.ts";
@@ -29,6 +29,9 @@ export interface AttemptControl {
   /** `Infinity` if there is none. */
   readonly timeLimitMs: number;
   restartTimeLimit(): void;
+  stopTimeLimit(): void;
+  /** See `JournalLink.addChildNow`. */
+  addChildNow(child: JobRef): Promise<boolean>;
   /** With `keepsSignal`, the signal aborts only when the worker stops watching the handler. */
   suspend(next: NextRun, keepsSignal?: boolean): void;
   /** Wakes the job that this attempt has suspended. */

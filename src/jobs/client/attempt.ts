@@ -9,7 +9,7 @@ import { type TracedWork, tracing } from "../../client/tracing.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import type { AttemptOutcome, WorkReply } from "../machine/calls.ts";
+import type { AttemptOutcome, JobRef, WorkReply } from "../machine/calls.ts";
 import type { NextRun } from "../machine/control-calls.ts";
 import { MAX_RESULT_BYTES } from "../machine/limits.ts";
 import { type AttemptControl, fenced, needsUpgrade, type WorkerControl } from "./attempt-control.ts";
@@ -64,6 +64,8 @@ export interface AttemptOwner extends WorkerControl {
   attemptEnded(attempt: Attempt, report: Report | undefined): void;
   /** The handler no longer takes a place. It may be called again when an abandoned handler returns. */
   vacate(attempt: Attempt, isAbandoned: boolean): void;
+  /** The handler has returned, but its children wait for room. Making that may take its concurrency slot. */
+  lendSlot(attempt: Attempt): void;
   /** Makes the worker call the cluster. */
   wake(): void;
 }
@@ -152,6 +154,10 @@ export class Attempt implements AttemptControl {
       journal?.succeed(false);
       // A child that the handler has not awaited is still added.
       if (journal?.link.sending !== undefined) await journal.link.sending;
+      if (journal?.link.lacksRoom) {
+        owner.lendSlot(this);
+        await journal.link.awaitRoom();
+      }
       if (journal?.link.lacksRoom && this.isLive) journal.suspendForRoom();
       else this.#returned(result);
     } catch (error) {
@@ -171,6 +177,14 @@ export class Attempt implements AttemptControl {
     this.#timeLimit?.cancel();
     if (this.timeLimitMs !== Infinity)
       this.#timeLimit = this.owner.connection.timers.setTimer(this.timeLimitMs, () => this.#timeOut(), true);
+  }
+
+  stopTimeLimit(): void {
+    this.#timeLimit?.cancel();
+  }
+
+  async addChildNow(child: JobRef): Promise<boolean> {
+    return this.#calls?.journal?.link.addChildNow(child) ?? false;
   }
 
   journalGrew(length: number): void {

@@ -6,8 +6,9 @@
 import { typedClient } from "../../client/connect.ts";
 import type { CallOptions, ClientCore, QueryOptions, SessionChange } from "../../client/contract.ts";
 import { type ClientTuning, numbersOf } from "../../client/options.ts";
+import { currentScopes } from "../../client/scopes.ts";
 import { checkInput } from "../../machine/input.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import {
   checkNumber,
   checkOption,
@@ -51,6 +52,7 @@ import { ClusterVersion } from "./cluster-version.ts";
 import type { Committed, EndsHandler } from "./commit-types.ts";
 import type { CommitFunction, JobsConnection } from "./connection.ts";
 import { declareSchedule } from "./declaring.ts";
+import { isTry } from "./delivery.ts";
 import { HandlerScheduler } from "./handler-scheduler.ts";
 import { warnOfSeconds } from "./misreadings.ts";
 import { Results } from "./results.ts";
@@ -192,9 +194,16 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     options?: CallOptions,
   ): Promise<boolean> {
     const { bytes, ...message } = capture(value, "the message", MAX_MESSAGE_BYTES);
-    return this.#calls.call(options, (left) => this.#client.send({ queue, id, name, ...message }, left), bytes, [
-      queue,
-    ]);
+    const send = (): Promise<boolean> =>
+      this.#calls.call(options, (left) => this.#client.send({ queue, id, name, ...message }, left), bytes, [queue]);
+    const sender = currentScopes().findLast(isTry)?.attempt;
+    try {
+      return await send();
+    } catch (error) {
+      // The receiver may be a child of the sender that still waits for room.
+      if (hasCode(error, "JobNotFound") && (await sender?.addChildNow({ queue, id }))) return send();
+      throw error;
+    }
   }
 
   /**

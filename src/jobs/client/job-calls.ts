@@ -25,6 +25,7 @@ import type { Committed } from "./commit-types.ts";
 import { delayOf } from "./failures.ts";
 import { JournalRun } from "./journal-run.ts";
 import { CheckpointRun } from "./legacy/checkpoint-run.ts";
+import { isLackOfRoom, RoomWait } from "./room-wait.ts";
 import type { Step, Undo } from "./step-records.ts";
 import type { AddOptions } from "./types.ts";
 import { UndoRun } from "./undo-run.ts";
@@ -126,14 +127,21 @@ export class JobCalls {
     return this.#run.commit(async () => {
       const { value, buffers } = capture(result, "the result", MAX_RESULT_BYTES);
       const outcome = { queue: owner.queue, id: taken.id, token: taken.token, result: value, buffers };
-      try {
-        const committed = await owner.connection.commit(effects, { timeoutMs: Infinity }, { session, outcome });
-        if (committed.done) this.#attempt.committed();
-        return committed;
-      } catch (error) {
-        if (hasCode(error, "QuotaExceeded"))
-          this.refusal = { error, isOwnQueue: effects.jobs?.some(({ queue }) => queue === owner.queue) === true };
-        throw error;
+      for (let wait: RoomWait | undefined; ; ) {
+        try {
+          const committed = await owner.connection.commit(effects, { timeoutMs: Infinity }, { session, outcome });
+          if (committed.done) this.#attempt.committed();
+          return committed;
+        } catch (error) {
+          if (!hasCode(error, "QuotaExceeded")) throw error;
+          const { jobs = [] } = effects;
+          const isOwnQueue = jobs.some(({ queue }) => queue === owner.queue);
+          this.refusal = { error, isOwnQueue };
+          // Only the jobs behind this one can make room for its queue to grow, and they need its concurrency slot.
+          if (!isLackOfRoom(error) || jobs.length === 0 || (isOwnQueue && jobs.length > 1)) throw error;
+          if (wait === undefined) owner.refused(error);
+          if (!(await (wait ??= new RoomWait(this.#attempt)).pause())) throw error;
+        }
       }
     });
   }

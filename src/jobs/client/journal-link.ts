@@ -6,11 +6,13 @@
 import { isTransient } from "../../client/retry.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
+import type { JobRef } from "../machine/calls.ts";
 import { type RecordInput, recordOf } from "../machine/journal/calls.ts";
 import { MAX_BATCH, MAX_TIME_LIMIT_MS, MIN_ROOM_RETRY_MS } from "../machine/limits.ts";
 import type { JournalPage, JournalRecord } from "../machine/workers/reports.ts";
 import type { AttemptControl } from "./attempt-control.ts";
 import { backOff } from "./connection.ts";
+import { RoomWait } from "./room-wait.ts";
 
 export interface JournalReader {
   received(record: JournalRecord): void;
@@ -34,6 +36,8 @@ export class JournalLink {
   readonly #parked: Map<string, Unsent[]> = new Map();
   /** After a refusal children go `singly`, because only one at a time may use the reserve. See also `flushChildren`. */
   #children: "together" | "singly" | "regardless" = "together";
+  /** The ids that this run has given to children. */
+  #childIds: Set<string> | undefined;
   #knownLength = 0;
   /** When the first open record ends by itself, by this process's clock. */
   #dueAt = Infinity;
@@ -59,6 +63,7 @@ export class JournalLink {
     const { name, error = "", buffers = "", job } = record;
     const characters = name.length + error.length + buffers.length + (job?.queue.length ?? 0);
     const unsent = { record, bytes: 144 + 3 * characters + valueBytes };
+    if (job?.id !== undefined) (this.#childIds ??= new Set()).add(job.id);
     const parked = job && this.#parked.get(job.queue);
     if (parked !== undefined) {
       parked.push(unsent);
@@ -93,7 +98,31 @@ export class JournalLink {
     this.#timer ??= timers.setTimer(ms, () => this.#sendParked(), true);
   }
 
-  /** The job will not run again, so its children cannot wait for room. They take that of its steps. */
+  lacksRoomIn(queue: string): boolean {
+    return this.#parked.has(queue);
+  }
+
+  /** Sends the parked children for as long as some of them find room. */
+  async awaitRoom(): Promise<void> {
+    let wait = new RoomWait(this.#attempt);
+    while (this.lacksRoom && (await wait.pause())) {
+      const { received } = this;
+      this.#sendParked();
+      await this.#sending;
+      if (this.received > received) wait = new RoomWait(this.#attempt);
+    }
+  }
+
+  /** A step needs this job to exist. Returns false if it cannot be a child of this run. */
+  async addChildNow({ queue, id }: JobRef): Promise<boolean> {
+    if (this.#childIds?.has(id) !== true) return false;
+    await this.#sending;
+    if (this.#parked.get(queue)?.some(({ record }) => record.job!.id === id)) this.flushChildren();
+    await this.#sending;
+    return true;
+  }
+
+  /** For children that cannot wait for room. They take that of the job's steps. */
   flushChildren(): void {
     this.#children = "regardless";
     if (this.lacksRoom) this.#sendParked();

@@ -102,7 +102,10 @@ export class JournalRun implements JournalReader, TryOwner {
     this.#commits++;
     try {
       if (this.link.sending !== undefined) await this.link.sending;
+      // Children in the job's own queue may need this handler's concurrency slot.
+      if (this.link.lacksRoom && !this.link.lacksRoomIn(this.#attempt.owner.queue)) await this.link.awaitRoom();
       if (!this.link.lacksRoom) return await send();
+      if (!this.#attempt.isLive) throw this.#fenced();
       this.suspendForRoom();
       return never();
     } finally {

@@ -45,6 +45,8 @@ export class Worker implements AttemptOwner {
   readonly suspended: SuspendedRuns;
   readonly #setup: WorkerSetup;
   readonly #abandoned: Set<Attempt> = new Set();
+  /** Those of `places` whose concurrency slots other jobs may use. */
+  readonly #lenders: Set<Attempt> = new Set();
   readonly #closing: AbortController = new AbortController();
   readonly #firing: Firing;
   readonly #left: Promise<void>;
@@ -126,11 +128,18 @@ export class Worker implements AttemptOwner {
 
   vacate(attempt: Attempt, isAbandoned: boolean): void {
     this.places.delete(attempt);
+    if (this.#lenders.size > 0) this.#lenders.delete(attempt);
     if (!isAbandoned) this.#abandoned.delete(attempt);
     else if (this.#abandoned.add(attempt).size === MAX_ABANDONED + this.#setup.concurrency) {
       const message = `${this.#abandoned.size} handlers have outlived their time limit, so it takes no job until one ends`;
       this.errors.report(new ViewstampError("Overloaded", message));
     }
+    this.#resume?.();
+  }
+
+  lendSlot(attempt: Attempt): void {
+    // Each lender holds its children in memory.
+    if (this.places.has(attempt) && this.#lenders.size < MAX_ABANDONED) this.#lenders.add(attempt);
     this.#resume?.();
   }
 
@@ -152,7 +161,7 @@ export class Worker implements AttemptOwner {
   }
 
   get #room(): number {
-    const taken = this.places.size + Math.max(0, this.#abandoned.size - MAX_ABANDONED);
+    const taken = this.places.size - this.#lenders.size + Math.max(0, this.#abandoned.size - MAX_ABANDONED);
     return this.#isClosing ? 0 : Math.max(0, this.#setup.concurrency - taken);
   }
 

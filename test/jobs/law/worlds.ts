@@ -131,7 +131,12 @@ export async function runStraight(program) {
  * The real machine and client. Each command that records or reports something is two points at which a fault can strike:
  * before the machine executes it, and before its reply arrives. At the second, `onPoint` gets its records.
  */
-export function connect(world, losesAttempts: boolean, onPoint: (records?: Loose[]) => void) {
+export function connect(
+  world,
+  losesAttempts: boolean,
+  onPoint: (records?: Loose[]) => void,
+  sendCommit: Loose = commit,
+) {
   const { clock } = world;
   const machine = replicated(viewstampJobs);
   const endSession = machine.endSession.bind(machine);
@@ -153,7 +158,7 @@ export function connect(world, losesAttempts: boolean, onPoint: (records?: Loose
   const core = new PromiseClient({ machines: [viewstampJobs], environment: clock }, MAX_MS, (one) =>
     engine.observedBy(one),
   );
-  const jobs = new JobClient(core, commit);
+  const jobs = new JobClient(core, sendCommit);
 
   const expected = new Set<string>();
   const send = (id, name) =>
