@@ -54,7 +54,13 @@ export const JOURNAL_MUTANTS = [
     "false && idleMs",
     "running steps first",
   ),
-  mutant("a hung step is awaited without bound", "src/jobs/client/timeouts.ts", "300_000", "1e12", "five minutes"),
+  mutant(
+    "a hung step is awaited without bound",
+    "src/jobs/client/timeouts.ts",
+    "stragglerMs: 300_000",
+    "stragglerMs: 1e12",
+    "five minutes",
+  ),
   mutant("the time limit hides the handler's error", ATTEMPT, "journal?.stopWaiting()", "false", "its time limit"),
   mutant(
     "a wait that lost a race suspends the job",
