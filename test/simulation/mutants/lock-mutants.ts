@@ -217,8 +217,8 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
       { file: MACHINE, find: "expireDue(table, at(ctx))", replace: "expireDue(table, at(ctx, table))" },
       {
         file: MACHINE,
-        find: "function at(ctx: StepContext): LockStep {",
-        replace: "function at(ctx: StepContext, table: LockTable): LockStep {",
+        find: "): LockStep {",
+        replace: ", table: LockTable): LockStep {",
       },
       { file: MACHINE, find: "seqno: ctx.viewstamp.seqno,", replace: "seqno: ++table.issued," },
     ],
