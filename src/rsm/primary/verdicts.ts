@@ -182,6 +182,6 @@ export class Verdicts {
 function slowText({ id, ackMs, majorityMs }: SlowNode): string {
   return (
     `node "${id}" is slow: it takes ${ackMs} ms to make a write durable, and a majority ${majorityMs} ms. It leaves the view ` +
-    "until it keeps pace, unless the view needs it or an upgrade is under way. Check its disk and network"
+    "until it keeps pace, unless the view needs it or an upgrade is under way. Check its disk, network and CPU"
   );
 }
