@@ -3,6 +3,7 @@
  * process may succeed an owner that it never reached.
  * @module
  */
+
 import { createHash } from "node:crypto";
 import { readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -21,6 +22,17 @@ export const UNKNOWN_GUARD: Guard = { secrets: [], allowAnonymous: true };
 export function guardOf({ secret, allowAnonymous = false }: NodeSettings["replica"]): Guard | undefined {
   const hash = (text: string): string => createHash("sha256").update(`viewstamp guard ${text}`).digest("hex");
   return secret === undefined ? undefined : { secrets: parseSecrets(secret).map(hash), allowAnonymous };
+}
+
+/** Release 0.5.0 shows its secret only by lending a credential. */
+export function guardIn({
+  guard,
+  credential,
+}: {
+  guard?: Guard | undefined;
+  credential: string | undefined;
+}): Guard | undefined {
+  return guard ?? (credential === undefined ? undefined : UNKNOWN_GUARD);
 }
 
 /** Any secret will do, because a deploy may replace a leaked one outright. */

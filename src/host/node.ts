@@ -20,7 +20,7 @@ import { type LocalServiceOptions, serveDirectory } from "./local-service.ts";
 import { builtInMachines } from "./machines.ts";
 import { offerOf } from "./offer.ts";
 import { NO_ADDRESS, placementOf } from "./placement.ts";
-import { dropNotesBeyond } from "./session-notes.ts";
+import { dropNotesBeyond, hasLivingClient } from "./session-notes.ts";
 
 /** What a node needs that cannot cross between threads. */
 export interface NodeParts {
@@ -44,10 +44,11 @@ export async function startNode(settings: NodeSettings, parts: NodeParts): Promi
   const active = new Promise<void>((resolve) => {
     activated = resolve;
   });
-  const { takeover } = await directory.open(settings, warn);
+  let { takeover } = await directory.open(settings, warn);
   try {
     const lock = ownLock(data);
     assert(lock !== undefined, "an open directory is locked");
+    if (takeover === undefined && (await hasLivingClient(data))) takeover = { guard: undefined };
     const { guard, listen } = guardedStart({ ...settings, takeover }, warn);
     const placement = placementOf({ ...settings, listen }, directory.state);
     if (placement === undefined) return void (await directory.close());

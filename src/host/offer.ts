@@ -1,7 +1,6 @@
 /**
  * Decides whether a process of a shared directory should have the node instead of its owner. Each move gains a port, a
- * secret or quota and gives up nothing, except quota for the secret of an open port. So
- * the node never moves back.
+ * secret or quota. It gives up at most quota, and that only for a port or its secret. So the node never moves back.
  * @module
  */
 import type { MachineVersion } from "../protocol/machine.ts";
@@ -68,8 +67,11 @@ export function compare(given: Offer, { url, guard, offer, shared }: CurrentNode
   const hasSameModule = own.machines.length === 0 && own.modules.length > 0 && `${own.modules}` === `${theirs.modules}`;
   const hasPort = (theirs.listen ?? theirs.cluster) !== undefined;
   const isExposed = hasPort && needs.includes("secret");
-  // Which secrets an owner without a port lists makes no difference.
-  const waived = isExposed ? ["larger quota"] : hasPort ? [] : ["list of secrets"];
+  const waived = [
+    (isExposed || (!hasPort && !theirs.isLimit && needs.includes("port"))) && "larger quota",
+    // Which secrets an owner without a port lists makes no difference.
+    !hasPort && "list of secrets",
+  ];
   const losses = beyond(hasSameModule ? { ...theirs, machines: [] } : theirs, own).filter(
     (loss) => !waived.includes(loss),
   );

@@ -11,7 +11,7 @@ import type { Connection, ConnectionHandler } from "../protocol/transport.ts";
 import { systemClock, wait } from "../setup/clock.ts";
 import { backoffMs } from "../util/backoff.ts";
 import type { Guard, RunningNode, Takeover } from "./contract.ts";
-import { UNKNOWN_GUARD } from "./guard.ts";
+import { guardIn } from "./guard.ts";
 import { dialDirectory } from "./local-socket.ts";
 import { compare, type Offer } from "./offer.ts";
 import {
@@ -204,7 +204,9 @@ export class Sharing {
 
   #compareWith({ about, askForNode }: Contact): void {
     const { directory, offer, warn } = this.#options;
-    this.#guard = about.guard ?? (about.credential === undefined ? this.#guard : UNKNOWN_GUARD);
+    if (this.#guard !== undefined && guardIn(about) === undefined && about.url !== undefined)
+      warn(`the node of ${directory} had a secret, but its new owner listens at ${about.url} without one`);
+    this.#guard = guardIn(about) ?? this.#guard;
     const mayAsk = this.#handOver === "possible" && this.#eligibleAt !== Infinity && !this.#isLeaving;
     const { needs, obstacle = mayAsk ? undefined : "this process cannot run it" } = compare(offer, {
       ...about,

@@ -19,7 +19,7 @@ import { LOCK_TIMES } from "../../src/storage/file/lease.ts";
 import { lockDirectory, ownLock } from "../../src/storage/file/lock.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { webSocket } from "../../transports/websocket.ts";
-import { needing, PATCHABLE_FS, POSIX, ROOT } from "../harness/needs.ts";
+import { LINUX, needing, PATCHABLE_FS, POSIX, ROOT } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
@@ -86,6 +86,39 @@ test("a waiter without shared opens its port only with a secret, which may be a 
   }
 });
 
+needing(test, LINUX)(
+  "a start beside a surviving worker is a takeover, and that worker outlasts a new secret",
+  async () => {
+    const options = { data: newDirectory(), shared: true, listen: 0 };
+    await opened({ ...options, secret });
+    const worker = await startMember({ data: options.data, secret });
+    children[0].kill("SIGSTOP");
+    await closeAll();
+    assert.is((await opened(options)).node.url, undefined);
+    await closeAll();
+    assert.ok((await opened({ ...options, secret: other })).node.url);
+    children[0].kill("SIGCONT");
+    assert.is((await worker()).role, "client");
+  },
+);
+
+needing(test, LINUX)(
+  "a waiter without shared learns of a secret that the owner has not recorded, as in 0.5.0",
+  async () => {
+    const data = newDirectory();
+    await startMember({ data, secret });
+    rmSync(join(data, "secured"));
+    const observer = ({ text }) => /is in use; waiting/.test(text) && children.pop().kill("SIGKILL");
+    assert.is((await opened({ data, listen: 0, observer })).node.url, undefined);
+  },
+);
+
+test("the directory's own processes are not listed as anonymous clients", async () => {
+  const app = await opened({ data: newDirectory(), shared: true, secret, allowAnonymous: true });
+  await app.kv.get("k");
+  assert.equal((await app.node.status()).anonymous ?? [], []);
+});
+
 test("a process that cannot open its port gives the node back, and asks again later", async () => {
   const data = newDirectory();
   const occupant = await opened({ data: newDirectory(), listen: 0 });
@@ -133,7 +166,8 @@ test("among generated processes, the node never returns to an owner, and never l
       if (last.listen !== undefined) assert.is(owners.at(-1).listen, last.listen);
       const { secret: had, allowAnonymous } = last.settings.replica;
       const wasExposed = last.listen !== undefined && (had === undefined || allowAnonymous);
-      assert.ok(wasExposed || next.heapBytes >= 0.9 * last.settings.heapBytes);
+      const gainsPort = !last.listen && owners.at(-1).listen && !last.settings.replica.maxStateBytes;
+      assert.ok(wasExposed || gainsPort || next.heapBytes >= 0.9 * last.settings.heapBytes);
       if (had && last.listen) assert.equal(next.replica.secret, had, "no revoked secret returns");
       assert.ok((next.machines[0]?.version ?? 0) >= (last.settings.machines[0]?.version ?? 0));
     }
@@ -148,6 +182,7 @@ test("a secret for an open port outranks the quota, and a heap or a secret alone
   const limited = { replica: { maxStateBytes: 4e6 } };
   assert.not(moves(limited, {}));
   const portless = { listen: undefined };
+  assert.ok(moves(portless, limited), "a default quota keeps no server from its port");
   assert.not(moves(portless, { ...portless, heapBytes: 2 ** 32 }));
   assert.not(moves(portless, { ...portless, replica: { secret } }));
   assert.ok(moves({ ...portless, replica: { secret } }, { replica: { secret: other } }), "a server with a new secret");

@@ -78,8 +78,9 @@ export class ClientGuard {
     if (principal !== undefined) this.#become(principal, 0);
   }
 
+  /** Whether this client would be refused without `allowAnonymous`. */
   get isAnonymous(): boolean {
-    return this.#caller === undefined;
+    return this.#caller === undefined && this.#connection.needsNoProof !== true;
   }
 
   get isExpired(): boolean {
