@@ -5,7 +5,7 @@
  */
 
 import { spawnSync } from "node:child_process";
-import { closeSync, constants, openSync, statfsSync } from "node:fs";
+import { closeSync, constants, openSync, statfsSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -76,7 +76,8 @@ function acquire(directory: string): KernelLock | "busy" {
   const scopeNow = (): string => `${kernel} ${standIn ?? `${identity} ${identityOf(path)}`}`;
   const scope = scopeNow();
   const release = lock(path);
-  if (release === "busy") return release;
+  // A tool that links equal files may have given another directory the same one.
+  if (release === "busy") return standIn === undefined && statSync(path).nlink > 1 ? NONE : release;
   // Bun leaves a worker's descriptors open when it ends, so the lock would outlive its holder.
   if (isMainThread || !("bun" in process.versions))
     return { scope: kernel && isReliable(path) && scope === scopeNow() ? scope : undefined, release };

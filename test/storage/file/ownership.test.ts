@@ -107,6 +107,14 @@ needing(
   kernel.release();
 });
 
+needing(test, POSIX)("two directories with one hard-linked mutex do not exclude each other", async () => {
+  const [one, other] = [newDirectory(), newDirectory()];
+  const lock = await locked(one);
+  fs.linkSync(join(one, "mutex"), join(other, "mutex"));
+  assert.not(await isSeized(other));
+  await got(lock.release);
+});
+
 test("a lock file that vanishes between two attempts is waited out", async () => {
   const directory = newDirectory();
   leaveOwner(directory, "lock-1");
