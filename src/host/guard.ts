@@ -45,14 +45,22 @@ export function keeps(own: Guard | undefined, had: Guard | undefined): boolean {
  * @throws {ViewstampError} `InvalidOptions` for a member of a cluster, which cannot do without its port
  */
 export function guardedStart(
-  { data, cluster, listen, replica, takeover }: NodeSettings,
+  { data, cluster, listen, replica, shared, takeover }: NodeSettings,
   warn: (text: string) => void,
 ): { readonly guard: Guard | undefined; readonly listen: NodeSettings["listen"] } {
   const own = guardOf(replica);
   const had = takeover && (recordedGuard(data) ?? takeover.guard);
   if (keeps(own, had)) return { guard: own, listen };
+  if (own !== undefined) {
+    // A process without `shared` has only just started, so its options cannot date from before the node was secured.
+    if (!shared) return { guard: own, listen };
+    warn(
+      `this process takes over the node of ${data} without allowAnonymous, which the node did not have. Stop all processes to change that`,
+    );
+    return { guard: { ...own, allowAnonymous: false }, listen };
+  }
   const why =
-    "the node required a secret, and this process does not. Give every process the same secret and allowAnonymous, or stop them all to change that";
+    "the node required a secret, and this process does not. Give every process the same secret, or stop them all to change that";
   if (cluster !== undefined) throw invalidOption("secret", why);
   if (listen !== undefined) warn(`this process takes over the node of ${data} without opening its port: ${why}`);
   return { guard: had, listen: undefined };

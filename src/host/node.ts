@@ -54,8 +54,11 @@ export async function startNode(settings: NodeSettings, parts: NodeParts): Promi
     if (placement === undefined) return void (await directory.close());
     const { renaming, ...addresses } = placement;
     const hasPort = placement.listen !== NO_ADDRESS;
+    const isTightened = settings.replica.allowAnonymous === true && guard?.allowAnonymous === false;
+    const guarded = isTightened ? { ...settings.replica, allowAnonymous: false } : settings.replica;
+    if (isTightened) host.security = (await loadHost(guarded)).security;
     const options = {
-      ...settings.replica,
+      ...guarded,
       ...addresses,
       ...(hasPort && advertise !== undefined && { advertise }),
       machines: [...builtInMachines, ...machines],
@@ -82,7 +85,7 @@ export async function startNode(settings: NodeSettings, parts: NodeParts): Promi
       advertised: setup.advertise ?? replica.url,
     };
     const { maxClients } = setup.limits;
-    const offer = offerOf({ ...settings, listen, machines }, guard);
+    const offer = offerOf({ ...settings, listen, machines, replica: guarded });
     let { shared } = settings;
     const terms: LocalServiceOptions["terms"] = () => ({ guard, offer, shared });
     const endService = await serveDirectory({ settings, lock, address, terms, replica, maxClients, active, warn });

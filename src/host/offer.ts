@@ -38,19 +38,14 @@ export interface Comparison {
 /** Quotas within this factor count as equal, because the versions of a runtime report slightly different heaps. */
 const QUOTA_TOLERANCE = 1.1;
 
-/** `required` is what a running node must keep. A weaker guard is worth nothing to it. */
-export function offerOf(
-  { listen, cluster, replica, heapBytes, machines, modules }: NodeSettings,
-  required?: Guard,
-): Offer {
-  const guard = guardOf(replica);
+export function offerOf({ listen, cluster, replica, heapBytes, machines, modules }: NodeSettings): Offer {
   return {
     listen: listen === undefined ? undefined : listenAddress(listen),
     cluster: cluster
       ?.map(({ id, url }) => `${id}=${url}`)
       .sort()
       .join(),
-    guard: keeps(guard, required) ? guard : undefined,
+    guard: guardOf(replica),
     isLimit: replica.maxStateBytes !== undefined,
     quotaBytes: replica.maxStateBytes ?? coreMemoryDefaults(heapBytes).maxStateBytes!,
     machines: machines.map(({ name, version }) => ({ name, version })),

@@ -25,7 +25,10 @@ export async function startOwnNode(
   let node = whyNoThread(options) ?? (thread === undefined ? BUNDLED : await startThread(thread));
   if (typeof node === "string") {
     const reason = node;
-    const { startInMainThread } = await import("./main-thread.ts");
+    const { startInMainThread } = await import("./main-thread.ts").catch((cause: Error) => {
+      const text = `the node's code could not be loaded (${cause.message}). If the package was replaced, restart this process`;
+      throw new Error(text, { cause });
+    });
     const parts = { machines, transport, observer, thread: `main thread: ${reason}` };
     node = await startInMainThread(thread?.settings ?? settings, parts);
     if (node !== undefined && whyNoThread(options) === undefined) announceMainThread(reason, observer);

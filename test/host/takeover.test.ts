@@ -119,6 +119,17 @@ test("the directory's own processes are not listed as anonymous clients", async 
   assert.equal((await app.node.status()).anonymous ?? [], []);
 });
 
+test("a successor with a secret opens its port, but only a new process brings allowAnonymous back", async () => {
+  const options = { data: newDirectory(), listen: 0, secret };
+  await opened(options);
+  const worker = await startMember({ ...options, allowAnonymous: true });
+  await closeAll();
+  const read = async (cluster) => (await opened({ cluster })).kv.get("k", { timeoutMs: 3000 });
+  await rejection(read((await worker()).url), "Unauthorized");
+  const observer = ({ text }) => /is in use; waiting/.test(text) && children.pop().kill("SIGKILL");
+  assert.ok(await read((await opened({ ...options, allowAnonymous: true, observer })).node.url));
+});
+
 test("a process that cannot open its port gives the node back, and asks again later", async () => {
   const data = newDirectory();
   const occupant = await opened({ data: newDirectory(), listen: 0 });
@@ -145,13 +156,15 @@ test("among generated processes, the node never returns to an owner, and never l
   for (let round = 0; round < 200; round++) {
     let protection: object | undefined;
     const start = (settings, takeover) => {
-      const { guard, listen } = guardedStart({ ...settings, takeover }, () => {});
+      const { guard, listen } = guardedStart({ ...settings, shared: true, takeover }, () => {});
       recordGuard(data, guard);
       const { secret: own = [], allowAnonymous } = settings.replica;
-      const isKept = !protection?.secret || (own.length > 0 && allowAnonymous <= protection.allowAnonymous);
+      const isKept = !protection?.secret || own.length > 0;
       assert.is(listen, isKept ? settings.listen : undefined);
-      if (isKept) protection = settings.replica;
-      return { settings, listen, guard, offer: offerOf({ ...settings, listen }, guard), shared: true };
+      const replica = { ...settings.replica, allowAnonymous: allowAnonymous && protection?.allowAnonymous !== false };
+      if (isKept) protection = replica;
+      assert.is(guard?.allowAnonymous, protection.allowAnonymous);
+      return { settings, listen, guard, offer: offerOf({ ...settings, listen, replica }), shared: true };
     };
     start(generate());
     const all = Array.from({ length: 6 }, generate);
