@@ -317,13 +317,13 @@ saga("a failure cancels only the children with an undo, however many", async ({ 
 
 saga("an undo can take the lock inside which the replay has stopped", async ({ app, run, step, effects }) => {
   const undo = () => app.locks.request("l", () => effects.push("undone"));
-  await run((job) =>
-    app.locks.request("l", async () => {
-      await step(job, "a", { undo });
+  await run(async (job) => {
+    await step(job, "a", { undo });
+    await app.locks.request("l", async () => {
       await job.step("cancel", () => app.jobs.cancel("q", "j"));
-      await step(job, "b");
-    }),
-  );
+      await step(job, "b", { undo: undefined });
+    });
+  });
   assert.equal(effects, ["a", "undone"]);
 });
 
@@ -408,6 +408,68 @@ saga("every try that times out gets five minutes to return before the undos", as
   assert.is((await get()).state, "running");
   await app.advance(20_000);
   assert.is((await get()).state, "delayed");
+});
+
+saga("a step with an undo is refused inside the callback of a lock", async ({ app, run, step, effects }) => {
+  const { error } = await run((job) => step(job, "a").then(() => app.locks.request("l", () => step(job, "b"))));
+  assert.match(error, '"b" is inside the callback of a lock');
+  assert.equal(effects, ["a", "undo a"]);
+});
+
+saga("retryAll leaves the child of a saga to its parent", async ({ app, run, step }) => {
+  const ship = flaky(1);
+  app.jobs.work("c", ship, { onError() {} });
+  await run((job) => step(job, "a").then(() => job.child("ship", "c", 0, { attempts: 1 })), { attempts: 1 });
+  for (const queue of ["c", "q", "c"]) {
+    assert.is(await app.jobs.retryAll(queue, "failed"), Number(queue === "q"));
+    await app.advance(2 * DAY);
+  }
+  assert.is(ship.runs, 2);
+});
+
+saga("retryAll passes over an undone job with a step that was cut short", async ({ app, run, step, undo }) => {
+  const charge = (job) => job.step("charge", job.id === "j" ? hang : giveUp, { undo, timeLimitMs: 10 });
+  await app.jobs.add("q", 0, { id: "behind", delayMs: HOUR });
+  await run((job) => step(job, "a").then(() => charge(job)), { attempts: 1 });
+  await app.jobs.pause("q");
+  assert.is(await app.jobs.retryAll("q", "failed"), 1);
+  assert.ok(await app.jobs.retry("q", "j"));
+});
+
+saga("retryAll does not restart a job whose undos it has repeated", async ({ app, run, step, effects }) => {
+  const refund = flaky(1);
+  await run((job) => step(job, "a", { undo: refund, undoAttempts: 1 }).then(giveUp));
+  for (const count of [1, 0]) {
+    assert.is(await app.jobs.retryAll("q", "failed"), count);
+    await app.advance(1000);
+  }
+  assert.equal([effects, refund.runs], [["a"], 2]);
+});
+
+saga("an undone job is not retried beside its unfinished child", async ({ app, run, step }) => {
+  await run((job) => Promise.all([job.child("c", "c", 0, { id: "c" }), step(job, "a").then(giveUp)]));
+  assert.equal([await app.jobs.retry("q", "j"), await app.jobs.retryAll("q", "failed")], [false, 0]);
+  await app.jobs.cancel("c", "c");
+  assert.ok(await app.jobs.retry("q", "j"));
+});
+
+saga("a new saga with an old id does not replace the old one's child", async ({ app, run, step }) => {
+  const pay = flaky(0);
+  app.jobs.work("c", pay);
+  const handler = (job) => step(job, "a").then(() => job.child("pay", "c", 0, { id: "invoice" }));
+  await run(handler, {}, 1000);
+  await app.jobs.remove("q", "j");
+  const { state } = await run(handler, { attempts: 1 }, 1000);
+  assert.equal([state, pay.runs], ["failed", 1]);
+});
+
+saga("the undo of an empty step reverses a later call whose reply was lost", async ({ run }) => {
+  const paid = new Set();
+  const { error } = await run(async (job) => {
+    const key = await job.step("intent", () => job.idempotencyKey, { undo: (key) => paid.delete(key) });
+    await job.step("charge", () => paid.add(key) && fail(new Error("reset")));
+  });
+  assert.equal([error, paid.size], ["Error: reset", 0]);
 });
 
 test.run();

@@ -22,7 +22,16 @@ import {
   type TryResult,
 } from "./delivery.ts";
 import { JournalLink, type JournalReader } from "./journal-link.ts";
-import { insideLock, insideStep, nestedUndo, notAwaited, otherKind, tooManyCalls, usedTwice } from "./misuses.ts";
+import {
+  insideLock,
+  insideStep,
+  nestedUndo,
+  notAwaited,
+  otherKind,
+  tooManyCalls,
+  undoInsideLock,
+  usedTwice,
+} from "./misuses.ts";
 import { type Move, nextMove } from "./next-move.ts";
 import { type Entry, Replay } from "./replay.ts";
 import type { Step, Undo } from "./step-records.ts";
@@ -284,6 +293,7 @@ export class JournalRun implements JournalReader, TryOwner {
     if (this.#usedNames.has(name)) throw usedTwice(name);
     if (outer.length > 0 && kind !== "step") throw insideStep(name);
     if (outer.length > 0 && undo !== undefined) throw nestedUndo(name);
+    if (step?.undo !== undefined && scopes.length > outer.length) throw undoInsideLock(name);
     if (this.#usedNames.size >= MAX_CALLS) throw tooManyCalls(name);
     if ((record?.state === "open" || record?.state === "due") && record.kind !== kind) throw otherKind(record, kind);
     this.#usedNames.add(name);

@@ -31,6 +31,11 @@ export function nestedUndo(name: string): ViewstampError {
   });
 }
 
+export function undoInsideLock(name: string): ViewstampError {
+  const message = `${quoted(name)} is inside the callback of a lock, which its undo would not hold; take the lock inside the step and inside the undo, or give such jobs the same key`;
+  return invalid(message, { name });
+}
+
 export function insideUndo(name: string): ViewstampError {
   return invalid(`${quoted(name)} cannot be called inside an undo, which is itself recorded and retried like a step`, {
     name,

@@ -7,7 +7,7 @@ import type { FinishedState, JobRef, PruneInput } from "./calls.ts";
 import type { BulkInput, CancelInput, RescheduleInput, RetryInput } from "./control-calls.ts";
 import type { Execution } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
-import { forgiven, isAwaited, reportToParent } from "./journal/suspension.ts";
+import { finalLinkOf, forgiven, isAwaited, reportToParent } from "./journal/suspension.ts";
 import { MAX_BATCH, MAX_DATE, MAX_NOTICE_RESULT_BYTES } from "./limits.ts";
 import { refusal } from "./refusals.ts";
 import { outcomeOf, trimFinished } from "./retention.ts";
@@ -26,7 +26,7 @@ import {
   withExtras,
 } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
-import { finalErrorOf, restarted, withUndosReopened } from "./undoing.ts";
+import { finalErrorOf, isRetriedInBulk, restarted, withUndosReopened, wouldStartAfresh } from "./undoing.ts";
 import { wake, wakeAll, wakeForJobs } from "./workers/waking.ts";
 
 export function cancel(execution: Execution, { queue, id, undo = true }: CancelInput): boolean {
@@ -102,9 +102,16 @@ export function retry(execution: Execution, { queue, id, failedSteps }: RetryInp
   const job = tables.job(queue, id);
   if ((job?.state !== "failed" && job?.state !== "cancelled") || job.holder !== undefined) return false;
   if (job.data === undefined) throw refusal({ code: "DataDropped", queue, id });
+  // A parent that has passed on its retry would wait for ever.
+  if (wouldOrphanChildren(job) && !isAwaited(tables, job)) return false;
   const state = isKeyTaken(tables, queue, keyOf(job)) ? "blocked" : "waiting";
   restart(execution, { ...job, state, order: tables.nextOrder() }, failedSteps);
   return true;
+}
+
+/** A fresh start would add each unfinished child a second time. */
+function wouldOrphanChildren(job: Job): boolean {
+  return wouldStartAfresh(job) && (job.extras.waits?.children ?? 0) > 0;
 }
 
 function restart(execution: Execution, ended: Job, failedSteps: boolean = false): void {
@@ -155,7 +162,8 @@ export function prune({ tables }: Execution, { queue, state }: PruneInput): numb
 
 /** Passes over the jobs whose data was dropped. After jobs with long journals it stops before `limit`. */
 export function retryAll(execution: Execution, { queue, state, limit = MAX_BATCH }: BulkInput): number {
-  const jobs = execution.tables.queues.get(queue)?.withPayloads(state, limit) ?? [];
+  const isRetried = (job: Job): boolean => isRetriedInBulk(job) && !wouldOrphanChildren(job);
+  const jobs = execution.tables.queues.get(queue)?.withPayloads(state, limit, isRetried) ?? [];
   return jobs.filter((job) => execution.budget > 0 && retry(execution, job)).length;
 }
 
@@ -170,6 +178,7 @@ export function finish(execution: Execution, ended: Job): void {
   const retainedMs = tables.settings.get(ended.queue)?.limits.retention?.[ended.state as FinishedState]?.ms;
   const extras = withExtras(ended.extras, {
     retainedMs,
+    parent: finalLinkOf(tables, ended),
     isKept: (ended.state === "failed" && execution.rules.keepsFailedJobs) || undefined,
     keyOrder:
       execution.rules.informsWorkers && ended.state !== "done" ? (ended.extras.keyOrder ?? ended.order) : undefined,

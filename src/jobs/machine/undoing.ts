@@ -108,7 +108,21 @@ export function withUndosReopened(execution: Execution, job: Job): Job {
       for (const state of ["forgotten", "open"] as const) journal.append({ name, kind: "child", state, at, child });
     noteUndo(journal, name, isRetried ? { state: "started", at, child } : { ...remainsOf(row), at });
   }
-  return journal.row(withUndoing(job, { tries: undefined, hasUndone: true }));
+  return journal.row(withUndoing(job, { tries: undefined, hasUndone: true, wasReopened: true }));
+}
+
+export function wouldStartAfresh(job: Job): boolean {
+  return job.extras.undoing?.hasUndone === true && !hasUndosLeft(job);
+}
+
+/**
+ * False if a retry could repeat an effect, which an operator must decide for each job: a saga's retry replaces its
+ * children, a call that was cut short would get a new key, and an earlier bulk retry may have meant only the undos.
+ */
+export function isRetriedInBulk(job: Job): boolean {
+  const { parent, undos, undoing } = job.extras;
+  if (parent?.isSaga) return hasUndosLeft(job);
+  return !wouldStartAfresh(job) || (undos!.started === 0 && undoing!.wasReopened !== true);
 }
 
 /** An undone job as it was added, with a new idempotency key. If no undo has run, its steps and its key still hold. */

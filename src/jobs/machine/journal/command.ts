@@ -158,7 +158,9 @@ function addChild(execution: Execution, parent: Job, name: string, input: AddInp
   const generation = (parent.extras.parent?.generation ?? 0) + 1;
   // A parent that has started afresh finds the id taken by its own earlier child.
   const earlier = parent.extras.undos && childOf(tables, parent, { name, child: { queue, id } });
-  if (earlier !== undefined && isRetained(earlier) && !hasUndosLeft(earlier)) tables.deleteJob(earlier);
+  // An older child belongs to another job with the parent's id, unless the parent has itself replaced that job.
+  const isOwn = earlier !== undefined && (earlier.addedAt >= parent.addedAt || isChild(parent));
+  if (isOwn && isRetained(earlier) && !hasUndosLeft(earlier)) tables.deleteJob(earlier);
   const fault = generation > MAX_GENERATIONS ? "tooDeep" : obstacleTo(tables, parent, { ...input, id });
   if (fault !== undefined) return { name, kind: "child", state: "failed", at: date, fault };
   const at = Math.max(date, Math.ceil(input.at ?? date + delayMs));

@@ -144,6 +144,13 @@ export function isAwaited(tables: Tables, child: Job): boolean {
   return call !== undefined && !isFinished(call.parent.state) && !isUndoing(call.parent);
 }
 
+/** The link of a job that ends. It notes a saga, because the parent's row may be gone before the child is retried. */
+export function finalLinkOf(tables: Tables, child: Job): Job["extras"]["parent"] {
+  const link = child.extras.parent;
+  if (link === undefined || child.state === "done") return link;
+  return openCallOf(tables, link, child)?.parent.extras.undos === undefined ? link : { ...link, isSaga: true };
+}
+
 function openCallOf(tables: Tables, link: ParentLink, child: JobRef): { parent: Job; open: JournalRecord } | undefined {
   const parent = tables.job(link.queue, link.id);
   if (parent === undefined || parent.state === "done") return undefined;

@@ -98,12 +98,13 @@ export class JobQueue {
     return job !== undefined && keyOf(job) === key ? job : undefined;
   }
 
-  /** The oldest retained jobs of a state that still have their data. */
-  withPayloads(state: JobState, limit: number): Job[] {
-    const jobs = this.jobs[state].firstJobs(limit, hasPayload, { at: 0, order: this.#payloadsFrom[state] });
-    // A job gets the newest order when it becomes retained, so none can appear before these.
-    if (jobs[0] !== undefined) this.#payloadsFrom[state] = jobs[0].order;
-    return jobs;
+  /** The oldest retained jobs of a state that still have their data, and pass the test. */
+  withPayloads(state: JobState, limit: number, test: (job: Job) => boolean): Job[] {
+    const [first] = this.jobs[state].firstJobs(1, hasPayload, { at: 0, order: this.#payloadsFrom[state] });
+    if (first === undefined) return [];
+    // A job gets the newest order when it becomes retained, so none can appear before this one.
+    this.#payloadsFrom[state] = first.order;
+    return this.jobs[state].firstJobs(limit, (job) => hasPayload(job) && test(job), { at: 0, order: first.order });
   }
 
   /** The state must have `payloadBytes`. */

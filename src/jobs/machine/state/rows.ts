@@ -100,7 +100,14 @@ export interface Extras extends Pick<RunOptions, "priority" | "group" | "timeLim
   readonly crowdedRuns?: number | undefined;
   /** `name` is the child's name in the parent's journal. The child of a job without a parent is of generation 1. */
   readonly parent?:
-    | { readonly queue: string; readonly id: string; readonly name: string; readonly generation: number }
+    | {
+        readonly queue: string;
+        readonly id: string;
+        readonly name: string;
+        readonly generation: number;
+        /** Set once the child has failed or been cancelled while a parent with undos waited for it. */
+        readonly isSaga?: true;
+      }
     | undefined;
 }
 
@@ -118,6 +125,8 @@ export interface Undos {
 }
 
 export interface Undoing {
+  /** Whether a retry has repeated the undos that were left. */
+  readonly wasReopened?: true | undefined;
   /** How the job will end. The row's own `error` can be dropped meanwhile. */
   readonly outcome: "failed" | "cancelled";
   readonly error: string | undefined;
