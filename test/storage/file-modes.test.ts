@@ -9,7 +9,7 @@ import * as assert from "uvu/assert";
 import { BackupWriter } from "../../src/offline/backup.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { fileStorage } from "../../src/storage/file.ts";
-import { close, open, perform } from "./drive.ts";
+import { close, MUTEX, open, perform } from "./drive.ts";
 import { life } from "./process-run.ts";
 
 const modes = suite("file modes");
@@ -25,7 +25,7 @@ modes("a new directory is 0700, and its lock, log, watermark and snapshot are 06
   const names = readdirSync(directory);
   assert.equal(
     new Set(names.map((name) => name.split("-")[0])),
-    new Set(["lock", "log", "mark", "mutex", "owner", "snapshot"]),
+    new Set(["lock", "log", "mark", ...MUTEX, "owner", "snapshot"]),
   );
   if (hasModes) assert.equal([...new Set(names.map((name) => modeOf(directory, name)))], ["600"]);
   if (hasModes) assert.is(modeOf(directory), "700");
