@@ -5,7 +5,8 @@ import { createServer } from "node:net";
 /** Of suites that run at the same time each has its own: a port is free until the runtime that will listen there has loaded. */
 const [lane, lanes] = (process.env["VIEWSTAMP_LANE"] ?? "0/1").split("/").map(Number) as [number, number];
 const count = Math.floor(20_000 / lanes);
-const first = 10_000 + lane * count;
+/** `fetch` and browsers refuse port 10080. */
+const first = 10_100 + lane * count;
 const given = new Set<number>();
 
 export async function freePorts(howMany: number): Promise<number[]> {

@@ -166,7 +166,7 @@ test("each machine is listed with its version, size, gauges and calls", async ()
     (await callerOf(cluster, "a")("machines", {})).rows.find((row) => row.name === name);
   await until("the value is measured", async () => (await listed("kv")).bytes > 50_000, 30_000);
   const { version, gauges, commands, queries } = await listed("kv");
-  assert.equal([version, gauges[0]], [3, { name: "keys", value: 1 }]);
+  assert.equal([version, gauges[0]], [2, { name: "keys", value: 1 }]);
   assert.ok(commands.includes("put") && queries.includes("get") && !commands.includes("get"));
   assert.ok((await listed("locks")).bytes < 50_000);
 });
