@@ -403,6 +403,7 @@ export class Core {
     if (message.type === "askStatus")
       return this.output.answer(client, { type: "status", xid: message.xid, status: this.status() });
     if (message.type === "query" && message.consistency === "local") {
+      // The read should see the committed entries that still wait for a full batch.
       this.#follower?.continued();
       return this.#localReads.asked(client, message);
     }

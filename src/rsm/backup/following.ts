@@ -16,7 +16,10 @@ type Dependencies = Uses<
   "log" | "durability" | "state" | "time" | "wallClock" | "readiness" | "machinesRecord" | "results" | "resultExchange"
 >;
 
-/** Entries take far less CPU in a row than one per wake-up. Fewer wait for the next heartbeat, or for a local read. */
+/**
+ * A backup executes once this many committed entries wait, because a batch takes less CPU than single entries do. A
+ * smaller batch is executed at the next heartbeat or local read.
+ */
 const EXECUTION_BATCH = 16;
 
 export class Following {

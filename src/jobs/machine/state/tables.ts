@@ -237,7 +237,7 @@ export class Tables {
   growJob(job: Job): void {
     const handle = this.store.recentHandleOf(job);
     const old = handle === undefined ? undefined : this.store.read(handle);
-    if (old?.holder === undefined || !keepsItsPlaces(old)) return this.#replaceJob(job, job);
+    if (old?.holder === undefined || !canSkipIndexes(old)) return this.#replaceJob(job, job);
     for (const ledger of this.#ledgers) {
       ledger.countJob(old, handle!, -1);
       ledger.countJob(job, handle!, 1);
@@ -431,8 +431,8 @@ export class Tables {
   }
 }
 
-/** An undo can change more of the row, and the timer of an isolated job holds the row itself. */
-function keepsItsPlaces({ state, extras }: Job): boolean {
+/** Recording an undo can change indexed fields. An isolated job's timer refers to its row, and must get the new one. */
+function canSkipIndexes({ state, extras }: Job): boolean {
   return state === "running" && extras.undoing === undefined && extras.maxLostTogether === undefined;
 }
 
