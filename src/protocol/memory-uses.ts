@@ -51,3 +51,6 @@ export function withoutQueue(text: string): string {
 export function sizeText(bytes: number): string {
   return bytes < 2 ** 20 ? `${Math.round(bytes / 1024)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`;
 }
+
+/** A refusal has only a code and a text, so workers recognize this one by its words. They must not change. */
+export const STATE_IS_FULL = "the cluster's state has reached its";

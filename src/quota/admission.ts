@@ -46,9 +46,11 @@ export function roomForAddedJobs(
   if (addsTo.length === 0) return undefined;
   const backlog = Math.max(...addsTo.map((queue) => memory.backlogOf(queue)));
   const reserve = (usage.quota * RESERVES.work) / usage.jobWeight;
-  // A short queue takes any commit. So does a queue that one job enters from a longer one, which lets a cycle go on.
+  // A short queue takes any commit. In a cycle the longest queue must go on, since only its own jobs can make room.
   const drains =
-    addsFrom !== undefined && (backlog < reserve || (addsTo.length === 1 && backlog <= memory.backlogOf(addsFrom)));
+    addsFrom !== undefined &&
+    (backlog < reserve ||
+      ((addsTo.length === 1 || addsTo.includes(addsFrom)) && backlog <= memory.backlogOf(addsFrom)));
   // Ids outlast their jobs, so running more jobs would not free them.
   const fillsWithIds = keepsIds === true && areIdsLarger(usage) && usage.counted.idBytes > reserve;
   if ((drains || claim !== undefined) && !fillsWithIds) return undefined;

@@ -9,7 +9,7 @@ async function run(queues: string[], fullMs: number, cancelMs = Infinity) {
   const world = new World();
   const seconds = () => world.clock.elapsedMs / 1000;
   const commit = async () => {
-    if (world.clock.elapsedMs < fullMs) throw new ViewstampError("QuotaExceeded", "full");
+    if (world.clock.elapsedMs < fullMs) throw new ViewstampError("QuotaExceeded", "the cluster's state has reached its quota");
     return { done: false };
   };
   const { jobs, engine } = connect(world, true, () => {}, commit);
@@ -41,7 +41,7 @@ test("a cancel ends the wait", async () => {
   assert.equal([starts, end], [[0], 60]);
 });
 
-test("a commit that grows its own queue gives its slot to the jobs behind it", async () => {
+test("in a full state, a commit that grows its own queue gives its slot to the jobs behind it", async () => {
   const { value, starts } = await run(["q", "q"], 100);
   assert.equal([value, starts.length], ["done", 2]);
 });

@@ -82,6 +82,41 @@ for (const [way, [count, handler, isReplayed]] of Object.entries(WAYS_IN))
     if (!isReplayed) assert.is(runs, count);
   });
 
+const successors = (...queues: string[]) => ({ jobs: queues.map((queue) => ({ queue, data: TEXT, attempts: 1 })) });
+
+/** Each root commits two leaves, which wait behind all roots. Gives the number of runs, and the peak of their data. */
+async function crawl(roots: number) {
+  const { jobs } = await start();
+  await jobs.addMany("q", times(roots, (data) => ({ data, attempts: 1 })));
+  let [runs, done, leaves, mostLeaves] = [0, 0, 0, 0];
+  const handler = async (job) => {
+    runs++;
+    if (job.data !== TEXT) await job.commit(successors("q", "q"));
+    mostLeaves = Math.max(mostLeaves, (leaves += job.data === TEXT ? -1 : 2));
+    done++;
+  };
+  jobs.work("q", handler, { concurrency: 8, onError() {} });
+  await until("all jobs are done", () => done === 3 * roots, PATIENCE_MS);
+  return { runs, mostBytes: mostLeaves * TEXT.length };
+}
+
+test("commits that grow their own queue may use the whole quota, and each handler runs once", async () => {
+  assert.is((await crawl(44)).runs, 3 * 44);
+});
+
+test("a queue that would outgrow the reserve stays within it, and still drains", async () => {
+  assert.ok((await crawl(70)).mostBytes < (500_000 * 17) / 16);
+});
+
+test("a commit to its own queue and a longer one waits for that one, and its handler runs once", async () => {
+  const { jobs, write, runUntilRefused } = await start();
+  let [runs, sent] = [0, 0];
+  await runUntilRefused(1, (job) => ++runs <= 60 && job.commit(successors("q", "mail", "mail")));
+  await write();
+  jobs.work("mail", () => void sent++, { concurrency: 8 });
+  await until("all mails are sent", () => sent === 120, PATIENCE_MS);
+});
+
 test("a parent that has returned lends its slot to its children, and runs once", async () => {
   const { jobs } = await start();
   const runs = { parent: 0, child: 0 };

@@ -25,7 +25,7 @@ import type { Committed } from "./commit-types.ts";
 import { delayOf } from "./failures.ts";
 import { JournalRun } from "./journal-run.ts";
 import { CheckpointRun } from "./legacy/checkpoint-run.ts";
-import { isLackOfRoom, RoomWait } from "./room-wait.ts";
+import { isLackOfRoom, isStateFull, RoomWait } from "./room-wait.ts";
 import type { Step, Undo } from "./step-records.ts";
 import type { AddOptions } from "./types.ts";
 import { UndoRun } from "./undo-run.ts";
@@ -137,8 +137,10 @@ export class JobCalls {
           const { jobs = [] } = effects;
           const isOwnQueue = jobs.some(({ queue }) => queue === owner.queue);
           this.refusal = { error, isOwnQueue };
-          // Only the jobs behind this one can make room for its queue to grow, and they need its concurrency slot.
-          if (!isLackOfRoom(error) || jobs.length === 0 || (isOwnQueue && jobs.length > 1)) throw error;
+          if (!isLackOfRoom(error) || jobs.length === 0) throw error;
+          // Only the jobs behind this one can make more room, and they need its concurrency slot. Lending it would let
+          // them run between this handler's reads and its writes.
+          if (isOwnQueue && jobs.length > 1 && isStateFull(error)) throw error;
           if (wait === undefined) owner.refused(error);
           if (!(await (wait ??= new RoomWait(this.#attempt)).pause())) throw error;
         }

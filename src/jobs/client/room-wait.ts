@@ -4,6 +4,7 @@
  * @module
  */
 import { hasCode } from "../../protocol/errors.ts";
+import { STATE_IS_FULL } from "../../protocol/memory-uses.ts";
 import type { AttemptControl } from "./attempt-control.ts";
 import { backOff } from "./connection.ts";
 import { TIMEOUTS } from "./timeouts.ts";
@@ -33,4 +34,9 @@ export class RoomWait {
 /** The refusal at `maxWaiting` has the same code, but handlers use that one to shed load. */
 export function isLackOfRoom(error: unknown): boolean {
   return hasCode(error, "QuotaExceeded") && Object(Object(error).data).max === undefined;
+}
+
+/** Whether the whole quota is used up, and not only the part for new jobs. */
+export function isStateFull(error: unknown): boolean {
+  return String(error).includes(STATE_IS_FULL);
 }

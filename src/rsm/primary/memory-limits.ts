@@ -10,7 +10,7 @@ import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { RESERVES } from "../../protocol/heap-shares.ts";
 import type { Callee, MemoryUse, RoomTick } from "../../protocol/machine-memory.ts";
-import { ID_ADVICE, isReadable, largestUseText } from "../../protocol/memory-uses.ts";
+import { ID_ADVICE, isReadable, largestUseText, STATE_IS_FULL } from "../../protocol/memory-uses.ts";
 import { isRefusedAtOnce, type Kind, kindOf, RoomWait, roomFor, roomForAddedJobs } from "../../quota/admission.ts";
 import { areIdsLarger, leastRoomForJobs, roomForWrites, type Usage } from "../../quota/room.ts";
 import { Queue } from "../../util/queue.ts";
@@ -208,7 +208,7 @@ export class MemoryLimits {
     // A number for maxStateBytes would end the larger budget outside the heap.
     const isAutomatic = usage !== undefined && usage.outsideWeight < 1;
     const quota = isAutomatic ? "quota" : `quota of ${meter.quota(config.view)} bytes`;
-    let cause = `the cluster's state has reached its ${quota}${reserve ? ` and the ${reserve === "work" ? "jobs" : "locks"}' reserve` : ""}: ${largest}; delete data`;
+    let cause = `${STATE_IS_FULL} ${quota}${reserve ? ` and the ${reserve === "work" ? "jobs" : "locks"}' reserve` : ""}: ${largest}; delete data`;
     if (addsTo !== undefined && usage !== undefined && roomForWrites(usage) > 0)
       cause =
         keepsIds && areIdsLarger(usage)
