@@ -9,7 +9,8 @@ async function run(queues: string[], fullMs: number, cancelMs = Infinity) {
   const world = new World();
   const seconds = () => world.clock.elapsedMs / 1000;
   const commit = async () => {
-    if (world.clock.elapsedMs < fullMs) throw new ViewstampError("QuotaExceeded", "the cluster's state has reached its quota");
+    if (world.clock.elapsedMs < fullMs)
+      throw new ViewstampError("QuotaExceeded", "the cluster's state has reached its quota");
     return { done: false };
   };
   const { jobs, engine } = connect(world, true, () => {}, commit);

@@ -1,6 +1,10 @@
 // Cancels jobs whose handlers have a branch that is not awaited yet. Then it leaves a rejection of its own unhandled.
 import { openTest } from "../../src/entry/testing.ts";
 
+// Bun has no hook that leaves other rejections alone, so there the application needs a listener of its own.
+const ignore = () => {};
+if (process.versions.bun) process.on("unhandledRejection", ignore);
+
 const app = await openTest({ handlerWaitMs: 0 });
 const aborted = ({ signal }) => new Promise((resolve) => signal.addEventListener("abort", resolve));
 const PARTS = [
@@ -36,6 +40,7 @@ for (const branch of PARTS.keys())
     // The wait of a branch stays open once its handler has ended.
     if (unwound < (branch === 0 ? 1 : 2)) console.log("a finally block was skipped", branch, main);
   }
-console.log((await app.jobs.counts("q")).cancelled, "cancelled");
+console.log(`${(await app.jobs.counts("q")).cancelled} cancelled`);
 await app.close();
+process.off("unhandledRejection", ignore);
 void Promise.reject(new Error("the application's own"));

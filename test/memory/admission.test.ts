@@ -87,7 +87,10 @@ const successors = (...queues: string[]) => ({ jobs: queues.map((queue) => ({ qu
 /** Each root commits two leaves, which wait behind all roots. Gives the number of runs, and the peak of their data. */
 async function crawl(roots: number) {
   const { jobs } = await start();
-  await jobs.addMany("q", times(roots, (data) => ({ data, attempts: 1 })));
+  await jobs.addMany(
+    "q",
+    times(roots, (data) => ({ data, attempts: 1 })),
+  );
   let [runs, done, leaves, mostLeaves] = [0, 0, 0, 0];
   const handler = async (job) => {
     runs++;

@@ -1,33 +1,50 @@
 /**
  * Keeps the end of an attempt from ending the process. Its calls must reject, so that `finally` blocks run. That also
  * rejects an `async` branch which the handler was going to await later, and whose promise the worker cannot reach.
+ *
+ * A listener on `process` would turn off the runtime's default for the application's rejections too, so there is none.
+ * Bun offers no other hook, and is left as it is.
  * @module
  */
 import { chainOf } from "./stored-errors.ts";
 
-const EVENT = "unhandledRejection";
-
-interface Emitter {
-  listeners(event: string): readonly unknown[];
-  prependListener?(event: string, listener: (reason: unknown) => void): void;
-  off(event: string, listener: (reason: unknown) => void): void;
+interface RejectionEvent {
+  readonly reason: unknown;
+  preventDefault(): void;
 }
 
-/** A browser has none, and outlives an unhandled rejection anyway. */
-const { process: emitter } = globalThis as { readonly process?: Emitter };
+interface Runtime {
+  readonly process?: { emit?(event: string | symbol, ...args: unknown[]): boolean };
+  addEventListener?(type: string, listener: (event: RejectionEvent) => void): void;
+}
+
+/** Only this module's wrapper answers this event. Other libraries replace `emit` too, and may drop the wrapper. */
+const PROBE: symbol = Symbol("viewstamp");
 const harmlessErrors: WeakSet<object> = new WeakSet();
 
 /** Returns the error, which may now go unhandled, also as the cause of another. */
 export function harmless<Thrown>(error: Thrown): Thrown {
-  if (emitter?.prependListener === undefined) return error;
+  const runtime = globalThis as unknown as Runtime;
   harmlessErrors.add(Object(error));
-  if (!emitter.listeners(EVENT).includes(onUnhandled)) emitter.prependListener(EVENT, onUnhandled);
+  if (runtime.addEventListener === undefined) wrapEmit(runtime);
+  else runtime.addEventListener("unhandledrejection", onUnhandled);
   return error;
 }
 
-/** Any listener turns off the runtime's default, so this one leaves and raises other rejections again. */
-function onUnhandled(reason: unknown): void {
-  if ([...chainOf(reason)].some((error) => harmlessErrors.has(error as object))) return;
-  emitter!.off(EVENT, onUnhandled);
-  if (emitter!.listeners(EVENT).length === 0) void Promise.reject(reason);
+function isHarmless(reason: unknown): boolean {
+  return [...chainOf(reason)].some((error) => harmlessErrors.has(error as object));
+}
+
+function onUnhandled(event: RejectionEvent): void {
+  if (isHarmless(event.reason)) event.preventDefault();
+}
+
+/** Node counts a rejection as handled if `emit` returns true. */
+function wrapEmit({ process: emitter }: Runtime): void {
+  if (emitter?.emit === undefined || emitter.emit(PROBE)) return;
+  const { emit } = emitter;
+  emitter.emit = function (event, ...args): boolean {
+    if (event === PROBE) return true;
+    return emit.call(this, event, ...args) || (event === "unhandledRejection" && isHarmless(args[0]));
+  };
 }
