@@ -12,7 +12,12 @@ export interface Scope {
   /** Set for the callback of a lock. */
   readonly release?: () => void;
   /** Set if the scope answers for the locks that are taken inside it without a callback. */
-  readonly acquired?: (release: () => void) => void;
+  readonly acquired?: (lock: TrackedLock) => void;
+}
+
+export interface TrackedLock {
+  readonly isOver: boolean;
+  release(): Promise<unknown>;
 }
 
 interface Storage {
@@ -32,6 +37,11 @@ export function hasHandlers(): boolean {
   return lastOrder > 0;
 }
 
+/** Whether this process already pays for scopes. */
+export function hasScopes(): boolean {
+  return storage !== undefined;
+}
+
 export function nextOrder(): number {
   return ++lastOrder;
 }
@@ -42,11 +52,11 @@ export function currentScopes(): Scope[] {
 }
 
 /** Call with a lock that has no callback, in the context of its request. */
-export function tracked<Lock extends { release(): Promise<unknown> } | null>(request: Promise<Lock>): Promise<Lock> {
-  const acquired = storage?.getStore()?.findLast((scope) => scope.acquired)?.acquired;
-  if (acquired === undefined) return request;
+export function tracked<Lock extends TrackedLock | null>(request: Promise<Lock>): Promise<Lock> {
+  const scope = storage?.getStore()?.findLast(({ acquired }) => acquired);
+  if (scope === undefined) return request;
   return request.then((lock) => {
-    acquired(() => void lock?.release().catch(() => {}));
+    if (lock !== null) scope.acquired!(lock);
     return lock;
   });
 }

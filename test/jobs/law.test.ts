@@ -25,13 +25,13 @@ law("replay", "sleeps, waits and crashes are invisible to a handler whose effect
 });
 
 law("undo", "a job ends done with nothing undone, or with each recorded step undone, newest first", async () => {
-  const { runs, undos, violation } = await checkSagas({
+  const { runs, undos, retried, violation } = await checkSagas({
     firstSeed: +seed,
     handlers: +handlers,
     exhaustiveEvery: +every,
   });
   assert.ok(violation === undefined, violation);
-  console.log(`${handlers} sagas keep the law in ${runs} runs, with ${undos} tries of undos`);
+  console.log(`${handlers} sagas keep the law in ${runs} runs, with ${undos} tries of undos and ${retried} retries`);
 });
 
 test.run();

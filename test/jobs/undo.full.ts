@@ -110,7 +110,7 @@ test("each saga is done with nothing undone, or has undone each recorded step, n
     const { state, error = "", timeline = [] } = (await jobs.get("orders", `${number}`))!;
     const story = `saga ${number} is ${state} (${error}), and did ${effects[number]}`;
     const ran = STEPS.filter((name) => state === "done" || effects[number].includes(name));
-    const named = STEPS.filter((name) => error.includes(`"${name}" (cut short)`));
+    const named = STEPS.filter((name) => error.includes(`"${name}" (in doubt)`));
     const undone = state === "done" ? [] : ran.filter((name) => !named.includes(name)).reverse();
     assert.equal(effects[number], [...ran, ...undone.map((name) => `-${name}`)], story);
     assert.not(

@@ -279,7 +279,7 @@ saga(
     await app.jobs.cancel("q", "j");
     await app.advance(HOUR);
     const { error, at } = await get();
-    assert.is(error, 'not undone: "hung" (cut short), "odd" (its result cannot be stored)');
+    assert.is(error, 'not undone: "hung" (in doubt), "odd" (its result cannot be stored)');
     assert.equal([at, effects], [300_000, ["a", "undo a"]]);
   },
 );
@@ -299,7 +299,7 @@ saga("a child that is cancelled while its plain handler runs is named", async ({
   const { error } = await run((job) =>
     Promise.all([job.child("c", "c", 0, { undo }), job.sleep("s", 10).then(giveUp)]),
   );
-  assert.match(error, 'not undone: "c" (cut short)');
+  assert.match(error, 'not undone: "c" (in doubt)');
 });
 
 saga("a failure cancels only the children with an undo, however many", async ({ app, run, undo }) => {
@@ -365,7 +365,7 @@ saga(
       },
       { attempts: 1 },
     );
-    assert.match(errors.at(-1).message, '"charge" (cut short)');
+    assert.match(errors.at(-1).message, '"charge" (in doubt)');
     late.open();
     await app.jobs.retry("q", "j");
     await app.jobs.result("q", "j");
@@ -393,10 +393,10 @@ saga(
 
 saga("a replay that stops does not keep a lock of acquire", async ({ app, run, step, effects }) => {
   await run(async (job) => {
-    await using _ = await app.locks.acquire("l");
     await step(job, "a");
+    await using _ = await app.locks.acquire("l");
     await job.step("cancel", () => app.jobs.cancel("q", "j"));
-    await step(job, "b");
+    await step(job, "b", { undo: undefined });
   });
   assert.equal(effects, ["a", "undo a"]);
   assert.ok(await app.locks.acquire("l", { ifAvailable: true }));
@@ -412,7 +412,7 @@ saga("every try that times out gets five minutes to return before the undos", as
 
 saga("a step with an undo is refused inside the callback of a lock", async ({ app, run, step, effects }) => {
   const { error } = await run((job) => step(job, "a").then(() => app.locks.request("l", () => step(job, "b"))));
-  assert.match(error, '"b" is inside the callback of a lock');
+  assert.match(error, '"b" is called under a lock');
   assert.equal(effects, ["a", "undo a"]);
 });
 
@@ -470,6 +470,78 @@ saga("the undo of an empty step reverses a later call whose reply was lost", asy
     await job.step("charge", () => paid.add(key) && fail(new Error("reset")));
   });
   assert.equal([error, paid.size], ["Error: reset", 0]);
+});
+
+for (const depth of [0, 1, 2])
+  saga(
+    `a lost reply at depth ${depth} is named, and only retry repeats it`,
+    async ({ app, run, step, undo, errors }) => {
+      const paid = new Set();
+      const handler = async (job) => {
+        const level = job.id === "j" ? 0 : job.data;
+        if (level < depth) return job.child("c", "q", level + 1);
+        await step(job, "a");
+        const charge = () => paid.add(job.idempotencyKey) && fail(new Error("reset"));
+        await job.step("charge", charge, { undo, attempts: 2, backoffMs: DAY });
+      };
+      await run(handler, {}, 1000);
+      await app.jobs.cancel("q", "j");
+      await app.advance(1000);
+      assert.match(errors.at(-1).message, '"charge" (in doubt)');
+      assert.is(await app.jobs.retryAll("q", "cancelled"), 0);
+      assert.ok(await app.jobs.retry("q", "j"));
+      await app.advance(1000);
+      assert.is(paid.size, 2);
+    },
+  );
+
+saga("a step that threw is undone as of the attempt in which it returned", async ({ run, effects }) => {
+  const charge = flaky(1);
+  const { error } = await run((job) => job.step("a", charge, { undo: () => effects.push(job.attempt) }).then(giveUp));
+  assert.equal([error, effects], ["PermanentError: no", [2]]);
+});
+
+for (const [name, acquire] of Object.entries({
+  acquire: (locks) => locks.acquire("l"),
+  acquireAll: (locks) => locks.acquireAll(["l", "m"]),
+  "a semaphore": (locks) => locks.semaphore("l", 2).acquire(),
+}))
+  saga(`a step with an undo is refused under ${name}, until the release`, async ({ app, run, step, effects }) => {
+    const { error } = await run(async (job) => {
+      await job.step("first", () => {});
+      await job.sleep("until locks are watched", HOUR);
+      await (await acquire(app.locks)).release();
+      await step(job, "a");
+      await using _ = await acquire(app.locks);
+      await step(job, "b");
+    });
+    assert.match(error, '"b" is called under a lock');
+    assert.equal(effects, ["a", "undo a"]);
+  });
+
+saga("the locks of other jobs, of the application and of steps refuse no undo", async ({ app, run, step, effects }) => {
+  await app.locks.acquire("app");
+  await run(async (job) => {
+    if (job.id !== "j") return void (await app.locks.acquire("other"));
+    await Promise.all([job.child("other", "q", 0), job.sleep("s", 10)]);
+    await job.step("own", async () => void (await app.locks.acquire("step")));
+    await step(job, "a").then(giveUp);
+  });
+  assert.equal(effects, ["a", "undo a"]);
+});
+
+saga("an undo whose lock only the replay notices waits for a fix", async ({ app, run, step, effects }) => {
+  let isFixed = false;
+  const { error } = await run(async (job) => {
+    await using _ = job.isUndoing && !isFixed ? await app.locks.acquire("l") : null;
+    await step(job, "a").then(giveUp);
+  });
+  assert.match(error, /^not undone: "a".*under a lock/);
+  assert.equal(effects, ["a"]);
+  isFixed = true;
+  await app.jobs.retry("q", "j");
+  await app.advance(1000);
+  assert.equal(effects, ["a", "undo a"]);
 });
 
 test.run();

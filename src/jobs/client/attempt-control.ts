@@ -21,6 +21,8 @@ export interface AttemptControl {
   /** Whether steps can still be recorded. For a job with an undo, that outlasts a cancel or a time limit. */
   readonly holdsJob: boolean;
   readonly isHandlerRunning: boolean;
+  /** Whether the handler is known to hold a lock of `acquire` that it took outside its steps. */
+  readonly holdsLock: boolean;
   readonly owner: WorkerControl;
   /** Of the version of the machine in which the worker took the job. */
   readonly can: Capabilities;

@@ -4,7 +4,7 @@
  */
 
 import { type CheckedController, checkedController } from "../../client/checked-signal.ts";
-import { nextOrder } from "../../client/scopes.ts";
+import { hasScopes, inScope, nextOrder } from "../../client/scopes.ts";
 import { type TracedWork, tracing } from "../../client/tracing.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
@@ -16,6 +16,7 @@ import { type AttemptControl, fenced, needsUpgrade, type WorkerControl } from ".
 import type { Capabilities } from "./cluster-version.ts";
 import type { ErrorReports } from "./error-reports.ts";
 import { detailOf, PermanentError, RetryAfter, textOf } from "./failures.ts";
+import { HandlerLocks } from "./handler-locks.ts";
 import { JobCalls } from "./job-calls.ts";
 import { notAsked, onlyReplayed } from "./misuses.ts";
 import type { Entry } from "./replay.ts";
@@ -83,6 +84,7 @@ export class Attempt implements AttemptControl {
   #controller: CheckedController | undefined;
   #abortReason: Error | undefined;
   #calls: JobCalls | undefined;
+  #locks: HandlerLocks | undefined;
   #timeLimit: Timer | undefined;
   #stopLimit: Timer | undefined;
   #span: TracedWork | undefined;
@@ -131,9 +133,13 @@ export class Attempt implements AttemptControl {
     return this.isLive || this.#state === "stopping";
   }
 
+  get holdsLock(): boolean {
+    return this.#locks?.isAnyHeld ?? false;
+  }
+
   /** Never rejects. */
   async run(handler: (job: DurableJob) => unknown, defaultLimitMs: number = Infinity): Promise<void> {
-    const { job, owner } = this;
+    const { owner } = this;
     const { id, attempt, trace, timeLimitMs = defaultLimitMs } = this.taken;
     const undoing = this.#calls?.undoing;
     // A long journal comes in several replies.
@@ -147,7 +153,7 @@ export class Attempt implements AttemptControl {
     this.isHandlerRunning = true;
     try {
       this.#span = tracing.tracer?.attempt({ queue: owner.queue, id, attempt, trace });
-      const run = (): unknown => (undoing === undefined ? handler(job) : this.#undo(undoing, handler));
+      const run = (): unknown => (undoing === undefined ? this.#callHandler(handler) : this.#undo(undoing, handler));
       const result = await (this.#span === undefined ? run() : this.#span.within(run));
       const journal = this.#handlerEnded();
       if (this.#state === "stopping") await new Promise<void>((resolve) => journal!.afterSteps(resolve));
@@ -171,6 +177,13 @@ export class Attempt implements AttemptControl {
       return journal === undefined ? report() : journal.afterSteps(report);
     }
     this.#vacate(false);
+  }
+
+  /** Watching the locks must not slow down a process without steps. `UndoRun` catches what is missed here. */
+  #callHandler(handler: (job: DurableJob) => unknown): unknown {
+    if (!hasScopes()) return handler(this.job);
+    this.#locks = new HandlerLocks({ isOpen: false });
+    return inScope(this.#locks, () => handler(this.job));
   }
 
   restartTimeLimit(): void {

@@ -294,6 +294,8 @@ export class JournalRun implements JournalReader, TryOwner {
     if (outer.length > 0 && kind !== "step") throw insideStep(name);
     if (outer.length > 0 && undo !== undefined) throw nestedUndo(name);
     if (step?.undo !== undefined && scopes.length > outer.length) throw undoInsideLock(name);
+    // A run whose locks were not watched may have begun the step, and that job can still end done.
+    if (step?.undo !== undefined && record === undefined && this.#attempt.holdsLock) throw undoInsideLock(name);
     if (this.#usedNames.size >= MAX_CALLS) throw tooManyCalls(name);
     if ((record?.state === "open" || record?.state === "due") && record.kind !== kind) throw otherKind(record, kind);
     this.#usedNames.add(name);

@@ -32,7 +32,7 @@ export function nestedUndo(name: string): ViewstampError {
 }
 
 export function undoInsideLock(name: string): ViewstampError {
-  const message = `${quoted(name)} is inside the callback of a lock, which its undo would not hold; take the lock inside the step and inside the undo, or give such jobs the same key`;
+  const message = `${quoted(name)} is called under a lock, which its undo would not hold; take the lock inside the step and inside the undo, or give such jobs the same key`;
   return invalid(message, { name });
 }
 

@@ -8,6 +8,7 @@ import { inScope, nextOrder, type Scope } from "../../client/scopes.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { AttemptControl } from "./attempt-control.ts";
 import { type Call, isNested, type TryResult, type TryScope } from "./delivery.ts";
+import { PermanentError } from "./failures.ts";
 import type { JournalLink } from "./journal-link.ts";
 import { returnedLate } from "./misuses.ts";
 import type { Replay } from "./replay.ts";
@@ -95,8 +96,9 @@ export class StepTries {
     });
     this.running.delete(one);
     if (scope.timeout === undefined) {
-      // A request that is aborted may still have reached its service.
-      if (ownsStart && "error" in result && this.#attempt.isLive) link.write({ name, kind: "undo", state: "void" });
+      // A request that fails or is aborted may still have reached its service. Only the handler can rule that out.
+      const hadNoEffect = "error" in result && result.error instanceof PermanentError;
+      if (ownsStart && hadNoEffect && this.#attempt.isLive) link.write({ name, kind: "undo", state: "void" });
       this.#record(one, result, startedAt);
     } else if (undo !== undefined && "value" in result) {
       const { fields, bytes } = succeededTry(result.value, this.#attempt);

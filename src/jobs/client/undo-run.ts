@@ -3,7 +3,7 @@
  * functions, and calls those that are due, newest first. A try that fails ends the run, and the machine counts it.
  * @module
  */
-import { inScope, nextOrder, type Scope } from "../../client/scopes.ts";
+import { inScope } from "../../client/scopes.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import type { RecordInput } from "../machine/journal/calls.ts";
 import { callOf } from "../machine/journal/notes.ts";
@@ -11,8 +11,9 @@ import type { JournalRecord } from "../machine/workers/reports.ts";
 import { type AttemptControl, never } from "./attempt-control.ts";
 import { type Call, Delivery, isTry, releaseLocks, scopesOf } from "./delivery.ts";
 import { PermanentError } from "./failures.ts";
+import { HandlerLocks } from "./handler-locks.ts";
 import { JournalLink, type JournalReader } from "./journal-link.ts";
-import { insideUndo, noResult, notDeclared, passedOver, usedTwice } from "./misuses.ts";
+import { insideUndo, noResult, notDeclared, passedOver, undoInsideLock, usedTwice } from "./misuses.ts";
 import { Replay } from "./replay.ts";
 import type { Step, Undo } from "./step-records.ts";
 import { newTryScope, runTry } from "./step-tries.ts";
@@ -30,6 +31,7 @@ export class UndoRun implements JournalReader {
   readonly #records: JournalRecord[] = [];
   readonly #replay: Replay;
   readonly #delivery: Delivery;
+  readonly #locks: HandlerLocks = new HandlerLocks({ isOpen: true });
   /** The calls that the handler has made. */
   readonly #declared: Map<string, Undo | undefined> = new Map();
   /** A `stalled` handler has made a call that never settles. */
@@ -61,7 +63,7 @@ export class UndoRun implements JournalReader {
   }
 
   step(name: string, { undo }: Step): Promise<unknown> {
-    return this.#ask(name, "step", undo);
+    return this.#ask(name, "step", undo && this.#locks.isAnyHeld ? refusedUndo(name, undo) : undo);
   }
 
   wait({ name, kind }: RecordInput, _bytes?: number, undo?: Undo): Promise<unknown> {
@@ -109,7 +111,7 @@ export class UndoRun implements JournalReader {
 
   async #watch(handler: () => unknown): Promise<void> {
     try {
-      await inScope(acquisitionScope(), handler);
+      await inScope(this.#locks, handler);
       this.#handler = { type: "ended" };
     } catch (error) {
       this.#handler = { type: "ended", error };
@@ -221,17 +223,9 @@ function missingResult(step: string): unknown {
   return new Proxy({}, { get: (_, key) => (key === "then" ? undefined : refuse()), has: refuse, ownKeys: refuse });
 }
 
-/** Stands for the locks that the handler takes with `acquire`, because its `finally` blocks may never run. */
-function acquisitionScope(): Scope {
-  const releases: (() => void)[] = [];
-  return {
-    order: nextOrder(),
-    isOpen: true,
-    acquired: (release) => releases.push(release),
-    release(): void {
-      for (const release of releases.splice(0)) release();
-    },
-  };
+/** Without its step's lock the undo could lose an update. It fails instead, and a retry runs it once the handler is fixed. */
+function refusedUndo(name: string, undo: Undo): Undo {
+  return { ...undo, run: () => Promise.reject(new PermanentError(undoInsideLock(name).message)) };
 }
 
 /** Newest first. Each has a copy of its call's result, since the replayed handler may change its own. */

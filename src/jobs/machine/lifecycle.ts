@@ -26,7 +26,14 @@ import {
   withExtras,
 } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
-import { finalErrorOf, isRetriedInBulk, restarted, withUndosReopened, wouldStartAfresh } from "./undoing.ts";
+import {
+  finalErrorOf,
+  isRetriedInBulk,
+  markAncestors,
+  restarted,
+  withUndosReopened,
+  wouldStartAfresh,
+} from "./undoing.ts";
 import { wake, wakeAll, wakeForJobs } from "./workers/waking.ts";
 
 export function cancel(execution: Execution, { queue, id, undo = true }: CancelInput): boolean {
@@ -75,7 +82,7 @@ export function continueUndoing(execution: Execution, job: Job): void {
     restart(execution, { ...job, state: isBlocked ? "blocked" : "waiting" });
   else {
     const error = finalErrorOf(execution, job);
-    // A cancelled job raises no alert, so a call that was cut short would go unnoticed.
+    // A cancelled job raises no alert, so a call in doubt would go unnoticed.
     const unreported = job.extras.unreported ?? (started > 0 ? error : undefined);
     if (started > 0) wakeAll(execution, tables.queueOf(job));
     finish(execution, { ...job, state: outcome, error, extras: withExtras(job.extras, { unreported }) });
@@ -129,7 +136,7 @@ function restart(execution: Execution, ended: Job, failedSteps: boolean = false)
     return continueUndoing(execution, reopened);
   }
   const [row, children] = forgiven(execution, restarted(execution, job), failedSteps);
-  tables.writeJob({ ...row, attempt: 0 });
+  tables.writeJob({ ...row, attempt: 0, extras: withExtras(row.extras, { hasDoubtBelow: undefined }) });
   beginCascade(execution, row, "retry");
   for (const child of rules.boundsEntries ? [] : children) {
     // A child may have been retried by itself, and be done by now.
@@ -195,6 +202,7 @@ export function finish(execution: Execution, ended: Job): void {
   // An earlier job may have had this id.
   tables.recentOutcomes.forget(job);
   reportToParent(execution, job);
+  markAncestors(execution, job);
   afterRelease(execution, job);
 }
 

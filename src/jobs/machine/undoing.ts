@@ -86,7 +86,7 @@ function describe(journal: Journal, note: JournalRecord): string {
   const name = callOf(note);
   if (note.fault !== undefined) return `${JSON.stringify(name)} (the child has undos left)`;
   const { fault } = journal.latest(name) ?? {};
-  const doubt = fault === "unstorable" || fault === "full" ? FAULT_TEXTS.unstorable : "cut short";
+  const doubt = fault === "unstorable" || fault === "full" ? FAULT_TEXTS.unstorable : "in doubt";
   const reasons: Partial<Record<JournalRecord["state"], string>> = {
     due: "its undo was skipped",
     failed: `its undo failed: ${note.error}`,
@@ -117,12 +117,26 @@ export function wouldStartAfresh(job: Job): boolean {
 
 /**
  * False if a retry could repeat an effect, which an operator must decide for each job: a saga's retry replaces its
- * children, a call that was cut short would get a new key, and an earlier bulk retry may have meant only the undos.
+ * children, a call in doubt would get a new key, and an earlier bulk retry may have meant only the undos.
  */
 export function isRetriedInBulk(job: Job): boolean {
-  const { parent, undos, undoing } = job.extras;
-  if (parent?.isSaga) return hasUndosLeft(job);
-  return !wouldStartAfresh(job) || (undos!.started === 0 && undoing!.wasReopened !== true);
+  const { parent, undoing, hasDoubtBelow } = job.extras;
+  return hasUndosLeft(job) || !(parent?.isSaga || isUndoneInDoubt(job) || hasDoubtBelow || undoing?.wasReopened);
+}
+
+function isUndoneInDoubt({ extras: { undos, undoing } }: Job): boolean {
+  return undoing?.hasUndone === true && undos!.started > undos!.stuck;
+}
+
+/** Call when a job has ended. Cancelled ancestors may have ended before it, so they cannot pass the mark on themselves. */
+export function markAncestors({ tables }: Execution, ended: Job): void {
+  if (!isUndoneInDoubt(ended)) return;
+  for (let link = ended.extras.parent; link !== undefined; ) {
+    const parent = tables.job(link.queue, link.id);
+    if (parent?.extras.journal === undefined || parent.state === "done" || parent.extras.hasDoubtBelow) return;
+    tables.writeJob({ ...parent, extras: withExtras(parent.extras, { hasDoubtBelow: true }) });
+    link = parent.extras.parent;
+  }
 }
 
 /** An undone job as it was added, with a new idempotency key. If no undo has run, its steps and its key still hold. */

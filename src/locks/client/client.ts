@@ -244,7 +244,7 @@ export class LockClient {
   /** With `ifAvailable`, resolves with `null` unless all of the locks are free. */
   acquireAll(names: readonly string[], options: GroupOptions): Promise<AcquiredLocks | null>;
   acquireAll(names: readonly string[], options?: GroupOptions): Promise<AcquiredLocks | null> {
-    const request = new Promise<AcquiredLocks | null>((resolve, reject) => {
+    const request = new Promise<HeldLocks | null>((resolve, reject) => {
       refuseUnknownOptions(options, "acquireAll");
       this.#takeAll(names, options, { granted: (held) => resolve(held ?? null), failed: reject, isCallback: false });
     });
@@ -268,7 +268,7 @@ export class LockClient {
     const which = readSemaphore(name, permits);
     return new Semaphore(
       {
-        acquire: (options) => this.#acquire(() => readPermitSpec(which, options)),
+        acquire: (options) => tracked(this.#acquire(() => readPermitSpec(which, options))),
         request: (options, callback) =>
           this.#request(callback, () => {
             readCallback(callback);
@@ -333,7 +333,7 @@ export class LockClient {
     return typeof name === "string" ? this.#context.scheduler.take(name, "exclusive", false) : undefined;
   }
 
-  #acquireAs(name: unknown, options: unknown): Promise<AcquiredLock | null> {
+  #acquireAs(name: unknown, options: unknown): Promise<Use | null> {
     return this.#acquire(() => {
       refuseUnknownOptions(options, "acquire");
       return readLockSpec(name, options);
@@ -360,7 +360,7 @@ export class LockClient {
     };
   }
 
-  #acquire(read: () => LockSpec): Promise<AcquiredLock | null> {
+  #acquire(read: () => LockSpec): Promise<Use | null> {
     return new Promise((resolve, reject) => {
       const spec = read();
       const use = this.#take(spec, false);

@@ -47,6 +47,11 @@ export class HeldLocks implements AcquiredLocks {
     return this.#controller.signal;
   }
 
+  /** Whether all of the locks were released or lost. */
+  get isOver(): boolean {
+    return this.#uses.every(({ isOver }) => isOver);
+  }
+
   /** The error of the first lock that was lost. */
   get loss(): ViewstampError | undefined {
     return this.#uses.find(({ loss }) => loss !== undefined)?.loss;

@@ -1,5 +1,6 @@
 // The law of undo: a job ends done with nothing undone, or failed or cancelled with each recorded step undone, newest
 // first. The reference is a ledger of the effects outside the cluster.
+// The law of retryAll: within the family of one root job, no step with an undo is in effect under two keys.
 import { PermanentError } from "../../../src/jobs/client/failures.ts";
 import { Random } from "../../../src/simulator/world/random.ts";
 import type { Loose } from "../support.ts";
@@ -8,6 +9,8 @@ import { generate, interpret } from "./programs.ts";
 import { connect, World } from "./worlds.ts";
 
 const UNDO_ATTEMPTS = 4;
+const RETRY_ROUNDS = 2;
+const ROUND_MS = 3_600_000;
 
 /** Adds undos, time limits, rethrows and a bad end to a generated handler. */
 export function generateSaga(seed: number) {
@@ -23,7 +26,7 @@ export function generateSaga(seed: number) {
     if (node.op === "child") return { ...node, parts, undo, options: jobOptions() };
     if (node.op !== "step") return { ...node, parts, rethrows: node.op === "try" && random.chance(0.4) };
     const options = { ...node.options, timeLimitMs: random.chance(0.2) ? time() : undefined };
-    return { ...node, undo, options, heedsSignal: random.chance(0.3) };
+    return { ...node, undo, options, heedsSignal: random.chance(0.3), declinesAt: node.ms % 5 };
   };
   const end = random.pick(["returns", "returns", "throws", "throwsForGood"]);
   return { program: extend(generate(seed)), end, options: jobOptions() };
@@ -34,25 +37,49 @@ class Ledger extends World {
   undos: Loose[] = [];
   children = new Map<string, Loose>();
   crashes = 0;
+  repeats: string[] = [];
   #events = 0;
+  /** The idempotency key under which each step is in effect, by account and name. */
+  #inEffect = new Map<string, string>();
+  #accounts = new Map<string, string>();
+
+  /** A child shares its root's account. It may run again only if its parent has undone it, or has no undo for it. */
+  accountOf({ id, idempotencyKey }) {
+    if (!this.#accounts.has(idempotencyKey)) this.#accounts.set(idempotencyKey, this.children.get(id)?.account ?? id);
+    return this.#accounts.get(idempotencyKey);
+  }
+
+  #takeEffect(name: string, job) {
+    const entry = `${this.accountOf(job)}/${name}`;
+    if ((this.#inEffect.get(entry) ?? job.idempotencyKey) !== job.idempotencyKey)
+      this.repeats.push(`${name} is in effect under two keys`);
+    this.#inEffect.set(entry, job.idempotencyKey);
+  }
 
   override async effect(name: string, node, job, context) {
     const number = this.tries.filter((one) => one.name === name).length + 1;
     const one: Loose = { id: job.id, token: job.token, name, node, began: ++this.#events };
     const { signal } = context ?? job;
     this.tries.push(one);
+    // Any other failure is a lost reply.
+    one.isDeclined = number <= node.failures && number === node.declinesAt;
+    if (node.undo && !one.isDeclined) this.#takeEffect(name, job);
     await new Promise((resolve) => {
       void this.sleep(node.ms).then(resolve);
       if (node.heedsSignal) signal.addEventListener("abort", resolve);
     });
     Object.assign(one, { ended: ++this.#events, at: this.clock.elapsedMs, wasAborted: signal.aborted });
     if (node.heedsSignal) signal.throwIfAborted();
-    if (number <= node.failures) throw new RangeError(`${name}#${number}`);
+    if (number <= node.failures) throw new (one.isDeclined ? PermanentError : RangeError)(`${name}#${number}`);
     return (one.value = `${name}#${number}`);
   }
 
   override undoOptions(name: string, node, job) {
-    if (node.op === "child") this.children.set(name, { parent: job.id, node });
+    if (node.op === "child") {
+      const undone = this.undos.filter((one) => one.name === name && one.hasSucceeded).length;
+      const account = `${this.accountOf(job)}/${node.undo ? undone : job.idempotencyKey}`;
+      this.children.set(name, { parent: job.id, node, account });
+    }
     const undo = async (value) => {
       const number = this.undos.filter((one) => one.name === name).length + 1;
       const one: Loose = { id: job.id, name, value, began: ++this.#events };
@@ -61,6 +88,7 @@ class Ledger extends World {
       one.ended = ++this.#events;
       if (number <= node.undo.failures) throw new RangeError(`undo of ${name}`);
       one.hasSucceeded = true;
+      this.#inEffect.delete(`${this.accountOf(job)}/${name}`);
     };
     return node.undo && { undo, undoAttempts: UNDO_ATTEMPTS };
   }
@@ -71,13 +99,13 @@ class Ledger extends World {
   }
 }
 
-export async function runSaga({ program, end, options }, { cancelAt = -1, crashAt = -1 }) {
+export async function runSaga({ program, end, options }, { cancelAt = -1, crashAt = -1, isRetried = false }) {
   const ledger: Loose = new Ledger();
   const reports: Loose[] = [];
   let points = 0;
   const again = (call) =>
     call().catch((error) => (error.code === "SessionExpired" ? again(call) : Promise.reject(error)));
-  const { jobs, engine } = connect(ledger, true, () => {
+  const { jobs, engine, expected } = connect(ledger, true, () => {
     if (points === cancelAt) void again(() => jobs.cancel("q", "root"));
     if (points++ !== crashAt) return;
     ledger.crashes++;
@@ -97,18 +125,23 @@ export async function runSaga({ program, end, options }, { cancelAt = -1, crashA
     await jobs.result("q", id).catch(() => {});
     ends.set(id, await again(() => jobs.get("q", id)));
   };
+  const faults: string[] = [];
+  let retried = 0;
   const awaitAll = async () => {
     await jobs.add("q", { program }, { id: "root", ...options });
     await awaitEnd("root");
     for (const id of ledger.children.keys()) await awaitEnd(id);
     // Whatever is still running shows its effect.
     await ledger.sleep(200_001);
+    for (const job of ends.values()) if (job) faults.push(...faultsOf(job, ledger, ends, reports));
+    for (let round = 0; isRetried && faults.length === 0 && round < RETRY_ROUNDS; round++) {
+      expected.clear();
+      for (const state of ["failed", "cancelled"] as const) retried += await again(() => jobs.retryAll("q", state));
+      if (retried > 0) await ledger.sleep(ROUND_MS);
+    }
   };
   const { value: trouble } = await ledger.finish(awaitAll(), engine);
-  const faults = trouble
-    ? [trouble]
-    : [...ends.values()].flatMap((job) => (job ? [...faultsOf(job, ledger, ends, reports)] : []));
-  return { faults, points, ledger, ends };
+  return { faults: trouble ? [trouble] : faults.concat(ledger.repeats), points, retried, ledger, ends };
 }
 
 function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {
@@ -129,11 +162,11 @@ function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {
   const calls = new Map<string, Loose>();
   for (const { name, node } of tries.filter(({ node }) => node.undo)) {
     const own = tries.filter((one) => one.name === name);
-    const isUnsure = own.some((one) => one.isOrphan || one.wasAborted);
+    const isUnsure = own.some((one) => one.isOrphan || one.wasAborted || !(one.value || one.isDeclined));
     calls.set(name, { node, effects: own.filter(({ value }) => value), mayBeNamed: isUnsure || ledger.crashes > 0 });
-    const isCutShort = own.some((one) => one.wasAborted && !one.value);
-    if (isCutShort && !isNamed(name) && !undos.some((one) => one.name === name))
-      yield `${name} was cut short in silence`;
+    const isInDoubt = own.some((one) => (one.wasAborted || !one.isDeclined) && !one.value);
+    if (isInDoubt && !isNamed(name) && !undos.some((one) => one.name === name))
+      yield `${name} is in doubt, and is not named`;
   }
   for (const [name, { parent, node }] of ledger.children) {
     const child = ends.get(name);
@@ -172,14 +205,15 @@ function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {
 
 /** Every handler runs undisturbed, with a cancel, with a crash and with both. An exhaustive one has each at every point. */
 export async function checkSagas({ firstSeed = 1, handlers, exhaustiveEvery = 1 }: Campaign) {
-  const totals = { runs: 0, undos: 0 };
+  const totals = { runs: 0, undos: 0, retried: 0 };
   for (let seed = firstSeed; seed < firstSeed + handlers; seed++) {
     const saga = generateSaga(seed);
     const random = new Random(seed);
     const plans: Loose[] = [{}];
     for (const plan of plans) {
-      const { faults, points, ledger, ends } = await runSaga(saga, plan);
+      const { faults, points, retried, ledger, ends } = await runSaga(saga, plan);
       totals.runs++;
+      totals.retried += retried;
       totals.undos += ledger.undos.length;
       if (faults.length > 0) {
         const parts = [
@@ -193,7 +227,11 @@ export async function checkSagas({ firstSeed = 1, handlers, exhaustiveEvery = 1 
       }
       if (plans.length > 1) continue;
       for (const at of (seed - firstSeed) % exhaustiveEvery === 0 ? Array(points).keys() : [seed % points])
-        plans.push({ cancelAt: at }, { crashAt: at }, { cancelAt: at, crashAt: at + random.integer(1, 10) });
+        plans.push(
+          { cancelAt: at, isRetried: true },
+          { crashAt: at, isRetried: at === seed % points },
+          { cancelAt: at, crashAt: at + random.integer(1, 10) },
+        );
     }
   }
   return { ...totals, violation: undefined };

@@ -171,7 +171,7 @@ export function connect(
     if (ms === 0) void send(id, name);
     else clock.setTimer(ms, () => send(id, name));
   };
-  return { jobs, engine };
+  return { jobs, engine, expected };
 }
 
 export async function runDurably(program, crashAt = -1) {

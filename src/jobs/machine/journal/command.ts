@@ -32,7 +32,7 @@ import { historyOf } from "./forgetting.ts";
 import { Journal } from "./journal.ts";
 import { isNote } from "./notes.ts";
 import { childOf } from "./suspension.ts";
-import { endCall, endTry, startUndo, undoOf } from "./undos.ts";
+import { endCall, endTry, moveStart, startUndo, undoOf } from "./undos.ts";
 
 const TOO_MANY_RECORDS = `the job has reached ${MAX_RECORDS} records; continue in another job (docs/guides/job-versions.md#continue-in-a-new-job)`;
 
@@ -50,6 +50,7 @@ export function writeJournal(execution: Execution, input: JournalInput, session:
   let isEcho = records.length > 0 && from === journal.length;
   for (const record of records) {
     const { name, kind, waitMs, error } = record;
+    if (kind === "step" ? error === undefined : record.state === "due") moveStart(journal, name, job.attempt, date);
     const fits = kind === "undo" || append(execution, journal, job, record);
     if (kind === "undo" && record.state !== "started") job = updateUndo(execution, journal, job, record);
     else if (record.undo !== undefined) startUndo(journal, record, job.attempt, date);

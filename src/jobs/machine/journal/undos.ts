@@ -52,6 +52,14 @@ export function startUndo(journal: Journal, { name, undo }: RecordInput, attempt
   if (call?.state === "done") noteUndo(journal, name, { state: "due", at });
 }
 
+/** Call before a step's result is recorded. Its undo is declared by a replay of the attempt in which it returned. */
+export function moveStart(journal: Journal, name: string, attempt: number, at: number): void {
+  const note = undoOf(journal, name);
+  if (note?.state !== "started" || (note.child ?? note.fault) !== undefined) return;
+  const [attempts, backoffMs, startedIn] = note.plan!;
+  if (startedIn !== attempt) noteUndo(journal, name, { state: "started", at, plan: [attempts, backoffMs, attempt] });
+}
+
 /** A worker says how a try has ended that has no record of its own. */
 export function endTry(journal: Journal, { name, state, value, buffers }: RecordInput, at: number): void {
   const note = undoOf(journal, name);

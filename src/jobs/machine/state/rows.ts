@@ -84,6 +84,8 @@ export interface Extras extends Pick<RunOptions, "priority" | "group" | "timeLim
   readonly unseenFrom?: number | undefined;
   /** Whether the failures of `forgets` have used up an attempt. */
   readonly hasFailed?: true | undefined;
+  /** Set if a descendant was undone except for a call in doubt. A retry of this job could start that one afresh. */
+  readonly hasDoubtBelow?: true | undefined;
   /** How many attempts no longer count, because a step has since succeeded. */
   readonly renewed?: number | undefined;
   /** The order in the job's idempotency key, once that differs from `order`. */
