@@ -54,6 +54,8 @@ export interface Guard {
 export interface Takeover {
   /** The last that this process has seen on the node. */
   readonly guard: Guard | undefined;
+  /** The node admitted anyone when this process joined, so its `allowAnonymous` is no request to open a secured one. */
+  readonly predatesGuard?: boolean;
 }
 
 export interface NodeAddress {

@@ -16,7 +16,9 @@ import { DIRECTORY_MODE, isOpenElsewhere } from "../storage/file/calls.ts";
 import type { KernelLock } from "../storage/file/kernel-lock.ts";
 import { claimDirectory } from "../storage/file/lock.ts";
 import { createSmallFile, giveNewDirectories } from "../storage/file/user.ts";
-import type { NodeSettings } from "./contract.ts";
+import type { NodeSettings, Takeover } from "./contract.ts";
+import { guardIn } from "./guard.ts";
+import { contactNode, lockOf } from "./reach.ts";
 
 const RETRY_MS = 100;
 const SHARING = "To use one directory from several processes, pass shared: true to open";
@@ -133,11 +135,17 @@ async function onceFree<T>(
   const { data: directory, dataWaitMs: waitMs } = settings;
   const text = `${directory} is in use; waiting up to ${waitMs} ms (dataWaitMs) for the other process to leave. ${SHARING}`;
   const began = systemClock.now();
+  const mustAsk =
+    waitMs > 0 && (settings.listen ?? settings.cluster) !== undefined && settings.replica.secret === undefined;
+  // The owner may end while it is asked, before any attempt is refused.
+  const hasSeenOwner = mustAsk && lockOf(directory)?.verdict === "alive";
+  let told: Takeover | undefined;
   for (let isFirst = true; ; isFirst = false) {
+    if (mustAsk) told ??= await askOwner(directory);
     try {
       const result = await attempt();
       const dataWaitMs = Math.max(0, Math.ceil(began + waitMs - systemClock.now()));
-      const takeover = settings.takeover ?? (isFirst ? undefined : { guard: undefined });
+      const takeover = told ?? settings.takeover ?? (isFirst && !hasSeenOwner ? undefined : { guard: undefined });
       return { result, settings: { ...settings, dataWaitMs, takeover } };
     } catch (error) {
       if (!hasCode(error, "DataInUse")) throw error;
@@ -146,6 +154,14 @@ async function onceFree<T>(
     }
     await wait(RETRY_MS);
   }
+}
+
+/** Release 0.5.0 records no guard. An owner in another container answers only once it has opened a socket for this one. */
+async function askOwner(directory: string): Promise<Takeover | undefined> {
+  const contact = lockOf(directory) && (await contactNode(directory));
+  if (contact?.kind !== "contact") return undefined;
+  contact.close();
+  return { guard: guardIn(contact.about) };
 }
 
 /** The storage advises another directory, which would split an application's data. */

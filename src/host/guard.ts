@@ -1,6 +1,6 @@
 /**
- * Keeps a takeover from opening a port without a secret if the node had one. The directory records that, because a
- * process may succeed an owner that it never reached.
+ * Keeps a takeover from opening a port without a secret if the node required one. The directory records that, because
+ * a process may succeed an owner that it never reached.
  * @module
  */
 
@@ -12,7 +12,8 @@ import { invalidOption } from "../protocol/option-checks.ts";
 import { asStorageError, isGone } from "../storage/errors.ts";
 import { createSmallFile } from "../storage/file/user.ts";
 import { temporaryName } from "../storage/names.ts";
-import type { Guard, NodeSettings } from "./contract.ts";
+import type { Guard, NodeSettings, Takeover } from "./contract.ts";
+import { isAnyonePresent } from "./presence.ts";
 
 const NAME = "secured";
 
@@ -40,27 +41,41 @@ export function keeps(own: Guard | undefined, had: Guard | undefined): boolean {
   return had === undefined || (own !== undefined && (had.allowAnonymous || !own.allowAnonymous));
 }
 
+/** An unknown guard counts, although it may have admitted anyone. */
+export function refusesStrangers(guard: Guard | undefined): boolean {
+  return guard !== undefined && (!guard.allowAnonymous || guard.secrets.length === 0);
+}
+
+/** A start without a secret is no fresh one while other processes share the secured directory. */
+export async function takeoverOf({ data, replica, takeover }: NodeSettings): Promise<Takeover | undefined> {
+  const isDecided = replica.secret !== undefined || inheritedGuard(data, takeover) !== undefined;
+  return !isDecided && (await isAnyonePresent(data)) ? { guard: UNKNOWN_GUARD } : takeover;
+}
+
+function inheritedGuard(directory: string, takeover: Takeover | undefined): Guard | undefined {
+  return takeover && (recordedGuard(directory) ?? takeover.guard);
+}
+
 /**
  * Where the node may listen, and what the next takeover must keep. Requires the directory's lock.
  * @throws {ViewstampError} `InvalidOptions` for a member of a cluster, which cannot do without its port
  */
 export function guardedStart(
-  { data, cluster, listen, replica, shared, takeover }: NodeSettings,
+  { data, cluster, listen, replica, takeover }: NodeSettings,
   warn: (text: string) => void,
 ): { readonly guard: Guard | undefined; readonly listen: NodeSettings["listen"] } {
   const own = guardOf(replica);
-  const had = takeover && (recordedGuard(data) ?? takeover.guard);
-  if (keeps(own, had)) return { guard: own, listen };
+  const had = inheritedGuard(data, takeover);
+  if (!refusesStrangers(had) || keeps(own, had)) return { guard: own, listen };
   if (own !== undefined) {
-    // A process without `shared` has only just started, so its options cannot date from before the node was secured.
-    if (!shared) return { guard: own, listen };
+    if (takeover?.predatesGuard !== true) return { guard: own, listen };
     warn(
-      `this process takes over the node of ${data} without allowAnonymous, which the node did not have. Stop all processes to change that`,
+      `this process takes over the node of ${data} without allowAnonymous, because the node was secured after this process started. To admit anyone again, restart this process`,
     );
     return { guard: { ...own, allowAnonymous: false }, listen };
   }
   const why =
-    "the node required a secret, and this process does not. Give every process the same secret, or stop them all to change that";
+    "the node required a secret, and this process does not. Give every process the same secret. To remove it, first deploy them all with the secret and allowAnonymous, or stop them all";
   if (cluster !== undefined) throw invalidOption("secret", why);
   if (listen !== undefined) warn(`this process takes over the node of ${data} without opening its port: ${why}`);
   return { guard: had, listen: undefined };
@@ -81,7 +96,7 @@ export function recordGuard(directory: string, guard: Guard | undefined): void {
   }
 }
 
-function recordedGuard(directory: string): Guard | undefined {
+export function recordedGuard(directory: string): Guard | undefined {
   try {
     const { secrets, allowAnonymous } = JSON.parse(readFileSync(join(directory, NAME), "utf8"));
     return { secrets: [...secrets], allowAnonymous };

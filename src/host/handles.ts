@@ -10,12 +10,11 @@ import type { Transport } from "../protocol/transport.ts";
 import { type AppOptions, type DirectoryNode, startApp } from "../setup/app-client.ts";
 import type { AppNode } from "../setup/open-options.ts";
 import type { NodeSettings, RunningNode, Takeover } from "./contract.ts";
-import { guardIn } from "./guard.ts";
 import { waitForDrainingCopies } from "./leaving.ts";
 import { offerOf } from "./offer.ts";
-import { contactNode, credentialFrom, lockOf, routesOf } from "./reach.ts";
+import { credentialFrom, routesOf } from "./reach.ts";
 import { noteSession } from "./session-notes.ts";
-import { hasNode, type NodeShare } from "./shared-nodes.ts";
+import type { NodeShare } from "./shared-nodes.ts";
 import { Sharing } from "./sharing.ts";
 
 export type Handle = App & { readonly node: AppNode | undefined };
@@ -30,7 +29,7 @@ export interface HandleSetup {
 
 export async function openAlone({ settings, client: given, take }: HandleSetup): Promise<Handle | undefined> {
   const { data, cluster } = settings;
-  const share = await take(settings.dataWaitMs, await takeoverOfRunningNode(settings));
+  const share = await take(settings.dataWaitMs);
   if (share === undefined) return undefined;
   const { node } = share;
   node.pin();
@@ -43,16 +42,6 @@ export async function openAlone({ settings, client: given, take }: HandleSetup):
   // `node` stays, because programs read `node.stopped` to learn why.
   void node.stopped.then((error) => error && Object.assign(app, { role: "client" }));
   return Object.assign(app, { node: publicPartOf(node) });
-}
-
-/** A process that would open a port without a secret asks the owner first, because release 0.5.0 records no guard. */
-async function takeoverOfRunningNode({ data, listen, cluster, replica }: NodeSettings): Promise<Takeover | undefined> {
-  const isExposed = (listen ?? cluster) !== undefined && replica.secret === undefined;
-  if (!isExposed || lockOf(data)?.verdict !== "alive" || hasNode(data)) return undefined;
-  const contact = await contactNode(data);
-  if (contact.kind === "unreachable") return { guard: undefined };
-  contact.close();
-  return { guard: guardIn(contact.about) };
 }
 
 export async function openShared({ settings, client: given, take, warn }: HandleSetup): Promise<Handle | undefined> {

@@ -15,12 +15,12 @@ import { fileStorage } from "../storage/file.ts";
 import type { Accept } from "./channel.ts";
 import type { NodeSettings, RunningNode } from "./contract.ts";
 import { Directory, hideFromGit } from "./directory.ts";
-import { guardedStart, recordGuard } from "./guard.ts";
+import { guardedStart, recordGuard, takeoverOf } from "./guard.ts";
 import { type LocalServiceOptions, serveDirectory } from "./local-service.ts";
 import { builtInMachines } from "./machines.ts";
 import { offerOf } from "./offer.ts";
 import { NO_ADDRESS, placementOf } from "./placement.ts";
-import { dropNotesBeyond, hasLivingClient } from "./session-notes.ts";
+import { dropNotesBeyond } from "./session-notes.ts";
 
 /** What a node needs that cannot cross between threads. */
 export interface NodeParts {
@@ -44,11 +44,11 @@ export async function startNode(settings: NodeSettings, parts: NodeParts): Promi
   const active = new Promise<void>((resolve) => {
     activated = resolve;
   });
-  let { takeover } = await directory.open(settings, warn);
+  const opened = await directory.open(settings, warn);
   try {
     const lock = ownLock(data);
     assert(lock !== undefined, "an open directory is locked");
-    if (takeover === undefined && (await hasLivingClient(data))) takeover = { guard: undefined };
+    const takeover = await takeoverOf(opened);
     const { guard, listen } = guardedStart({ ...settings, takeover }, warn);
     const placement = placementOf({ ...settings, listen }, directory.state);
     if (placement === undefined) return void (await directory.close());

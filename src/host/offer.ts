@@ -71,12 +71,12 @@ export function compare(given: Offer, { url, guard, offer, shared }: CurrentNode
     (loss) => !waived.includes(loss),
   );
   const stays = (obstacle: string): Comparison => ({ needs, obstacle });
+  const mayListen = own.guard !== undefined || guard === undefined;
   // A script may have a larger heap or a secret by chance, which must not disturb a server.
   const isGain =
-    ((needs.includes("port") || isExposed) && keeps(own.guard, guard)) ||
-    (needs.includes("larger quota") && own.isLimit);
+    ((needs.includes("port") || isExposed) && mayListen) || (needs.includes("larger quota") && own.isLimit);
   if (losses.length > 0) return stays(`this process lacks the owner's ${losses.join(", ")}`);
-  if (!isGain && !keeps(own.guard, guard)) return stays("this process lacks the secret that the node had");
+  if (!isGain && !mayListen) return stays("this process lacks the secret that the node had");
   if (!isGain && needs.includes("larger quota")) return stays("only a quota that maxStateBytes sets moves it");
   if (!isGain || own.cluster !== theirs.cluster || (hasPort && needs.includes("list of secrets")))
     return stays("such a change waits until the owner leaves");

@@ -7,13 +7,12 @@
 import { unlinkSync } from "node:fs";
 import { readdir, readFile, unlink } from "node:fs/promises";
 import { join } from "node:path";
-import process from "node:process";
 import type { SessionChange } from "../client/contract.ts";
 import { parseSessionId } from "../protocol/session.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 import type { Replica } from "../replica/replica.ts";
-import { isProcessGone, originOf, ownerIn, placeOf, thisProcess, verdictOn } from "../storage/file/owner.ts";
+import { isProcessGone, originOf, ownerIn, placeOf, thisProcess } from "../storage/file/owner.ts";
 import { createSmallFile } from "../storage/file/user.ts";
 
 const PREFIX = "session-";
@@ -47,15 +46,6 @@ export async function endAbandonedSessions(
     if (replica.hasSession(session) === false) await unlink(path).catch(() => {});
     else if (isProcessGone(owner) && originOf(path, owner) === "original") replica.expireSession(session);
   }
-}
-
-/** Whether another process provably has the directory open, although no node may run. */
-export async function hasLivingClient(directory: string): Promise<boolean> {
-  for (const { path } of notesAmong(directory, await readdir(directory).catch(() => []))) {
-    const owner = ownerIn(await readFile(path, "utf8").catch(() => ""));
-    if (owner.pid !== process.pid && verdictOn(owner) === "alive" && originOf(path, owner) === "original") return true;
-  }
-  return false;
 }
 
 function notesAmong(directory: string, names: readonly string[]): { path: string; session: Viewstamp }[] {

@@ -11,9 +11,10 @@ import type { Connection, ConnectionHandler } from "../protocol/transport.ts";
 import { systemClock, wait } from "../setup/clock.ts";
 import { backoffMs } from "../util/backoff.ts";
 import type { Guard, RunningNode, Takeover } from "./contract.ts";
-import { guardIn } from "./guard.ts";
+import { guardIn, recordedGuard, refusesStrangers } from "./guard.ts";
 import { dialDirectory } from "./local-socket.ts";
 import { compare, type Offer } from "./offer.ts";
+import { showPresence } from "./presence.ts";
 import {
   type Contact,
   contactNode,
@@ -64,12 +65,15 @@ export class Sharing {
   #handOver: "possible" | "asked" | "deferred" = "possible";
   #timesAskedAgain = 0;
   #guard: Guard | undefined;
+  #predatesGuard: boolean;
+  #endPresence: (() => void) | undefined;
   readonly #saidNeeds: Set<string> = new Set();
   #isLeaving = false;
   #search: Promise<void> | undefined;
 
   constructor(options: SharingOptions) {
     this.#options = options;
+    this.#predatesGuard = !refusesStrangers(recordedGuard(options.directory));
   }
 
   get node(): RunningNode | undefined {
@@ -111,6 +115,7 @@ export class Sharing {
   async leave(): Promise<NodeShare | undefined> {
     this.#isLeaving = true;
     await this.#search;
+    this.#setPresence(false);
     const role = this.#role;
     if (role?.kind === "client") role.contact.close();
     return role?.kind === "owner" ? role.share : undefined;
@@ -162,7 +167,8 @@ export class Sharing {
     if (purpose === "takeover" && !mayHoldData(directory))
       throw new ViewstampError("StorageFailed", "its data was moved or deleted. Put it back, or restart the process");
     try {
-      const share = await take(isFresh ? undefined : { guard: this.#guard });
+      const share = await take(isFresh ? undefined : { guard: this.#guard, predatesGuard: this.#predatesGuard });
+      if (isFresh) this.#predatesGuard = true;
       return share && { kind: "owner", share };
     } catch (error) {
       // A node that is still in this process has refused the options. Otherwise another process was faster.
@@ -178,6 +184,8 @@ export class Sharing {
     if (role.kind === "client" && process.getuid?.() === 0 && role.contact.about.uid !== 0) this.#eligibleAt = Infinity;
     if (this.#handOver === "asked") this.#handOver = "possible";
     if (role.kind === "client") this.#compareWith(role.contact);
+    else this.#guard = recordedGuard(this.#options.directory);
+    this.#setPresence(refusesStrangers(this.#guard));
     for (const proceed of this.#waiting) proceed();
     const enteredAt = systemClock.now();
     const retry = role.kind === "client" && this.#handOver === "deferred" ? this.#askLater(role.contact) : undefined;
@@ -192,6 +200,11 @@ export class Sharing {
     return role;
   }
 
+  #setPresence(isShown: boolean): void {
+    if (!isShown) this.#endPresence?.();
+    this.#endPresence = isShown ? (this.#endPresence ?? showPresence(this.#options.directory)) : undefined;
+  }
+
   #askLater(contact: Contact): Timer | undefined {
     const delayMs = ASK_AGAIN_MS[this.#timesAskedAgain];
     const ask = (): void => {
@@ -204,9 +217,10 @@ export class Sharing {
 
   #compareWith({ about, askForNode }: Contact): void {
     const { directory, offer, warn } = this.#options;
-    if (this.#guard !== undefined && guardIn(about) === undefined && about.url !== undefined)
+    const required = refusesStrangers(this.#guard) ? this.#guard : undefined;
+    if (required !== undefined && guardIn(about) === undefined && about.url !== undefined)
       warn(`the node of ${directory} had a secret, but its new owner listens at ${about.url} without one`);
-    this.#guard = guardIn(about) ?? this.#guard;
+    this.#guard = guardIn(about) ?? required;
     const mayAsk = this.#handOver === "possible" && this.#eligibleAt !== Infinity && !this.#isLeaving;
     const { needs, obstacle = mayAsk ? undefined : "this process cannot run it" } = compare(offer, {
       ...about,

@@ -1,4 +1,4 @@
-// Law: a takeover never opens a port to strangers that the node refused, and a hand-over loses nothing and is never undone.
+// Law: a takeover never admits strangers by accident, and a hand-over loses nothing and is never undone.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -14,6 +14,7 @@ import { guardedStart, recordGuard, UNKNOWN_GUARD } from "../../src/host/guard.t
 import { serveDirectory } from "../../src/host/local-service.ts";
 import { dialDirectory } from "../../src/host/local-socket.ts";
 import { compare, offerOf } from "../../src/host/offer.ts";
+import { isAnyonePresent, showPresence } from "../../src/host/presence.ts";
 import { contactNode } from "../../src/host/reach.ts";
 import { LOCK_TIMES } from "../../src/storage/file/lease.ts";
 import { lockDirectory, ownLock } from "../../src/storage/file/lock.ts";
@@ -29,6 +30,7 @@ import { closeAll, clusterOf, newDirectory, opened as openedAnywhere } from "./s
 
 const opened = (options) => openedAnywhere({ transport: webSocket(), ...options });
 const [secret, other] = [generateSecret(), generateSecret()];
+const sharerFiles = (data) => readdirSync(data).filter((name) => name.startsWith("sharer-"));
 const children = [];
 test.after.each(async () => {
   await Promise.all(children.splice(0).map((child) => child.kill("SIGKILL") && once(child, "exit")));
@@ -121,13 +123,52 @@ test("the directory's own processes are not listed as anonymous clients", async 
 
 test("a successor with a secret opens its port, but only a new process brings allowAnonymous back", async () => {
   const options = { data: newDirectory(), listen: 0, secret };
-  await opened(options);
   const worker = await startMember({ ...options, allowAnonymous: true });
+  assert.is((await opened({ ...options, shared: true })).role, "node");
   await closeAll();
   const read = async (cluster) => (await opened({ cluster })).kv.get("k", { timeoutMs: 3000 });
   await rejection(read((await worker()).url), "Unauthorized");
   const observer = ({ text }) => /is in use; waiting/.test(text) && children.pop().kill("SIGKILL");
   assert.ok(await read((await opened({ ...options, allowAnonymous: true, observer })).node.url));
+});
+
+test("overlapping deploys remove the secret in the way that the warning names", async () => {
+  const options = { data: newDirectory(), shared: true, listen: 0 };
+  await opened({ ...options, secret });
+  const worker = await startMember(options);
+  await closeAll();
+  assert.match((await worker()).warnings.join(), "with the secret and allowAnonymous");
+  const write = async (cluster) => (await opened({ cluster })).kv.put({ key: "a", value: "b" }, { timeoutMs: 3000 });
+  assert.ok(await write((await opened({ ...options, secret, allowAnonymous: true })).node.url));
+  await closeAll();
+  assert.ok(await write((await worker()).url));
+  assert.equal(sharerFiles(options.data), []);
+});
+
+test("a sharer whose process cannot be seen counts for as long as it renews its file", async () => {
+  const options = { data: newDirectory(), listen: 0 };
+  await (await opened({ ...options, secret, shared: true })).close();
+  assert.equal(sharerFiles(options.data), []);
+  const leave = showPresence(options.data);
+  const path = join(options.data, sharerFiles(options.data)[0]);
+  const elsewhere = JSON.stringify({ pid: 1, home: "another container" });
+  writeFileSync(path, elsewhere);
+  assert.is((await opened(options)).node.url, undefined);
+  await closeAll();
+  await rejection(opened({ data: options.data, id: "a", cluster: await clusterOf("a") }), "InvalidOptions");
+  leave();
+  writeFileSync(path, elsewhere);
+  assert.not(await isAnyonePresent(options.data, 100));
+  assert.equal(sharerFiles(options.data), []);
+});
+
+test("a start without a secret is fresh once the last sharer was killed", async () => {
+  const data = newDirectory();
+  await startMember({ data, secret });
+  children[0].kill("SIGKILL");
+  await once(children.pop(), "exit");
+  assert.is(sharerFiles(data).length, 1);
+  assert.ok((await opened({ data, listen: 0 })).node.url);
 });
 
 test("a process that cannot open its port gives the node back, and asks again later", async () => {
@@ -149,19 +190,22 @@ test("among generated processes, the node never returns to an owner, and never l
   const pick = (...list) => list[Math.floor(random.next() * list.length)];
   const generate = () => ({
     ...{ data, modules: [], listen: pick(undefined, 1, 1, 2), heapBytes: pick(100, 105, 200, 400) << 20 },
+    predatesGuard: pick(true, false),
     machines: pick([], [], [{ name: "m", version: pick(1, 2) }]),
     replica: pick({}, { secret: pick([secret], [other], [other, secret]), allowAnonymous: pick(false, false, true) }),
   });
   let moves = 0;
   for (let round = 0; round < 200; round++) {
     let protection: object | undefined;
-    const start = (settings, takeover) => {
+    const start = (settings, succeeds) => {
+      const takeover = succeeds && { predatesGuard: settings.predatesGuard };
       const { guard, listen } = guardedStart({ ...settings, shared: true, takeover }, () => {});
       recordGuard(data, guard);
       const { secret: own = [], allowAnonymous } = settings.replica;
-      const isKept = !protection?.secret || own.length > 0;
+      const isKept = !protection?.secret || protection.allowAnonymous || own.length > 0;
       assert.is(listen, isKept ? settings.listen : undefined);
-      const replica = { ...settings.replica, allowAnonymous: allowAnonymous && protection?.allowAnonymous !== false };
+      const isOutdated = settings.predatesGuard && protection?.allowAnonymous === false;
+      const replica = { ...settings.replica, allowAnonymous: allowAnonymous && !isOutdated };
       if (isKept) protection = replica;
       assert.is(guard?.allowAnonymous, protection.allowAnonymous);
       return { settings, listen, guard, offer: offerOf({ ...settings, listen, replica }), shared: true };
@@ -170,12 +214,12 @@ test("among generated processes, the node never returns to an owner, and never l
     const all = Array.from({ length: 6 }, generate);
     for (const { replica, heapBytes } of all)
       replica.maxStateBytes = pick(undefined, offerOf({ ...generate(), heapBytes }).quotaBytes);
-    for (const owners = [start(all[0], {})]; ; moves++) {
+    for (const owners = [start(all[0], true)]; ; moves++) {
       const last = owners.at(-1);
       const next = all.find((one) => compare(offerOf(one), last).obstacle === undefined);
       if (next === undefined) break;
       assert.not(owners.some(({ settings }) => settings === next));
-      owners.push(start(next, {}));
+      owners.push(start(next, true));
       if (last.listen !== undefined) assert.is(owners.at(-1).listen, last.listen);
       const { secret: had, allowAnonymous } = last.settings.replica;
       const wasExposed = last.listen !== undefined && (had === undefined || allowAnonymous);
