@@ -56,6 +56,21 @@ test("without room, a started step is still recorded, and the next one begins th
   assert.is(replica.state.job("q", "j").extras.undos.due, 2);
 });
 
+for (const room of [0, 10_000])
+  test(`with ${room} bytes left, a result that no undo needs leaves the second reserve alone`, () => {
+    const { replica, write } = charged();
+    replica.add("other");
+    const [{ id, token }] = replica.work("1.2", 1, [], NEW).jobs;
+    const writeOther = (record) => replica.run("journal", { queue: "q", id, token, from: 0, records: [record] }, "1.2");
+    writeOther(start("b"));
+    const maxBegunBytes = replica.state.begunBytes + room;
+    replica.state.shortage = { freeBytes: 0, maxBegunBytes, reserveBytes: 50_000, shareBytes: 0 };
+    const { stop } = write({ kind: "step", name: "large", value: new Uint8Array(100_000) });
+    writeOther({ kind: "step", name: "b", value: new Uint8Array(5000) });
+    assert.is(replica.state.job("q", id).extras.undos.due, 1);
+    assert.match(stop.error, /^JobOutOfRoom/);
+  });
+
 test("a job that reaches the limit on records is undone", () => {
   const { replica, write } = charged();
   const pages = Array.from({ length: 30 }, (_, page) =>

@@ -74,7 +74,8 @@ test("jobs that run out of room undo every step that has returned", async () => 
   const handler = async (job) => {
     for (let n = 0; ; n++) {
       const text = `${job.id}/${n}`.padEnd(5000);
-      await job.step(`${n}`, () => effects.add(text) && text, { undo });
+      // Unequal steps let one job store its large result while another is within a step.
+      await job.step(`${n}`, () => effects.add(text) && delay((job.data % 4) * 10, text), { undo });
       if (n % 4 === 3) await job.step(`large ${n}`, () => TEXT.repeat(10));
     }
   };

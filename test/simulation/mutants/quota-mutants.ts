@@ -26,7 +26,7 @@ export const QUOTA_MUTANTS: readonly Mutant[] = [
   mutant(
     "no job fails past the reserve",
     "src/jobs/machine/quota/thresholds.ts",
-    "begunBytes < shortage.maxBegunBytes",
+    "newBytes + begunBytes < shortage.maxBegunBytes",
     "true",
   ),
 ];

@@ -18,7 +18,7 @@ import {
   RESERVED_RESULT_BYTES,
 } from "../limits.ts";
 import { failIfOutOfRoom } from "../quota/shortage.ts";
-import { hasRoomForUndoable, isOutOfRoom, OUT_OF_ROOM } from "../quota/thresholds.ts";
+import { hasRoomForOther, hasRoomForUndoable, isOutOfRoom, OUT_OF_ROOM } from "../quota/thresholds.ts";
 import { checkData, refusal } from "../refusals.ts";
 import { decode, encode } from "../state/encoded.ts";
 import { hasUndosLeft, isChild, isRetained, isStopping, isUndoing, type Job, withExtras } from "../state/rows.ts";
@@ -79,8 +79,12 @@ function admitted(execution: Execution, job: Job, { records, waitsForRoom }: Jou
     return job;
   }
   const lacksRoom =
-    isOutOfRoom(tables, childQueue ?? job.queue) &&
-    records.some(({ name }) => undoOf(journal, name)?.state !== "started");
+    tables.shortage !== undefined &&
+    records.some(
+      ({ name, value }) =>
+        undoOf(journal, name)?.state !== "started" &&
+        isOutOfRoom(tables, childQueue ?? job.queue, encode(value).length),
+    );
   if (!lacksRoom && journal.length + records.length <= MAX_RECORDS) return job;
   fail(execution, { ...job, error: lacksRoom ? OUT_OF_ROOM : TOO_MANY_RECORDS });
   return tables.job(job.queue, job.id)!;
@@ -99,7 +103,9 @@ function append(execution: Execution, journal: Journal, job: Job, record: Record
   if (record.job !== undefined) return journal.append(addChild(execution, job, name, record.job));
   if (journal.undos === undefined) return journal.append(recordOf(record, date));
   const bytes = encode(record.value).length;
-  if (!hasRoomForUndoable(tables, job.queue, bytes)) {
+  // While a call with an undo runs, this step may be a part of it.
+  const mayServeUndo = journal.undos.started > 0 || undoOf(journal, name) !== undefined;
+  if (!(mayServeUndo ? hasRoomForUndoable : hasRoomForOther)(tables, job.queue, bytes)) {
     journal.append({ name, kind, state: "failed", at: date, fault: "unstorable", error: OUT_OF_ROOM });
     return false;
   }

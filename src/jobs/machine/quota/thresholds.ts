@@ -45,9 +45,9 @@ export function holdsBackAllJobs({ shortage, counts }: Tables, { ready }: JobQue
 }
 
 /** A queue within its share of the reserve goes on, because failing its jobs would not free what other queues hold. */
-export function isOutOfRoom({ shortage, begunBytes, queues }: Tables, queue: string): boolean {
-  if (shortage === undefined || begunBytes < shortage.maxBegunBytes) return false;
-  return (queues.get(queue)?.begunBytes ?? 0) > shortage.shareBytes;
+export function isOutOfRoom({ shortage, begunBytes, queues }: Tables, queue: string, newBytes = 0): boolean {
+  if (shortage === undefined || newBytes + begunBytes < shortage.maxBegunBytes) return false;
+  return newBytes + (queues.get(queue)?.begunBytes ?? 0) > shortage.shareBytes;
 }
 
 /** An undo needs the result of its call, so that may use a second reserve. */
@@ -55,6 +55,11 @@ export function hasRoomForUndoable(tables: Tables, queue: string, resultBytes: n
   const { shortage, begunBytes } = tables;
   if (resultBytes <= RESERVED_RESULT_BYTES || !isOutOfRoom(tables, queue)) return true;
   return begunBytes < shortage!.maxBegunBytes + shortage!.reserveBytes;
+}
+
+/** A result that no undo needs must leave the second reserve to those that one does. */
+export function hasRoomForOther(tables: Tables, queue: string, resultBytes: number): boolean {
+  return resultBytes <= RESERVED_RESULT_BYTES || !isOutOfRoom(tables, queue, resultBytes);
 }
 
 /** The position of a job that wakes. If begun jobs took turns, all would grow before any ends, so the oldest goes first. */
