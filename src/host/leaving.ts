@@ -8,7 +8,7 @@ import { type AppOptions, startApp } from "../setup/app-client.ts";
 import { systemClock, wait } from "../setup/clock.ts";
 import type { RunningNode } from "./contract.ts";
 
-/** Copies that are stopped together get their signals, and take the lock, within this time. */
+/** Copies that are stopped together get their signals, and ask for the lock, within this time. */
 const SKEW_MS = 500;
 const POLL_MS = 50;
 /** A cluster that is silent for this many times `suspectMs` has lost its majority, and cannot help a draining copy. */
@@ -24,13 +24,18 @@ export async function waitForDrainingCopies(
   const began = systemClock.now();
   const leftMs = (): number => began + graceMs - systemClock.now();
   const app = startApp({ ...client, onTrouble: () => {} });
+  /** The end of the log after `SKEW_MS`. A query overtakes requests for the lock that still wait for a slow disk. */
+  let lastRequest = Infinity;
   try {
     while (leftMs() >= 1) {
-      // A copy that drains has a session.
-      if ((await node.status()).sessions === 0) return;
+      const haveAllAsked = systemClock.now() - began >= SKEW_MS;
+      const { sessions, viewstamp, applied } = await node.status();
+      // A copy that drains has a session, but a backup may not have executed its opening yet.
+      if (sessions === 0 && applied === viewstamp.seqno) return;
+      if (haveAllAsked) lastRequest = Math.min(lastRequest, viewstamp.seqno);
       const timeoutMs = Math.max(1, Math.min(leftMs(), SILENT_TIMEOUTS * suspectMs));
       const { held } = await app.locks.query({ names: [DRAINING_LOCK], showsKept: true, timeoutMs });
-      const isDone = held.length === 0 && systemClock.now() - began >= SKEW_MS;
+      const isDone = held.length === 0 && applied >= lastRequest;
       // The last pause lets the other stopping nodes get the same answer.
       await wait(Math.max(0, Math.min(leftMs(), isDone ? 2 * POLL_MS : POLL_MS)));
       if (isDone) return;

@@ -6,6 +6,8 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, startReplica } from "../../mod.ts";
+import { DRAINING_LOCK } from "../../src/app/app.ts";
+import { waitForDrainingCopies } from "../../src/host/leaving.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { rejection } from "../harness/rejection.ts";
@@ -153,6 +155,22 @@ test("when all copies close at once, the nodes stay until the last job is record
   await Promise.all(apps.map((app) => app.close()));
   const [again] = await Promise.all(copies.map(opened));
   assert.is((await again.jobs.get("slow", "1")).state, "done");
+});
+
+test("a stopping node stays for a copy whose session and request for the lock it has not executed yet", async () => {
+  const { node, locks } = await opened({ data: newDirectory(), listen: 0, cache: false });
+  await locks.acquire("opens a session");
+  let polls = 0;
+  let lock: { release(): Promise<unknown> };
+  // Fifteen polls take longer than nodes wait for a copy that has not asked.
+  const status = async () => {
+    if (++polls === 15) lock = await locks.acquire(DRAINING_LOCK, { mode: "shared" });
+    if (polls === 18) await lock.release();
+    const real = await node.status();
+    return polls < 15 ? { ...real, applied: 0, sessions: 0 } : real;
+  };
+  await waitForDrainingCopies({ ...node, status }, { cluster: node.url }, 30_000, 10_000);
+  assert.ok(polls >= 18, `it left after ${polls} polls`);
 });
 
 test.run();
