@@ -7,6 +7,7 @@ import { lstat, readdir, readFile, realpath, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { withSystem } from "../../gateway/system.ts";
 import { NO_ADDRESS, SINGLE_ID } from "../../host/placement.ts";
+import { mayHoldData } from "../../host/reach.ts";
 import { viewstampJobs } from "../../jobs/machine/machine.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import { replicated } from "../../machine/replicated.ts";
@@ -91,7 +92,8 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const skip = args.integer("skip", skipSince(written));
   const origin = args.has("machines") ? parseMachines(args.text("machines")) : undefined;
   const machines = await machinesOf(args, "all");
-  if (args.has("force")) {
+  // The lock leaves a file behind, which a directory named by mistake should not get.
+  if (args.has("force") && mayHoldData(directory)) {
     return await withDirectoryLock(directory, async (unlock) => {
       const found = await survey(directory, skip, terminal);
       if (found === undefined) return exitCode.damaged;
