@@ -94,12 +94,13 @@ needing(test, LINUX)(
     const options = { data: newDirectory(), shared: true, listen: 0 };
     await opened({ ...options, secret });
     const worker = await startMember({ data: options.data, secret });
-    children[0].kill("SIGSTOP");
+    // Deno's `child.kill` sends only the first signal.
+    process.kill(children[0].pid, "SIGSTOP");
     await closeAll();
     assert.is((await opened(options)).node.url, undefined);
     await closeAll();
     assert.ok((await opened({ ...options, secret: other })).node.url);
-    children[0].kill("SIGCONT");
+    process.kill(children[0].pid, "SIGCONT");
     assert.is((await worker()).role, "client");
   },
 );
