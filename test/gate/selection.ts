@@ -113,7 +113,7 @@ export const FULL_ON_NEWER_NODES = ["package/open."];
 
 /**
  * The `*.full.ts` programs that may run beside each other, because they only compute, install or wait out long limits.
- * The others have tight time limits, measure memory or pack the checkout, and run alone.
+ * The others have tight time limits or measure memory, and run alone.
  */
 export const FULL_OVERLAPPING = [
   "adapters/",
@@ -123,11 +123,14 @@ export const FULL_OVERLAPPING = [
   "compat/locks-version-1.",
   "compat/released-machines.",
   "compat/second-release-bytes.",
+  "host/owners.",
+  "host/shared.",
+  "host/web-service.",
   "house/recipes.",
   "http/promtool.",
   "jobs/law.",
   "model/",
-  "package/git.",
+  "package/",
   "simulation/mutants/names.",
   "state/law.",
 ];

@@ -2,6 +2,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { isNode } from "../harness/program.ts";
+import { Project } from "../package/project.ts";
 import { getRuntime, isNewerNode, type RuntimeName, root } from "../runtimes.ts";
 import { bundleSuites } from "./bundles.ts";
 import { type Job, type Plan, runJobs } from "./plan.ts";
@@ -82,10 +83,12 @@ export async function runSimulation(plan: Plan): Promise<void> {
 }
 
 /** The `*.full.ts` programs. They are slow, or need more than Node and npm, and do their own set-up. */
-export async function runFullSuites(plan: Plan, folder: string): Promise<void> {
-  const jobs = suites(".full.ts", plan.match).map((file) =>
-    onNode(file, FULL_LIMIT_MS, { VIEWSTAMP_PACK_FOLDER: join(folder, "packed") }),
-  );
+export async function runFullSuites(plan: Plan): Promise<void> {
+  const files = suites(".full.ts", plan.match);
+  if (files.length === 0) return;
+  // Packing rewrites `dist`, so programs that overlap must not do it themselves.
+  const tarball = new Project().tarball();
+  const jobs = files.map((file) => onNode(file, FULL_LIMIT_MS, { VIEWSTAMP_TARBALL: tarball }));
   const again = plan.runtimes
     .filter(({ name }) => isNewerNode(name))
     .flatMap(({ name, command }) =>
@@ -93,9 +96,11 @@ export async function runFullSuites(plan: Plan, folder: string): Promise<void> {
         .filter((job) => isIn(FULL_ON_NEWER_NODES, job.name))
         .map((job) => ({ ...job, name: `${name.padEnd(7)} ${job.name}`, command: [...command, job.name] })),
     );
-  const overlaps = (job: Job) => isIn(FULL_OVERLAPPING, job.name);
-  await runJobs(plan, [...jobs.filter((job) => !overlaps(job)), ...again], 1);
-  await runJobs(plan, jobs.filter(overlaps), 1, plan.jobs + 1);
+  const all = [...jobs, ...again];
+  const overlapping = all.filter(({ command }) => isIn(FULL_OVERLAPPING, command.at(-1)!));
+  const solitary = all.filter((job) => !overlapping.includes(job));
+  await runJobs(plan, solitary, 1);
+  await runJobs(plan, overlapping, 1, plan.jobs + 1);
 }
 
 /** A variable that the user has set wins over its default. */

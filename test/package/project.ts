@@ -43,9 +43,9 @@ export class Project {
 
   /** The packed checkout, or the file that `VIEWSTAMP_TARBALL` names. The programs of one run of the gate share it. */
   tarball(): string {
-    const { VIEWSTAMP_TARBALL: given, VIEWSTAMP_PACK_FOLDER: folder = this.folder } = process.env;
+    const given = process.env.VIEWSTAMP_TARBALL;
     if (given !== undefined) return given;
-    mkdirSync(folder, { recursive: true });
+    const { folder } = this;
     const packed = () => readdirSync(folder).find((name) => name.endsWith(".tgz"));
     if (packed() === undefined) this.run("npm", ["pack", "--pack-destination", folder], root);
     return join(folder, packed()!);
