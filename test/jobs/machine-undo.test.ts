@@ -71,6 +71,26 @@ for (const room of [0, 10_000])
     assert.match(stop.error, /^JobOutOfRoom/);
   });
 
+test("a cancelled child that stops late is no longer awaited by a parent that was retried and has failed", () => {
+  const replica = new Replica();
+  const write = ({ token }, ...records) => replica.run("journal", { ...JOB, token, from: 0, records });
+  replica.add("j", { attempts: 1 });
+  const [first] = replica.work("1.1", 1, [], NEW).jobs;
+  write(first, { kind: "child", name: "c", job: { queue: "q", id: "c" } });
+  const [child] = replica.work("1.2", 1, [], NEW).jobs;
+  replica.run("cancel", JOB);
+  replica.work("1.1", 0, [failed(first)], NEW);
+  assert.ok(replica.run("retry", JOB));
+  const [second] = replica.work("1.1", 1, [], NEW).jobs;
+  write(second, start("a"), { kind: "step", name: "a" });
+  const [undoRun] = replica.work("1.1", 1, [failed(second)], NEW).jobs;
+  replica.work("1.2", 0, [failed(child)], NEW);
+  write(undoRun, { kind: "undo", state: "done", name: "a" });
+  replica.work("1.1", 0, [done(undoRun)], NEW);
+  assert.is(replica.ask("get", JOB).state, "failed");
+  assert.ok(replica.run("retry", JOB), "no child is unfinished, so the job can start afresh");
+});
+
 test("a job that reaches the limit on records is undone", () => {
   const { replica, write } = charged();
   const pages = Array.from({ length: 30 }, (_, page) =>

@@ -210,8 +210,11 @@ export function releaseCancelled(execution: Execution, job: Job): void {
   const { tables, rules } = execution;
   const released = { ...job, holder: undefined };
   // Its parent was retried meanwhile. The job has held its key all along, so it keeps its order.
-  if (rules.boundsEntries && isAwaited(tables, job)) restart(execution, { ...released, state: "waiting" });
-  else afterRelease(execution, tables.writeJob({ ...released, order: tables.nextOrder() }));
+  if (rules.boundsEntries && isAwaited(tables, job)) return restart(execution, { ...released, state: "waiting" });
+  const row = tables.writeJob({ ...released, order: tables.nextOrder() });
+  // A parent that was retried and has failed again still has an open record.
+  if (rules.boundsEntries) reportToParent(execution, job);
+  afterRelease(execution, row);
 }
 
 /** Unblocks the next job of a finished job's key, and applies the queue's retention. */
