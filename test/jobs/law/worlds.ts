@@ -58,6 +58,11 @@ export class World {
     return node.undo && { undo, undoBackoffMs: 0 };
   }
 
+  /** A job that fails tells `onError` which of its steps with an undo have thrown. */
+  reportDoubts(id: string, names: string[]) {
+    this.effects.push(`${id} leaves ${names.sort()} in doubt`);
+  }
+
   /** `recorded` has the steps whose records reached the machine, with the times at which they did. */
   crash(recorded: Set<string>) {
     for (const [name, one] of this.#tries)
@@ -94,14 +99,15 @@ export async function runStraight(program) {
     ends.push(world.clock.elapsedMs + ms);
     return sleep.call(world, ms);
   };
-  const jobOf = (id: string) => ({
+  const jobOf = (id: string, doubts: string[] = []) => ({
     id,
-    async step(_, run, { attempts = 1, backoffMs = 0 } = {}) {
+    async step(name, run, { attempts = 1, backoffMs = 0, undo }: Loose = {}) {
       for (let tries = 1; ; tries++) {
         if (ended.has(id)) return never();
         try {
           return await run();
         } catch (error) {
+          if (tries === attempts && undo) doubts.push(name);
           if (tries === attempts) throw error;
           await world.sleep(backoffMs * 2 ** (tries - 1));
         }
@@ -116,10 +122,12 @@ export async function runStraight(program) {
     child: (name, _, { program, suffix }) => (ended.has(id) ? never() : runChild(name, program, suffix)),
   });
   const runChild = async (id, program, suffix) => {
-    const [outcome] = await Promise.allSettled([interpret(program, jobOf(id), world, suffix)]);
+    const doubts: string[] = [];
+    const [outcome] = await Promise.allSettled([interpret(program, jobOf(id, doubts), world, suffix)]);
     if (outcome.status === "rejected") await world.sleep(CHILD_FAILS_AFTER_MS);
     ended.add(id);
     if (outcome.status === "fulfilled") return outcome.value;
+    if (doubts.length > 0) world.reportDoubts(id, doubts);
     throw { code: "JobFailed" };
   };
   world.expectMessage = (_, name, ms) => messages.set(name, ms);
@@ -194,7 +202,9 @@ export async function runDurably(program, crashAt = -1) {
       await job.sleep("failing", CHILD_FAILS_AFTER_MS);
       throw new PermanentError("planned");
     });
-  const onError = (error) => {
+  const onError = (error, job) => {
+    const doubts = /: not undone: ((?:"[^"]+" \(in doubt\)[,;] )+)PermanentError: planned$/.exec(error.message)?.[1];
+    if (doubts) return world.reportDoubts(job.id, doubts.match(/[^"]+(?=" )/g));
     if (error.code !== "SessionExpired" && !(error instanceof PermanentError)) world.effects.push(`onError: ${error}`);
   };
   jobs.work("q", handler, { concurrency: 100, onError });
