@@ -34,7 +34,12 @@ export const JOURNAL_MUTANTS = [
   mutant("no sleep ends while a step runs", RUN, "this.link.startTimer();", ";"),
   mutant("a job wakes for its last timer", JOURNAL, "timers[0]?.[0]", "timers.at(-1)?.[0]"),
   mutant("a replay counts a step's tries from the start", REPLAY, "retries: retries +", "retries: 0 *"),
-  mutant("a child's end does not reach its parent", LIFECYCLE, "reportToParent(execution, job);", ""),
+  mutant(
+    "a child's end does not reach its parent",
+    LIFECYCLE,
+    "reportToParent(execution, job); markAncestors",
+    "markAncestors",
+  ),
   mutant("a run that was suspended too soon does not say so", RUN, "if (outer.length === 0) this.#resume();", ""),
   mutant(
     "a failure that the handler got past is forgotten",
@@ -52,7 +57,7 @@ export const JOURNAL_MUTANTS = [
     RUN,
     "this.hasRunningSteps && idleMs",
     "false && idleMs",
-    "running steps first",
+    "hung step for five minutes",
   ),
   mutant(
     "a hung step is awaited without bound",
