@@ -1,6 +1,7 @@
 // Release 0.5.0 corrupts its jobs machine when a child ends in its parent's queue. Directories with each symptom are made
 // with that release's own node, and then opened by this one. It needs git history.
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
@@ -67,12 +68,20 @@ async function start(ids: string[], flags: string[] = []) {
       const next = { type: "suspend", seen: 1, isUnsure: false };
       return done((await work(9, [{ id, token, ok: false, next }])).jobs[0]);
     },
+    /** A second large write would leave another snapshot due, which could cover the commands that follow. */
     async takeSnapshots() {
-      const saved = (id) => readdirSync(join(folder, id)).filter((name) => /^snapshot-\d+$/.test(name));
-      // The first may have begun earlier.
-      for (const id of [...ids, ...ids])
-        for (const before = saved(id); saved(id).every((name) => before.includes(name)); )
-          await store.put({ key: "filler", value: "x".repeat(9000) });
+      const marker = "in the snapshot";
+      const hasMarker = (path: string) =>
+        readFile(path, "latin1").then(
+          (text) => text.includes(marker),
+          () => false,
+        );
+      const isSaved = async (id: string) => {
+        const names = readdirSync(join(folder, id)).filter((name) => /^snapshot-\d+$/.test(name));
+        return (await Promise.all(names.map((name) => hasMarker(join(folder, id, name))))).includes(true);
+      };
+      await store.put({ key: "filler", value: marker.repeat(600) });
+      for (const id of ids) await until(`a snapshot of ${id}`, () => isSaved(id), PATIENCE_MS);
     },
     /** A node stores the hash of its results only once per heartbeat. */
     async recordResults() {
