@@ -68,20 +68,17 @@ async function start(ids: string[], flags: string[] = []) {
       const next = { type: "suspend", seen: 1, isUnsure: false };
       return done((await work(9, [{ id, token, ok: false, next }])).jobs[0]);
     },
-    /** A second large write would leave another snapshot due, which could cover the commands that follow. */
+    /** Leaves no snapshot due, since that could cover the commands that follow. */
     async takeSnapshots() {
-      const marker = "in the snapshot";
-      const hasMarker = (path: string) =>
-        readFile(path, "latin1").then(
-          (text) => text.includes(marker),
-          () => false,
-        );
-      const isSaved = async (id: string) => {
+      const holdsOnly = async (id: string, marker: string) => {
         const names = readdirSync(join(folder, id)).filter((name) => /^snapshot-\d+$/.test(name));
-        return (await Promise.all(names.map((name) => hasMarker(join(folder, id, name))))).includes(true);
+        return names.length === 1 && (await readFile(join(folder, id, names[0])).catch(() => "")).includes(marker);
       };
-      await store.put({ key: "filler", value: marker.repeat(600) });
-      for (const id of ids) await until(`a snapshot of ${id}`, () => isSaved(id), PATIENCE_MS);
+      // Only the removal of the first shows that a restart would use the second.
+      for (const marker of ["first snapshot", "second snapshot"]) {
+        await store.put({ key: "filler", value: marker.padEnd(9000) });
+        for (const id of ids) await until(`the ${marker} of ${id}`, () => holdsOnly(id, marker), PATIENCE_MS);
+      }
     },
     /** A node stores the hash of its results only once per heartbeat. */
     async recordResults() {
@@ -182,6 +179,8 @@ for (const order of ["cba", "abc"])
       await serving(await world.restart(id, current, [], "SIGTERM"));
       await world.store.put({ key: id, value: "upgraded" });
     }
+    // A restarted backup may diverge too. It follows the primary while it fetches the snapshot that repairs it.
+    await until("the repairs", async () => !/backup +diverged/.test((await world.cli("status")).out), PATIENCE_MS);
     await world.checkRepaired();
     assert.is((await world.store.get("after")).value, "acknowledged");
   });
