@@ -1,5 +1,5 @@
 // A longer run of the law, and the mutants of the journal. An argument selects mutants by name.
-import { spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -32,7 +32,14 @@ async function outputOf(suite: string, patches, title = "") {
   const law = { law: "replay", sagas: "undo" }[suite];
   const args = law ? [`--law=${law}`, "--handlers=1000", "--exhaustive-every=20"] : [];
   const env = { ...process.env, NO_COLOR: "1", VIEWSTAMP_RULE: title };
-  return spawnSync(process.execPath, [outfile, ...args], { env, encoding: "utf8" }).stdout;
+  const child = spawn(process.execPath, [outfile, ...args], { env, stdio: ["ignore", "pipe", "inherit"] });
+  let output = "";
+  for await (const text of child.stdout.setEncoding("utf8")) {
+    output += text;
+    // A mutant's worker may go on spinning after the summary.
+    if (output.includes("Duration:")) child.kill("SIGKILL");
+  }
+  return output;
 }
 
 for (const { name, suite, patches, title } of MUTANTS)
