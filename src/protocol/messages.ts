@@ -185,7 +185,7 @@ export interface Invoked {
 
 /**
  * Primary of `vid` -> members, acceptors and learners, every `heartbeatMs`.
- * - `impaired`: for `suspectMs` the primary has had no majority of acceptors, or has waited for its own disk. Such a
+ * - `impaired`: for `suspectMs` the primary has had no majority of acceptors, or its disk has finished no write. Such a
  * heartbeat does not count as a sign of health.
  * - `hash` is the running hash at `applied`. Both are 0 until the view is `active`.
  * - `time` is the replicated time.

@@ -215,7 +215,7 @@ export class Core {
 
   status(): NodeStatus {
     const active = !this.differs && (this.isTaking || this.#follower?.isCaughtUp === true);
-    const writingMs = this.durability.waitedMs(this.#now);
+    const writingMs = this.durability.stalledMs(this.#now);
     const status = statusOf(this.#node, this.#start, this.role, active, this.#now, writingMs, this.#receiver);
     if (this.#role.kind !== "primary") return status;
     const { leadership, serving, clocks } = this.#role;
@@ -316,7 +316,7 @@ export class Core {
         return;
       case "durable":
         if (this.#role.kind === "primary") config.paces.of(config.self).record(this.durability.waitedMs(now), now);
-        this.durability.durable(event.write);
+        this.durability.durable(event.write, now);
         return this.#enterView(config.onDurable(event.write, now), now);
       case "chunkRead":
         return this.#primary?.leadership.onChunkRead(event.to, event.at, event.index, event.bytes, now);

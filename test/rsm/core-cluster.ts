@@ -85,6 +85,8 @@ export class CoreCluster {
   ticksWhenAsked = false;
   /** How long a write takes at least. */
   writeMs = 2;
+  /** As in the file storage, the writes that arrive during a sync share the next one. */
+  syncMs = 0;
   /** How long it takes to save a snapshot. */
   saveMs = 5;
   /** How long until a node that has more to execute goes on. */
@@ -295,6 +297,8 @@ export class CoreCluster {
       case "write": {
         node.writing.push(effect);
         const ms = this.writeMs + (this.trouble === undefined ? 0 : this.trouble.random.next() * this.trouble.diskMs);
+        const isSyncQueued = node.writtenAt > this.now + this.syncMs;
+        if (!isSyncQueued) node.writtenAt = Math.max(node.writtenAt, this.now) + this.syncMs;
         node.writtenAt = Math.max(node.writtenAt, this.now + ms);
         this.#later(node.writtenAt - this.now, () => this.#written(node), node);
         return;

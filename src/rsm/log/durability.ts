@@ -18,6 +18,7 @@ export class LogDurability {
   #pendingBytes = 0;
   /** The writes in progress, oldest first. */
   #issued: { readonly write: number; readonly at: number }[] = [];
+  #finishedAt = Number.NEGATIVE_INFINITY;
 
   constructor(seqno: number) {
     this.#seqno = seqno;
@@ -52,6 +53,11 @@ export class LogDurability {
     return now - (this.#issued[0]?.at ?? now);
   }
 
+  /** How long the disk has had work and finished none. A write's age would also count the sync that it queued behind. */
+  stalledMs(now: number): number {
+    return Math.min(this.waitedMs(now), now - this.#finishedAt);
+  }
+
   appended(write: number, seqno: number, bytes: number): void {
     this.#pending.push({ write, seqno, bytes });
     this.#pendingBytes += bytes;
@@ -71,7 +77,8 @@ export class LogDurability {
     this.#pendingBytes = 0;
   }
 
-  durable(write: number): void {
+  durable(write: number, now: number): void {
+    this.#finishedAt = now;
     this.#write = Math.max(this.#write, write);
     while ((this.#issued[0]?.write ?? Number.POSITIVE_INFINITY) <= write) this.#issued.shift();
     let done = 0;

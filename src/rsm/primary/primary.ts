@@ -65,7 +65,7 @@ export class Primary {
   /** The tick comes `lateMs` after its deadline. */
   tick(now: number, lateMs: number): void {
     const { durability, options, config } = this.#node;
-    this.#isImpaired = durability.waitedMs(now) > options.suspectMs || !config.suspicions.reachesMajority(now);
+    this.#isImpaired = durability.stalledMs(now) > options.suspectMs || !config.suspicions.reachesMajority(now);
     this.leadership.tick(now, lateMs, this.#isImpaired);
     this.clocks.tick(now);
     this.serving.tick(now);

@@ -1,19 +1,19 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { LogDurability } from "../../../src/rsm/log/durability.ts";
-import { open, request, start } from "../kit.ts";
+import { open, replies, request, start } from "../kit.ts";
 
 test("a log is durable as far as its completed writes go, and so are writes without entries", () => {
   const durability = new LogDurability(3);
   durability.appended(1, 5, 1);
   durability.appended(3, 8, 1);
   assert.is(durability.seqno, 3);
-  durability.durable(1);
+  durability.durable(1, 0);
   assert.is(durability.seqno, 5);
-  durability.durable(2);
+  durability.durable(2, 0);
   assert.is(durability.seqno, 5);
   assert.is(durability.write, 2);
-  durability.durable(3);
+  durability.durable(3, 0);
   assert.is(durability.seqno, 8);
 });
 
@@ -22,7 +22,7 @@ test("one completion may be for several writes", () => {
   durability.appended(1, 2, 1);
   durability.appended(2, 4, 1);
   durability.appended(3, 6, 1);
-  durability.durable(2);
+  durability.durable(2, 0);
   assert.is(durability.seqno, 4);
 });
 
@@ -31,9 +31,9 @@ test("a stale write completion is ignored after a truncation", () => {
   durability.appended(1, 5, 1);
   durability.truncated(2, 3);
   durability.appended(2, 5, 1);
-  durability.durable(1);
+  durability.durable(1, 0);
   assert.is(durability.seqno, 3, "places 4 and 5 hold other entries now");
-  durability.durable(2);
+  durability.durable(2, 0);
   assert.is(durability.seqno, 5);
 });
 
@@ -49,11 +49,28 @@ test("a node whose disk does not finish a write says so", () => {
   assert.is(troubleOf("a"), "");
 });
 
+for (const ids of [["a"], ["a", "b", "c"]])
+  for (const syncMs of [200, 300, 400])
+    test(`a cluster of ${ids.length} answers every request while each sync takes ${syncMs} of 500 ms`, () => {
+      const world = start(ids, { suspectMs: 500 });
+      const session = open(world, "a", 600_000);
+      world.syncMs = syncMs;
+      for (let number = 1; number <= 100; number++) {
+        request(world, "a", session, number, "c", 0);
+        world.run(70);
+        assert.ok(world.node("a").core.isTaking, `after request ${number}`);
+        assert.is(world.node("a").core.status().trouble, "");
+      }
+      world.run(1000);
+      assert.is(replies(world, "a").length, 100);
+      assert.is(world.node("a").core.view.vid, 1);
+    });
+
 test("truncation lowers the durable index", () => {
   const durability = new LogDurability(9);
   durability.truncated(1, 4);
   assert.is(durability.seqno, 4);
-  durability.durable(1);
+  durability.durable(1, 0);
   assert.is(durability.seqno, 4);
 });
 
@@ -61,9 +78,9 @@ test("a truncation is final once its write is durable", () => {
   const durability = new LogDurability(9);
   assert.ok(durability.isTruncated);
   durability.truncated(2, 4);
-  durability.durable(1);
+  durability.durable(1, 0);
   assert.not(durability.isTruncated);
-  durability.durable(2);
+  durability.durable(2, 0);
   assert.ok(durability.isTruncated);
 });
 
@@ -74,14 +91,14 @@ test("a snapshot makes its prefix durable, and keeps the rest only if the log co
   assert.is(kept.seqno, 9);
   kept.restarted(11, true);
   assert.is(kept.seqno, 11);
-  kept.durable(1);
+  kept.durable(1, 0);
   assert.is(kept.seqno, 12);
 
   const replaced = new LogDurability(9);
   replaced.appended(1, 12, 1);
   replaced.restarted(5, false);
   assert.is(replaced.seqno, 5);
-  replaced.durable(1);
+  replaced.durable(1, 0);
   assert.is(replaced.seqno, 5, "the entries of that write are gone");
 });
 
