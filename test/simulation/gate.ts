@@ -85,6 +85,9 @@ test("a first step larger than half the reserve waits for room, and fails no job
 
 test("a primary that is repaired just before its view is active keeps the lead", () => run(1798452674565178, 1));
 
+test("a lock delay that is over at a correction of the calendar ends with the next tick", () =>
+  run(1798578615449737, 1));
+
 test(`${FRESH} fresh seeds from ${firstFresh} find nothing`, () => run(firstFresh, FRESH));
 
 // Only the total counts: in a single seed the clients may give up before the cluster has bootstrapped.

@@ -7,7 +7,10 @@
 import type { CommitInput } from "../../../src/commit/calls.ts";
 import { isCommit } from "../../../src/commit/executor.ts";
 import { type Call, decodeCall, decodeNotice, decodeReply } from "../../../src/protocol/calls.ts";
+import { decodeValue } from "../../../src/protocol/codec/values.ts";
 import type { Entry } from "../../../src/protocol/entry.ts";
+import type { MachineVersion } from "../../../src/protocol/machine.ts";
+import { hasFeature } from "../../../src/protocol/machine-versions.ts";
 import { sessionIdOf } from "../../../src/protocol/session.ts";
 import type { AppliedEntry } from "../../../src/rsm/state/state.ts";
 import { fairPosition, isStuck, locksOf } from "./lock-queue.ts";
@@ -54,6 +57,8 @@ export class LockModel {
   #refills: (Block & { name: string; before: bigint | undefined })[] = [];
   #fault: string | undefined;
   #touched: Set<ModelLock> = new Set();
+  /** The versions that execute the current entry. */
+  versions: () => readonly MachineVersion[] = () => [];
 
   get locks(): IterableIterator<ModelLock> {
     return this.#locks.values();
@@ -102,11 +107,18 @@ export class LockModel {
       case "command":
         return result.duplicate || result.reply === undefined ? undefined : this.#command(entry, result.reply, result);
       case "tick":
-        return this.#tick(result);
+        return this.#isForDeadlines(entry) ? this.#tick(result) : this.#finish(result, undefined);
       case "skip":
       case "upgrade":
         return undefined;
     }
+  }
+
+  /** Other ticks make room or correct a clock, and leave what is due to the next (docs/internals/slow-handlers.md). */
+  #isForDeadlines({ body }: Entry): boolean {
+    if (body.length === 0) return true;
+    const value = decodeValue(body);
+    return typeof value === "number" ? !hasFeature(this.versions(), "tickBackoff") : "except" in Object(value);
   }
 
   #tick(result: AppliedEntry): LockStep {

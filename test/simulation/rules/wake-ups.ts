@@ -21,23 +21,26 @@ import { blockersOf, isStuck, locksOf } from "./lock-queue.ts";
 
 export const wakeUps = (model: LockModel): Rule => ({
   ...notifications,
-  watch: (facts, violated) => ({
-    ...watchNotifications(violated, {
-      resent: (body) => model.count(`"${typeOf(body)}" said again`),
-      keptAlive(node, core, session, outstanding) {
-        if (core.applied !== facts.committedThrough) return;
-        const notices = outstanding.map((body) => decodeNotice(body)).filter(({ machine }) => machine === "locks");
-        for (const expected of model.outstanding(session))
-          if (!notices.some(({ value }) => isSameNotice(expected, value as Outstanding)))
-            violated(`${node.id} has forgotten to tell session ${session} ${textOf(expected)}`);
+  watch(facts, violated) {
+    model.versions = () => facts.replay?.state.versions ?? [];
+    return {
+      ...watchNotifications(violated, {
+        resent: (body) => model.count(`"${typeOf(body)}" said again`),
+        keptAlive(node, core, session, outstanding) {
+          if (core.applied !== facts.committedThrough) return;
+          const notices = outstanding.map((body) => decodeNotice(body)).filter(({ machine }) => machine === "locks");
+          for (const expected of model.outstanding(session))
+            if (!notices.some(({ value }) => isSameNotice(expected, value as Outstanding)))
+              violated(`${node.id} has forgotten to tell session ${session} ${textOf(expected)}`);
+        },
+      }),
+      applied(entry, result) {
+        const step = model.stepOf(entry, result);
+        const fault = step && faultOfStep(model, step);
+        if (fault !== undefined) violated(`${fault} (at ${entry.seqno})`);
       },
-    }),
-    applied(entry, result) {
-      const step = model.stepOf(entry, result);
-      const fault = step && faultOfStep(model, step);
-      if (fault !== undefined) violated(`${fault} (at ${entry.seqno})`);
-    },
-  }),
+    };
+  },
 });
 
 function typeOf(body: Uint8Array): string {
