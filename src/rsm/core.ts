@@ -459,7 +459,8 @@ export class Core {
     const role = this.#role;
     if (this.#joinAndLeave.isSealed) this.#primary?.serving.seal();
     if (role.kind === "primary") role.leadership.advanceCommit(now);
-    if (this.#primary?.leadership.isAnnouncing !== true) this.#node.applier.execute(mayRunSlice, this.#onApplied);
+    const mustWait = role.kind === "primary" ? role.leadership.isAnnouncing : this.#receiver.isReplacingLog;
+    if (!mustWait) this.#node.applier.execute(mayRunSlice, this.#onApplied);
     this.#node.resultExchange.stopIfBeyondRepair();
     if (role.kind !== "idle") role.afterExecution(now, mayRunSlice);
   }

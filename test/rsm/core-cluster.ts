@@ -91,6 +91,8 @@ export class CoreCluster {
   saveMs = 5;
   /** How long until a node that has more to execute goes on. */
   sliceMs = 0.1;
+  /** How many entries a step executes, from a node's next start on. */
+  sliceEntries = 16;
   /** The versions that a node's program can run from its next start on; version 1 if it is not here. */
   readonly programs: Map<string, readonly number[]> = new Map();
   /** Migrations fail only when they count. */
@@ -227,7 +229,7 @@ export class CoreCluster {
       now: this.now,
       runtime: "test",
       mayBootstrap,
-      sliceEntries: 16,
+      sliceEntries: this.sliceEntries,
       sliceSessions: 256,
     });
     const node: SimNode = {

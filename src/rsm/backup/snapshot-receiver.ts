@@ -94,6 +94,11 @@ export class SnapshotReceiver {
     return receiving === undefined ? undefined : { at: receiving.info.at, next: receiving.stored };
   }
 
+  /** Whether a snapshot is on its way that will replace the log. Executing that log would only slow the transfer. */
+  get isReplacingLog(): boolean {
+    return this.#receiving?.isRepair === false;
+  }
+
   /** Whether a replica that has diverged should ask for a snapshot now. */
   isRepairDue(now: number): boolean {
     return this.#receiving === undefined && now >= Math.max(this.#notBefore, this.#nextRepairAt);

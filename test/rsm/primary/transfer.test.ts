@@ -302,4 +302,32 @@ test("lost chunks are sent again, however the primary's probes interleave with t
   world.until("it is a member", () => isWhole(world));
 });
 
+test("a restarted learner stops executing its old log while it receives a snapshot", () => {
+  const world = start(IDS, { snapshotEveryBytes: 200_000 });
+  const session = open(world, "a", 600_000);
+  let number = 0;
+  const load = (count: number, body: string): void => {
+    for (let left = count; left > 0; left--) {
+      request(world, "a", session, ++number, body);
+      world.run(10);
+    }
+  };
+  load(300, "small");
+  loseNode(world, "c", "a", "ab");
+  load(100, "x".repeat(10_000));
+  world.drop = (_from, _to, { type }) => type === "snapshotChunk";
+  world.sliceEntries = 1;
+  world.sliceMs = 20;
+  world.restart("c");
+  world.until("the transfer begins", () => world.sent.some(({ message }) => message.type === "snapshotWant"));
+  const { applied, commit } = world.node("c").core.status();
+  assert.ok(applied < commit, "entries are left");
+  world.run(300);
+  assert.is(world.node("c").core.status().applied, applied);
+  world.drop = () => false;
+  world.sliceMs = 0.1;
+  world.until("c is back", () => isWhole(world), 20_000);
+  world.until("c has executed the log", () => world.node("c").core.applied === world.node("a").core.applied);
+});
+
 test.run();
