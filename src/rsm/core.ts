@@ -459,7 +459,9 @@ export class Core {
     const role = this.#role;
     if (this.#joinAndLeave.isSealed) this.#primary?.serving.seal();
     if (role.kind === "primary") role.leadership.advanceCommit(now);
-    const mustWait = role.kind === "primary" ? role.leadership.isAnnouncing : this.#receiver.isReplacingLog;
+    // A primary may refuse a learner that withholds versions, and only execution takes its dry run further.
+    const awaitsSnapshot = this.#receiver.isReplacingLog && !this.#node.readiness.withholdsVersions;
+    const mustWait = role.kind === "primary" ? role.leadership.isAnnouncing : awaitsSnapshot;
     if (!mustWait) this.#node.applier.execute(mayRunSlice, this.#onApplied);
     this.#node.resultExchange.stopIfBeyondRepair();
     if (role.kind !== "idle") role.afterExecution(now, mayRunSlice);

@@ -88,6 +88,8 @@ test("a primary that is repaired just before its view is active keeps the lead",
 test("a lock delay that is over at a correction of the calendar ends with the next tick", () =>
   run(1798578615449737, 1));
 
+test("a learner finishes its dry run while it waits for a snapshot", () => run(1798584673158326, 1));
+
 test(`${FRESH} fresh seeds from ${firstFresh} find nothing`, () => run(firstFresh, FRESH));
 
 // Only the total counts: in a single seed the clients may give up before the cluster has bootstrapped.
