@@ -22,7 +22,7 @@ import { blockersOf, isStuck, locksOf } from "./lock-queue.ts";
 export const wakeUps = (model: LockModel): Rule => ({
   ...notifications,
   watch(facts, violated) {
-    model.versions = () => facts.replay?.state.versions ?? [];
+    model.versions = () => facts.replay?.state.machine.versions ?? [];
     return {
       ...watchNotifications(violated, {
         resent: (body) => model.count(`"${typeOf(body)}" said again`),
