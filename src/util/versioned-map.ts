@@ -32,6 +32,12 @@ interface Branch<Key, Value> {
 
 type Node<Key, Value> = Leaf<Key, Value> | Branch<Key, Value>;
 
+/** The new right sibling of a node that was split. */
+interface Split<Key, Value> {
+  readonly bound: Key;
+  readonly node: Node<Key, Value>;
+}
+
 /** Orders keys: negative, zero or positive as `a` is before, the same as or after `b`. */
 export type Compare<Key> = (a: Key, b: Key) => number;
 
@@ -174,7 +180,7 @@ export class VersionedMap<Key, Value> {
     if (this.#size === 0) this.#compare(key, key);
     this.#changes++;
     const root = this.#owned(this.#root);
-    const right = this.#insert(root, key, value);
+    const right = this.#insert(root, key, value, true);
     this.#root = right === undefined ? root : this.#branch([right.bound], [root, right.node]);
     return this;
   }
@@ -313,8 +319,8 @@ export class VersionedMap<Key, Value> {
     return child.epoch === this.#epoch ? child : (branch.children[index] = this.#owned(child));
   }
 
-  /** Inserts into an owned node. If the node splits, returns the new right sibling. */
-  #insert(node: Node<Key, Value>, key: Key, value: Value): { bound: Key; node: Node<Key, Value> } | undefined {
+  /** Inserts into an owned node. `isLast` says that no node of its level follows it. */
+  #insert(node: Node<Key, Value>, key: Key, value: Value, isLast: boolean): Split<Key, Value> | undefined {
     if (node.kind === "leaf") {
       const index = this.#rank(node.keys, key);
       if (this.#isAt(node, index - 1, key)) {
@@ -324,19 +330,22 @@ export class VersionedMap<Key, Value> {
       insertAt(node.keys, index, key);
       insertAt(node.values, index, value);
       this.#size++;
-      return node.keys.length > FULL ? this.#splitLeaf(node, index) : undefined;
+      return node.keys.length > FULL ? this.#splitLeaf(node, isLast && index === FULL) : undefined;
     }
     const index = this.#rank(node.bounds, key);
-    const right = this.#insert(this.#ownedChild(node, index), key, value);
+    const right = this.#insert(this.#ownedChild(node, index), key, value, isLast && index === node.bounds.length);
     if (right === undefined) return undefined;
     node.bounds.splice(index, 0, right.bound);
     node.children.splice(index + 1, 0, right.node);
     return node.children.length > FULL ? this.#splitBranch(node) : undefined;
   }
 
-  /** Ascending inserts, as in a restore, leave full leaves behind instead of half-full ones. */
-  #splitLeaf(leaf: Leaf<Key, Value>, inserted: number): { bound: Key; node: Node<Key, Value> } {
-    const at = inserted === leaf.keys.length - 1 ? inserted : leaf.keys.length >>> 1;
+  /**
+   * Ascending inserts, as in a restore, leave full leaves behind instead of half-full ones. Only the last leaf splits so
+   * unevenly: descending keys just above any other full leaf would each get a leaf of their own.
+   */
+  #splitLeaf(leaf: Leaf<Key, Value>, isAppend: boolean): Split<Key, Value> {
+    const at = isAppend ? FULL : leaf.keys.length >>> 1;
     const right = this.#leaf(leaf.keys.slice(at), leaf.values.slice(at));
     // Copying drops the spare capacity, and the left half is often never written again.
     leaf.keys = leaf.keys.slice(0, at);
@@ -344,7 +353,7 @@ export class VersionedMap<Key, Value> {
     return { bound: right.keys[0]!, node: right };
   }
 
-  #splitBranch(branch: Branch<Key, Value>): { bound: Key; node: Node<Key, Value> } {
+  #splitBranch(branch: Branch<Key, Value>): Split<Key, Value> {
     const at = branch.children.length >>> 1;
     const right = this.#branch(branch.bounds.splice(at), branch.children.splice(at));
     return { bound: branch.bounds.pop()!, node: right };
