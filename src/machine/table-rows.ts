@@ -2,8 +2,8 @@
  * The storage behind a `Table`: encoded rows in the order of their keys, with their size and an undo log.
  * @module
  */
-import { Reader } from "../protocol/codec/bytes.ts";
-import { decodeValue, encodeShortLived, readValue, STATE_DEPTH } from "../protocol/codec/values.ts";
+import { MAX_PACKED_STRING, type Packed, packBytes, unpackValue } from "../protocol/codec/packed.ts";
+import { decodeValue, encodeShortLived, STATE_DEPTH } from "../protocol/codec/values.ts";
 import { assert } from "../protocol/errors.ts";
 import { measureLeaf } from "../protocol/machine-memory.ts";
 import { forkOf, VersionedMap } from "../util/versioned-map.ts";
@@ -11,31 +11,20 @@ import { forkOf, VersionedMap } from "../util/versioned-map.ts";
 type KeyPart = string | number | bigint;
 export type Key = KeyPart | readonly KeyPart[];
 
-/**
- * An encoded row, which no handler can reach or change. A short one is a string with one character for each byte,
- * because a byte array has 200 bytes of overhead.
- */
-export type Packed = string | Uint8Array;
-
-const MAX_SHORT_ROW_BYTES = 512;
+export type { Packed };
 
 /** The memory of a row besides its key and its encoding, on a 64-bit V8: its header and its part of the tree. */
 const SHORT_ROW_BYTES = 48;
 const LONG_ROW_BYTES = 256;
 const ARRAY_BYTES = 72;
 
-const scratch: Uint8Array = /* @__PURE__ */ new Uint8Array(MAX_SHORT_ROW_BYTES);
-
-/** Copies an encoded row. */
+/** Copies an encoded row, so that no handler can reach or change it. */
 export function pack(bytes: Uint8Array): Packed {
-  if (bytes.length > MAX_SHORT_ROW_BYTES) return new Uint8Array(bytes);
-  return String.fromCharCode.apply(undefined, bytes as unknown as number[]);
+  return packBytes(bytes, MAX_PACKED_STRING);
 }
 
 export function unpack(row: Packed): unknown {
-  if (typeof row !== "string") return decodeValue(row, STATE_DEPTH);
-  for (let at = 0; at < row.length; at++) scratch[at] = row.charCodeAt(at);
-  return readValue(new Reader(scratch, 0, row.length), STATE_DEPTH);
+  return unpackValue(row, STATE_DEPTH);
 }
 
 /** `clear` replaces the contents as a whole, which takes constant time to undo. */

@@ -3,15 +3,14 @@
  * would bound the machine's memory.
  * @module
  */
-import { decodeValue, encodeShortLived } from "../../../protocol/codec/values.ts";
+import { type Packed, packBytes, unpackValue } from "../../../protocol/codec/packed.ts";
+import { encodeShortLived } from "../../../protocol/codec/values.ts";
 import { MAX_VALUE_DEPTH } from "../limits.ts";
 
-/** A short encoding is a string with one character per byte, because each byte array costs 200 bytes by itself. */
-export type Encoded = string | Uint8Array;
+export type Encoded = Packed;
 
 const MAX_STRING_BYTES = 200;
 const BLANKS: string = /* @__PURE__ */ " ".repeat(MAX_STRING_BYTES);
-const scratch: Uint8Array = /* @__PURE__ */ new Uint8Array(MAX_STRING_BYTES);
 
 /** `undefined` if the value is not plain data, or is nested too deeply. */
 export function tryEncode(value: unknown): Encoded | undefined {
@@ -27,12 +26,7 @@ export function encode(value: unknown, maxDepth: number = MAX_VALUE_DEPTH): Enco
 }
 
 export function copyOf(bytes: Uint8Array): Encoded {
-  const { length } = bytes;
-  if (length > MAX_STRING_BYTES) return new Uint8Array(bytes);
-  // An array is spread into arguments faster than a byte array.
-  const units = new Array<number>(length);
-  for (let at = 0; at < length; at++) units[at] = bytes[at]!;
-  return String.fromCharCode.apply(undefined, units);
+  return packBytes(bytes, MAX_STRING_BYTES);
 }
 
 /** A value of the same length and form as `copyOf(bytes)`, without the cost of a copy. */
@@ -41,9 +35,7 @@ export function standInFor(bytes: Uint8Array): Encoded {
 }
 
 export function decode(encoded: Encoded | undefined): unknown {
-  if (typeof encoded !== "string") return encoded && decodeValue(encoded);
-  for (let at = 0; at < encoded.length; at++) scratch[at] = encoded.charCodeAt(at);
-  return decodeValue(scratch.subarray(0, encoded.length));
+  return encoded === undefined ? undefined : unpackValue(encoded);
 }
 
 export function lengthOf(value: Encoded | undefined): number {
