@@ -64,12 +64,18 @@ const LEARNER_WINDOW_BYTES = 512 * 1024;
 /**
  * A view passes through these phases in order:
  * - `syncing`: some member has not yet acknowledged the log that the view started with.
- * - `announcing`: that log is committed, and the backups are being told. It may hold a slow command that unseated the last
- *   primary. If the members run it side by side, none of them finds another silent.
  * - `executing`: the primary executes that log and compares its results with the members'.
  * - `active`: the primary may append entries.
  */
-type Phase = "syncing" | "announcing" | "executing" | "active";
+type Phase = "syncing" | "executing" | "active";
+
+/**
+ * The backups learn of a commit before the primary executes it, if it may be slow: an upgrade, or an inherited log, which
+ * may have unseated the last primary. The members then pause side by side, and none of them finds another silent.
+ * - `queued`: a `continue` that was requested earlier may come before the heartbeats have left.
+ * - `leaving`: the next `continue` comes after them.
+ */
+type Announcement = "none" | "queued" | "leaving";
 
 export class Leadership {
   readonly view: View;
@@ -83,6 +89,7 @@ export class Leadership {
   readonly #verdicts: Verdicts;
   readonly #acceptorHeartbeatAt: Map<NodeId, number> = new Map();
   #phase: Phase = "syncing";
+  #announcement: Announcement = "none";
   /** Since when uncommitted entries have waited without the commit index advancing. */
   #waitingSince: number | undefined;
   #committedAt = Number.NEGATIVE_INFINITY;
@@ -326,24 +333,32 @@ export class Leadership {
       if (!progress.isLearner) through = Math.min(through, progress.acked);
     }
     if (through < this.start) return;
-    const mustAnnounce = this.#phase === "syncing" && through > log.commit && this.view.members.length > 1;
-    if (this.#phase === "syncing") this.#phase = mustAnnounce ? "announcing" : "executing";
+    const mayBeSlow = this.#phase === "syncing" || (log.upgrades.firstAfter(log.commit) ?? Infinity) <= through;
+    const mustAnnounce = mayBeSlow && through > log.commit && this.view.members.length > 1;
+    if (this.#phase === "syncing") this.#phase = "executing";
     else if (through <= log.commit) return;
     log.commitThrough(through);
     this.#committedAt = now;
     this.#waitingSince = through < log.end ? now : undefined;
     if (!mustAnnounce) return;
     this.#heartbeatAll(now);
-    this.#node.scheduler.requestContinue("afterSending");
+    this.#awaitSending();
   }
 
-  /** Nothing is executed until the next `continue`. */
+  #awaitSending(): void {
+    const { scheduler } = this.#node;
+    this.#announcement = scheduler.isContinuePending ? "queued" : "leaving";
+    scheduler.requestContinue("afterSending");
+  }
+
+  /** Nothing is executed meanwhile. */
   get isAnnouncing(): boolean {
-    return this.#phase === "announcing";
+    return this.#announcement !== "none";
   }
 
   continued(): void {
-    if (this.isAnnouncing) this.#phase = "executing";
+    if (this.#announcement === "queued") this.#awaitSending();
+    else this.#announcement = "none";
   }
 
   /** Activates the view once the log that it started with is committed and executed. Returns whether this call did so. */
