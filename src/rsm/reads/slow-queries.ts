@@ -75,11 +75,16 @@ export class SlowQueries {
     if (report.strikes > 0 && report.query === this.#lastLongRun?.query) this.#strike();
   }
 
-  /** Repeats this node's recent strikes. Call for each new view and connection, since a long pause ends both. */
+  /** Repeats this node's recent reports. Call for each new view and connection, since a long pause ends both. */
   share(): void {
-    for (const suspect of this.#suspects.values()) {
-      const own = suspect.reports.get(this.#node.config.self.id);
-      if (own !== undefined && this.#isRecent(suspect)) this.#send(own);
+    for (const [query, suspect] of this.#suspects) {
+      if (!this.#isRecent(suspect)) continue;
+      const { handler, reports } = suspect;
+      const own = reports.get(this.#node.config.self.id);
+      if (own !== undefined) this.#send(own);
+      // A peer that missed the fast run after this strike would count a streak. The empty fingerprint acquits no input.
+      if (this.#streaks.get(handler)?.has(query) !== true)
+        this.#send({ type: "slowQuery", query: "", handler, strikes: 0, ms: 0 });
     }
   }
 
@@ -112,10 +117,12 @@ export class SlowQueries {
   #record(from: NodeId, report: SlowQuery): void {
     const { query, handler, strikes } = report;
     const reports = this.#suspects.get(query)?.reports ?? new Map();
-    this.#suspects.delete(query);
+    if (strikes > 0 && strikes === reports.get(from)?.strikes) return;
+    const isKnown = this.#suspects.delete(query);
     if (strikes === 0) return void this.#streaks.delete(handler);
     this.#suspects.set(query, { reports: reports.set(from, report), handler, at: this.#now });
-    this.#streaks.set(handler, (this.#streaks.get(handler) ?? new Set<string>()).add(query));
+    // Further strikes against an input may arrive after the fast run that ended its streak.
+    if (!isKnown) this.#streaks.set(handler, (this.#streaks.get(handler) ?? new Set<string>()).add(query));
     this.#forgetOld();
   }
 

@@ -44,6 +44,20 @@ generated("a repeated slow query is refused, and other inputs are not", [3], asy
   assert.is(await ask(0), "0");
 });
 
+generated(
+  "slow inputs with fast runs between them ban no other input",
+  [3, 5],
+  async ({ stage, core, bystander, ms }) => {
+    for (let tag = 0; tag < 6; tag++) {
+      await stage.within("the outcome", outcomeOf(core.ask("shop", "report", { ms, tag })), 20_000);
+      for (let call = 0; call < 10; call++) {
+        assert.is(await stage.within("a fast run", bystander.core.ask("shop", "report", { ms: 0 }), 20_000), 0);
+        await stage.passes(100);
+      }
+    }
+  },
+);
+
 generated("a slow live query ends with an error that names it", [3, 5], async ({ stage, seen, core, nodes, ms }) => {
   const follow = async () => {
     for await (const _ of liveQuery(core, "shop", "report", { ms })) await core.execute("shop", "add", { ms: 0 });
