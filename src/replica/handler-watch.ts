@@ -5,7 +5,7 @@
 import type { Environment } from "../protocol/environment.ts";
 import type { MachineWork, Stopwatch } from "../protocol/machine.ts";
 import type { CoreOptions } from "../protocol/options.ts";
-import type { HandlerTime } from "../rsm/scheduler.ts";
+import type { HandlerTime } from "../rsm/handler-turns.ts";
 import { RECENT_MS } from "./recent-problems.ts";
 
 const IN_SLICES = "keep large state in tables, or yield smaller slices from snapshot";
@@ -39,8 +39,12 @@ export class HandlerWatch implements Stopwatch, HandlerTime {
     this.#warn = warn;
   }
 
+  get budgetMs(): number {
+    return this.#options.heartbeatMs / 2;
+  }
+
   get isUsedUp(): boolean {
-    return this.spentMs >= this.#options.heartbeatMs / 2;
+    return this.spentMs >= this.budgetMs;
   }
 
   /** How long to leave handlers waiting once their time is used up. It costs them at most 5 %. */

@@ -3,19 +3,13 @@
  * `continue` event. The I/O driver has the clock, so it decides how many slices fit in one event-loop iteration.
  * @module
  */
+import { type HandlerTime, HandlerTurns, type WorkKind } from "./handler-turns.ts";
 import type { Output } from "./output.ts";
 
 /** The most bytes that one step executes or answers. */
 const SLICE_BYTES = 128 * 1024;
 
-/** What the machines' code has taken of this event-loop iteration, as the driver has measured it. */
-export interface HandlerTime {
-  readonly spentMs: number;
-  /** Further handlers must wait for a `continue`, or together they would keep the node from its heartbeats. */
-  readonly isUsedUp: boolean;
-}
-
-const UNTIMED: HandlerTime = { spentMs: 0, isUsedUp: false };
+const UNTIMED: HandlerTime = { spentMs: 0, budgetMs: Number.POSITIVE_INFINITY };
 
 export interface SliceLimits {
   readonly handlerTime?: HandlerTime;
@@ -28,17 +22,15 @@ export interface SliceLimits {
 /** The work budget of one step. */
 export class Slice {
   readonly #maxCount: number;
-  readonly #time: HandlerTime;
   #count = 0;
   #bytes = 0;
 
-  constructor(maxCount: number, time: HandlerTime = UNTIMED) {
-    this.#time = time;
+  constructor(maxCount: number) {
     this.#maxCount = maxCount;
   }
 
   get isFull(): boolean {
-    return this.#count >= this.#maxCount || this.#bytes >= SLICE_BYTES || this.#time.isUsedUp;
+    return this.#count >= this.#maxCount || this.#bytes >= SLICE_BYTES;
   }
 
   add(bytes: number): void {
@@ -51,12 +43,14 @@ export class SliceScheduler {
   readonly limits: SliceLimits;
   readonly handlerTime: HandlerTime;
   readonly #output: Output;
+  readonly #turns: HandlerTurns;
   #isContinuePending = false;
 
   constructor({ sliceEntries, sliceSessions, handlerTime = UNTIMED }: SliceLimits, output: Output) {
     this.handlerTime = handlerTime;
     this.limits = { sliceEntries, sliceSessions };
     this.#output = output;
+    this.#turns = new HandlerTurns(handlerTime);
   }
 
   get isContinuePending(): boolean {
@@ -67,9 +61,12 @@ export class SliceScheduler {
     return new Slice(this.limits.sliceEntries);
   }
 
-  /** A slice of commands or queries. It may be full from the start. */
-  newHandlerSlice(): Slice {
-    return new Slice(this.limits.sliceEntries, this.handlerTime);
+  /** Runs a slice of commands or queries, which may be empty, and requests a `continue` for the rest. `run` returns bytes. */
+  runHandlers(kind: WorkKind, hasWork: () => boolean, run: () => number): void {
+    for (const slice = this.newSlice(); hasWork(); this.#turns.ran()) {
+      if (!this.#turns.mayRun(kind, slice.isFull)) return this.requestContinue();
+      slice.add(run());
+    }
   }
 
   /** Asks the driver for a `continue` event. One event serves every component that has work left. */
@@ -81,5 +78,6 @@ export class SliceScheduler {
 
   continued(): void {
     this.#isContinuePending = false;
+    this.#turns.continued();
   }
 }

@@ -479,12 +479,11 @@ export class Serving {
 
   /** Answers one slice of the confirmed reads, and runs one slice of the subscriptions. */
   answerReads(now: number): void {
-    const { scheduler } = this.#node;
-    const slice = scheduler.newHandlerSlice();
-    while (this.#confirmation.hasReadable && !slice.isFull) {
-      slice.add(this.#answer(this.#confirmation.takeReadable() as Read, now));
-    }
-    if (this.#confirmation.hasReadable) scheduler.requestContinue();
+    this.#node.scheduler.runHandlers(
+      "reads",
+      () => this.#confirmation.hasReadable,
+      () => this.#answer(this.#confirmation.takeReadable() as Read, now),
+    );
     this.#subscriptions.advance(now, this.#subscriptionTime);
   }
 

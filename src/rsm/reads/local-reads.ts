@@ -53,13 +53,12 @@ export class LocalReads {
     if (!results.isTrusted && !results.differs)
       return this.#waiting.size > 0 ? this.#node.scheduler.requestContinue() : undefined;
     const present = Math.max(state.time, time.at(now));
-    for (const slice = this.#node.scheduler.newHandlerSlice(); !slice.isFull; ) {
-      const read = this.#waiting.shift();
-      if (read === undefined) return;
+    const hasWork = (): boolean => this.#waiting.size > 0;
+    this.#node.scheduler.runHandlers("localReads", hasWork, () => {
+      const read = this.#waiting.shift() as PendingQuery;
       this.#backlog.remove(read.client, read.body.length);
-      slice.add(results.differs ? this.#refuse(read) : answerQuery(this.#node, read, present));
-    }
-    if (this.#waiting.size > 0) this.#node.scheduler.requestContinue();
+      return results.differs ? this.#refuse(read) : answerQuery(this.#node, read, present);
+    });
   }
 
   #refuse({ client, xid }: PendingQuery): number {

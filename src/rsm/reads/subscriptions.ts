@@ -150,15 +150,11 @@ export class Subscriptions {
     this.#staleness.scan();
     this.#staleness.schedule(now);
     this.#forgetOldResults(now);
-    if (!this.#hasWork) return;
     // Results leave before more are computed, so few are in memory at a time.
-    for (const slice = this.#node.scheduler.newHandlerSlice(); this.#hasWork; ) {
-      if (slice.isFull) return this.#node.scheduler.requestContinue();
+    this.#node.scheduler.runHandlers("subscriptions", this.#hasWork, () => {
       const delivery = this.#deliveries.shift();
-      slice.add(
-        delivery === undefined ? this.#run(this.#staleness.takeDue()!, now, timeOf(now)) : this.#send(delivery),
-      );
-    }
+      return delivery === undefined ? this.#run(this.#staleness.takeDue()!, now, timeOf(now)) : this.#send(delivery);
+    });
   }
 
   upgraded(): void {
@@ -210,9 +206,7 @@ export class Subscriptions {
     return true;
   }
 
-  get #hasWork(): boolean {
-    return this.#deliveries.size > 0 || this.#staleness.hasDue;
-  }
+  readonly #hasWork = (): boolean => this.#deliveries.size > 0 || this.#staleness.hasDue;
 
   #has(subscriber: Subscriber): boolean {
     return this.#byClient.get(subscriber.client)?.get(subscriber.xid) === subscriber;

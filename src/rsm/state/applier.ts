@@ -48,20 +48,19 @@ export class Applier {
   execute(mayRunSlice: boolean, onApplied: (entry: Entry, applied: AppliedEntry) => void): void {
     const { log, state, snapshots, meter, results, readiness, machinesRecord, scheduler } = this.#node;
     assert(state.appliedSeqno <= log.commit, "only committed entries were executed");
-    const slice = scheduler.newHandlerSlice();
-    while (!slice.isFull && this.#hasMoreToExecute) {
+    scheduler.runHandlers("commands", this.#hasMoreToExecute, () => {
       const entry = log.entry(state.appliedSeqno + 1);
       const applied = state.apply(entry, machinesRecord.outcomes);
-      slice.add(entry.bytes.length);
       snapshots.policy.executed(entry);
       meter.executed(entry);
       results.executed();
       if (entry.kind === "upgrade") this.#upgraded(entry);
       onApplied(entry, applied);
       log.packThrough(entry.seqno);
-    }
+      return entry.bytes.length;
+    });
     readiness.executed(mayRunSlice);
-    if (this.#hasMoreToExecute || readiness.isRunning) scheduler.requestContinue();
+    if (readiness.isRunning) scheduler.requestContinue();
   }
 
   /** A durable snapshot from a peer has replaced the state. */
@@ -76,10 +75,10 @@ export class Applier {
   }
 
   /** A diverged replica executes nothing. Otherwise the snapshot that repairs it could move its applied index back. */
-  get #hasMoreToExecute(): boolean {
+  readonly #hasMoreToExecute = (): boolean => {
     const { state, log, results } = this.#node;
     return state.appliedSeqno < log.commit && !results.differs;
-  }
+  };
 
   #upgraded({ seqno, body }: Entry): void {
     const { state, machinesRecord, readiness, output } = this.#node;

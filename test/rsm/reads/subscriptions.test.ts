@@ -5,7 +5,7 @@ import { encodeCall } from "../../../src/protocol/calls.ts";
 import { fingerprintOf } from "../../../src/protocol/fingerprint.ts";
 import { CORE_DEFAULTS } from "../../../src/protocol/options.ts";
 import { Subscriptions } from "../../../src/rsm/reads/subscriptions.ts";
-import { Slice } from "../../../src/rsm/scheduler.ts";
+import { SliceScheduler } from "../../../src/rsm/scheduler.ts";
 
 const SLICE = 16;
 
@@ -35,7 +35,9 @@ function primary(options = {}) {
     options: { ...CORE_DEFAULTS, ...options },
     slowQueries: { run: machine.query },
     output: { answer: (_client, message) => self.sent.push(message) },
-    scheduler: { newHandlerSlice: () => new Slice(SLICE), requestContinue: () => void (self.goesOn = true) },
+    scheduler: Object.assign(new SliceScheduler({ sliceEntries: SLICE, sliceSessions: 1 }, undefined), {
+      requestContinue: () => void (self.goesOn = true),
+    }),
   });
   const step = () => {
     self.goesOn = false;

@@ -1,0 +1,54 @@
+/**
+ * Shares the time for handlers between the kinds of work (docs/internals/slow-handlers.md). Once it runs short, they take
+ * turns. In a fixed order, the first kind could use up every event-loop iteration.
+ * @module
+ */
+
+/** What the machines' code has taken of this event-loop iteration, as the driver has measured it. */
+export interface HandlerTime {
+  readonly spentMs: number;
+  /** Beyond this, handlers wait for a `continue`, or together they would keep the node from its heartbeats. */
+  readonly budgetMs: number;
+}
+
+export type WorkKind = "commands" | "reads" | "localReads" | "subscriptions";
+
+/** Decoding and answering are not timed, so a turn of trivial handlers must end by their number. */
+const MAX_RUNS_PER_TURN = 1024;
+
+export class HandlerTurns {
+  readonly #time: HandlerTime;
+  /** Only the first may run. Empty while there is time for all. */
+  #queue: { readonly kind: WorkKind; spentMs: number; runs: number; hasWorkLeft: boolean }[] = [];
+  #spentBeforeRun = 0;
+
+  constructor(time: HandlerTime) {
+    this.#time = time;
+  }
+
+  /** Call only with work to do. If the answer is no, request a `continue` and ask again in it. */
+  mayRun(kind: WorkKind, isSliceFull: boolean): boolean {
+    const { spentMs, budgetMs } = this.#time;
+    this.#spentBeforeRun = spentMs;
+    const hasTurn = spentMs < budgetMs && (this.#queue[0]?.kind ?? kind) === kind;
+    if (hasTurn && !isSliceFull) return true;
+    const queued = this.#queue.find((turn) => turn.kind === kind);
+    if (queued !== undefined) queued.hasWorkLeft = true;
+    else if (!hasTurn) this.#queue.push({ kind, spentMs: 0, runs: 0, hasWorkLeft: true });
+    return false;
+  }
+
+  /** The work that `mayRun` allowed is done. */
+  ran(): void {
+    const turn = this.#queue[0];
+    if (turn === undefined) return;
+    turn.spentMs += this.#time.spentMs - this.#spentBeforeRun;
+    if (turn.spentMs >= this.#time.budgetMs || ++turn.runs >= MAX_RUNS_PER_TURN) this.#queue.shift();
+  }
+
+  /** A kind keeps its place only by asking, so work that has ended with its client or its view blocks no other. */
+  continued(): void {
+    if (this.#queue.length > 0) this.#queue = this.#queue.filter(({ hasWorkLeft }) => hasWorkLeft);
+    for (const turn of this.#queue) turn.hasWorkLeft = false;
+  }
+}
