@@ -25,8 +25,8 @@ export interface Connection {
   /** Bytes that are queued and not yet handed to the network, as far as the transport can tell. */
   readonly queuedBytes: number;
   /**
-   * Ends the connection. Nothing more is received, and `closed` is called once, after this call has returned. Queued
-   * frames are delivered first, within a bounded time, unless `abrupt` is true.
+   * Ends the connection. Nothing more is received, and `closed` is called once with `reason`, after this call has
+   * returned. Queued frames are delivered first, within a bounded time, unless `abrupt` is true.
    */
   close(reason: string, abrupt?: boolean): void;
   /**
@@ -40,7 +40,10 @@ export interface Connection {
   handshakeDone?(): void;
 }
 
-/** The events of a connection, in this order: `opened` at most once, `received` any number of times, `closed` once. */
+/**
+ * The events of a connection, in this order: `opened` at most once, `received` any number of times, `closed` once.
+ * None comes from inside a call of `dial`, `send` or `close`.
+ */
 export interface ConnectionHandler {
   /** Both ends can send from now on. */
   opened(): void;
