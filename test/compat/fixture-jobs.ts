@@ -138,3 +138,40 @@ export async function finishParent(jobs: JobClient, queue: string): Promise<void
   assert.is(await jobs.send(`${queue}/children`, "awaiting", "answer", "late"), true);
   assert.equal(await jobs.result(queue, "parent"), [DATA, "JobFailed", "late"]);
 }
+
+const failure = () => Object.assign(new Error("on purpose"), { stack: "    at saga (worker.js:1:1)" });
+
+const sagaWith = (undo: (id: string, result: string) => unknown) => async (job) => {
+  const options = { undo: (result) => undo(job.id, result), undoBackoffMs: 3_600_000 };
+  for (const name of ["charge", "reserve", "pack"])
+    await job.step(name, () => name, { ...options, undoAttempts: job.id === "stuck" ? 1 : 5 });
+  if (job.id !== "awaiting") throw failure();
+  await job.waitFor("answer");
+};
+
+/** From 0.6.0 on. Leaves a saga that waits, one that is undone, one between two tries of an undo, and one whose undo failed. */
+export async function writeSagas(jobs: JobClient, queue: string): Promise<void> {
+  const undo = (id, result) => (id !== "undone" && result === "reserve" ? Promise.reject(failure()) : undefined);
+  await using _worker = jobs.work(queue, sagaWith(undo), { onError: () => {} });
+  for (const id of ["awaiting", "undoing", "undone", "stuck"]) await jobs.add(queue, null, { id, attempts: 1 });
+  for (const id of ["undone", "stuck"]) await jobs.result(queue, id).catch(() => {});
+  while ((await jobs.counts(queue)).delayed < 2);
+}
+
+/** More than an hour later, each undo that is still owed runs once, newest first. */
+export async function finishSagas(jobs: JobClient, queue: string): Promise<void> {
+  const undone = { awaiting: [], undoing: [], undone: [], stuck: [] };
+  const saga = sagaWith((id, result) => void undone[id].push(result));
+  assert.match((await jobs.get(queue, "stuck")).error, 'not undone: "reserve"');
+  await using _worker = jobs.work(queue, saga, { onError: () => {} });
+  await jobs.cancel(queue, "awaiting");
+  assert.is(await jobs.retry(queue, "stuck"), true);
+  const codes = await Promise.all(Object.keys(undone).map((id) => jobs.result(queue, id).catch(({ code }) => code)));
+  assert.equal(codes, ["JobCancelled", "JobFailed", "JobFailed", "JobFailed"]);
+  assert.equal(undone, {
+    awaiting: ["pack", "reserve", "charge"],
+    undoing: ["reserve", "charge"],
+    undone: [],
+    stuck: ["reserve"],
+  });
+}

@@ -1,4 +1,4 @@
-// Writes the fixture of a release with that release's CLI and client:
+// Writes the fixture of a release with that release's CLI and client, and the OpenAPI document of the newest:
 //
 //   node --import tsx test/compat/make-fixture.ts VERSION
 //
@@ -8,11 +8,22 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } fr
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { freePorts } from "../harness/ports.ts";
-import { readJobs, writeJobs, writeParent, writeSuspendedJobs } from "./fixture-jobs.ts";
-import { buildRelease, isAtLeast, listOf, RELEASES, type ReleaseName, serve, serving } from "./release.ts";
+import { readJobs, writeJobs, writeParent, writeSagas, writeSuspendedJobs } from "./fixture-jobs.ts";
+import { writeTables } from "./fixture-tables.ts";
+import {
+  buildRelease,
+  isAtLeast,
+  listOf,
+  RELEASE_NAMES,
+  RELEASES,
+  type ReleaseName,
+  serve,
+  serving,
+} from "./release.ts";
 
 const release = process.argv[2] as ReleaseName;
-const { cli, connect, connectJobs, connectLocks, kv, webSocket } = await buildRelease(release);
+const built = await buildRelease(release);
+const { cli, connect, connectJobs, connectLocks, kv, webSocket } = built;
 const { fixture } = RELEASES[release];
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-fixture-"));
 const ids = ["a", "b", "c"];
@@ -46,6 +57,7 @@ async function write(prefix: string): Promise<void> {
   if (jobs !== undefined) await writeJobs(jobs, prefix);
   if (isAtLeast(release, "0.4.0")) await writeSuspendedJobs(jobs!, `${prefix}/steps`);
   if (isAtLeast(release, "0.5.0")) await writeParent(jobs!, `${prefix}/parents`);
+  if (isAtLeast(release, "0.6.0")) await writeSagas(jobs!, `${prefix}/sagas`);
   await store.put({ key: `${prefix}/expiring`, value: "soon", ttlMs: 86_400_000 });
   await store.put({ key: `${prefix}/ephemeral`, value: "mine", ephemeral: true });
   await store.put({ key: `${prefix}/fenced`, value: "guarded", fence: 7n });
@@ -98,11 +110,15 @@ const expected = {
 rmSync(fixture, { recursive: true, force: true });
 mkdirSync(fixture);
 execFileSync(process.execPath, [cli, "snapshot", "save", join(fixture, "state.backup"), "--cluster", listOf(urls)]);
+const openApi = await fetch(`http://127.0.0.1:${ports[0]}/v1/openapi.json`);
+if (release === RELEASE_NAMES.at(-1)) writeFileSync(join(fixture, "../released-openapi.json"), await openApi.text());
 for (const node of nodes) node.signal("SIGKILL");
 await Promise.all(nodes.map(({ exited }) => exited));
+if (isAtLeast(release, "0.6.0"))
+  await writeTables(built, urls.a, join(folder, "tables"), join(fixture, "tables.backup"));
 // The directory lock names a process and a host, which mean nothing elsewhere.
-const isData = (path: string) => !basename(path).toLowerCase().startsWith("lock");
-for (const id of ids) cpSync(join(folder, id), join(fixture, id), { recursive: true, filter: isData });
+const isData = (path: string) => !/^(lock|owner)/i.test(basename(path));
+cpSync(folder, fixture, { recursive: true, filter: isData });
 writeFileSync(RELEASES[release].expected, `${JSON.stringify(expected, undefined, 2)}\n`);
 rmSync(folder, { recursive: true });
 process.exit();

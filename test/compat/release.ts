@@ -1,6 +1,7 @@
 // Builds earlier releases from git history, for the tests that check compatibility with them.
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { cpSync, existsSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { Child } from "../harness/child.ts";
@@ -34,6 +35,11 @@ export const RELEASES = {
     commit: "8259aac",
     fixture: join(root, "test/compat/fixture-0.5.0"),
     expected: join(root, "test/compat/expected-0.5.0.json"),
+  },
+  "0.6.0": {
+    commit: "d34d663",
+    fixture: join(root, "test/compat/fixture-0.6.0"),
+    expected: join(root, "test/compat/expected-0.6.0.json"),
   },
 } as const;
 
@@ -75,11 +81,29 @@ export function extractRelease(name: ReleaseName): string {
     });
   }
   execFileSync("tar", ["-xf", "release.tar"], { cwd: folder });
+  rmSync(archive);
   return folder;
 }
 
+/** Each commit is built once and kept until the next `npm ci`. Programs share the build, so none may write into it. */
 export function buildRelease(name: ReleaseName = "0.1.0"): Promise<Release> {
-  return buildIn(extractRelease(name), name);
+  // The build contains some of the checkout's dependencies, and links to the others.
+  const tools = createHash("sha256")
+    .update(root)
+    .update(readFileSync(join(root, "package-lock.json")))
+    .digest("hex");
+  const kept = join(root, "node_modules/.cache/viewstamp", `release-${RELEASES[name].commit}-${tools.slice(0, 8)}`);
+  if (!existsSync(kept)) {
+    const folder = extractRelease(name);
+    buildIn(folder, name);
+    try {
+      renameSync(folder, kept);
+    } catch (error) {
+      // Another program may have finished the same build first.
+      if (!existsSync(kept)) throw error;
+    }
+  }
+  return loadFrom(kept);
 }
 
 /** Builds a copy of the working tree as a release is built, and leaves its `dist` alone. */
@@ -87,11 +111,12 @@ export function buildCheckout(): Promise<Release> {
   const folder = bundleFolder();
   for (const path of ["mod.ts", "src", "transports", "scripts", "package.json", "deno.json", "tsconfig.json"])
     cpSync(join(root, path), join(folder, path), { recursive: true });
-  return buildIn(folder);
+  buildIn(folder);
+  return loadFrom(folder);
 }
 
 /** Builds without type declarations, which take most of the time. */
-async function buildIn(folder: string, name?: ReleaseName): Promise<Release> {
+function buildIn(folder: string, name?: ReleaseName): void {
   const script = join(folder, "scripts/build.mjs");
   if (name !== "0.1.0") {
     writeFileSync(script, readFileSync(script, "utf8").replace("await buildTypes();", ""));
@@ -99,6 +124,9 @@ async function buildIn(folder: string, name?: ReleaseName): Promise<Release> {
   }
   const build = name === "0.1.0" ? [join(root, "node_modules/tsup/dist/cli-default.js"), "--no-dts"] : [script];
   execFileSync(process.execPath, build, { cwd: folder });
+}
+
+async function loadFrom(folder: string): Promise<Release> {
   const load = (file: string) => import(pathToFileURL(join(folder, "dist", file)).href);
   const files = [
     "mod.js",

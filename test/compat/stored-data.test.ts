@@ -4,7 +4,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { connect, startReplica, type Transport } from "../../mod.ts";
+import {
+  command,
+  connect,
+  defineMachine,
+  MachineError,
+  query,
+  startReplica,
+  Table,
+  type Transport,
+} from "../../mod.ts";
 import { builtInMachines } from "../../src/cli/built-in.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
@@ -13,7 +22,8 @@ import { fileStorage } from "../../src/storage/file.ts";
 import { memory } from "../../transports/memory.ts";
 import { HANG_MS, within } from "../harness/within.ts";
 import { viewstamp } from "../scenarios/program-nodes.ts";
-import { finishJobs, finishParent, finishSuspendedJobs, readJobs } from "./fixture-jobs.ts";
+import { finishJobs, finishParent, finishSagas, finishSuspendedJobs, readJobs } from "./fixture-jobs.ts";
+import { checkTables, ledgerOf } from "./fixture-tables.ts";
 import { isAtLeast, listOf, RELEASE_NAMES, RELEASES, type ReleaseName } from "./release.ts";
 
 const realNow = Date.now;
@@ -164,6 +174,33 @@ function testFixtureOf(release: ReleaseName): void {
           await within(HANG_MS, "the parent finishes", finishParent(jobs, queue));
       });
     });
+
+  if (isAtLeast(release, "0.6.0")) {
+    test(`${release}: stored sagas run the undos that they owe, and no others`, async () => {
+      cpSync(fixture, folder, { recursive: true });
+      const undoes = async (transport: Transport) => {
+        await using jobs = await connectJobs({ cluster, transport });
+        for (const queue of ["snapshot/sagas", "tail/sagas"])
+          await within(HANG_MS, "the sagas end", finishSagas(jobs, queue));
+      };
+      await withNodes(ids, undoes, expected.writtenAt + 2 * 3_600_000);
+    });
+
+    test(`${release}: the tables of a directory and of a backup open whole, twice`, async () => {
+      const { a } = expected.urls;
+      cpSync(join(fixture, "tables"), join(folder, "copied"), { recursive: true });
+      const target = ["--cluster", `a=${a}`, "--data", `a=${join(folder, "restored")}`];
+      const { code, err } = await viewstamp("snapshot", "restore", join(fixture, "tables.backup"), ...target);
+      assert.is(code, 0, err);
+      const machine = ledgerOf({ command, defineMachine, MachineError, query, Table });
+      for (const name of ["copied", "copied", "restored", "restored"]) {
+        const [transport, storage] = [inMemory(), fileStorage(join(folder, name))];
+        await using _node = await startReplica({ id: "a", cluster: { a }, machines: [machine], transport, storage });
+        await using ledger = await connect({ cluster: [a], transport, machine });
+        await checkTables(ledger);
+      }
+    });
+  }
 
   test(`${release}: the fixture has held, shared and cached locks and waiters, before and after its snapshot`, () => {
     const names = (list: { name: string }[]) => [...new Set(list.map(({ name }) => name))].sort();

@@ -18,12 +18,7 @@ function breaks(released, now, path = "") {
 
 test("the document only adds to the released one", () => {
   const released = JSON.parse(readFileSync(join(root, "test/compat/released-openapi.json"), "utf8"));
-  // 0.5.0 described a minimum of 0 for these, but refused it.
-  const corrected = /\.(everyMs|concurrency|groupConcurrency|rate\.properties\.\w+)\.minimum$/;
-  assert.equal(
-    breaks(released, openApi()).filter((path) => !corrected.test(path)),
-    [],
-  );
+  assert.equal(breaks(released, openApi()), []);
 });
 
 test("a removed field, a changed type and a new requirement are reported", () => {
