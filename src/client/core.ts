@@ -3,6 +3,7 @@
  * @module
  */
 
+import { versionedInput } from "../machine/call-version.ts";
 import type { Holding } from "../machine/participants.ts";
 import { decodeNotice, encodeCall, type MachineNotice } from "../protocol/calls.ts";
 import type { Change, Published, Thrown } from "../protocol/client-messages.ts";
@@ -244,8 +245,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
   }
 
   #encode(machine: string, name: string, input: unknown): Uint8Array {
-    const called = this.#machines.get(machine);
-    const sent = called?.client?.lowestVersion?.(name, input) ?? { version: called?.version ?? 1, input };
+    const sent = versionedInput(this.#machines.get(machine) ?? { version: 1 }, name, input);
     return encodeCall(machine, name, sent.input, sent.version);
   }
 

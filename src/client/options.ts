@@ -66,7 +66,7 @@ type NumberOption = Exclude<keyof ClientTuning, "credential" | "lazy" | "onTroub
 
 /** What a client's core needs to know about a machine. */
 export interface CalledMachine extends MachineVersion {
-  readonly client?: ClientParts | undefined;
+  readonly client?: ClientParts;
 }
 
 /** The options of a client core. */

@@ -23,6 +23,7 @@ import type {
 } from "./definition.ts";
 import { isSynchronousSchema } from "./input.ts";
 import { checkName } from "./names.ts";
+import { successorOf } from "./spread.ts";
 import { hasStatefulPattern, isValibot } from "./valibot-inspection.ts";
 
 /**
@@ -138,11 +139,21 @@ function withQueues(definition: Unchecked): Unchecked {
   return { ...definition, calendar, queues: Object.freeze([...new Set(queues)]) };
 }
 
+/** Only a definition that spreads a machine has `kind`. */
+function withSpreadResolved(definition: Unchecked): Unchecked {
+  const { kind, ...rest } = definition;
+  if (kind !== "machine") return definition;
+  const { previous } = rest;
+  return isMachine(previous) ? (successorOf(previous, rest as unknown as AnyMachine) as Unchecked) : rest;
+}
+
 function frozenMachine(given: Unchecked): AnyMachine {
-  const definition = withQueues(given);
+  const definition = withQueues(withSpreadResolved(given));
   checkDefinition(definition);
   const [commands, queries] = ["commands", "queries"].map((kind) => Object.freeze({ ...(definition[kind] as object) }));
-  return Object.freeze({ ...definition, kind: "machine", commands, queries }) as AnyMachine;
+  const machine = { ...definition, kind: "machine", commands, queries } as AnyMachine;
+  // Each version has its own copy, so a function that two versions both name is not mistaken for an inherited one.
+  return Object.freeze(Object.assign(machine, machine.migrate && { migrate: machine.migrate.bind(machine) }));
 }
 
 const optionalFunctions = [

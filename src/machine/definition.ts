@@ -226,7 +226,7 @@ export interface ClientParts {
   /**
    * The lowest machine version that has a call. A new client can then use a cluster that has not upgraded yet, for the
    * calls that the cluster's version has.
-   * @default every call needs the client's version of the machine
+   * @default the lowest version since which the command or query has been the same object
    */
   readonly lowestVersion?: (name: string, input: unknown) => VersionedInput;
   /** The error with which a refused call rejects, or `undefined` for the `MachineError` itself. */
@@ -313,7 +313,8 @@ export interface MachineParts<State, Notice, Previous> {
    */
   readonly previous?: PreviousMachine<Previous>;
   /**
-   * Converts the previous version's state into this version's. Required with `previous`. It runs on every replica in
+   * Converts the previous version's state into this version's. Required with `previous`, except in a spread such as
+   * `{ ...v1, version: 2, previous: v1 }`, which keeps the state by default. It runs on every replica in
    * one blocking step and must be deterministic, like a command. It may reuse or change parts of the old state, but
    * must replace rather than modify values that a `snapshot` in progress has yet to yield. Keeping a `Table` takes no time.
    *
@@ -419,7 +420,7 @@ export type MachineDefinition<
 
 /** The fields of a definition, before its names are checked. */
 export interface MachineDefinitionFields<Name extends string, State, Commands, Queries, Notice, Previous>
-  extends Omit<MachineParts<NoInfer<State>, Notice, Previous>, "init" | "tick"> {
+  extends Omit<MachineParts<NoInfer<State>, Notice, Previous>, "init" | "tick" | "previous"> {
   /** An identifier, unique in the cluster: with several machines it is a member of the client. */
   readonly name: Name;
   /**
@@ -432,6 +433,13 @@ export interface MachineDefinitionFields<Name extends string, State, Commands, Q
   readonly commands: Commands;
   /** Called when the deadline is reached. It must advance or clear the deadline; see `MachineParts.tick`. */
   readonly tick?: (state: NoInfer<State>, ctx: StepContext & JobAdder) => void;
+  /**
+   * The previous version of this machine, unchanged; see `MachineParts.previous`. A spread without a `migrate` of its own
+   * keeps the state, which must therefore have this version's type.
+   */
+  readonly previous?:
+    | PreviousMachine<Previous>
+    | ([Previous] extends [never] ? PreviousMachine<NoInfer<State>> : never);
   /** The calls that only read the state. */
   readonly queries?: Queries;
 }

@@ -149,3 +149,26 @@ compiles("migrate takes the state of previous", () => {
     },
   });
 });
+
+compiles("a spread keeps the types of the state and of the other calls", () => {
+  const one = defineMachine({
+    name: "a",
+    version: 1,
+    init,
+    commands: { size: command(v.null(), (state) => state.size) },
+  });
+  const two = defineMachine({ ...one, version: 2, previous: one });
+  const three = defineMachine({
+    ...two,
+    version: 3,
+    previous: two,
+    commands: { ...two.commands, has: command(v.string(), (state, key) => state.has(key)) },
+  });
+  yes<Same<ReturnType<typeof three.commands.has>, boolean>>();
+  yes<Same<ReturnType<typeof three.commands.size>, number>>();
+  defineMachine({ ...three, version: 4, previous: three, migrate: (old) => old.set("a", 1) });
+  const plain = defineMachine({ name: "a", version: 1, init: () => ({ a: 0 }), commands: {} });
+  const wider = { ...plain, version: 2, previous: plain, init: () => ({ a: 0, b: 0 }) };
+  // @ts-expect-error the stored state lacks `b`
+  defineMachine(wider);
+});

@@ -21,6 +21,11 @@ const REWORDINGS: readonly (readonly [RegExp, string])[] = [
   ],
   [/: the schema's "([^"]*)" refuses it$/, ': the value fails the "$1" check of the schema'],
   [
+    /^(the cluster runs version (\d+) of machine "(?!~|(?:kv|locks|viewstampJobs)").*), this call is of version (\d+):.*/,
+    "$1, but this call needs version $3; run `viewstamp status` to see what the upgrade waits for. " +
+      "If version $2 may execute this call meanwhile, say so in client.lowestVersion of the definition",
+  ],
+  [
     /^(the cluster runs version \d+ of machine .*), this call is of version (\d+):.*/,
     "$1, but this call needs version $2; the cluster upgrades once every member has the new version; " +
       "run `viewstamp status` to see what blocks it",

@@ -1,0 +1,24 @@
+/**
+ * Definitions of the form `{ ...v2, version: 3, previous: v2 }`. The spread also copies `migrate` and `lowestVersion`,
+ * which were written for the step to version 2.
+ * @module
+ */
+import { isUnchanged, versionedInput } from "./call-version.ts";
+import type { AnyMachine, ClientParts } from "./definition.ts";
+
+/** The definition is not checked yet, except for `previous`. */
+export function successorOf(previous: AnyMachine, definition: AnyMachine): object {
+  const { version, migrate, client } = definition;
+  const isInherited = (partOf: (machine: AnyMachine) => unknown, from: AnyMachine | undefined): boolean =>
+    from !== undefined && (partOf(from) === partOf(definition) || isInherited(partOf, from.previous));
+  const lowestVersion: ClientParts["lowestVersion"] = (name, input) =>
+    isUnchanged(definition, name) ? versionedInput(previous, name, input) : { version, input };
+  const keepsState = migrate === undefined || isInherited((one) => one.migrate, previous);
+  const inheritsLowest =
+    client?.lowestVersion !== undefined && isInherited((one) => one.client?.lowestVersion, previous);
+  return {
+    ...definition,
+    ...(keepsState && { migrate: (state: object) => state }),
+    ...(inheritsLowest && { client: { ...client, lowestVersion } }),
+  };
+}

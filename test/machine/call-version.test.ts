@@ -1,0 +1,74 @@
+// Without `lowestVersion`, a cluster accepts a call exactly if the call has not changed since the running version.
+import fc from "fast-check";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import { outcomeOf } from "../../src/client/session/outcome.ts";
+import { kv } from "../../src/kv/machine.ts";
+import { versionedInput } from "../../src/machine/call-version.ts";
+import { chainOf } from "../../src/machine/chain.ts";
+import { command, defineMachine, query } from "../../src/machine/define.ts";
+import { encodeCall } from "../../src/protocol/calls.ts";
+import { Host, throwsCode } from "./support.ts";
+
+const newCall = (name) => (name === "q" ? query : command)(v.unknown(), () => {});
+const fields = {
+  name: "m",
+  version: 1,
+  init: () => ({ migrations: 0 }),
+  commands: { a: newCall("a"), b: newCall("b") },
+};
+const first = defineMachine({ ...fields, queries: { q: newCall("q") } });
+const migrate = ({ migrations }) => ({ migrations: migrations + 1 });
+const next = (previous, changes) => defineMachine({ ...previous, version: previous.version + 1, previous, ...changes });
+
+test("generated chains of spreads lower only unchanged calls, and run each given migrate once", () => {
+  const step = fc.record({ changed: fc.subarray(["a", "b", "q"]), migrates: fc.boolean(), lowers: fc.boolean() });
+  const law = (steps) => {
+    let machine = first;
+    let expected = { a: 1, b: 1, q: 1 };
+    for (const { changed, migrates, lowers } of steps) {
+      const [commands, queries] = [{ ...machine.commands }, { ...machine.queries }];
+      for (const name of changed) {
+        (name === "q" ? queries : commands)[name] = newCall(name);
+        expected[name] = machine.version + 1;
+      }
+      if (lowers) expected = { a: 1, b: 1, q: 1 };
+      const client = { lowestVersion: (_, input) => ({ version: 1, input }) };
+      machine = next(machine, { commands, queries, ...(migrates && { migrate }), ...(lowers && { client }) });
+      for (const name of "abq") assert.equal(versionedInput(machine, name, 7), { version: expected[name], input: 7 });
+    }
+    const state = chainOf(machine)
+      .slice(1)
+      .reduce((old, version) => version.migrate(old), first.init());
+    assert.is(state.migrations, steps.filter(({ migrates }) => migrates).length);
+  };
+  fc.assert(fc.property(fc.array(step, { maxLength: 5 }), law));
+});
+
+test("a return to older code neither repeats its migrate nor lowers the restored call", () => {
+  const second = next(first, { migrate, client: { lowestVersion: (_, input) => ({ version: 1, input }) } });
+  const third = next(second, { commands: { ...second.commands, a: newCall("a") } });
+  const fourth = defineMachine({ ...second, version: 4, previous: third });
+  assert.equal(fourth.migrate({ migrations: 1 }), { migrations: 1 });
+  assert.equal([versionedInput(fourth, "a").version, versionedInput(fourth, "b").version], [4, 1]);
+});
+
+test("without a spread, migrate is required, and reused parts apply as they are", () => {
+  throwsCode(() => defineMachine({ ...fields, version: 2, previous: first }), "InvalidOptions", /previous and migrate/);
+  const client = { lowestVersion: () => ({ version: 1, input: "converted" }) };
+  const second = defineMachine({ ...fields, version: 2, previous: first, migrate, client });
+  const third = { ...fields, version: 3, previous: second, migrate: second.migrate };
+  assert.equal(defineMachine(third).migrate({ migrations: 1 }), { migrations: 2 });
+  assert.equal(versionedInput(defineMachine(third), "a", 7), { version: 1, input: 7 });
+  assert.is(versionedInput(defineMachine({ ...third, client, commands: { a: newCall("a") } }), "a").version, 1);
+});
+
+test("the refusal names lowestVersion, except for a built-in machine", () => {
+  const host = new Host([first, kv]);
+  const send = (machine) => () => outcomeOf("call", host.runBytes(encodeCall(machine, "a", 1, 9)), true);
+  throwsCode(send("m"), "WrongMachine", /needs version 9.*If version 1 may.*lowestVersion/);
+  throwsCode(send("kv"), "WrongMachine", /needs version 9.*what blocks it$/);
+});
+
+test.run();
