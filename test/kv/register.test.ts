@@ -2,6 +2,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
+import { SeededRandom } from "../../src/util/random.ts";
+import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 
 const entry = { key: "services/1", value: "10.0.0.5" };
@@ -51,6 +53,41 @@ test("closing in an outage resolves, and the key goes when the cluster is back",
   await registration.close();
   await cluster.restart("a");
   await until("the key is gone", async () => (await client.get(entry.key)) === undefined, 30_000);
+});
+
+test("an update that timed out in an outage is written under the next session, and ends with it", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const [client, observer] = [await cluster.connect({ sessionTtlMs: 500 }), await cluster.connect()];
+  const registration = await client.register(entry);
+  await cluster.kill("a");
+  await until("the session is lost", () => client.session === undefined, 30_000);
+  await rejection(registration.update("ready", { timeoutMs: 1 }), "Timeout");
+  await cluster.restart("a");
+  await until("the new value", async () => (await observer.get(entry.key))?.value === "ready", 30_000);
+  await client.close();
+  assert.is(await observer.get(entry.key), undefined);
+});
+
+test("under generated updates, aborts and deletes, the key takes the last value, and close deletes it", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const [client, random] = [await cluster.connect(), new SeededRandom(1)];
+  const below = (limit) => Math.floor(limit * random.next());
+  for (let round = 0; round < 100; round++) {
+    const key = `k${round}`;
+    const registration = await client.register({ key, value: "0" });
+    const last = 1 + below(4);
+    for (let value = 1; value <= last; value++) {
+      const controller = new AbortController();
+      const updated = registration.update(`${value}`, { signal: controller.signal }).catch(() => {});
+      for (let turns = below(4); turns > 0; turns--) await undefined;
+      await [() => controller.abort(), () => updated, () => client.delete(key), () => {}][below(4)]();
+    }
+    if (below(2) === 0) await until(`${key} is ${last}`, async () => (await client.get(key))?.value === `${last}`);
+    await rejection(registration.update(1), "InvalidInput");
+    await registration.close();
+    await rejection(registration.update("late"), "Closed");
+  }
+  await until("all keys are gone", async () => (await client.list({ prefix: "k" })).entries.length === 0);
 });
 
 test("bad input is refused before anything is written", async () => {

@@ -26,6 +26,12 @@ export interface KvRegisterOptions {
 
 /** A key that its client keeps present. */
 export interface KvRegistration {
+  /**
+   * Changes the value, also for every later session. A plain `put` would make the key permanent instead. If the write
+   * fails, the call rejects, and the write is retried in the background.
+   * @throws {ViewstampError} `InvalidInput` or `Closed`, which change nothing
+   */
+  update(value: KvValue, options?: CallOptions): Promise<void>;
   /** Deletes the key, unless another client has written it since. In an outage it resolves after a second, and deletes it later. */
   close(): Promise<void>;
   /** The same as `close`, for `await using`. */
@@ -49,11 +55,7 @@ export async function register(
   checkCallOptions(callOptions);
   const { key, value: given, onError = () => {} } = options;
   checkOption(typeof onError === "function", "onError", "a function", onError);
-  if (!isPlainPut({ key, value: given })) {
-    const text = `register takes a key of at most ${MAX_KEY_LENGTH} characters, and a string or Uint8Array of at most ${MAX_VALUE_BYTES} bytes`;
-    throw new ViewstampError("InvalidInput", text);
-  }
-  const value = typeof given === "string" ? given : Uint8Array.from(given);
+  let value = checkedCopy(key, given);
   const errorHandlers = new Handlers<[ViewstampError]>(core.environment);
   errorHandlers.add(onError);
   const closing = new AbortController();
@@ -71,13 +73,44 @@ export async function register(
   };
 
   let written = await write(callOptions, callOptions);
+  /** Aborts when an update fails. The key's value and version are then unknown until the next rewrite. */
+  let stale = new AbortController();
+  const updates = new Set<Promise<unknown>>();
+
+  const update = async (next: KvValue, updateOptions: CallOptions = {}): Promise<void> => {
+    checkCallOptions(updateOptions);
+    if (closing.signal.aborted) throw new ViewstampError("Closed", "the registration is closed");
+    value = checkedCopy(key, next);
+    const writing = write(updateOptions, updateOptions);
+    updates.add(writing);
+    try {
+      written = await writing;
+    } catch (error) {
+      stale.abort();
+      throw error;
+    } finally {
+      updates.delete(writing);
+    }
+  };
+
   const rewrite = async (): Promise<void> => {
-    await untilLost(core, key, written.session, closing.signal);
-    // The put is never abandoned, because `close` needs its version.
-    written = await write({ signal: closing.signal, timeoutMs: FOR_EVER }, { timeoutMs: FOR_EVER });
+    await untilLost(core, key, written.session, [closing.signal, stale.signal]);
+    if (closing.signal.aborted) return;
+    const wasStale = stale.signal.aborted;
+    stale = new AbortController();
+    try {
+      // The put is never abandoned, because `close` needs its version.
+      written = await write({ signal: closing.signal, timeoutMs: FOR_EVER }, { timeoutMs: FOR_EVER });
+    } catch (error) {
+      if (wasStale) stale.abort();
+      throw error;
+    }
   };
   const removed = keepRunning(core, closing.signal, (error) => errorHandlers.call(error), rewrite)
-    .then(() => {
+    .then(async () => {
+      await Promise.allSettled(updates);
+      if (stale.signal.aborted)
+        written = await write({ timeoutMs: FOR_EVER }, { timeoutMs: FOR_EVER }).catch(() => written);
       const { session, version } = written;
       return core.execute("kv", "compareAndSet", { key, version }, { session, timeoutMs: FOR_EVER });
     })
@@ -90,16 +123,22 @@ export async function register(
     void removed.then(() => done.abort());
     await sleep(core.environment, CLOSE_MS, done.signal);
   };
-  return { close, [Symbol.asyncDispose]: close };
+  return { update, close, [Symbol.asyncDispose]: close };
+}
+
+function checkedCopy(key: string, value: KvValue): KvValue {
+  if (isPlainPut({ key, value })) return typeof value === "string" ? value : Uint8Array.from(value);
+  const text = `register takes a key of at most ${MAX_KEY_LENGTH} characters, and a string or Uint8Array of at most ${MAX_VALUE_BYTES} bytes`;
+  throw new ViewstampError("InvalidInput", text);
 }
 
 /**
  * Resolves when the key is missing, or its session is lost. The client learns of a lost session before the cluster ends it,
- * so the key can move to the next session without a gap. Also resolves when the signal aborts or the client closes.
+ * so the key can move to the next session without a gap. Also resolves when a signal aborts or the client closes.
  */
-async function untilLost(core: ClientCore, key: string, session: SessionId, signal: AbortSignal): Promise<void> {
+async function untilLost(core: ClientCore, key: string, session: SessionId, signals: AbortSignal[]): Promise<void> {
   if (core.session?.id !== session) return;
-  const ended = firstOf([signal]);
+  const ended = firstOf(signals);
   const unsubscribe = core.onSession(ended.abort);
   try {
     for await (const found of liveQuery(core, "kv", "get", key, { signal: ended.signal, timeoutMs: FOR_EVER })) {
