@@ -147,11 +147,15 @@ export async function readStep(caller: Caller, step: StepRef): Promise<{ readonl
 
 /** Returns whether anything changed. */
 export async function actOnJobs(caller: Caller, input: JobAction): Promise<boolean> {
-  const { queue } = input;
-  caller.require(queueRight("write", queue));
+  caller.require(queueRight("write", input.queue));
   const core = await caller.connect(viewstampJobs);
   const client = typedClient(core, viewstampJobs) as MachineClient<JobsMachine>;
-  await using jobs = new JobClient(core, commit, { timeoutMs: CALL_TIMEOUT_MS });
+  const jobs = new JobClient(core, commit, { timeoutMs: CALL_TIMEOUT_MS });
+  return await perform(input, client, jobs).finally(() => jobs.close());
+}
+
+async function perform(input: JobAction, client: MachineClient<JobsMachine>, jobs: JobClient): Promise<boolean> {
+  const { queue } = input;
   switch (input.action) {
     case "retry":
     case "cancel":

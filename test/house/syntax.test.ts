@@ -1,0 +1,42 @@
+// JSR's npm compatibility only strips types, so the oldest supported Node must parse what is left. The CLI is exempt,
+// because JSR does not export it.
+
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { build } from "esbuild";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { root } from "../runtimes.ts";
+
+const json = (name) => JSON.parse(readFileSync(join(root, name), "utf8"));
+const oldest = `node${/[\d.]+/.exec(json("package.json").engines.node)[0]}`;
+
+/** The lines that esbuild has to rewrite for the oldest Node. */
+async function tooNew(contents) {
+  const options = {
+    stdin: { contents, resolveDir: root },
+    bundle: true,
+    packages: "external",
+    format: "esm",
+    write: false,
+    // Node 20 has these, but lacks the scripts of newer Unicode versions.
+    supported: { "regexp-unicode-property-escapes": true },
+  };
+  const linesFor = async (target) => (await build({ ...options, target })).outputFiles[0].text.split("\n");
+  const lowered = new Set(await linesFor(oldest));
+  return (await linesFor("esnext")).filter((line) => !lowered.has(line));
+}
+
+test("the exported sources need no syntax that the oldest Node lacks", async () => {
+  const entries = Object.values(json("deno.json").exports).map(
+    (path, index) => `export * as e${index} from "${path}";`,
+  );
+  assert.equal((await tooNew(entries.join("\n"))).slice(0, 10), []);
+});
+
+test("newer syntax is found", async () => {
+  for (const text of ["await using a = b();", "using a = b();", "export class A { accessor b; }"])
+    assert.not.equal(await tooNew(text), [], text);
+});
+
+test.run();
