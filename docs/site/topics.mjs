@@ -10,6 +10,7 @@ export const TOPICS = {
     JobAdder dateOf VersionedMap`,
   Errors: "ViewstampError ErrorCode MachineError",
   Testing: "openTest TestApp TestOptions simulate SimulateOptions SimulationReport startCluster",
+  "Your own transport or storage": "Transport Storage transportTests storageTests",
   "Security and tracing": "generateSecret issueCredential instrument",
   "Edge functions and adapters": "edgeClient EdgeApp rateLimitStore keyvStore cronCoordinator verrouStore Redlock",
 };

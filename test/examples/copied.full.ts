@@ -32,7 +32,7 @@ for (const name of readdirSync(join(root, "examples")).filter((one) => !["deploy
     assert.is(JSON.parse(read("package.json")).dependencies.viewstamp, `^${version}`);
     run(`npm install --prefer-offline --no-audit --no-fund ${tarball}`, folder);
     run(name === "playground" ? "npm start -- --build" : "npm start", folder);
-    if (name === "web-service") run("npm test", folder);
+    if (JSON.parse(read("package.json")).scripts.test) run("npm test", folder);
     if (name === "playground") assert.ok(existsSync(join(folder, "dist/index.html")));
   });
 }

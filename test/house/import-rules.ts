@@ -11,6 +11,7 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
   machine: ["protocol"],
   storage: ["protocol"],
   transports: ["protocol"],
+  conformance: ["protocol"],
   // A client's types come from the machine it talks to.
   client: ["protocol", "machine"],
   locks: ["protocol", "machine", "client"],

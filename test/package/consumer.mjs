@@ -40,6 +40,13 @@ await client.close();
 await replica.stop();
 console.log("a replica with WebSockets and files answered");
 
+const { storageTests } = await import("viewstamp/conformance");
+const freshData =
+  (directory = mkdtempSync("data-")) =>
+  () =>
+    fileStorage(directory);
+await storageTests({ freshData }).at(-1).run();
+
 const { simulate } = await import("viewstamp/simulator");
 const report = await simulate({
   machine: kv,

@@ -1,0 +1,40 @@
+/**
+ * Tests for your own transport or storage, in any test runner.
+ *
+ * @example
+ * ```ts
+ * import { test } from "node:test";
+ * import { transportTests } from "viewstamp/conformance";
+ * import { webSocket } from "viewstamp/transports/websocket";
+ *
+ * for (const { name, run } of transportTests({ transport: webSocket, freshUrl: () => "ws://127.0.0.1:0" })) test(name, run);
+ * ```
+ * @module
+ */
+import { type StorageFixture, storageSuite } from "../conformance/storage.ts";
+import type { ConformanceTest } from "../conformance/suite.ts";
+import { type TransportFixture, transportSuite } from "../conformance/transport.ts";
+import { invalidOption } from "../protocol/option-checks.ts";
+
+/**
+ * One test for each rule of the `Transport` contract.
+ * @throws {ViewstampError} `InvalidOptions`
+ */
+export function transportTests(fixture: TransportFixture): ConformanceTest[] {
+  requireFunctions(fixture, "transport", "freshUrl");
+  return transportSuite(fixture, "contract");
+}
+
+/**
+ * One test for each rule of the `Storage` contract, and some that compare generated histories with a model.
+ * @throws {ViewstampError} `InvalidOptions`
+ */
+export function storageTests(fixture: StorageFixture): ConformanceTest[] {
+  requireFunctions(fixture, "freshData");
+  return storageSuite(fixture, "contract");
+}
+
+function requireFunctions<Fixture>(fixture: Fixture, ...names: (keyof Fixture & string)[]): void {
+  for (const name of names)
+    if (typeof fixture?.[name] !== "function") throw invalidOption(name, `${name} must be a function`);
+}
