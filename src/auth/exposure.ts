@@ -15,9 +15,10 @@ export function exposureWarning(
       "this node still admits peers and clients without proof, and they have every right: " +
       'restart it without --allow-anonymous (allowAnonymous) once "viewstamp status" lists none'
     );
-  const { protocol, hostname } = new URL(url);
-  // Only a WebSocket address is known to be a network address.
-  if (security !== undefined || !/^wss?:$/.test(protocol)) return undefined;
+  const { protocol, hostname, port } = new URL(url);
+  // A port shows that the address of a user's own transport is on a network.
+  const isNetwork = /^wss?:$/.test(protocol) || (port !== "" && protocol !== "memory:");
+  if (security !== undefined || !isNetwork) return undefined;
   // An application's server usually listens on every interface, or behind a public proxy.
   if (isLoopback(hostname) && sharesServer !== true) return undefined;
   const where = sharesServer === true ? `${url}, on your own server,` : url;

@@ -89,7 +89,16 @@ test("allowAnonymous needs a secret, and is warned about", async () => {
 test("a node without a secret warns unless it listens on loopback", async () => {
   for (const host of ["0.0.0.0", "[::]", "192.0.2.1", "node.example", "127.0.0.1.example"])
     assert.match(exposureWarning(`ws://${host}:7001`, undefined) ?? "", "without a secret");
-  for (const url of ["ws://127.0.0.1:1", "wss://localhost", "ws://[::1]:1", "ws://127.8.8.8:1", "memory://a"])
+  assert.match(exposureWarning("tcp://0.0.0.0:7001", undefined) ?? "", "without a secret");
+  for (const url of [
+    "tcp://127.0.0.1:1",
+    "memory://a:1",
+    "ws://127.0.0.1:1",
+    "wss://localhost",
+    "ws://[::1]:1",
+    "ws://127.8.8.8:1",
+    "memory://a",
+  ])
     assert.is(exposureWarning(url, undefined), undefined, url);
   assert.is(exposureWarning("ws://0.0.0.0:7001", await loadSecurity([SECRET], false)), undefined);
 });
