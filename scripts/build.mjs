@@ -112,6 +112,12 @@ async function buildModules(options) {
 
 const OWN_URL = 'require("node:url").pathToFileURL(__filename).href';
 
+/**
+ * The node's thread is always an ES module. File tracers such as `@vercel/nft` follow this path to it. Bundlers do not,
+ * whereas a `require` would make them include the package twice.
+ */
+const THREAD_PATH = 'function tracedThread() { return require("path").join(__dirname, "viewstamp-thread.js"); }';
+
 /** esbuild splits only ES modules. Entry points must share their classes, so each split file is converted afterwards. */
 async function buildCommonJs(options) {
   for (const { path, text } of await splitFiles({ ...options, outExtension: { ".js": ".cjs" } })) {
@@ -123,6 +129,7 @@ async function buildCommonJs(options) {
       // Jest refuses `import()` unless it is configured for ES modules.
       supported: { "dynamic-import": false },
       banner: ['"use strict";', ...licences.map(([name, file]) => licenceOf(name, file))].join("\n"),
+      footer: path.endsWith("open-host.cjs") ? THREAD_PATH : "",
     });
     write(path, code);
   }

@@ -11,6 +11,7 @@ const project = new Project();
 const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const TOOLS = [
   "@opentelemetry/api@1",
+  "@vercel/nft@1",
   "next@15",
   "react@19",
   "react-dom@19",
@@ -69,6 +70,27 @@ test("esbuild bundles for Node take a lock, as an ES module and as CommonJS", ()
       bundle(entry, outfile, { platform: "node", format, minify: true });
       assert.is(project.node(outfile), "granted\n", `${entry} as ${format}`);
     }
+  }
+});
+
+test("a program that is deployed with only its traced files has the node's thread", () => {
+  const body = `open({ data: "data", listen: 0, observer() {} }).then(async (app) => {
+    console.log((await app.node.status()).thread);
+    await app.close();
+  });`;
+  const programs = {
+    "traced.cjs": `const { open } = require("viewstamp"); ${body}`,
+    "traced.mjs": `import { open } from "viewstamp"; ${body}`,
+  };
+  project.write(programs);
+  const copy = `const [, name, to] = process.argv;
+    require("@vercel/nft").nodeFileTrace([name]).then(({ fileList }) => {
+      for (const file of fileList) fs.cpSync(file, path.join(to, file));
+    });`;
+  for (const name of Object.keys(programs)) {
+    const deployed = new Project();
+    project.node("-e", copy, name, deployed.folder);
+    assert.is(deployed.node(name), "own thread\n", name);
   }
 });
 
