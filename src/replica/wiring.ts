@@ -247,7 +247,10 @@ function makeClients(
       guard,
       anonymousPeers,
       relayed: () => relay.count,
-      completed: (status) => monitor.completed(thread === undefined ? status : { ...status, thread }),
+      completed: (status) => {
+        const trouble = [status.trouble, ...mesh.problems()].filter((part) => part !== "").join("; ");
+        return monitor.completed({ ...status, trouble, ...(thread !== undefined && { thread }) });
+      },
       recent: () => monitor.recent.at(environment.now()),
       httpRequests: () => monitor.httpRequests,
       news: core.news(),

@@ -13,6 +13,7 @@ import type { Connection } from "../../protocol/transport.ts";
 import { findById, type Identity, type Member, type NodeId } from "../../protocol/view.ts";
 import type { CoreEvent } from "../../rsm/events.ts";
 import type { Address, ReplicaEvent } from "../contract.ts";
+import { Replacements } from "./duplicate-id.ts";
 import type { ConnectionControl, Endpoint } from "./inbound.ts";
 import { Link, type LinkOwner, type LinkSetup } from "./link.ts";
 import type { Sink } from "./outbox.ts";
@@ -58,6 +59,12 @@ export class Mesh implements LinkOwner {
     return [...new Set([...dialed, ...inbound])].sort().map((id) => `node ${quoted(id)}`);
   }
 
+  /** Names each id that two processes are using. */
+  problems(): string[] {
+    const now = this.#options.link.environment.now();
+    return [...this.#inbound].flatMap(([id, peer]) => peer.replacements.problem(id, now) ?? []);
+  }
+
   /**
    * Takes a connection that a peer has dialed. It replaces the peer's older connection, whose remaining messages are
    * dropped.
@@ -67,7 +74,7 @@ export class Mesh implements LinkOwner {
     const peer = new InboundPeer(this, { id, incarnation }, hello, connection, control);
     const older = this.#inbound.get(id);
     this.#inbound.set(id, peer);
-    older?.replace();
+    if (older !== undefined) this.#replace(older, peer);
     const { maxStateBytes, maxOutsideBytes } = hello;
     const quota = maxStateBytes === undefined ? {} : { maxStateBytes, maxOutsideBytes };
     this.#options.accept({ type: "inboundUp", peer: { id, incarnation, url }, ...quota });
@@ -113,6 +120,17 @@ export class Mesh implements LinkOwner {
     this.#options.emit({ event: "cutOff", who: nameOf(link), reason });
   }
 
+  #replace(older: InboundPeer, newer: InboundPeer): void {
+    const { replacements, identity } = older;
+    const now = this.#options.link.environment.now();
+    const isReported = replacements.problem(identity.id, now) !== undefined;
+    replacements.add([older.origin, newer.origin], now);
+    newer.replacements = replacements;
+    older.replace();
+    const text = replacements.problem(identity.id, now);
+    if (text !== undefined && !isReported) this.#options.emit({ event: "warning", text });
+  }
+
   #linkTo(address: Address): Link {
     const { listed, link } = this.#options;
     return new Link(address, findById(listed, address.id)?.url ?? address.url, link, this);
@@ -133,6 +151,7 @@ class InboundPeer implements Endpoint {
   readonly name: string;
   readonly identity: Identity;
   readonly hello: Hello;
+  replacements: Replacements = new Replacements();
   readonly #mesh: Mesh;
   readonly #connection: Connection;
   readonly #control: ConnectionControl;
@@ -144,6 +163,11 @@ class InboundPeer implements Endpoint {
     this.#mesh = mesh;
     this.#connection = connection;
     this.#control = control;
+  }
+
+  get origin(): string {
+    const { remoteAddress } = this.#connection;
+    return `${quoted((this.hello.node as Member).url)}${remoteAddress === undefined ? "" : ` from ${remoteAddress}`}`;
   }
 
   get isAnonymous(): boolean {

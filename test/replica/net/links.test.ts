@@ -215,6 +215,23 @@ test("a newer connection of a peer replaces the older, whose late frames are thr
   assert.is(stage.core.of("inboundDown").length, 1);
 });
 
+for (const [what, gapMs, leaves, expected] of [
+  ["connections that keep replacing each other are reported once", 400, false, 1],
+  ["a burst of delayed dials is not reported", 0, false, 0],
+  ["a half-open connection every few seconds is not reported", 3000, false, 0],
+  ["a peer that keeps restarting is not reported", 400, true, 0],
+])
+  test(`${what} as a duplicate id`, async () => {
+    const stage = new Stage();
+    await stage.start();
+    for (let dials = 0; dials < 20; dials++) {
+      const visitor = await visit(stage, helloFrom("b", "b1"));
+      if (leaves) visitor.leave();
+      await stage.clock.advance(gapMs);
+    }
+    assert.is(stage.events.filter(({ text }) => /two processes run as node "b"/.test(text)).length, expected);
+  });
+
 test("a malformed frame closes only that peer's connection", async () => {
   const stage = new Stage();
   await stage.start();

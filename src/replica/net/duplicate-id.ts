@@ -1,0 +1,39 @@
+/**
+ * Detects two processes with one node id. A clone has the same incarnation and may advertise the same address, so the
+ * only sign is that their connections keep replacing each other. A restart replaces at most one connection, and dials
+ * that were held up arrive in one burst.
+ * @module
+ */
+import { quoted } from "../../auth/rights.ts";
+import type { NodeId } from "../../protocol/view.ts";
+
+/** A replaced peer dials again within half a second. */
+const MAX_GAP_MS = 2000;
+const MIN_DURATION_MS = 3000;
+const MIN_REPLACEMENTS = 8;
+
+/** A series of replacements of one peer's connection. */
+export class Replacements {
+  #count = 0;
+  #firstAt = 0;
+  #lastAt = Number.NEGATIVE_INFINITY;
+  #origins: readonly string[] = [];
+
+  /** `origins` describe the two connections. */
+  add(origins: readonly string[], now: number): void {
+    if (now - this.#lastAt > MAX_GAP_MS) {
+      this.#count = 0;
+      this.#firstAt = now;
+    }
+    this.#count++;
+    this.#lastAt = now;
+    this.#origins = origins;
+  }
+
+  problem(id: NodeId, now: number): string | undefined {
+    const isLong = this.#count >= MIN_REPLACEMENTS && this.#lastAt - this.#firstAt >= MIN_DURATION_MS;
+    if (!isLong || now - this.#lastAt > MAX_GAP_MS) return undefined;
+    const origins = [...new Set(this.#origins)].sort().join(" and ");
+    return `two processes run as node ${quoted(id)} (${origins}): stop the clone, and give each node its own id and data`;
+  }
+}
