@@ -12,6 +12,8 @@ import { lookUp, lookUpFailure } from "./websocket-dns.ts";
 /** A Kubernetes pod's name resolves within seconds to a minute. A name that takes this long is probably mistyped. */
 const MAX_DNS_WAIT_MS = 300_000;
 const WARN_EVERY_MS = 30_000;
+/** After a fail-over all clients dial at once, and a dropped SYN costs a second or more. The kernel may cap this. */
+const BACKLOG = 16_384;
 
 /** @throws {ViewstampError} `AddressInUse`, `InvalidOptions`, or `Closed` if `options.signal` ends the wait for DNS */
 export async function bind(server: Server, address: Address, options: ListenOptions): Promise<void> {
@@ -20,7 +22,7 @@ export async function bind(server: Server, address: Address, options: ListenOpti
   return new Promise((resolve, reject) => {
     const fail = (error: NodeJS.ErrnoException): void => reject(bindFailure(address, error));
     server.once("error", fail);
-    server.listen({ host, port: address.port }, () => {
+    server.listen({ host, port: address.port, backlog: BACKLOG }, () => {
       server.off("error", fail);
       resolve();
     });

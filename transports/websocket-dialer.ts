@@ -32,7 +32,10 @@ export class WebSocketDialer implements Transport {
   }
 
   dial(url: string, handler: ConnectionHandler): Connection {
-    const connection = new WebSocketConnection(this.#settings.limits, () => handler);
+    const { limits, isDialTimeoutSet } = this.#settings;
+    // A browser opens one WebSocket to an address at a time, so a long dial that was lost would hold up the next.
+    const { dialTimeoutMs = limits.dialTimeoutMs } = isDialTimeoutSet || isBrowser() ? limits : handler;
+    const connection = new WebSocketConnection({ ...limits, dialTimeoutMs }, () => handler);
     connection.dial(() => this.#connect(url, connection));
     return connection;
   }
@@ -49,7 +52,7 @@ export class WebSocketDialer implements Transport {
     const refusal = this.refusal(url);
     if (refusal !== undefined) throw invalidOption("cluster", refusal);
     // A browser's WebSocket takes no options. It compresses only if the listener agrees.
-    if (!("terminate" in WebSocket.prototype)) return new WebSocket(url);
+    if (isBrowser()) return new WebSocket(url);
     const tls = this.#currentTls();
     const options = {
       perMessageDeflate: false,
@@ -84,4 +87,9 @@ export class WebSocketDialer implements Transport {
       );
     };
   }
+}
+
+/** `dial` must not throw in a runtime that has no WebSocket. */
+function isBrowser(): boolean {
+  return WebSocket?.prototype.terminate === undefined;
 }

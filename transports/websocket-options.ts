@@ -34,6 +34,7 @@ export interface HttpServer {
 export interface WebSocketOptions {
   /**
    * A dial fails if it has not opened after this many milliseconds. The DNS look-up does not count: it has 30 seconds.
+   * Unless this is set, a client outside a browser keeps one dial to each node for 30 seconds, as it may be queued there.
    * @default 2_000
    */
   readonly dialTimeoutMs?: number;
@@ -80,6 +81,7 @@ export interface WebSocketOptions {
 /** The checked options. */
 export interface Settings {
   readonly limits: Limits;
+  readonly isDialTimeoutSet: boolean;
   readonly origins: ReadonlySet<string>;
   readonly server: HttpServer | undefined;
   /** The TLS options when the transport was created. */
@@ -103,7 +105,15 @@ export function settingsOf(options: WebSocketOptions): Settings {
   const firstTls = read?.() ?? checkedTls(tls);
   const currentTls = read ?? ((): TlsOptions => firstTls);
   if (server !== undefined) checkServer(server);
-  return { limits: checkedLimits(limits), origins: checkedOrigins(origins), server, firstTls, currentTls };
+  const isDialTimeoutSet = limits.dialTimeoutMs !== undefined;
+  return {
+    limits: checkedLimits(limits),
+    isDialTimeoutSet,
+    origins: checkedOrigins(origins),
+    server,
+    firstTls,
+    currentTls,
+  };
 }
 
 /** An Express app is an event emitter too, and is the likeliest mistake. */

@@ -45,6 +45,8 @@ export interface Connection {
  * None comes from inside a call of `dial`, `send` or `close`.
  */
 export interface ConnectionHandler {
+  /** How many milliseconds the caller of `dial` wants to wait for `opened`, in place of the transport's default. */
+  readonly dialTimeoutMs?: number | undefined;
   /** Both ends can send from now on. */
   opened(): void;
   /** A frame has arrived. The receiver owns it: the transport never changes or reuses it. */

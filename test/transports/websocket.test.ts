@@ -206,6 +206,12 @@ test("a dial that nobody answers ends in time", async () => {
   });
   const dialer = dial(webSocket({ dialTimeoutMs: 50 }), `ws://127.0.0.1:${(silent.address() as AddressInfo).port}`);
   assert.equal(await dialer.isClosed(), { refused: false, reason: "no answer within 50 ms" });
+
+  const url = `ws://127.0.0.1:${(silent.address() as AddressInfo).port}`;
+  const reasonWith = (options) =>
+    new Promise((end) => webSocket(options).dial(url, { dialTimeoutMs: 70, closed: ({ reason }) => end(reason) }));
+  assert.is(await reasonWith({}), "no answer within 70 ms", "the caller's limit replaces the default");
+  assert.is(await reasonWith({ dialTimeoutMs: 50 }), "no answer within 50 ms", "but not the user's");
 });
 
 test("the time limits of dialing and closing don't touch an open connection", async () => {

@@ -49,10 +49,12 @@ export interface LinkOptions {
    */
   readonly helloMs: number;
   readonly silenceMs: number;
+  readonly dialTimeoutMs?: number | undefined;
 }
 
 export class ClientLink implements ConnectionHandler {
   readonly url: string;
+  readonly dialTimeoutMs: number | undefined;
   hasOpened = false;
   welcome: Welcome | undefined;
   /** The credential that the node has for this connection, and when it expires on the `SuspendAwareClock`. */
@@ -76,6 +78,7 @@ export class ClientLink implements ConnectionHandler {
 
   constructor(transport: Transport, environment: Environment, options: LinkOptions, owner: LinkOwner) {
     this.url = options.url;
+    this.dialTimeoutMs = options.dialTimeoutMs;
     this.#environment = environment;
     this.#owner = owner;
     this.#options = options;

@@ -9,6 +9,8 @@ export const REDIAL_MS = 1000;
 const RELAY_REDIAL_MS = 250;
 /** The maximum number of dials to one address that the transport has not completed, as during a slow DNS look-up. */
 const MAX_DIALING = 2;
+/** A kept dial counts toward that maximum until it has been slow for this long, when any other would have timed out. */
+const KEPT_COUNTS_MS = 1500;
 
 /**
  * How the client last reached a primary. `direct`: at the address that the primary advertises. `relayed`: through another
@@ -37,10 +39,18 @@ export interface DialState {
   /** The primary of the newest view, if one is known. `url` is absent if it has no address or its address has failed. */
   readonly primary: { readonly url: string | undefined } | undefined;
   readonly current: CurrentNode | undefined;
-  readonly slowDials: readonly { readonly url: string; readonly since: number; readonly isDialing: boolean }[];
+  readonly slowDials: readonly SlowDial[];
   /** Whether the last dial reached no node. */
   readonly hasDialFailed: boolean;
   readonly history: DialHistory;
+}
+
+interface SlowDial {
+  readonly url: string;
+  readonly since: number;
+  readonly isDialing: boolean;
+  /** It outlasts the usual limits, to keep its place in a listen queue. */
+  readonly isKept: boolean;
 }
 
 /** The node that the client is connected to. */
@@ -108,7 +118,7 @@ export function wayToPrimary(state: DialState): string | undefined {
     return isDue && !hasJustFailed && current.canRelay && !isSlow(state, current.url) ? current.url : undefined;
   }
   const url = route === "relayed" ? undefined : primary?.url;
-  return url === undefined || url === current?.url || isSlow(state, url) ? undefined : url;
+  return url === undefined || url === current?.url || isSlow(state, url) || isCrowded(state, url) ? undefined : url;
 }
 
 /** Whether the nodes' own addresses are likely to be unreachable. A single address is often that of a load balancer. */
@@ -127,6 +137,8 @@ function isSlow({ slowDials, now }: DialState, url: string): boolean {
   return slowDials.some((dial) => dial.url === url && dial.since > now - REDIAL_MS);
 }
 
-function isCrowded({ slowDials }: DialState, url: string): boolean {
-  return slowDials.filter((dial) => dial.url === url && dial.isDialing).length >= MAX_DIALING;
+/** A second dial helps at a load balancer. At a node's own address it only lengthens the queue. */
+function isCrowded({ slowDials, now, route }: DialState, url: string): boolean {
+  const counts = (dial: SlowDial): boolean => dial.isDialing && !(dial.isKept && now - dial.since >= KEPT_COUNTS_MS);
+  return slowDials.filter((dial) => dial.url === url && counts(dial)).length >= (route === "direct" ? 1 : MAX_DIALING);
 }

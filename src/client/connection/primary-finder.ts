@@ -56,6 +56,11 @@ export interface PrimaryFinderOptions {
 
 /** The limit from the dial to the first cluster info. It allows for TLS over a long distance. */
 const HELLO_MS = 4000;
+/**
+ * The limit for one dial to each address. After a fail-over it may be queued behind all other clients, and a new dial
+ * would start at the back. Further dials keep their short limits, in case that one was lost.
+ */
+const KEPT_DIAL_MS = 30_000;
 /** If a probe has no answer after this long, another address is dialed as well. */
 const SLOW_PROBE_MS = 500;
 /** The wait before the next dial after every address has refused this client. */
@@ -310,7 +315,8 @@ export class PrimaryFinder implements LinkOwner {
       return this.#search();
     }
     if (this.#current?.standing === "busy") this.#timer.busyProbes++;
-    const link = this.#connect(url, relay);
+    const hasKept = this.#candidates.all("slow").some(({ link }) => link.url === url && link.dialTimeoutMs);
+    const link = this.#connect(url, relay, hasKept ? undefined : KEPT_DIAL_MS);
     const timer = ioTimer(environment, SLOW_PROBE_MS, () => this.#onSlowProbe(link));
     this.#candidates.set({ link, purpose: "probe", timer });
   }
@@ -335,16 +341,22 @@ export class PrimaryFinder implements LinkOwner {
       },
       slowDials: this.#candidates
         .all("slow")
-        .map(({ link, since }) => ({ url: link.url, since, isDialing: link.dialing !== undefined })),
+        .map(({ link, since }) => ({
+          url: link.url,
+          since,
+          isDialing: link.dialing !== undefined,
+          isKept: link.dialTimeoutMs !== undefined,
+        })),
       hasDialFailed: this.#timer.failedDials > 0,
       history: this.#history,
     };
   }
 
-  #connect(url: string, relay = false): ClientLink {
+  #connect(url: string, relay = false, dialTimeoutMs?: number): ClientLink {
     const { authentication, environment, machines, silence, transport } = this.#options;
     const greeting = { credential: authentication.credential, machines, clusterId: this.#clusterId, relay };
-    return new ClientLink(transport, environment, { url, greeting, helloMs: HELLO_MS, silenceMs: silence.ms }, this);
+    const limits = { dialTimeoutMs, helloMs: dialTimeoutMs ?? HELLO_MS, silenceMs: silence.ms };
+    return new ClientLink(transport, environment, { url, greeting, ...limits }, this);
   }
 
   get #primaryUrl(): string | undefined {
