@@ -15,7 +15,9 @@ import type { AnyMachine } from "../machine/definition.ts";
 import type { InterceptingMachine, Running } from "../machine/interceptor.ts";
 import { CARRIERS } from "../machine/participants.ts";
 import { ViewstampError } from "../protocol/errors.ts";
+import type { MachineVersion } from "../protocol/machine.ts";
 import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import { PREVIOUS_RELEASE } from "../protocol/release.ts";
 import { Gateway } from "./gateway.ts";
 import { GatewayState, restoration, slicesOf } from "./state.ts";
 
@@ -45,9 +47,21 @@ export function withJobsIfNeeded(machines: readonly AnyMachine[]): readonly AnyM
   if (adding === undefined) return machines;
   const listed = machines.find(({ name }) => name === viewstampJobs.name);
   if (listed === undefined) return checkMachines([...machines, viewstampJobs]);
-  if (chainOf(listed).at(-1)?.commands[CARRIERS.viewstampJobs]?.operations !== undefined) return machines;
+  if (isBuiltInJobs(listed)) return machines;
   const text = `machine "${adding.name}" has queues, which need the built-in viewstampJobs, not an extension or an older version`;
   throw new ViewstampError("InvalidOptions", text);
+}
+
+/** The system machine, and the jobs machine if it is among these, in the versions of the previous release. */
+export function previousVersionsOf(machines: readonly AnyMachine[]): MachineVersion[] {
+  const jobs = machines.filter(isBuiltInJobs).map(({ name }) => ({ name, version: PREVIOUS_RELEASE.jobsVersion }));
+  return [...jobs, { name: SYSTEM_MACHINE, version: PREVIOUS_RELEASE.featureLevel }];
+}
+
+/** A user's extension has the same name, but inherits version 1, which takes no part in commits. */
+function isBuiltInJobs(machine: AnyMachine): boolean {
+  const carrier = chainOf(machine).at(-1)?.commands[CARRIERS.viewstampJobs];
+  return machine.name === viewstampJobs.name && carrier?.operations !== undefined;
 }
 
 /** Every version has the same state and snapshot format. A later version only adds to what the state may hold. */

@@ -17,10 +17,9 @@ import {
 } from "../protocol/option-checks.ts";
 import { APP_OPTION_NAMES } from "../setup/app-client.ts";
 import { tlsFromEnvironment, variable, withEnvironment } from "../setup/app-environment.ts";
-import { CORE_NAMES } from "../setup/core-options.ts";
+import { CORE_NAMES, flagNameOf } from "../setup/core-options.ts";
 import { heapLimitBytes, memoryLimitBytes } from "../setup/heap-limit.ts";
 import type { OpenOptions } from "../setup/open-options.ts";
-import { kebab } from "../util/spelling.ts";
 import type { NodeSettings } from "./contract.ts";
 
 /** Longer than a previous process takes to close with the default grace. */
@@ -45,7 +44,7 @@ export async function completed(given: OpenOptions): Promise<OpenOptions> {
     throw invalidOption("config", "open reads no config file: unset VIEWSTAMP_CONFIG, and use options or variables");
   const options: OpenOptions = await withEnvironment({
     ...Object.fromEntries(TEXT_NAMES.map((name) => [name, variable(name)])),
-    ...Object.fromEntries(NUMBER_NAMES.map((name) => [name, numberVariable(kebab(name))])),
+    ...Object.fromEntries(NUMBER_NAMES.map((name) => [name, numberVariable(flagNameOf(name))])),
     machinesUrl: variable("machine"),
     allowAnonymous: booleanVariable("allow-anonymous"),
     create: !booleanVariable("no-create"),

@@ -393,6 +393,15 @@ export interface NodeStatus {
   readonly slowHandlers?: string | undefined;
   /** The machines of its build that the cluster does not run yet. Absent if there are none. */
   readonly pendingMachines?: readonly string[] | undefined;
+  /** Present while this member puts off a switch to newer machine versions (`upgradeAfterMs`). */
+  readonly hold?:
+    | {
+        /** The versions that wait. `until` is in milliseconds since 1970, and absent if the wait has no end. */
+        readonly machines: readonly { readonly name: string; readonly version: number; readonly until?: number }[];
+        /** The previous release of viewstamp, if it can still open this node's data. */
+        readonly rollbackRelease?: string;
+      }
+    | undefined;
   /** The peers and clients that are connected without proof, while a node with a secret allows that. */
   readonly anonymous?: readonly string[] | undefined;
   /** On a primary: by how many entries each backup and learner is behind its log. */

@@ -135,30 +135,28 @@ export function supportedVersionsText(supported: readonly SupportedVersions[]): 
     .join(" and ");
 }
 
-/** The error for a build that is too old or too new for these versions. */
+/** The error for a build that is too old or too new for these versions. It names only the machines that differ. */
 export function cannotRun(
   supported: readonly SupportedVersions[],
   versions: readonly MachineVersion[],
   what: string,
 ): ViewstampError {
-  const text = `${what} ${versionsText(versions)}, but this build can run ${supportedVersionsText(supported)}`;
-  return new ViewstampError("WrongMachine", `${text}: ${remedy(supported, versions)}`);
+  const lacking = versions.filter((one) => !canRun(supported, [one]));
+  const own = withoutSystem(lacking);
+  const able = supported.filter(({ name }) => versionOf(own, name) > 0);
+  const needed = own.length > 0 ? versionsText(own) : `feature level ${featureLevel(versions)}`;
+  const instead = able.length > 0 ? `but this build can run ${supportedVersionsText(able)}` : "which this build lacks";
+  return new ViewstampError("WrongMachine", `${what} ${needed}, ${instead}: ${remedy(supported, lacking)}`);
 }
 
-function remedy(supported: readonly SupportedVersions[], versions: readonly MachineVersion[]): string {
-  const own = withoutSystem(versions);
-  if (canRun(supported, own))
-    return `the cluster is at feature level ${featureLevel(versions)}, so start this node with the release of viewstamp that the others have`;
-  const missing = own.filter(({ name }) => versionsOf(supported, name).length === 0).map(({ name }) => `"${name}"`);
-  const lacking = own.filter((one) => !canRun(supported, [one]));
+function remedy(supported: readonly SupportedVersions[], lacking: readonly MachineVersion[]): string {
   // Users' machines may have the names of the other built-in ones.
   const isLater = ({ name, version }: MachineVersion): boolean =>
-    (name === SYSTEM_MACHINE || name === "viewstampJobs") &&
-    versionsOf(supported, name).length > 0 &&
-    version > Math.max(...versionsOf(supported, name));
-  if (versions.some(isLater))
-    return `this needs a release of viewstamp later than ${VERSION}, so install the release that the cluster last ran`;
+    name === SYSTEM_MACHINE || (name === "viewstampJobs" && version > (versionsOf(supported, name).at(-1) ?? version));
+  if (lacking.some(isLater))
+    return `install a release of viewstamp later than ${VERSION}, or restore a backup from before the switch`;
+  const missing = lacking.filter(({ name }) => versionsOf(supported, name).length === 0).map(({ name }) => `"${name}"`);
   return missing.length > 0
-    ? `a machine cannot be removed from a cluster, so start this node with ${missing.join(" and ")} too`
+    ? `put ${missing.join(" and ")} back, or retire it with an empty next version, which deletes its data (see "Retiring a machine" in the manual)`
     : `start this node with a build that has ${versionsText(lacking)}, either as the machine or as its \`previous\``;
 }

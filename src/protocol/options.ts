@@ -2,6 +2,7 @@
  * Options of a replica's core, with their defaults, ranges and help texts. Times are milliseconds, sizes are bytes.
  * @module
  */
+import type { MachineVersion } from "./machine.ts";
 import { MAX_FRAME_BYTES } from "./transport.ts";
 
 /** Tuning of the replication protocol. Times are milliseconds, sizes are bytes. */
@@ -128,6 +129,12 @@ export interface TuningOptions {
    * @default undefined
    */
   readonly acceptResultsThrough?: number | undefined;
+  /**
+   * How long a switch to newer machine versions waits, from a build's first start on the data. Until the switch, the
+   * deploy can be rolled back. 0 switches at once, and `Infinity` never. If set, it also holds your own machines.
+   * @default a day for the built-in versions that are new in this release, and 0 for all others
+   */
+  readonly upgradeAfterMs?: number | undefined;
 }
 
 export interface CoreOptions extends TuningOptions {
@@ -139,6 +146,8 @@ export interface CoreOptions extends TuningOptions {
   readonly maxOutsideBytes?: number | undefined;
   /** Beyond this size, the log gives up the entries that the newest snapshot covers. It is held in memory. */
   readonly maxLogBytes?: number | undefined;
+  /** The built-in machines in the newest versions of the previous release. Newer ones are held by default. */
+  readonly previousVersions?: readonly MachineVersion[];
 }
 
 /** One row of `CORE_OPTIONS`. */
@@ -146,6 +155,9 @@ export interface OptionRow {
   readonly default: number | undefined;
   readonly range: readonly [min: number, max: number];
   readonly allowsFractions?: boolean;
+  readonly allowsInfinity?: boolean;
+  /** The name of the flag, where that is not the option's. */
+  readonly flag?: string;
   /** The CLI's help for the flag, whose value is called N. */
   readonly help: string;
   /** The default as the help states it, where that is not the number in `default`. */
@@ -162,6 +174,8 @@ const KIB = 1024;
 const MIB = 1_048_576;
 const DAY_MS = 86_400_000;
 const UNLIMITED = Number.MAX_SAFE_INTEGER;
+
+export const DEFAULT_HOLD_MS: number = DAY_MS;
 
 /** The defaults, the replica's range checks and the CLI's flags are all derived from this table. */
 export const CORE_OPTIONS: Readonly<Record<keyof TuningOptions, OptionRow>> = /* @__PURE__ */ optionTable();
@@ -262,6 +276,14 @@ function optionTable(): typeof CORE_OPTIONS {
       range: [1, UNLIMITED],
       help: "last resort: accept a replay whose results differ from those served, up to log index N",
       defaultText: "none",
+    },
+    upgradeAfterMs: {
+      default: undefined,
+      range: [0, UNLIMITED],
+      allowsInfinity: true,
+      flag: "upgrade-after",
+      help: "switch to new machine versions, which ends rolling back, N ms after their first start; Infinity: never",
+      defaultText: "a day for this release's new versions, else 0",
     },
     snapshotEveryBytes: {
       default: 32 * MIB,

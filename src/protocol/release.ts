@@ -3,3 +3,6 @@
  * @module
  */
 export const VERSION = "0.6.0";
+
+/** The release that an upgrade can be rolled back to, and its newest built-in versions. A test compares them with it. */
+export const PREVIOUS_RELEASE = { name: "0.6.0", featureLevel: 5, jobsVersion: 4 } as const;

@@ -188,11 +188,10 @@ function readAhead(storage: Storage, at: Viewstamp, chunks: number): (take: (...
 }
 
 function unrestored({ seqno }: Viewstamp, supported: readonly SupportedVersions[], cause: unknown): ViewstampError {
-  if (cause instanceof ViewstampError && cause.code === "MachineFailed") return cause;
-  const why = cause instanceof ViewstampError && cause.code === "WrongMachine" ? ` (${cause.message})` : "";
+  if (cause instanceof ViewstampError && ["MachineFailed", "WrongMachine"].includes(cause.code)) return cause;
   return new ViewstampError(
     "WrongMachine",
-    `the snapshot at ${seqno} in the data directory was not written by ${supportedVersionsText(supported)}${why}: start the node with the machines ` +
+    `the snapshot at ${seqno} in the data directory was not written by ${supportedVersionsText(supported)}: start the node with the machines ` +
       "that wrote it",
     { cause },
   );

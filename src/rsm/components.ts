@@ -18,6 +18,7 @@ import { Applier } from "./state/applier.ts";
 import { ReplicatedTime } from "./state/replicated-time.ts";
 import type { ReplicatedState } from "./state/state.ts";
 import { StateMeter } from "./state/state-meter.ts";
+import { UpgradeHold } from "./upgrade/hold.ts";
 import { MachinesRecord } from "./upgrade/machines-record.ts";
 import { UpgradeReadiness } from "./upgrade/readiness.ts";
 import { VersionHistory } from "./upgrade/version-history.ts";
@@ -68,7 +69,9 @@ export function createComponents(context: Context, stored: StoredNode, clock: Aw
   const versions = new VersionHistory(log, state, machinesRecord);
   const snapshots = new SnapshotManager({ ...context, log, state }, durable.snapshot, stored.restorePauseMs ?? 0);
   const meter = new StateMeter(state, options);
-  const readiness = new UpgradeReadiness({ state, output, scheduler, endAtStart: log.end });
+  const wallClock = new WallClock(clock);
+  const hold = new UpgradeHold({ ...context, log, state, versions, machinesRecord, wallClock }, durable.result);
+  const readiness = new UpgradeReadiness({ state, output, scheduler, hold, endAtStart: log.end });
   const applied = { ...context, log, state, snapshots, meter, results, readiness, machinesRecord };
   const applier = new Applier(applied);
   if (durable.view !== undefined) applier.initializeState();
@@ -82,7 +85,7 @@ export function createComponents(context: Context, stored: StoredNode, clock: Aw
     clock,
     time: new ReplicatedTime(clock),
     slowQueries: new SlowQueries({ ...context, state }),
-    wallClock: new WallClock(clock),
+    wallClock,
     resultExchange: new ResultExchange({ ...context, log, results, versions }),
   };
 }

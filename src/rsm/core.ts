@@ -115,6 +115,7 @@ export class Core {
       this.#clock,
     );
     this.#node = node;
+    node.readiness.hold.update(now);
     this.#receiver = new SnapshotReceiver(node);
     this.#changes = new MembershipChanges(node);
     this.#joinAndLeave = new JoinAndLeave(node);
@@ -439,6 +440,9 @@ export class Core {
   }
 
   #onTick(now: number): void {
+    const { hold } = this.#node.readiness;
+    hold.update(now);
+    if (this.#isViewServing) hold.logOnce();
     this.#node.slowQueries.tick(now);
     this.#enterView(this.config.tick(now), now);
     if (this.#role.kind !== "idle") this.#role.tick(now, now - this.#ticks.dueAt);
@@ -481,6 +485,7 @@ export class Core {
     assert(view === config.view && view.vid > (oldView?.vid ?? 0), "views only go forward");
     const hasServed = this.activeVid !== undefined;
     applier.initializeState();
+    this.#node.readiness.hold.update(now);
     if (old.kind === "primary") old.end();
     const isRemoved = includesIdentity(oldView?.members ?? [], config.self) && !config.isMember();
     slowQueries.share();

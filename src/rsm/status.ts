@@ -42,6 +42,7 @@ export function statusOf(
 ): NodeStatus {
   const { config, log, state } = node;
   const { view, self } = config;
+  const hold = node.readiness.hold.status;
   const memory = state.machine.memory?.uses();
   const pending = withoutSystem(withoutPassive(state.machine.supported, state.machine.passive)).filter(
     ({ name }) => versionOf(state.versions, name) === 0,
@@ -73,6 +74,7 @@ export function statusOf(
       able: versionsOf(node.state.machine.supported, running.name),
     })),
     ...(pending.length > 0 && { pendingMachines: pending.map(({ name }) => name) }),
+    ...(hold && { hold }),
     gauges: gaugesOf(node, now, memory ?? []),
     ...(memory && { memory }),
     ...(node.results.divergence && { divergence: node.results.divergence }),

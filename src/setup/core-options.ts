@@ -8,12 +8,18 @@ import { MEMORY_SHARES } from "../protocol/heap-shares.ts";
 import { invalidOption, shownValue } from "../protocol/option-checks.ts";
 import { CORE_DEFAULTS, CORE_OPTIONS, type CoreOptions, type TuningOptions } from "../protocol/options.ts";
 import { MAX_FRAME_BYTES } from "../protocol/transport.ts";
+import { kebab } from "../util/spelling.ts";
 import { heapLimitBytes, memoryLimitBytes } from "./heap-limit.ts";
 import { coreMemoryDefaults } from "./memory-defaults.ts";
 
 type Name = keyof TuningOptions;
 
 export const CORE_NAMES = Object.keys(CORE_OPTIONS) as Name[];
+
+/** The name of an option's flag, from which that of its variable follows. */
+export function flagNameOf(option: string): string {
+  return CORE_OPTIONS[option as Name]?.flag ?? kebab(option);
+}
 
 /** Room in a frame for the headers around a body, an entry or a message. */
 const FRAME_OVERHEAD_BYTES = 16 * 1024;
@@ -48,19 +54,20 @@ export function coreOptionsOf(
 }
 
 function isInRange(name: Name, value: unknown): boolean {
-  const { range, allowsFractions = false } = CORE_OPTIONS[name];
+  const { range, allowsFractions = false, allowsInfinity = false } = CORE_OPTIONS[name];
   if (typeof value !== "number") return false;
+  if (value === Number.POSITIVE_INFINITY) return allowsInfinity;
   return value >= range[0] && value <= range[1] && (allowsFractions || Number.isInteger(value));
 }
 
 /** States the range that the other options leave, so that any value in the message would be accepted. */
 function rangeError(name: Name, value: unknown, options: CoreOptions, nodes: number): ViewstampError {
-  const { range, allowsFractions } = CORE_OPTIONS[name];
+  const { range, allowsFractions, allowsInfinity } = CORE_OPTIONS[name];
   const fits = (one: number): boolean => conflictIn({ ...options, [name]: one }, nodes) === undefined;
   const inside = [options[name] ?? range[0], ...range].find(fits);
   const [min, max] = range.map((end) => (inside === undefined ? end : lastFitting(inside, end, fits)));
   const note = min === range[0] && max === range[1] ? "" : "; the range depends on the other options";
-  const kind = allowsFractions ? "a number" : "a whole number";
+  const kind = `${allowsInfinity ? "Infinity or " : ""}${allowsFractions ? "a number" : "a whole number"}`;
   return invalidOption(name, `${name} must be ${kind} from ${min} to ${max}, not ${shownValue(value)}${note}`);
 }
 

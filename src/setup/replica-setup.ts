@@ -4,7 +4,7 @@
  */
 import { webSocket } from "../../transports/websocket.ts";
 import { canonicalUrl, normalizeAddress, parseNamedCluster } from "../client/connection/cluster-list.ts";
-import { withJobsIfNeeded, withSystem } from "../gateway/system.ts";
+import { previousVersionsOf, withJobsIfNeeded, withSystem } from "../gateway/system.ts";
 import { viewstampJobs } from "../jobs/machine/machine.ts";
 import { checkMachines } from "../machine/combine.ts";
 import type { AnyMachine } from "../machine/definition.ts";
@@ -141,7 +141,7 @@ export function setupOf(
         maxReplyBytes: core.maxBodyBytes,
       }),
     machines: withoutSystem(all),
-    options: core,
+    options: { ...core, previousVersions: previousVersionsOf([...all, ...passive]) },
     wrote: deadBufferCollector(memoryBytes),
     limits: {
       ...DRIVER_LIMITS,

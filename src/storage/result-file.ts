@@ -1,6 +1,6 @@
 /**
- * The file `served-result`: the newest served result, in one sector that is overwritten in place. It only feeds a check, so a
- * torn or corrupt file counts as none, and a failed write does not fail the storage.
+ * The file `served-result`: the newest served result, in one sector that is overwritten in place. Without it a node only
+ * skips a check and holds an upgrade longer, so a torn or corrupt file counts as none, and a failed write does not fail the storage.
  * @module
  */
 import * as v from "valibot";
@@ -19,7 +19,12 @@ import { errorOf, then } from "./steps.ts";
 
 const FILE_BYTES = 512;
 
-const recordSchema: Schema<RecordedResult> = v.object({ served: servedResult, entryVid: count, incarnation });
+const recordSchema: Schema<RecordedResult> = v.object({
+  served: servedResult,
+  entryVid: count,
+  incarnation,
+  firstStarts: v.exactOptional(v.record(v.string(), count)),
+});
 
 interface Queued {
   readonly record: RecordedResult;

@@ -75,6 +75,8 @@ export class CoreCluster {
   now = 1000;
   /** By node: how far its wall clock is ahead of the true date. */
   readonly wallSkews: Record<string, number> = {};
+  /** By node: the options in which it differs from the others, from its next start on. */
+  readonly ownOptions: Record<string, Partial<CoreOptions>> = {};
   readonly nodes: Map<string, SimNode> = new Map();
   /** Messages for which this says true are lost. */
   drop: Drop = () => false;
@@ -222,7 +224,7 @@ export class CoreCluster {
     const core = new Core({
       self: member,
       cluster: this.#cluster,
-      options: this.#options,
+      options: { ...this.#options, ...this.ownOptions[member.id] },
       durable: disk.state(),
       state,
       seed: this.nodes.size + this.#seed,

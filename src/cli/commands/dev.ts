@@ -40,6 +40,7 @@ export const dev: Command = {
     machine: machineOption,
     // A handler that is edited between two runs with --data leads to a warning that names this flag.
     "accept-results-through": coreOptionSpecs["accept-results-through"]!,
+    "upgrade-after": coreOptionSpecs["upgrade-after"]!,
     origins: {
       type: "string",
       value: "LIST",

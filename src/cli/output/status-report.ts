@@ -143,7 +143,7 @@ function machines({ nodes, primary, members }: ClusterReport): string[] {
       return newest > version ? [{ id, newest }] : [];
     });
     const could = newer.map(({ id, newest }) => `${id} supports version ${newest}`);
-    const couldAll = members.every((id) => newer.some((one) => one.id === id));
+    const couldAll = !isHeld(statuses, name) && members.every((id) => newer.some((one) => one.id === id));
     return [[`machine ${name}: version ${version}`, ...could].join(", "), ...(couldAll ? WHY_NOT_UPGRADED : [])];
   });
 }
@@ -158,12 +158,18 @@ function pending({ nodes, primary, members }: ClusterReport): string[] {
     if (running === undefined || running.some((one) => one.name === name)) return [];
     const having = statuses.filter(({ pendingMachines }) => pendingMachines?.includes(name)).map(({ id }) => id);
     const lacking = members.filter((id) => !having.includes(id));
+    if (lacking.length === 0 && isHeld(statuses, name)) return [`machine ${name}: not added yet`];
     const why =
       lacking.length > 0
         ? `restart ${lacking.join(" ")} with it`
         : "all members have it, so if this lasts, see the nodes' logs for a failed init or migration";
     return [`machine ${name}: not added yet; ${why}`];
   });
+}
+
+/** A note explains why such a machine waits. */
+function isHeld(statuses: readonly NodeStatus[], machine: string): boolean {
+  return statuses.some(({ hold }) => hold?.machines.some(({ name }) => name === machine));
 }
 
 /** An upgrade takes a moment, so this advice applies only if the state persists. */

@@ -5,6 +5,7 @@
 
 import type { NodeStatus, SlowNode } from "../../protocol/client-messages.ts";
 import type { ErrorCode } from "../../protocol/errors.ts";
+import { holdTexts } from "../../protocol/hold-text.ts";
 import { heldBackText, ID_ADVICE, largestUseText, sizeText, THRESHOLDS } from "../../protocol/memory-uses.ts";
 import type { Divergence } from "../../protocol/results.ts";
 import type { NodeId } from "../../protocol/view.ts";
@@ -71,6 +72,7 @@ export function reportOf(nodes: readonly NodeAnswer[]): ClusterReport {
     ),
     notes: [
       ...new Set(statuses.flatMap(({ notes = [] }) => notes)),
+      ...holdTexts(statuses.flatMap(({ hold, vid }) => (hold !== undefined && vid === newest?.vid ? hold : []))),
       ...jobNotes(statuses.find(({ id }) => id === newest?.primary)),
     ],
     vid: newest?.vid ?? 0,

@@ -214,6 +214,12 @@ const status: Schema<NodeStatus> = v.object({
   slow: v.optional(v.array(v.object({ id, ackMs: quantity, majorityMs: quantity }))),
   slowHandlers: v.optional(text),
   pendingMachines: v.optional(v.array(name)),
+  hold: v.optional(
+    v.object({
+      machines: v.array(v.object({ name, version: positive, until: v.exactOptional(quantity) })),
+      rollbackRelease: v.exactOptional(text),
+    }),
+  ),
   anonymous: v.optional(v.array(text)),
   lag: v.optional(v.array(v.object({ id, entries: count }))),
   divergence: v.optional(v.object({ seqno: count, runtime: text, expectedRuntime: text, repaired: flag, count })),

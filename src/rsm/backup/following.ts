@@ -5,6 +5,7 @@
 import { decodeUpgrade } from "../../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { assert } from "../../protocol/errors.ts";
+import type { SupportedVersions } from "../../protocol/machine.ts";
 import { cannotRun, canRun } from "../../protocol/machine-versions.ts";
 import type { Heartbeat, Invoke, PeerMessage, Ready, Results, SnapshotOffer } from "../../protocol/messages.ts";
 import type { Identity, View, Viewstamp } from "../../protocol/view.ts";
@@ -45,6 +46,8 @@ export class Following {
   #hasReportedGap = false;
   /** The last `located` withheld newer machine versions, because their dry run was unfinished or had failed. */
   #hasWithheldVersions = false;
+  /** What the hold allowed when the last `located` was sent. */
+  #allowed: readonly SupportedVersions[] | undefined;
   /** Known once the primary has sent `results`. */
   #primaryRuntime: string | undefined;
 
@@ -101,6 +104,7 @@ export class Following {
   sendLocated(): void {
     const { log, readiness } = this.#node;
     this.#hasWithheldVersions = readiness.withholdsVersions;
+    this.#allowed = readiness.hold.allowed;
     // The primary needs every member's results to activate the view.
     this.#sendResults();
     const snapshot = this.#receiver.position;
@@ -125,6 +129,7 @@ export class Following {
   tick(now: number): void {
     this.#receiver.tick(now);
     if (this.#hasWithheldVersions && !this.#node.readiness.withholdsVersions) this.sendLocated();
+    if (this.#allowed !== undefined && this.#allowed !== this.#node.readiness.hold.allowed) this.sendLocated();
   }
 
   /**

@@ -8,7 +8,7 @@ import type { Identity, NodeId, View } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
 import type { Progress } from "./progress.ts";
 
-type Dependencies = Uses<"log" | "state" | "versions">;
+type Dependencies = Uses<"log" | "readiness" | "versions">;
 
 export class Demotion {
   readonly #node: Dependencies;
@@ -62,9 +62,9 @@ export class Demotion {
     output.send(fastest.id, { type: "slow", vid: this.#view.vid, ackMs, majorityMs }, config.viewWrite);
   }
 
-  /** Whether a backup supports other machine versions than this node, as during a rolling upgrade. */
+  /** Whether a backup offers other machine versions than this node, as during a rolling upgrade. */
   hasOtherBuild(): boolean {
-    const own = JSON.stringify(this.#node.state.machine.supported);
+    const own = JSON.stringify(this.#node.readiness.hold.allowed);
     return this.#backups().some(
       ({ connection: { supported } }) => supported !== undefined && JSON.stringify(supported) !== own,
     );

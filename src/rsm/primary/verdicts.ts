@@ -10,7 +10,7 @@ import type { Uses } from "../components.ts";
 import { Demotion } from "./demotion.ts";
 import type { Progress } from "./progress.ts";
 
-type Dependencies = Uses<"log" | "durability" | "state" | "snapshots" | "versions">;
+type Dependencies = Uses<"log" | "durability" | "state" | "snapshots" | "versions" | "readiness">;
 
 type Verdict =
   /** The primary has had no connection to it for `suspectMs`. */

@@ -6,7 +6,7 @@ import type { ServedResult } from "../../protocol/results.ts";
 import { ORIGIN, sameViewstamp } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
 
-type Dependencies = Uses<"log" | "durability" | "results">;
+type Dependencies = Uses<"log" | "durability" | "results" | "readiness">;
 
 /** Sync at most once in this many times `heartbeatMs`. An unsynced record already survives a killed process. */
 const SYNC_HEARTBEAT_PERIODS = 10;
@@ -43,7 +43,9 @@ export class ResultRecord {
     if (served.seqno > Math.min(log.commit, durability.seqno) || durability.write < config.viewWrite) return;
     const entryVid = log.vidAt(served.seqno);
     if (entryVid === undefined) return;
-    output.push({ type: "recordResult", record: { served, entryVid, incarnation: config.self.incarnation }, sync });
+    const { firstStarts } = this.#node.readiness.hold;
+    const record = { served, entryVid, incarnation: config.self.incarnation, firstStarts };
+    output.push({ type: "recordResult", record, sync });
     this.#written = served;
     this.#writtenAt = now;
     if (!sync) return;

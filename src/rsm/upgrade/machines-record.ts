@@ -25,6 +25,10 @@ export class MachinesRecord {
     this.#outcomes = durable?.outcomes ?? [];
   }
 
+  get promised(): readonly MachineVersion[] {
+    return this.#promised;
+  }
+
   get outcomes(): Outcomes {
     return this.#outcomes;
   }

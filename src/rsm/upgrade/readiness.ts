@@ -8,11 +8,13 @@ import { canRun, versionsOf } from "../../protocol/machine-versions.ts";
 import type { Output } from "../output.ts";
 import type { SliceScheduler } from "../scheduler.ts";
 import type { ReplicatedState } from "../state/state.ts";
+import type { UpgradeHold } from "./hold.ts";
 
 export interface ReadinessSetup {
   readonly state: ReplicatedState;
   readonly output: Output;
   readonly scheduler: SliceScheduler;
+  readonly hold: UpgradeHold;
   /** The end of the log when the process started. */
   readonly endAtStart: number;
 }
@@ -27,6 +29,10 @@ export class UpgradeReadiness {
 
   constructor(setup: ReadinessSetup) {
     this.#setup = setup;
+  }
+
+  get hold(): UpgradeHold {
+    return this.#setup.hold;
   }
 
   /** Whether this build has failed to migrate the state. */
@@ -48,7 +54,7 @@ export class UpgradeReadiness {
    */
   get offered(): readonly SupportedVersions[] {
     const { versions: running, machine } = this.#setup.state;
-    if (!this.withholdsVersions) return machine.supported;
+    if (!this.withholdsVersions) return this.hold.allowed;
     return running.map(({ name, version: newest }) => ({
       name,
       versions: versionsOf(machine.supported, name).filter((version) => version <= newest),

@@ -54,7 +54,7 @@ export class Upgrade {
     if (readiness.hasFailed) return undefined;
     // A member that is reconnecting may have a new build. It soon reports its versions, or is removed.
     const known = this.#builds().filter((build) => build !== undefined);
-    const to = this.#newestOf([withoutPassive(machine.supported, machine.passive, versions), ...known]);
+    const to = this.#newestOf([withoutPassive(readiness.hold.allowed, machine.passive, versions), ...known]);
     return to === undefined || sameVersions(to, versions) ? undefined : to;
   }
 

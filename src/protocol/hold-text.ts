@@ -1,0 +1,27 @@
+/**
+ * Describes a switch that waits, for the log, `viewstamp status` and the dashboard.
+ * @module
+ */
+import type { NodeStatus } from "./client-messages.ts";
+import { versionsText, withoutSystem } from "./machine-versions.ts";
+
+/** One text for each time at which something switches. A machine waits for the last of these members. */
+export function holdTexts(holds: readonly NonNullable<NodeStatus["hold"]>[]): string[] {
+  const all = holds.flatMap(({ machines }) => machines).sort((a, b) => (a.until ?? NEVER) - (b.until ?? NEVER));
+  const latest = [...new Map(all.map((one) => [one.name, one])).values()];
+  const release = holds.every((one) => one.rollbackRelease !== undefined) && holds[0]?.rollbackRelease;
+  const back = release ? `also to viewstamp ${release}` : "but not to an earlier release of viewstamp";
+  return [...new Set(latest.map(({ until }) => until))].map((until) => {
+    const machines = withoutSystem(latest.filter((one) => one.until === until));
+    const what = machines.length > 0 ? versionsText(machines) : "this release's features";
+    const when = until === undefined ? "for as long as upgradeAfterMs is Infinity" : `until ${dateText(until)}`;
+    return `the switch to ${what} waits ${when}; meanwhile you can roll back, ${back}. To switch now, set upgradeAfterMs (--upgrade-after) to 0`;
+  });
+}
+
+/** The latest time that a `Date` can hold. */
+const NEVER = 8.64e15;
+
+function dateText(time: number): string {
+  return new Date(Math.min(time, NEVER)).toISOString().replace(/\.\d+Z$/, "Z");
+}

@@ -1,0 +1,158 @@
+/**
+ * Puts off this node's part in a switch, so that the previous build can still open its data. A member neither offers
+ * nor promises a version that it holds (docs/internals/machine-upgrades.md).
+ * @module
+ */
+import type { NodeStatus } from "../../protocol/client-messages.ts";
+import { encodeValue } from "../../protocol/codec/values.ts";
+import { fingerprintOf } from "../../protocol/fingerprint.ts";
+import { holdTexts } from "../../protocol/hold-text.ts";
+import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
+import { newestOfBoth, sameVersions, versionOf } from "../../protocol/machine-versions.ts";
+import { DEFAULT_HOLD_MS } from "../../protocol/options.ts";
+import { PREVIOUS_RELEASE } from "../../protocol/release.ts";
+import type { RecordedResult } from "../../protocol/results.ts";
+import { includesIdentity } from "../../protocol/view.ts";
+import type { WallClock } from "../calendar/wall-clock.ts";
+import type { Context } from "../context.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { ReplicatedState } from "../state/state.ts";
+import type { MachinesRecord } from "./machines-record.ts";
+import type { VersionHistory } from "./version-history.ts";
+
+interface Dependencies extends Context {
+  readonly log: ReplicatedLog;
+  readonly state: ReplicatedState;
+  readonly versions: VersionHistory;
+  readonly machinesRecord: MachinesRecord;
+  readonly wallClock: WallClock;
+}
+
+type FirstStarts = NonNullable<RecordedResult["firstStarts"]>;
+
+/** A machine that goes no further than `version`, which is 0 if it is not to be added, before a monotonic time. */
+interface Limit extends MachineVersion {
+  readonly newest: number;
+  readonly until: number;
+}
+
+export class UpgradeHold {
+  readonly #node: Dependencies;
+  /** The built-in machines, in the versions of the previous release. */
+  readonly #previous: readonly MachineVersion[];
+  readonly #newest: readonly MachineVersion[];
+  /** Built-in machines wait from the release's first start, so that frequent deploys cannot put them off for ever. */
+  readonly #releaseKey: string;
+  readonly #buildKey: string;
+  readonly #stored: FirstStarts;
+  /** Monotonic times, so that setting the wall clock ends no wait. Empty before the first tick. */
+  readonly #firstStarts: Map<string, number> = new Map();
+  /** When every other node was last a member. */
+  #completeAt: number = Number.NEGATIVE_INFINITY;
+  #limits: readonly Limit[] = [];
+  #allowed: readonly SupportedVersions[];
+  #hasLogged = false;
+
+  constructor(node: Dependencies, recorded: RecordedResult | undefined) {
+    const { supported } = node.state.machine;
+    this.#node = node;
+    this.#previous = node.options.previousVersions ?? [];
+    this.#newest = supported.map(({ name, versions }) => ({ name, version: versions.at(-1)! }));
+    this.#releaseKey = fingerprintOf(encodeValue(this.#newest.filter(({ name }) => this.#isBuiltIn(name))));
+    this.#buildKey = fingerprintOf(encodeValue(this.#newest));
+    this.#stored = (recorded?.incarnation === node.config.self.incarnation && recorded.firstStarts) || {};
+    this.#allowed = supported;
+  }
+
+  /** The supported versions that are not held. It stays the same object until they change. */
+  get allowed(): readonly SupportedVersions[] {
+    return this.#allowed;
+  }
+
+  /** What to store. Another build stores its own keys or none, so a rollback begins the wait again. */
+  get firstStarts(): FirstStarts {
+    if (this.#firstStarts.size === 0) return this.#stored;
+    return Object.fromEntries([...this.#firstStarts].map(([key, at]) => [key, this.#wallTime(at)]));
+  }
+
+  get status(): NodeStatus["hold"] {
+    const { passive = [] } = this.#node.state.machine;
+    const machines = this.#limits
+      .filter(({ name }) => !passive.includes(name) || versionOf(this.#binding, name) > 0)
+      .map(({ name, newest, until }) => ({
+        name,
+        version: newest,
+        ...(Number.isFinite(until) && { until: this.#wallTime(until) }),
+      }));
+    if (machines.length === 0 || this.#firstStarts.size === 0) return undefined;
+    return { machines, ...(this.#suitsPreviousRelease && { rollbackRelease: PREVIOUS_RELEASE.name }) };
+  }
+
+  /** Called at the start, at every tick and for every new view. */
+  update(now: number): void {
+    const { config, wallClock, state } = this.#node;
+    const at = wallClock.monotonic(now);
+    const { skewMs } = wallClock;
+    if (this.#firstStarts.size === 0 && skewMs !== undefined)
+      for (const key of [this.#releaseKey, this.#buildKey])
+        this.#firstStarts.set(key, Math.min(at, (this.#stored[key] ?? Number.POSITIVE_INFINITY) - skewMs));
+    // A learner promises nothing, and must be able to join a cluster that has switched.
+    const limits = config.isMember() && !sameVersions(state.versions, this.#newest) ? this.#limitsAt(at) : [];
+    if (!sameVersions(limits, this.#limits)) this.#allowed = within(state.machine.supported, limits);
+    this.#limits = limits;
+  }
+
+  /** Called while the view serves, so that a node that has missed the switch logs nothing. */
+  logOnce(): void {
+    const status = this.#hasLogged || this.#limits.length === 0 ? undefined : this.status;
+    if (status === undefined) return;
+    this.#hasLogged = true;
+    this.#node.output.happened({ event: "warning", text: holdTexts([status]).join(". ") });
+  }
+
+  #limitsAt(at: number): Limit[] {
+    const { options, config } = this.#node;
+    const { upgradeAfterMs } = options;
+    if (upgradeAfterMs === undefined && !this.#suitsPreviousRelease) return [];
+    const { acceptors, members } = config.view!;
+    const isComplete = acceptors.every((one) => includesIdentity(members, one));
+    if (isComplete) this.#completeAt = at;
+    // An absent node may have begun its wait just before it left, or may be about to return with the new build.
+    const earliest = isComplete ? Number.NEGATIVE_INFINITY : this.#completeAt;
+    const permitted = upgradeAfterMs === undefined ? this.#previous : this.#binding;
+    return this.#newest.flatMap(({ name, version: newest }) => {
+      const isBuiltIn = this.#isBuiltIn(name);
+      const since = this.#firstStarts.get(isBuiltIn ? this.#releaseKey : this.#buildKey) ?? at;
+      const until = Math.max(since, earliest) + (upgradeAfterMs ?? (isBuiltIn ? DEFAULT_HOLD_MS : 0));
+      const version = versionOf(permitted, name);
+      return version < newest && at < until ? { name, version, newest, until } : [];
+    });
+  }
+
+  /** The versions that a build needs in order to open this node's data. */
+  get #binding(): readonly MachineVersion[] {
+    const { versions, log, machinesRecord } = this.#node;
+    return newestOfBoth(versions.after(log.end), machinesRecord.promised);
+  }
+
+  get #suitsPreviousRelease(): boolean {
+    const binding = this.#binding;
+    return this.#previous.every(({ name, version }) => versionOf(binding, name) <= version);
+  }
+
+  #isBuiltIn(name: string): boolean {
+    return versionOf(this.#previous, name) > 0;
+  }
+
+  #wallTime(monotonic: number): number {
+    return Math.max(0, Math.round(monotonic + this.#node.wallClock.skewMs!));
+  }
+}
+
+function within(supported: readonly SupportedVersions[], limits: readonly Limit[]): SupportedVersions[] {
+  return supported.flatMap(({ name, versions: all }) => {
+    const limit = limits.find((one) => one.name === name);
+    const versions = all.filter((version) => limit === undefined || version <= limit.version);
+    return versions.length > 0 ? { name, versions } : [];
+  });
+}
