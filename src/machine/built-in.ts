@@ -60,6 +60,10 @@ export function builtIn<Machine extends AnyMachine>(machine: Machine, inheritedV
   return machine;
 }
 
+export function isBuiltIn(machine: AnyMachine): boolean {
+  return origins.has(machine);
+}
+
 /** Calls `define` with a copy of the definition in which each borrowed part is that of the right built-in version. */
 export function withInheritedParts(definition: Fields, define: (resolved: Fields) => AnyMachine): AnyMachine {
   const base = pinnedBase(definition);

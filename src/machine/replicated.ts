@@ -17,6 +17,7 @@ import type {
   ReplicatedMachine,
   Stopwatch,
   SupportedVersions,
+  TableDigests,
 } from "../protocol/machine.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { CallKind } from "./access.ts";
@@ -28,6 +29,7 @@ import { CombinedMemory } from "./memory.ts";
 import type { MachineHooks } from "./parts.ts";
 import { Router } from "./router.ts";
 import { abandon, chunksOf, SnapshotRestoration, type StateStream } from "./snapshot.ts";
+import { TableState } from "./table-state.ts";
 
 /**
  * Prepares one or more machines for replication, each with its empty state.
@@ -76,6 +78,14 @@ export class Combination implements ReplicatedMachine {
   /** A machine's state, for the simulator's checks. */
   stateOf(name: string): object | undefined {
     return this.#router.all.get(name)?.view();
+  }
+
+  get lastUserCommand(): number | undefined {
+    return this.#router.users.length === 0 ? undefined : this.#router.lastUserCommand;
+  }
+
+  tableDigests(): TableDigests {
+    return this.#router.running.flatMap(({ name, state }) => (state instanceof TableState ? state.digests(name) : []));
   }
 
   get countsDowntime(): boolean {

@@ -5,9 +5,10 @@
 import { ANY_QUEUE, type CallAccess } from "../protocol/access.ts";
 import { type Call, encodeReply } from "../protocol/calls.ts";
 import type { Applied, EntryContext, MachineVersion, Notice } from "../protocol/machine.ts";
-import { type Feature, hasFeature, versionOf } from "../protocol/machine-versions.ts";
+import { type Feature, hasFeature, SYSTEM_MACHINE, versionOf } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { accessOf, type CallKind } from "./access.ts";
+import { isBuiltIn } from "./built-in.ts";
 import type { AnyMachine } from "./definition.ts";
 import { asynchronousIssue, issueText } from "./input.ts";
 import type { Executor, QueryRequest } from "./interceptor.ts";
@@ -22,12 +23,16 @@ export class Router implements Executor, Participants {
   /** Every machine of this build by name, including those that the cluster has not added yet. */
   readonly all: ReadonlyMap<string, TimedRunner>;
   #running: readonly MachineRunner[];
+  /** The machines that are not built in. */
+  readonly users: readonly MachineRunner[];
+  lastUserCommand = 0;
 
   /** `machines` must be sorted by name, so that every replica runs them in the same order. */
   constructor(machines: readonly AnyMachine[], hooks: MachineHooks) {
     const runners = machines.map((machine) => new TimedRunner(machine, hooks, this));
     this.all = new Map(runners.map((runner) => [runner.name, runner]));
     this.#running = runners;
+    this.users = runners.filter(({ name }, index) => name !== SYSTEM_MACHINE && !isBuiltIn(machines[index]!));
   }
 
   /** The machines that the cluster runs. The others affect no reply or snapshot, as on a node that lacks them. */
@@ -57,6 +62,7 @@ export class Router implements Executor, Participants {
     if (call === undefined) return { reply: NO_CALL, notices: [] };
     const runner = this.find(call.machine);
     if (runner === undefined) return { reply: unknownMachine(call.machine), notices: [] };
+    if (this.users.includes(runner)) this.lastUserCommand = context.viewstamp.seqno;
     return runner.execute(call, session, context);
   }
 

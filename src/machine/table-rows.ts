@@ -7,6 +7,7 @@ import { decodeValue, encodeShortLived, STATE_DEPTH } from "../protocol/codec/va
 import { assert } from "../protocol/errors.ts";
 import { measureLeaf } from "../protocol/machine-memory.ts";
 import { forkOf, VersionedMap } from "../util/versioned-map.ts";
+import { keyDigest, rowDigest } from "./row-digest.ts";
 
 type KeyPart = string | number | bigint;
 export type Key = KeyPart | readonly KeyPart[];
@@ -37,6 +38,7 @@ interface Contents {
 interface Transaction {
   readonly contents: Contents;
   readonly bytes: number;
+  readonly digest: number;
   /** The rows of `contents` that were replaced, oldest first. */
   readonly undo: [Key, Packed | undefined][];
 }
@@ -44,6 +46,7 @@ interface Transaction {
 export class Rows {
   #contents: Contents = emptyContents("string");
   #bytes = 0;
+  #digest = 0;
   /** Rows are `free` until they belong to a state. From then on only a transaction changes them. */
   #access: "free" | "readOnly" | Transaction = "free";
   #changes = 0;
@@ -55,6 +58,11 @@ export class Rows {
   /** An estimate of the memory. */
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** The sum of the rows' digests, so it depends only on the contents. */
+  get digest(): number {
+    return this.#digest >>> 0;
   }
 
   get(key: Key): Packed | undefined {
@@ -72,6 +80,8 @@ export class Rows {
     const own = isUpdate && typeof key !== "object" ? key : copyOf(key);
     if (transaction?.contents === this.#contents) transaction.undo.push([own, old]);
     this.#store(own, row);
+    const ofKey = keyDigest(key);
+    this.#digest = (this.#digest + rowDigest(ofKey, row) - rowDigest(ofKey, old)) | 0;
     this.#bytes += rowBytes(row) - rowBytes(old);
     if (!isUpdate) this.#bytes += row === undefined ? -keyBytes(key) : keyBytes(key);
     return old !== undefined;
@@ -82,12 +92,14 @@ export class Rows {
     if (this.size === 0) this.#contents = emptyContents(typeOf(key));
     this.#store(typeof key === "object" ? key.slice() : key, row);
     this.#bytes += keyBytes(key) + rowBytes(row);
+    this.#digest = (this.#digest + rowDigest(keyDigest(key), row)) | 0;
   }
 
   clear(): void {
     this.#beginWrite();
     this.#contents = emptyContents("string");
     this.#bytes = 0;
+    this.#digest = 0;
   }
 
   /** After a change, the scan seeks its last key again. So what it yields never depends on the shape of the tree. */
@@ -116,11 +128,12 @@ export class Rows {
     const fork = new Rows();
     fork.#contents = { ...this.#contents, map: forkOf(this.#contents.map) };
     fork.#bytes = this.#bytes;
+    fork.#digest = this.#digest;
     return fork;
   }
 
   begin(): void {
-    this.#access = { contents: this.#contents, bytes: this.#bytes, undo: [] };
+    this.#access = { contents: this.#contents, bytes: this.#bytes, digest: this.#digest, undo: [] };
   }
 
   commit(): void {
@@ -129,9 +142,10 @@ export class Rows {
 
   rollBack(): void {
     assert(typeof this.#access !== "string", "only a transaction is rolled back");
-    const { contents, bytes, undo } = this.#access;
+    const { contents, bytes, digest, undo } = this.#access;
     this.#contents = contents;
     this.#bytes = bytes;
+    this.#digest = digest;
     for (const [key, row] of undo.reverse()) this.#store(key, row);
     this.#access = "readOnly";
   }

@@ -5,6 +5,7 @@
  */
 import { badMessage, Reader, Writer } from "../protocol/codec/bytes.ts";
 import { decodeValue, encodeShortLived, readValue, STATE_DEPTH, writeValue } from "../protocol/codec/values.ts";
+import type { TableDigests } from "../protocol/machine.ts";
 import type { Gauge, StateRestoration } from "./definition.ts";
 import { rowsOf, Table } from "./table.ts";
 import { type Key, pack, type Rows } from "./table-rows.ts";
@@ -56,6 +57,10 @@ export class TableState {
 
   get names(): readonly string[] {
     return this.#tables.map(({ name }) => name);
+  }
+
+  digests(machine: string): TableDigests {
+    return this.#tables.map(({ name, rows }) => [`${machine}.${name}`, rows.digest]);
   }
 
   get gauge(): Gauge {

@@ -85,6 +85,9 @@ export interface Gauge {
   readonly limit?: number | undefined;
 }
 
+/** Each table's name, as `MACHINE.FIELD`, and the digest of its rows. An empty table has 0. */
+export type TableDigests = readonly (readonly [name: string, digest: number])[];
+
 /** No chunk of a snapshot is larger than this, in bytes. */
 export const MAX_CHUNK_BYTES: number = 64 * 1024;
 
@@ -123,6 +126,9 @@ export interface ReplicatedMachine {
   readonly supported: readonly SupportedVersions[];
   /** Whether a running machine has TTLs that count downtime, and every member can execute the ticks for that. */
   readonly countsDowntime?: boolean | undefined;
+  /** The log index of the last command that a user's machine executed here, or 0. `undefined` without such a machine. */
+  readonly lastUserCommand?: number | undefined;
+  tableDigests?(): TableDigests;
   timeWith?(stopwatch: Stopwatch): void;
   /** Resets to the empty state of these versions, where a log begins. The caller has checked `canRun`. */
   begin(versions: readonly MachineVersion[]): void;
