@@ -76,7 +76,12 @@ export interface OwnNode {
   stop(remainingGraceMs: number): Promise<void>;
 }
 
-export interface AppSetup {
+export interface AppHooks extends Pick<JobClientSetup, "onWork"> {
+  /** Called when the handle begins to close. */
+  readonly onClose?: () => void;
+}
+
+export interface AppSetup extends AppHooks {
   readonly machines: readonly AnyMachine[];
   readonly lockOptions: LockClientOptions;
   readonly jobOptions?: JobClientSetup;
@@ -113,14 +118,15 @@ export function calledMachines(own: readonly AnyMachine[]): readonly CalledMachi
 
 /** Takes ownership of the core. The setup has been validated. */
 export function appOn(core: ClientCore, setup: AppSetup): App {
-  const { machines, lockOptions, node, defaultGraceMs } = setup;
+  const { machines, lockOptions, node, defaultGraceMs, onWork, onClose } = setup;
   const { environment } = core;
   const locks = new ClusterLocks(core, lockOptions);
-  const jobs = new JobClient(core, commit, { ...setup.jobOptions, close: stayOpen });
+  const jobs = new JobClient(core, commit, { ...setup.jobOptions, close: stayOpen, onWork });
   const closeLocks = takeClose(locks);
   const closeJobs = takeClose(jobs, stayOpenAndWarn());
 
   const shutDown = async (graceMs: number): Promise<void> => {
+    onClose?.();
     const end = environment.now() + graceMs;
     // A credential may lack the right to the lock. Nodes then do not wait for this handle.
     if (core.session !== undefined) locks.acquire(DRAINING_LOCK, { mode: "shared" }).catch(() => {});

@@ -6,7 +6,7 @@
 import { statSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import type { App } from "../app/app.ts";
+import type { App, AppHooks } from "../app/app.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { VERSION } from "../protocol/release.ts";
 import type { ReplicaEvent } from "../replica/contract.ts";
@@ -45,50 +45,45 @@ export function announceMainThread(reason: string, observer: Observer): void {
   sayOnce("thread", observer, `${effect}, because ${reason}. ${remedy}`);
 }
 
+export interface ReloadWatch extends AppHooks {
+  opened(role: App["role"]): void;
+}
+
 /** Only warns, because a program may mean to have two handles, or two workers on a queue. */
-export function watchReloads(app: App, opening: Opening): void {
+export function watchReloads(opening: Opening): ReloadWatch {
   const { handles } = processState();
   const { target, machines, modules, observer } = opening;
   const handle: Handle = { ...opening, modifiedAt: modules.map(modifiedAt).join(), workers: new Set() };
   const onTarget = (): Handle[] => [...handles].filter((one) => one.target === target);
-  const [first = handle] = onTarget();
-  // A production build may hold a copy of one module for each route.
-  const isCopy = (one: AnyMachine): boolean =>
-    !first.machines.includes(one) && process.env["NODE_ENV"] !== "production";
-  if (app.role === "node" && (machines.some(isCopy) || first.modifiedAt !== handle.modifiedAt)) {
-    const text =
-      `your machines were loaded again, but the node in ${target} still runs the code that it started with, and ` +
-      "ignores edits. Close the old handle before calling open again, or restart the process";
-    sayOnce("machines", observer, text);
-  }
-  handles.add(handle);
-  beforeClose(app, () => handles.delete(handle));
-
-  const work = app.jobs.work.bind(app.jobs);
-  app.jobs.work = (queue, handler, options) => {
-    const worker = work(queue, handler, options);
-    const added = { queue, code: String(handler) };
-    const hasOldWorker = (one: Handle): boolean =>
-      [...one.workers].some((old) => old.queue === queue && (one !== handle || old.code !== added.code));
-    if (onTarget().some(hasOldWorker)) {
-      const text =
-        `an earlier worker in this process still takes jobs of ${JSON.stringify(queue)}. After a hot reload, it runs ` +
-        "the old code: close the old handle before calling open again";
-      sayOnce("workers", observer, text);
-    }
-    handle.workers.add(added);
-    beforeClose(worker, () => handle.workers.delete(added));
-    return worker;
+  return {
+    opened(role) {
+      const [first = handle] = onTarget();
+      // A production build may hold a copy of one module for each route.
+      const isCopy = (one: AnyMachine): boolean =>
+        !first.machines.includes(one) && process.env["NODE_ENV"] !== "production";
+      if (role === "node" && (machines.some(isCopy) || first.modifiedAt !== handle.modifiedAt)) {
+        const text =
+          `your machines were loaded again, but the node in ${target} still runs the code that it started with, and ` +
+          "ignores edits. Close the old handle before calling open again, or restart the process";
+        sayOnce("machines", observer, text);
+      }
+      handles.add(handle);
+    },
+    onWork(queue, handler) {
+      const added = { queue, code: String(handler) };
+      const hasOldWorker = (one: Handle): boolean =>
+        [...one.workers].some((old) => old.queue === queue && (one !== handle || old.code !== added.code));
+      if (onTarget().some(hasOldWorker)) {
+        const text =
+          `an earlier worker in this process still takes jobs of ${JSON.stringify(queue)}. After a hot reload, it runs ` +
+          "the old code: close the old handle before calling open again";
+        sayOnce("workers", observer, text);
+      }
+      handle.workers.add(added);
+      return () => handle.workers.delete(added);
+    },
+    onClose: () => handles.delete(handle),
   };
-}
-
-function beforeClose(closable: AsyncDisposable & { close(): Promise<void> }, forget: () => void): void {
-  const { close } = closable;
-  closable.close = (...options) => {
-    forget();
-    return close(...options);
-  };
-  closable[Symbol.asyncDispose] = () => closable.close();
 }
 
 /** `undefined` for a module that is no readable file. */

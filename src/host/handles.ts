@@ -3,7 +3,7 @@
  * @module
  */
 
-import type { App } from "../app/app.ts";
+import type { App, AppHooks } from "../app/app.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { CORE_DEFAULTS } from "../protocol/options.ts";
 import type { Transport } from "../protocol/transport.ts";
@@ -24,17 +24,18 @@ export interface HandleSetup {
   readonly client: AppOptions & { readonly transport: Transport };
   /** Starts the node, or shares the one that this process has. `undefined` if this process is only a client. */
   readonly take: (dataWaitMs: number, takeover?: Takeover) => Promise<NodeShare | undefined>;
+  readonly hooks: AppHooks;
   readonly warn: (text: string) => void;
 }
 
-export async function openAlone({ settings, client: given, take }: HandleSetup): Promise<Handle | undefined> {
+export async function openAlone({ settings, client: given, take, hooks }: HandleSetup): Promise<Handle | undefined> {
   const { data, cluster } = settings;
   const share = await take(settings.dataWaitMs);
   if (share === undefined) return undefined;
   const { node } = share;
   node.pin();
   const client = { ...given, ...routesOf(node, cluster, node.dial, given.transport) };
-  const app = await startOn(data, cluster, client, {
+  const app = await startOn(data, cluster, client, hooks, {
     clusterId: cluster && node.clusterId,
     gone: cluster === undefined ? node.stopped.then((error) => error && stoppedError(data, error)) : undefined,
     stop: (graceMs) => release(share, settings, client, graceMs),
@@ -44,7 +45,13 @@ export async function openAlone({ settings, client: given, take }: HandleSetup):
   return Object.assign(app, { node: publicPartOf(node) });
 }
 
-export async function openShared({ settings, client: given, take, warn }: HandleSetup): Promise<Handle | undefined> {
+export async function openShared({
+  settings,
+  client: given,
+  take,
+  warn,
+  hooks,
+}: HandleSetup): Promise<Handle | undefined> {
   const { data } = settings;
   const sharing = new Sharing({
     directory: data,
@@ -66,7 +73,7 @@ export async function openShared({ settings, client: given, take, warn }: Handle
     // A single node trusts its directory's processes, and its next owner may have another secret.
     secret: cluster && given.secret,
   };
-  const app = await startOn(data, cluster, client, {
+  const app = await startOn(data, cluster, client, hooks, {
     clusterId: cluster && address.clusterId,
     stop: async (graceMs) => release(await sharing.leave(), settings, client, graceMs),
   });
@@ -80,15 +87,16 @@ async function startOn(
   directory: string,
   cluster: NodeSettings["cluster"],
   client: AppOptions,
+  hooks: AppHooks,
   node: DirectoryNode,
 ): Promise<App> {
   try {
-    if (cluster !== undefined) return startApp(client, node);
+    if (cluster !== undefined) return startApp(client, node, hooks);
     // A client may close during a takeover, before its session has ended. The next node needs the note then.
     const onSession: DirectoryNode["onSession"] = (change) => {
       if (change.type === "opened" || app.role === "node") noteSession(directory, change);
     };
-    const app = startApp(client, { ...node, onSession });
+    const app = startApp(client, { ...node, onSession }, hooks);
     return app;
   } catch (error) {
     await node.stop(0);

@@ -3,9 +3,10 @@
  * @module
  */
 
+import { inspect } from "node:util";
 import { workerData } from "node:worker_threads";
 import { webSocket } from "../../transports/websocket.ts";
-import { calledMachines } from "../app/app.ts";
+import { type AppHooks, calledMachines } from "../app/app.ts";
 import { invalidOption } from "../protocol/option-checks.ts";
 import { APP_OPTION_NAMES, type AppOptions, startApp } from "../setup/app-client.ts";
 import type { OpenOptions } from "../setup/open-options.ts";
@@ -26,19 +27,20 @@ export async function openApp(given: OpenOptions, threads: Threads): Promise<Han
       "the module of machinesUrl calls open: move the machines to a module of their own",
     );
   const options = await completed(given);
-  const opened = await openCompleted(options, threads);
   const { data, cluster, machines = [], observer } = options;
+  calledMachines(machines);
   const settings = data === undefined ? undefined : nodeSettingsOf(options);
-  const target = settings?.data ?? JSON.stringify(cluster);
-  watchReloads(opened, { target, machines, modules: settings?.modules ?? [], observer: reporterOf(observer) });
+  const target = settings?.data ?? inspect(cluster);
+  const watch = watchReloads({ target, machines, modules: settings?.modules ?? [], observer: reporterOf(observer) });
+  const opened = await openCompleted(options, threads, watch);
+  watch.opened(opened.role);
   return opened;
 }
 
-async function openCompleted(options: OpenOptions, threads: Threads): Promise<Handle> {
+async function openCompleted(options: OpenOptions, threads: Threads, hooks: AppHooks): Promise<Handle> {
   const transport = options.transport ?? webSocket(picked(options, SOCKET_NAMES));
   const client = { ...picked(options, APP_OPTION_NAMES), transport };
-  if (options.data === undefined) return openClient(client);
-  calledMachines(options.machines ?? []);
+  if (options.data === undefined) return openClient(client, hooks);
   const settings = nodeSettingsOf(options);
   if (options.create === false && mayBeNode(settings))
     requireData(settings.data, "create: false (VIEWSTAMP_NO_CREATE)");
@@ -46,17 +48,17 @@ async function openCompleted(options: OpenOptions, threads: Threads): Promise<Ha
   const take = (dataWaitMs: number, takeover?: Takeover): Promise<NodeShare | undefined> =>
     shareNode(settings, () => startOwnNode({ ...settings, dataWaitMs, takeover }, options, transport, threads));
   const openDirectory = options.shared === true ? openShared : openAlone;
-  const handle = mayBeNode(settings) ? await openDirectory({ settings, client, take, warn }) : undefined;
+  const handle = mayBeNode(settings) ? await openDirectory({ settings, client, take, warn, hooks }) : undefined;
   if (handle !== undefined) return handle;
-  const app = openClient(client);
+  const app = openClient(client, hooks);
   const ids = settings.cluster?.flatMap(({ id }) => id ?? []).join(", ") || "none is named";
   const text = `this process is a client, because "${settings.id ?? settings.hostId}" is not among the nodes (${ids})`;
   warn(text);
   return app;
 }
 
-function openClient(options: AppOptions): Handle {
-  return Object.assign(startApp(options), { node: undefined });
+function openClient(options: AppOptions, hooks: AppHooks): Handle {
+  return Object.assign(startApp(options, undefined, hooks), { node: undefined });
 }
 
 /** Lets a client start without a thread, and without creating a directory. */

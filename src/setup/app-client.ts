@@ -3,7 +3,15 @@
  * @module
  */
 import { webSocketDialer } from "../../transports/websocket-dialer.ts";
-import { type App, appOn, calledMachines, DEFAULT_GRACE_MS, type OwnNode, reservedSlots } from "../app/app.ts";
+import {
+  type App,
+  type AppHooks,
+  appOn,
+  calledMachines,
+  DEFAULT_GRACE_MS,
+  type OwnNode,
+  reservedSlots,
+} from "../app/app.ts";
 import { appCredential } from "../auth/app-credential.ts";
 import { parseSecrets } from "../auth/secrets.ts";
 import type { SessionChange } from "../client/contract.ts";
@@ -52,7 +60,7 @@ export interface DirectoryNode extends OwnNode {
  * Returns at once; calls wait for the cluster. It reads no environment variable.
  * @throws {ViewstampError} `InvalidOptions`
  */
-export function startApp(options: AppOptions, node?: DirectoryNode): App {
+export function startApp(options: AppOptions, node?: DirectoryNode, hooks?: AppHooks): App {
   refuseUnknown(options, APP_OPTION_NAMES, "open");
   const { cluster, machines = [], secret, transport = webSocketDialer(), owner = "", cache = {}, ...tuning } = options;
   if (cluster === undefined)
@@ -77,5 +85,12 @@ export function startApp(options: AppOptions, node?: DirectoryNode): App {
   const core = startCore(client, node?.gone);
   if (node?.onSession !== undefined) core.onSession(node.onSession);
   const jobOptions = { ...options, host: processName() };
-  return appOn(core, { machines, lockOptions: { owner, cache }, jobOptions, node, defaultGraceMs: DEFAULT_GRACE_MS });
+  return appOn(core, {
+    ...hooks,
+    machines,
+    lockOptions: { owner, cache },
+    jobOptions,
+    node,
+    defaultGraceMs: DEFAULT_GRACE_MS,
+  });
 }

@@ -18,10 +18,9 @@ function newProcess() {
 }
 
 function watched(opening) {
-  const close = async () => {};
-  const app = { role: "node", close, jobs: { work: () => ({ close }) } };
-  watchReloads(app, { target: "data", machines: [], modules: [], observer, ...opening });
-  return app;
+  const watch = watchReloads({ target: "data", machines: [], modules: [], observer, ...opening });
+  watch.opened("node");
+  return watch;
 }
 
 test.before.each(newProcess);
@@ -40,6 +39,7 @@ test("a reload that closes the old handle gets no warning", async () => {
   const data = newDirectory();
   for (const close of ["close", Symbol.asyncDispose, "close"]) {
     const app = await opened({ data, machines: [Object.freeze({ ...counter })], observer });
+    await app.jobs.work("mail", () => "replaced")[close]();
     app.jobs.work("mail", () => {});
     await app[close]();
   }
@@ -69,10 +69,10 @@ test("old workers are reported once a queue has had open workers of two handles,
     let open = [];
     let wasMixed = false;
     for (const { action, handle, queue, code } of steps) {
-      if (action === "work") open.push({ handle, queue, code, worker: apps[handle].jobs.work(queue, handlers[code]) });
-      else if (action === "close worker") open.shift()?.worker.close();
+      if (action === "work") open.push({ handle, queue, code, close: apps[handle].onWork(queue, handlers[code]) });
+      else if (action === "close worker") open.shift()?.close();
       else {
-        apps[handle].close();
+        apps[handle].onClose();
         apps[handle] = watched({ target: targets[handle] });
         open = open.filter((one) => one.handle !== handle);
       }

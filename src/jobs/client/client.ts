@@ -74,6 +74,8 @@ export interface JobClientSetup extends ClientTuning {
   readonly keyPrefix?: string;
   /** Replaces the core's `close`, if other clients share the core. */
   readonly close?: () => Promise<void>;
+  /** Called for each new worker. The function that it returns is called when that worker begins to close. */
+  readonly onWork?: ((queue: string, handler: unknown) => () => void) | undefined;
 }
 
 /** The jobs whose handlers take a place in one of the client's workers. */
@@ -93,6 +95,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   readonly #results: Results;
   readonly #workers: Map<number, Worker> = new Map();
   readonly #calls: CallQueue;
+  readonly #onWork: JobClientSetup["onWork"];
   #workerCount = 0;
   #isClosing = false;
 
@@ -106,6 +109,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     const client = typedClient(core, JOBS_SIGNATURE, setup.close) as JobsConnection["client"];
     const { timeoutMs, closeMs, maxOutstanding } = numbersOf(setup);
     this.#client = client;
+    this.#onWork = setup.onWork;
     const send = (name: string) => (input: unknown, options?: CallOptions) =>
       core.execute(JOBS_SIGNATURE.name, name, input, options) as Promise<never>;
     this.#connection = {
@@ -269,7 +273,9 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     const worker = new Worker(this.#connection, setup);
     this.#workers.set(number, worker);
     void worker.ended.then(() => this.#workers.delete(number));
+    const onClose = this.#onWork?.(queue, handler);
     const close = async (options?: unknown): Promise<void> => {
+      onClose?.();
       await worker.drain(graceOf(options) ?? Infinity);
       await worker.stop(closedError("worker"));
     };
