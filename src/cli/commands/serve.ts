@@ -81,7 +81,7 @@ export const serve: Command = {
       "and its paths are relative to the file:",
     '  {"id": "a", "cluster": "a=ws://10.0.0.1:7001,b=…", "data": "data", "secret-file": "secret"}',
     "A new cluster starts once every node in --cluster is running. Changed --tls-* files are used without a restart.",
-    "A new --machine starts once every member has been restarted with it. It cannot be removed after that.",
+    "A new --machine starts once every member has been restarted with it. After that, only an empty next version retires it.",
     "On the first SIGTERM or SIGINT the node hands over its role and stops. A second one stops it at once. SIGHUP is ignored.",
   ],
   run: (args, terminal) =>
