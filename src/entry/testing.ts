@@ -21,10 +21,12 @@ import type { UntypedQueues } from "../jobs/client/types.ts";
 import { viewstampJobs } from "../jobs/machine/machine.ts";
 import { kv } from "../kv/machine.ts";
 import { locks } from "../locks/machine/machine.ts";
+import { checkMachines } from "../machine/combine.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { replicated } from "../machine/replicated.ts";
 import { checkNumber, checkOption, checkWhole, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
 import { CORE_DEFAULTS } from "../protocol/options.ts";
+import { MachineChecks } from "../replica/checks/machine-checks.ts";
 import { systemEnvironment, warn } from "../setup/environment.ts";
 import { TestClock } from "../testing/clock.ts";
 import { Driver } from "../testing/driver.ts";
@@ -99,7 +101,9 @@ export async function openTest<
   const called = { machines: calledMachines(machines), reservedSlots };
 
   const { maxBodyBytes } = CORE_DEFAULTS;
-  const machine = replicated(withSystem([locks, kv, viewstampJobs, ...machines]), {
+  const checks = new MachineChecks(warn, Infinity);
+  const all = checkMachines([locks, kv, viewstampJobs, ...machines]).map((one) => checks.of(one));
+  const machine = replicated(withSystem(all), {
     maxReplyBytes: maxBodyBytes,
     trace: (fault) =>
       warn(`machine "${fault.machine}" failed in ${fault.where}: ${(fault.error as Error | undefined)?.stack}`),

@@ -179,8 +179,11 @@ const fields: ReadonlySet<PropertyKey> = new Set([
   "client",
   "calendar",
   "queues",
+  "checks",
   ...optionalFunctions,
 ]);
+
+const CHECKS: readonly string[] = ["clock", "randomness", "rows", "fields"];
 
 /** Each part of a pair requires the other. */
 const pairs = [
@@ -240,6 +243,12 @@ function checkDefinition(definition: Unchecked): void {
   checkTimeParts(of, definition);
   checkCalls(of, definition["commands"], definition["queries"] ?? {});
   checkPrevious(of, definition);
+  const { checks = {} } = definition;
+  demand(
+    isRecord(checks) &&
+      Object.entries(checks).every(([name, isOn]) => CHECKS.includes(name) && typeof isOn === "boolean"),
+    `checks of ${of} must be an object with true or false for any of ${CHECKS.join(", ")}`,
+  );
   checkClientParts(of, definition["client"] ?? {});
 }
 

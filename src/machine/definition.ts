@@ -323,6 +323,12 @@ export interface MachineParts<State, Notice, Previous> {
    * from a snapshot also runs it on a copy of its state, and takes part in no upgrade if that fails.
    */
   readonly migrate?: (state: Previous) => State;
+  /**
+   * Turns off warnings about this machine: of a `clock` or `randomness` in a handler, of `rows` that were changed but
+   * not stored, or of `fields` of `init` that the state lacks. Changing this needs no new version.
+   * @default every check is on
+   */
+  readonly checks?: { readonly [Check in "clock" | "randomness" | "rows" | "fields"]?: boolean };
   /** How clients send calls and report refusals. */
   readonly client?: ClientParts;
 }
@@ -393,6 +399,8 @@ export interface AnyMachine {
   readonly previous?: AnyMachine;
   /** Converts the previous version's state into this version's. */
   readonly migrate?: (state: never) => object;
+  /** The warnings that are turned off. */
+  readonly checks?: { readonly [Check in "clock" | "randomness" | "rows" | "fields"]?: boolean };
   /** How clients send calls and report refusals. */
   readonly client?: ClientParts;
 }

@@ -19,6 +19,7 @@ import type {
   StepContext,
 } from "./definition.ts";
 import type { Hints } from "./hints.ts";
+import type { parseInput } from "./input.ts";
 
 /** An error in a machine's code. Errors differ between engines, so they are reported here and kept out of replies. */
 export interface MachineFault {
@@ -50,6 +51,8 @@ export interface MachineHooks {
 export interface Handler<Context> extends CommandDeclaration<unknown>, Hints<object> {
   (state: object, input: unknown, ctx: Context): unknown;
   readonly schema: Schema;
+  /** Replaces `parseInput` while a command is being checked; see `MachineChecks`. */
+  readonly parse?: typeof parseInput;
   /** See `amended`. */
   readonly before?: { readonly feature: Feature; readonly released: Handler<Context> };
   /** See `withOperations`. */
@@ -83,6 +86,8 @@ export interface Parts extends Omit<AnyMachine, Typed> {
     readonly account?: Account<object>;
   };
   readonly migrate?: (state: object) => object;
+  /** See `MachineChecks`. Never throws. */
+  readonly checkFields?: (state: object, origin: "migrate" | "restore") => void;
   /** See `withDowntime`. */
   readonly countDowntime?: (state: object, ms: number, reading: UptimeReading | undefined) => void;
 }

@@ -26,7 +26,7 @@ import { Table } from "./table.ts";
 import { TableState } from "./table-state.ts";
 import { mayReachPromise } from "./valibot-inspection.ts";
 
-const DEFAULT_MAX_REPLY_BYTES = 256 * 1024;
+export const DEFAULT_MAX_REPLY_BYTES: number = 256 * 1024;
 
 /** Replies are hashed, so this text and that of every other reply in this file is part of the format. */
 export const FAILED: Uint8Array = encodeReply({
@@ -452,6 +452,7 @@ export class MachineRunner {
     this.#parts = this.#partsOf(version);
     this.#state = state;
     this.#failures.clear();
+    this.#parts.checkFields?.(this.view(), "restore");
     if (this.#missingTable !== undefined) this.#report("restore", undefined, this.#missingTable);
     for (const callee of this.#callees.values()) callee.isCounted = this.account !== undefined;
   }
@@ -480,7 +481,7 @@ export class MachineRunner {
     this.#thrown = undefined;
     try {
       const isLogged = viewstamp !== undefined;
-      const parsed = isLogged ? parseInput(call.schema, input) : parseNewInput(call.schema, input);
+      const parsed = isLogged ? (call.parse ?? parseInput)(call.schema, input) : parseNewInput(call.schema, input);
       if ("issue" in parsed) {
         const what = `${this.name}.${name}`;
         const text = isLogged ? replicatedIssueText(what, call.schema, parsed.issue) : issueText(what, parsed.issue);

@@ -41,6 +41,7 @@ export function migratedState(parts: Parts, previous: object): object {
   const missing = declaredTables(parts).find((name) => !tableNames(state).includes(name));
   if (missing !== undefined)
     throw new TypeError(`migrate of version ${parts.version} must return a Table in "${missing}", as its init does`);
+  parts.checkFields?.(state, "migrate");
   return hasTables(state) ? tableState(parts, state) : state;
 }
 

@@ -3,9 +3,9 @@
  * @module
  */
 import { encodeShortLived, STATE_DEPTH } from "../protocol/codec/values.ts";
-import { type Packed, pack, Rows, unpack } from "./table-rows.ts";
+import { type Key as AnyKey, type Packed, pack, Rows, unpack } from "./table-rows.ts";
 
-/** A row as a `Table` returns it. It is a copy, so a change at any depth would be lost, and does not compile. */
+/** A row as a `Table` returns it. It is a copy, so a change at any depth would be lost, and assigning to it does not compile. */
 export type ReadonlyRow<Row> = Row extends string | number | bigint | boolean | null | undefined
   ? Row
   : Row extends Date
@@ -26,6 +26,20 @@ export type ReadonlyRow<Row> = Row extends string | number | bigint | boolean | 
 
 /** Not a private field, because a machine and its node may have loaded different copies of this package. */
 const ROWS: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.rows");
+
+/** Learns which copies of rows a handler gets, and which it stores. A missing or deleted row is `undefined`. */
+export interface RowObserver {
+  read(table: object, key: AnyKey, row: unknown): void;
+  wrote(table: object, key: AnyKey, row: unknown): void;
+  cleared(table: object): void;
+}
+
+/** Set while a handler is being checked. Handlers are synchronous, so at most one runs at a time. */
+let observer: RowObserver | undefined;
+
+export function observeRows(next: RowObserver | undefined): void {
+  observer = next;
+}
 
 /**
  * A sorted map for a field of a machine's state. In a state with tables, a command that throws changes nothing, and
@@ -76,12 +90,16 @@ export class Table<Key extends string | number | bigint | readonly (string | num
   /** A copy of the key's row, or `undefined` if the table lacks it. */
   get(key: Key): ReadonlyRow<Row> | undefined {
     const row = this.#rows.get(key);
-    return row === undefined ? undefined : (unpack(row) as ReadonlyRow<Row>);
+    const copy = row === undefined ? undefined : (unpack(row) as ReadonlyRow<Row>);
+    observer?.read(this, key, copy);
+    return copy;
   }
 
   /** Whether the table has the key. */
   has(key: Key): boolean {
-    return this.#rows.get(key) !== undefined;
+    const isPresent = this.#rows.get(key) !== undefined;
+    observer?.read(this, key, undefined);
+    return isPresent;
   }
 
   /**
@@ -91,17 +109,21 @@ export class Table<Key extends string | number | bigint | readonly (string | num
    */
   set(key: Key, row: Row | ReadonlyRow<Row>): this {
     this.#rows.write(key, pack(encodeShortLived(row, STATE_DEPTH)));
+    observer?.wrote(this, key, row);
     return this;
   }
 
   /** Deletes a row, and returns whether the table had it. */
   delete(key: Key): boolean {
-    return this.#rows.write(key, undefined);
+    const wasPresent = this.#rows.write(key, undefined);
+    observer?.wrote(this, key, undefined);
+    return wasPresent;
   }
 
   /** Deletes every row. */
   clear(): void {
     this.#rows.clear();
+    observer?.cleared(this);
   }
 
   /**
@@ -109,12 +131,12 @@ export class Table<Key extends string | number | bigint | readonly (string | num
    * continues with the next key that the table has.
    */
   entries(from?: Key | Partial<Key>): IterableIterator<[Key, ReadonlyRow<Row>]> {
-    return copies(this.#rows.scan("entries", copyOf(from as Key | undefined)));
+    return copies(this, this.#rows.scan("entries", copyOf(from as Key | undefined)));
   }
 
   /** Like `entries`, in descending order, starting at the last key that is not after `from`. */
   reversed(from?: Key | Partial<Key>): IterableIterator<[Key, ReadonlyRow<Row>]> {
-    return copies(this.#rows.scan("reversed", copyOf(from as Key | undefined)));
+    return copies(this, this.#rows.scan("reversed", copyOf(from as Key | undefined)));
   }
 
   /** The keys of `entries(from)`. */
@@ -134,7 +156,7 @@ export class Table<Key extends string | number | bigint | readonly (string | num
 
   /** Iterates in order over the current entries, unaffected by later changes. */
   snapshot(): IterableIterator<[Key, ReadonlyRow<Row>]> {
-    return copies(this.#rows.snapshot());
+    return copies(this, this.#rows.snapshot());
   }
 }
 
@@ -143,8 +165,12 @@ export function rowsOf(value: unknown): Rows | undefined {
   return typeof value === "object" ? (value as { [ROWS]?: Rows } | null)?.[ROWS] : undefined;
 }
 
-function* copies<Key, Row>(entries: Iterable<[unknown, Packed]>): Generator<[Key, Row]> {
-  for (const [key, row] of entries) yield [copyOf(key as Key), unpack(row) as Row];
+function* copies<Key, Row>(table: object, entries: Iterable<[AnyKey, Packed]>): Generator<[Key, Row]> {
+  for (const [key, row] of entries) {
+    const copy = unpack(row) as Row;
+    observer?.read(table, key, copy);
+    yield [copyOf(key as Key), copy];
+  }
 }
 
 function copyOf<Key>(key: Key): Key {

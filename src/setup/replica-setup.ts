@@ -16,6 +16,7 @@ import type { TuningOptions } from "../protocol/options.ts";
 import type { Storage } from "../protocol/storage.ts";
 import type { Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
+import { MachineChecks } from "../replica/checks/machine-checks.ts";
 import {
   type Address,
   DRIVER_LIMITS,
@@ -27,7 +28,7 @@ import { realCoreFactory } from "../replica/core-factory.ts";
 import { withinOpenFiles } from "../replica/net/connection-limits.ts";
 import { CORE_NAMES, coreOptionsOf } from "./core-options.ts";
 import { deadBufferCollector } from "./dead-buffers.ts";
-import { systemEnvironment } from "./environment.ts";
+import { systemEnvironment, warn } from "./environment.ts";
 import { heapLimitBytes, memoryLimitBytes } from "./heap-limit.ts";
 import type { Host } from "./host.ts";
 import { driverMemoryDefaults } from "./memory-defaults.ts";
@@ -127,6 +128,7 @@ export function setupOf(
   const core = coreOptionsOf(options, listed.length, heapBytes, memoryBytes);
   const defaults = driverMemoryDefaults(heapBytes);
   const trace = (fault: MachineFault): void => notifyObserver(observer, { event: "warning", text: textOf(fault) });
+  const checks = new MachineChecks(observer ? (text) => notifyObserver(observer, { event: "warning", text }) : warn);
   return {
     id: options.id,
     cluster: own === undefined ? [...listed, { id: options.id, url: advertise ?? listen }] : listed,
@@ -135,7 +137,7 @@ export function setupOf(
     storage,
     transport,
     machine: () =>
-      replicated(withSystem([...all, ...passive]), {
+      replicated(withSystem([...all.map((one) => checks.of(one)), ...passive]), {
         trace,
         passive: passive.map(({ name }) => name),
         maxReplyBytes: core.maxBodyBytes,

@@ -5,7 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Project } from "../package/project.ts";
 import { programs } from "./pages.ts";
-import { directoryOf, isShownBy } from "./samples.ts";
+import { CHECK_WARNING, directoryOf, isShownBy } from "./samples.ts";
 import { readFile } from "./source.ts";
 
 const project = new Project();
@@ -26,6 +26,7 @@ for (const program of programs)
       timeout: 300_000,
     });
     if (!isShownBy(output, stdout)) assert.fixture(stdout, output, stderr);
+    assert.not.match(stderr, CHECK_WARNING, stderr);
     assert.is(status, 0, stderr);
   });
 

@@ -10,7 +10,7 @@ import * as assert from "uvu/assert";
 import { root } from "../runtimes.ts";
 import { programs } from "./pages.ts";
 import { unclosed } from "./sample-entry.ts";
-import { directoryOf, isShownBy, samplesIn } from "./samples.ts";
+import { CHECK_WARNING, directoryOf, isShownBy, samplesIn } from "./samples.ts";
 
 const TIME_LIMIT_MS = 60_000;
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-programs-"));
@@ -62,7 +62,13 @@ for (const program of programs.filter((one) => !simulates(one)))
   test(`${program.place} prints what its page shows`, async () => {
     const { stdout, stderr } = await run(program);
     if (!isShownBy(program.output, stdout)) assert.fixture(stdout, program.output, stderr);
+    assert.not.match(stderr, CHECK_WARNING, stderr);
   });
+
+test("a program that draws a warning is noticed", async () => {
+  const program = programs.find(({ code }) => code.includes("ctx.now + ms"));
+  assert.match((await run({ ...program, code: program.code.replace("ctx.now", "Date.now()") })).stderr, CHECK_WARNING);
+});
 
 test("a changed, missing or extra line is noticed", () => {
   const output = "token … (1)\ndone\n";

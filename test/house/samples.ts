@@ -33,6 +33,9 @@ export function isShownBy(output: string, printed: string): boolean {
   return new RegExp(`^${pattern}$`).test(printed);
 }
 
+/** How every warning of the checks of a machine ends. */
+export const CHECK_WARNING = /add checks: \{ \w+: false \} to the machine/;
+
 /** Same lines, so that places stay right; only the stars are gone. */
 function headOf(text: string): string {
   const comment = text.slice(0, text.indexOf("*/"));

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { within } from "../harness/within.ts";
+import { CHECK_WARNING } from "../house/samples.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
 const LIMIT_MS = 120_000;
@@ -18,6 +19,7 @@ for (const name of ["fencing", "reservations", "simulate-your-machine", "tcp-tra
     try {
       const [code] = await within(LIMIT_MS, "it ends", once(example, "close"));
       assert.is(code, 0, said);
+      assert.not.match(said, CHECK_WARNING, said);
     } finally {
       example.kill("SIGKILL");
     }

@@ -268,6 +268,8 @@ class Encoder {
     else if (kind === "Set") this.#set(value as Set<unknown>);
     else if (kind === "Date") this.#date(value as Date);
     else if (isBytes(value)) this.#bytes(value);
+    else if (Symbol.iterator in value && "next" in value)
+      throw this.#refusal("an iterator; spread it, as in [...table.values()]");
     else throw this.#refusal("an instance of a class");
   }
 

@@ -4,6 +4,7 @@
  * randomness, so a workload that uses them can still be replayed.
  * @module
  */
+import { globalSources, replace } from "../../replica/checks/sources.ts";
 import type { Random } from "../world/random.ts";
 
 /** The simulated replacements for the clock and for randomness. */
@@ -25,7 +26,7 @@ interface Trap {
   /** The call as it is written in code, for messages. */
   readonly name: string;
   readonly why: string;
-  readonly substitute: Substitute | undefined;
+  readonly substitute?: Substitute | undefined;
 }
 
 /** The wall clock of every run begins in June 2025. */
@@ -77,20 +78,32 @@ const inexact = [
   ...["exp", "expm1", "log", "log2", "log10", "log1p", "cbrt", "hypot"],
 ];
 
-function trapsOn(on: object, of: string, keys: readonly string[], why: string, substitute?: Substitute): Trap[] {
-  return keys.map((key) => ({ on, key, name: of === "" ? `${key}()` : `${of}.${key}()`, why, substitute }));
+function trapsOn(on: object, of: string, keys: readonly string[], why: string): Trap[] {
+  return keys.map((key) => ({ on, key, name: of === "" ? `${key}()` : `${of}.${key}()`, why }));
 }
 
 function allTraps(): Trap[] {
   const reaching = ["setTimeout", "setInterval", "setImmediate", "queueMicrotask", "fetch"];
+  const { Temporal } = globalThis as { Temporal?: TemporalLike };
+  const substitutes: Readonly<Record<string, Substitute>> = {
+    "Date.now()": wallMs,
+    "performance.now()": ({ nowMs }) => nowMs(),
+    "process.hrtime.bigint()": nanoseconds,
+    "process.hrtime()": secondsAndNanoseconds,
+    "process.uptime()": ({ nowMs }) => nowMs() / 1000,
+    "Math.random()": ({ random }) => random.fraction(),
+    "crypto.randomUUID()": ({ random }) => uuidOf(random),
+    "crypto.getRandomValues()": fill,
+    ...(Temporal?.Now && temporalSubstitutes(Temporal)),
+  };
+  const reasons = { clock: CLOCK, randomness: RANDOMNESS };
   return [
-    ...trapsOn(Date, "Date", ["now"], CLOCK, wallMs),
-    ...trapsOn(performance, "performance", ["now"], CLOCK, ({ nowMs }) => nowMs()),
-    ...processTraps(),
-    ...temporalTraps(),
-    ...trapsOn(Math, "Math", ["random"], RANDOMNESS, ({ random }) => random.fraction()),
-    ...trapsOn(crypto, "crypto", ["randomUUID"], RANDOMNESS, ({ random }) => uuidOf(random)),
-    ...trapsOn(crypto, "crypto", ["getRandomValues"], RANDOMNESS, fill),
+    ...globalSources().map((source) => ({
+      ...source,
+      why: reasons[source.kind],
+      substitute: substitutes[source.name],
+    })),
+    ...trapsOn(Temporal?.Now ?? {}, "Temporal.Now", ["timeZoneId"], LOCALE),
     ...trapsOn(globalThis, "", reaching, OUTSIDE),
     ...trapsOn(String.prototype, "String.prototype", localText, LOCALE),
     ...trapsOn(Number.prototype, "Number.prototype", ["toLocaleString"], LOCALE),
@@ -108,17 +121,6 @@ function prototypeOf(format: string): object {
   return (Reflect.get(Intl, format) as { readonly prototype?: object } | undefined)?.prototype ?? {};
 }
 
-/** Not every runtime has a `process`. */
-function processTraps(): Trap[] {
-  const own: Partial<NodeJS.Process> | undefined = globalThis.process;
-  if (own?.hrtime === undefined) return [];
-  return [
-    ...trapsOn(own.hrtime, "process.hrtime", ["bigint"], CLOCK, nanoseconds),
-    ...trapsOn(own, "process", ["hrtime"], CLOCK, secondsAndNanoseconds),
-    ...trapsOn(own, "process", ["uptime"], CLOCK, ({ nowMs }) => nowMs() / 1000),
-  ];
-}
-
 /** The part of `Temporal.ZonedDateTime` that the traps use. */
 interface Zoned {
   toPlainDate(): unknown;
@@ -133,11 +135,7 @@ interface TemporalLike {
   };
 }
 
-/** Not every runtime has `Temporal`. */
-function temporalTraps(): Trap[] {
-  const { Temporal } = globalThis as { Temporal?: TemporalLike };
-  if (Temporal?.Now === undefined) return [];
-  const { Now, Instant } = Temporal;
+function temporalSubstitutes({ Now, Instant }: TemporalLike): Record<string, Substitute> {
   const zoneId = Now.timeZoneId.bind(Now);
   const now = (simulated: Simulated): ReturnType<typeof Instant.fromEpochMilliseconds> =>
     Instant.fromEpochMilliseconds(wallMs(simulated));
@@ -150,10 +148,7 @@ function temporalTraps(): Trap[] {
     plainTimeISO: (simulated, _, given) => zoned(simulated, given).toPlainTime(),
     plainDateTimeISO: (simulated, _, given) => zoned(simulated, given).toPlainDateTime(),
   };
-  return [
-    ...Object.entries(clocks).flatMap(([key, substitute]) => trapsOn(Now, "Temporal.Now", [key], CLOCK, substitute)),
-    ...trapsOn(Now, "Temporal.Now", ["timeZoneId"], LOCALE),
-  ];
+  return Object.fromEntries(Object.entries(clocks).map(([key, substitute]) => [`Temporal.Now.${key}()`, substitute]));
 }
 
 function nanoseconds({ nowMs }: Simulated): bigint {
@@ -287,15 +282,4 @@ function setPow(): () => void {
     if (![0.5, 1, 2].includes(exponent) && !Number.isSafeInteger(power)) running?.("Math.pow()", DIGITS);
     return power;
   });
-}
-
-function replace(on: object, key: string, value: unknown): () => void {
-  const own = Object.getOwnPropertyDescriptor(on, key);
-  const enumerable = own?.enumerable ?? false;
-  // A property that the runtime does not let us replace stays untrapped.
-  if (!Reflect.defineProperty(on, key, { value, enumerable, writable: true, configurable: true })) return () => {};
-  return () => {
-    if (own === undefined) Reflect.deleteProperty(on, key);
-    else Reflect.defineProperty(on, key, own);
-  };
 }

@@ -1,0 +1,160 @@
+/**
+ * Warns of ordinary mistakes in users' machines (docs/reference/machine-checks.md). A checked machine gives the same
+ * replies and reaches the same state as the original, so replicas need not agree on which runs are checked.
+ * @module
+ */
+import { isBuiltIn } from "../../machine/built-in.ts";
+import type { AnyMachine } from "../../machine/definition.ts";
+import { parseInput } from "../../machine/input.ts";
+import type { Handler, Parts } from "../../machine/parts.ts";
+import { observeRows, rowsOf } from "../../machine/table.ts";
+import { LostChanges } from "./lost-changes.ts";
+import type { Impurity } from "./sources.ts";
+import { spyOn } from "./spies.ts";
+
+/** How many runs of each handler and hook a node checks. */
+export const CHECKED_RUNS = 20;
+
+type Check = keyof NonNullable<AnyMachine["checks"]>;
+type Code = (this: unknown, ...given: never[]) => unknown;
+
+/** What a function may do, which decides the advice. A `step` changes the state, and a `builder` returns one. */
+type Role = "step" | "query" | "builder" | "reader" | "schema";
+
+const HOOKS = {
+  init: "builder",
+  migrate: "builder",
+  tick: "step",
+  sessionEnded: "step",
+  deadline: "reader",
+  calendarDeadline: "reader",
+  notices: "reader",
+} as const;
+
+export class MachineChecks {
+  /** The first use of a clock or randomness that can affect the state, as a clause. */
+  impurity: string | undefined;
+  readonly #warn: (text: string) => void;
+  readonly #runs: number;
+  /** The findings so far. Their number is bounded by the definitions. */
+  readonly #reported: Set<string> = new Set();
+
+  constructor(warn: (text: string) => void, runs: number = CHECKED_RUNS) {
+    this.#warn = warn;
+    this.#runs = runs;
+  }
+
+  /** A copy of the machine that checks itself. The `checks` of the newest version apply to all versions. */
+  of(machine: AnyMachine, checks: AnyMachine["checks"] = machine.checks ?? {}): AnyMachine {
+    if (isBuiltIn(machine)) return machine;
+    const original = machine as unknown as Parts;
+    const of = `of machine "${machine.name}"`;
+    let steps = 0;
+    const checked = (what: string, role: Role, code: Code, onWarm?: () => void): Code => {
+      let left = this.#runs;
+      let seenSteps = -1;
+      const check = this.#check.bind(this, `${what} ${of}`, role, checks);
+      return function (...given) {
+        // `deadline` runs all the time, and would use up its runs before the state has anything in it.
+        const isDue = role === "reader" ? seenSteps < steps : left > 0;
+        if (!isDue) return code.apply(this, given);
+        seenSteps = role === "step" ? ++steps : steps;
+        if (--left === 0) onWarm?.();
+        return check(() => code.apply(this, given), given[0]);
+      };
+    };
+    const calls = (kind: "command" | "query", handlers: Readonly<Record<string, Handler<never>>>): object => {
+      const copies: Record<string, Code> = {};
+      for (const [name, handler] of Object.entries(handlers)) {
+        const what = `${kind} "${name}"`;
+        const run = checked(what, kind === "query" ? kind : "step", handler, () => (copies[name] = handler));
+        copies[name] = Object.assign(run, handler, { parse: checked(`the schema of ${what}`, "schema", parseInput) });
+      }
+      return copies;
+    };
+    const changes: Record<string, unknown> = {
+      commands: calls("command", original.commands),
+      queries: calls("query", original.queries),
+      ...(machine.previous && { previous: this.of(machine.previous, checks) }),
+      ...(checks.fields !== false && { checkFields: this.#checkFields.bind(this, original) }),
+    };
+    for (const [hook, role] of Object.entries(HOOKS)) {
+      const code = original[hook as keyof typeof HOOKS];
+      if (code !== undefined) changes[hook] = checked(hook, role, code);
+    }
+    const properties = { ...Object.getOwnPropertyDescriptors(machine), ...Object.getOwnPropertyDescriptors(changes) };
+    return Object.freeze(Object.defineProperties({}, properties)) as AnyMachine;
+  }
+
+  #check(subject: string, role: Role, checks: AnyMachine["checks"], run: () => unknown, state: unknown): unknown {
+    const isOn = (check: Check): boolean => checks?.[check] !== false && !this.#reported.has(`${check} ${subject}`);
+    const calls = new Map<Impurity, { readonly name: string; readonly stack?: unknown }>();
+    const rows = (role === "step" || role === "builder") && isOn("rows") ? new LostChanges() : undefined;
+    const removeSpies = spyOn((["clock", "randomness"] as const).filter(isOn), (kind, name, spy) => {
+      if (!calls.has(kind)) Error.captureStackTrace?.(calls.set(kind, { name }).get(kind)!, spy);
+    });
+    let result: unknown;
+    try {
+      observeRows(rows);
+      result = run();
+    } finally {
+      // The listener of warnings may read the clock itself.
+      observeRows(undefined);
+      removeSpies();
+      for (const [kind, { name, stack }] of calls) {
+        const finding = `${subject} called ${name}`;
+        if (role !== "query") this.impurity ??= finding;
+        const place = /\n\s*(at [^\n]+)/.exec(String(stack))?.[1];
+        const text = `${finding}${place ? ` (${place})` : ""}, which gives another value on each node and after a restart`;
+        this.#report(kind, subject, `${text}: ${adviceOn(kind, role)}`);
+      }
+    }
+    const [table] = rows?.tablesIn(Object(role === "step" ? state : result)) ?? [];
+    if (table === undefined) return result;
+    const advice = `a row is a copy, so the change is lost: call ${table}.set(key, row) after changing it`;
+    this.#report("rows", subject, `${subject} changed a row of table "${table}" without storing it; ${advice}`);
+    return result;
+  }
+
+  /** A missing table is an error, which the runner reports. */
+  #checkFields({ name, version, init }: Parts, state: object, origin: "migrate" | "restore"): void {
+    const subject = `version ${version} of machine "${name}"`;
+    const missing = plainFieldsOf(init).filter((field) => !(field in state));
+    if (missing.length === 0) return;
+    const text = `init of ${subject} has ${missing.map((field) => JSON.stringify(field)).join(", ")}, which`;
+    const rest =
+      origin === "migrate"
+        ? "the result of migrate lacks, so handlers read undefined: return every field from migrate"
+        : "the stored state lacks, so handlers read undefined: add each new field in migrate of a new version";
+    this.#report("fields", subject, `${text} ${rest}`);
+  }
+
+  #report(check: Check, subject: string, text: string): void {
+    if (this.#reported.has(`${check} ${subject}`)) return;
+    this.#reported.add(`${check} ${subject}`);
+    try {
+      this.#warn(`${text}. If this is intended, add checks: { ${check}: false } to the machine`);
+    } catch {
+      // A listener that fails must not fail the command on this replica alone.
+    }
+  }
+}
+
+function adviceOn(kind: Impurity, role: Role): string {
+  if (role === "builder") return "start with a constant, and set the value in a command";
+  if (role === "reader") return "store the value in a command, and read it from the state";
+  if (kind === "clock" && role !== "schema") return "use ctx.now, or ctx.date with calendar: true";
+  return `${role === "step" ? "use ctx.random() or a counter, or " : ""}make the value in the client and send it as input`;
+}
+
+/** A field that starts as `undefined` reads the same when it is missing. */
+function plainFieldsOf(init: () => object): string[] {
+  try {
+    const state = init();
+    const fields = Symbol.iterator in state ? [] : Object.entries(state);
+    return fields.flatMap(([field, value]) => (value === undefined || rowsOf(value) ? [] : field));
+  } catch {
+    // A version that clusters only pass through needs no working `init`.
+    return [];
+  }
+}
