@@ -21,6 +21,7 @@ import { serve } from "./commands/serve.ts";
 import { snapshot } from "./commands/snapshot.ts";
 import { status } from "./commands/status.ts";
 import { steal } from "./commands/steal.ts";
+import { tables } from "./commands/tables.ts";
 import { ui } from "./commands/ui.ts";
 import { watch } from "./commands/watch.ts";
 
@@ -38,6 +39,7 @@ const main: readonly Command[] = [
   list,
   watch,
   call,
+  tables,
   jobs,
   locks,
   lock,

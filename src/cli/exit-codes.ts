@@ -27,7 +27,7 @@ export const exitCodeTable: readonly (readonly [code: string, meaning: string])[
   ["2", "usage error: an unknown command or option, or an invalid value"],
   ["3", "the cluster is unreachable or not serving, or a timeout expired"],
   ["4", "lock: the lock was lost while the command ran"],
-  ["5", "get, delete: no such key; steal: the lock is not held; log: the directory has no data"],
+  ["5", "get, delete, tables: not found; steal: the lock is not held; log: the directory has no data"],
   ["6", "log, snapshot, recover: the data is corrupt or quarantined"],
   ["7", "the data or the cluster needs another version of the state machines"],
   ["8", "lock --if-available: the lock is held, or others are waiting for it"],

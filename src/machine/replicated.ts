@@ -28,7 +28,9 @@ import { type Executor, isIntercepting, tryDecodeCall } from "./interceptor.ts";
 import { CombinedMemory } from "./memory.ts";
 import type { MachineHooks } from "./parts.ts";
 import { Router } from "./router.ts";
+import { DEFAULT_MAX_REPLY_BYTES } from "./runner.ts";
 import { abandon, chunksOf, SnapshotRestoration, type StateStream } from "./snapshot.ts";
+import { answerAboutTables } from "./table-listing.ts";
 import { TableState } from "./table-state.ts";
 
 /**
@@ -53,6 +55,7 @@ export class Combination implements ReplicatedMachine {
   /** The interceptor if there is one, and otherwise the router. */
   readonly #front: Executor;
   readonly #interceptorName: string | undefined;
+  readonly #maxReplyBytes: number;
   readonly memory: CombinedMemory;
 
   constructor(machines: readonly AnyMachine[], hooks: MachineHooks) {
@@ -66,6 +69,7 @@ export class Combination implements ReplicatedMachine {
     // Until a node knows its cluster, it lists the running machines in its hello. A peer of protocol 1 refuses a further one.
     router.runOnly(router.running.filter(({ name }) => hooks.passive?.includes(name) !== true));
     this.#router = router;
+    this.#maxReplyBytes = hooks.maxReplyBytes ?? DEFAULT_MAX_REPLY_BYTES;
     this.memory = new CombinedMemory(router, intercepting);
     this.#front = intercepting?.intercept(router, () => router.find(intercepting.name)) ?? router;
     this.#interceptorName = intercepting?.name;
@@ -142,7 +146,9 @@ export class Combination implements ReplicatedMachine {
     onTimeRead?: () => void,
     calendarOffset?: number,
   ): Uint8Array {
-    return this.#front.query(tryDecodeCall(query), { now, calendarOffset, scope, onThrown, onTimeRead });
+    const call = tryDecodeCall(query);
+    const listing = call && answerAboutTables(call, this.#router.running, this.#maxReplyBytes);
+    return listing ?? this.#front.query(call, { now, calendarOffset, scope, onThrown, onTimeRead });
   }
 
   changedNames(machine: string, after: number): readonly string[] | undefined {

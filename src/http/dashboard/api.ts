@@ -3,9 +3,11 @@
  * @module
  */
 import type { ClusterReport, NodeAnswer } from "../../client/admin/cluster-report.ts";
+import type { RowSearch, RowText } from "../../client/admin/tables.ts";
 import type { Standing, TimelineRow } from "../../jobs/client/describing.ts";
 import type { JobInfo, JobRef, JobState, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
 import type { StepRef } from "../../jobs/machine/journal/timeline.ts";
+import type { TableInfo } from "../../machine/table-listing.ts";
 import type { Gauge } from "../../protocol/machine.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { PastView } from "../../replica/view-history.ts";
@@ -136,6 +138,8 @@ export interface MachineRow {
   readonly gauges: readonly Gauge[];
   readonly commands: readonly string[];
   readonly queries: readonly string[];
+  /** Empty without the admin right. */
+  readonly tables: readonly TableInfo[];
 }
 
 export interface Steal {
@@ -199,6 +203,7 @@ export interface Calls {
   readonly locks: [input: LockSearch, result: Page<LockRow, string>];
   readonly sessions: [input: { readonly from: number }, result: SessionPage];
   readonly machines: [input: object, result: { readonly rows: readonly MachineRow[] }];
+  readonly rows: [input: RowSearch & Pick<TableInfo, "machine" | "table">, result: Page<RowText, string>];
   readonly keys: [input: KeySearch, result: Page<KeyRow | FolderRow, string>];
   readonly key: [input: { readonly key: string }, result: KeyDetail | null];
   readonly write: [input: KeyWrite, result: { readonly isWritten: boolean }];

@@ -2,12 +2,17 @@
  * Describes the machines that the cluster runs, from the serving node's status and definitions.
  * @module
  */
+
+import { listTables, readRows } from "../../client/admin/tables.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
-import type { MachineRow } from "./api.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import type { Calls, MachineRow } from "./api.ts";
 import type { Caller } from "./caller.ts";
 
 export async function listMachines(caller: Caller): Promise<MachineRow[]> {
   const { machines, gauges = [] } = (await caller.inspect()).status;
+  // A node that cannot answer queries still describes its machines.
+  const tables = caller.may("admin") ? await listTables(caller.query.bind(caller)).catch(() => []) : [];
   return machines.map(({ name, version, able }) => {
     const newest = caller.node.machines.find((one) => one.name === name);
     const definition = definitionOf(newest, version);
@@ -23,8 +28,19 @@ export async function listMachines(caller: Caller): Promise<MachineRow[]> {
       gauges: own.filter((gauge) => gauge.name !== "state_bytes" && !gauge.name.includes(".le.")),
       commands: Object.keys(definition?.commands ?? {}),
       queries: Object.keys(definition?.queries ?? {}),
+      tables: tables.filter(({ machine }) => machine === name),
     };
   });
+}
+
+export async function listRows(caller: Caller, search: Calls["rows"][0]): Promise<Calls["rows"][1]> {
+  caller.require("admin");
+  const ask = caller.query.bind(caller);
+  const found = (await listTables(ask)).find(
+    ({ machine, table }) => machine === search.machine && table === search.table,
+  );
+  if (found === undefined) throw new ViewstampError("InvalidInput", "the table does not exist");
+  return await readRows(ask, found, search);
 }
 
 function definitionOf(machine: AnyMachine | undefined, version: number): AnyMachine | undefined {

@@ -15,7 +15,7 @@ import { Caller } from "./caller.ts";
 import { actOnJobs, listJobs, listQueues, listSchedules, listTroubles, readJob, readQueue, readStep } from "./jobs.ts";
 import { listKeys, readKey, writeKey } from "./keys.ts";
 import { searchLocks } from "./locks.ts";
-import { listMachines } from "./machines.ts";
+import { listMachines, listRows } from "./machines.ts";
 import { Overviews } from "./overview.ts";
 import { listSessions } from "./sessions.ts";
 import { stealLock } from "./steal.ts";
@@ -72,6 +72,7 @@ export function dashboardRoutes(node: HttpNode): Hono {
   call("locks", search, searchLocks);
   call("sessions", v.object({ from: count }), (caller, { from }) => listSessions(caller, from));
   call("machines", v.object({}), async (caller) => ({ rows: await listMachines(caller) }));
+  call("rows", v.object({ machine: name, table: name, from: v.string(), after: v.optional(v.string()) }), listRows);
   // The cursor after a folder is one character longer than the folder's name.
   const cursor = v.optional(v.pipe(v.string(), v.maxLength(MAX_KEY_LENGTH + 1)));
   call("keys", v.object({ prefix: keySchema, after: cursor, hasFolders: v.optional(v.boolean()) }), listKeys);

@@ -7,6 +7,7 @@ import * as assert from "uvu/assert";
 import { defineMachine, generateSecret, issueCredential } from "../../../mod.ts";
 import { viewstampJobs } from "../../../src/entry/jobs.ts";
 import { launchChromium } from "../../harness/chromium.ts";
+import { shop } from "../../harness/shop.ts";
 import { until } from "../../harness/until.ts";
 import { jobsVersion } from "../../jobs/versions.ts";
 import { Cluster } from "../cluster.ts";
@@ -499,6 +500,31 @@ inBrowser("browses folders, links to a key, and changes it only when confirmed a
   await press("Delete key");
   await page.getByText("This key does not exist.").waitFor();
   assert.is(await stored(), undefined);
+});
+
+inBrowser("lists a machine's tables, pages through rows from a key, and shows them as text", async () => {
+  const page = await open(pageUrl(await Cluster.ready(["a"], { ...CALM, machines: [shop] }), "a"), "#machines");
+  await page.getByText(/250 rows, \d+ KiB/).waitFor();
+  await look(page, "tables");
+  await page.getByRole("link", { name: "orders" }).click();
+  await row(page, "buyer 99").waitFor();
+  await page.getByRole("button", { name: "Next" }).click();
+  await row(page, "buyer 100").waitFor();
+  await page.getByLabel("From key").fill("x");
+  await page.getByRole("alert").getByText("such as 7").waitFor();
+  await page.getByLabel("From key").fill("245");
+  await page.getByText("5 rows on page 1").waitFor();
+  await page.getByRole("button", { name: "246" }).click();
+  assert.match(await page.locator("pre").innerText(), '\n  "buyer": "buyer 246"');
+  await look(page, "rows");
+
+  await page.getByRole("link", { name: "All machines" }).click();
+  await page.getByRole("link", { name: "notes" }).click();
+  await row(page, "too large to show").waitFor();
+  await page.getByRole("button", { name: "<img" }).click();
+  assert.match(await page.locator("pre").innerText(), "<img src=x onerror=alert(1)>\\u001b[2J\\u{9b}\\u{202e}");
+  assert.is(await page.locator("main img").count(), 0);
+  await look(page, "rows-as-text");
 });
 
 inBrowser("works in a cluster without the lock and kv machines", async () => {

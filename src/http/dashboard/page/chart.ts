@@ -17,6 +17,8 @@ export interface ChartProps {
 
 const HEIGHT = 150;
 const MIN_SPAN_SECONDS = 60;
+/** The distances between the ticks of a value axis. uPlot's own include 0.25 and 2.5, which the labels would round. */
+const STEPS = Array.from({ length: 10 }, (_, power) => [5, 10, 20].map((step) => (step * 10 ** power) / 10)).flat();
 
 export function Chart({ title, samples, lines, format }: ChartProps): View {
   const box = useRef<HTMLDivElement>(null);
@@ -89,7 +91,7 @@ function optionsOf(
     },
     axes: [
       { ...axis, size: 26, space: 90, values: (_, ticks) => ticks.map((seconds) => clock(1000 * seconds).slice(-8)) },
-      { ...axis, size: 66, space: 28, values: (_, ticks) => ticks.map(format) },
+      { ...axis, size: 66, space: 28, incrs: STEPS, values: (_, ticks) => ticks.map(format) },
     ],
     series: [{}, ...series],
     hooks: { setCursor: [({ cursor }) => pointAt(cursor.idx ?? undefined)] },

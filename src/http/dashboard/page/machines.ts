@@ -1,13 +1,21 @@
 /**
- * The tab that lists each machine with its version, size, gauges and calls.
+ * The tab that lists each machine with its version, size, tables, gauges and calls.
  * @module
  */
+import { h } from "preact";
 import type { MachineRow } from "../api.ts";
 import { call, usePoll } from "./api-client.ts";
-import { bytes, count } from "./format.ts";
-import { el, NONE, notice, panel, type View } from "./html.ts";
+import { bytes, count, plural } from "./format.ts";
+import { el, elWith, NONE, notice, panel, userText, type View } from "./html.ts";
+import { encodedName, nameIn } from "./key-links.ts";
+import { TableRows } from "./rows.ts";
 
-export function MachinesTab(): View {
+export function MachinesTab({ query }: { readonly query: URLSearchParams }): View {
+  const [machine = "", table] = [nameIn(query, "machine"), nameIn(query, "table")];
+  return table === undefined ? h(Machines, {}) : h(TableRows, { key: `${query}`, machine, table });
+}
+
+function Machines(): View {
   const { data, error } = usePoll("listing", "", () => call("machines", {}));
   return [
     error && error.code !== "Unreachable" && notice("bad", error.message),
@@ -26,6 +34,14 @@ function machinePanel(machine: MachineRow): View {
     const limit = gauge.limit !== undefined && ` of ${format(gauge.limit)}`;
     return el("span", el("span.dim", `${gauge.name} `), el("b", format(gauge.value)), limit);
   });
+  const tables = machine.tables.map((one) => {
+    const link = elWith(
+      "a",
+      { href: `#machines?machine=${name}&table=${encodedName(one.table)}` },
+      userText(one.table),
+    );
+    return el("span", link, el("span.dim", ` ${plural(one.rows, "row")}, ${bytes(one.bytes)}`));
+  });
   const row = (label: string, items: readonly View[]): View => [
     el("dt", label),
     el("dd", items.length > 0 ? items : NONE),
@@ -33,6 +49,12 @@ function machinePanel(machine: MachineRow): View {
   return panel(
     name,
     `version ${version}${upgrade} · ${size}`,
-    el("dl.facts", row("Commands", names(commands)), row("Queries", names(queries)), row("Gauges", figures)),
+    el(
+      "dl.facts",
+      tables.length > 0 && row("Tables", tables),
+      row("Commands", names(commands)),
+      row("Queries", names(queries)),
+      row("Gauges", figures),
+    ),
   );
 }

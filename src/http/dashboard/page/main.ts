@@ -62,7 +62,7 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
       isOffered: runs("viewstampJobs"),
       view: h(JobsTab, { hasControls: versionOf(overview, "viewstampJobs") > 1, query: parameters }),
     },
-    { label: "Machines", isOffered: true, view: h(MachinesTab, {}) },
+    { label: "Machines", isOffered: true, view: h(MachinesTab, { query: parameters }) },
   ].filter(({ isOffered }) => isOffered);
   const shown = tabs.find(({ label }) => label.toLowerCase() === tab) ?? tabs[0]!;
   const links = tabs.map(({ label }) =>
