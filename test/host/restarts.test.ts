@@ -92,6 +92,31 @@ for (const [kind, call] of Object.entries(firstCalls))
     assert.is(await call(await opened({ data: await usedDirectory(), machines: [second()], listen: 0 })), 100);
   });
 
+for (const [kind, call] of Object.entries(firstCalls).slice(0, 3))
+  test(`the first ${kind} waits for the upgrade even if it is unchanged`, async () => {
+    const previous = tally(1);
+    const spread = defineMachine({ ...previous, version: 2, previous, migrate: ({ sum }) => ({ sum: 100 * sum }) });
+    assert.is(await call(await opened({ data: await usedDirectory(), machines: [spread] })), 100);
+  });
+
+test("a copy that is two versions ahead makes its unchanged calls before and after the switch", async () => {
+  const v1 = tally(1);
+  const v2 = defineMachine({ ...v1, version: 2, previous: v1, migrate: ({ sum }) => ({ sum: 100 * sum }) });
+  const commands = { ...v2.commands, addTwice: tally(2).commands.add };
+  const v3 = defineMachine({ ...v2, version: 3, previous: v2, commands });
+  const [cluster, data] = [await clusterOf("a", "b"), { a: newDirectory(), b: newDirectory() }];
+  const start = (id, machine) => opened({ cluster, id, data: data[id], machines: [machine] });
+  const [{ machines }, old] = await Promise.all([start("a", v3), start("b", v1)]);
+  await machines.tally.add(1);
+  assert.is(await machines.tally.sum(), 1);
+  assert.match((await rejection(machines.tally.addTwice(1), "WrongMachine")).message, "lowestVersion");
+  await old.close({ graceMs: 0 });
+  const upgraded = await start("b", v3);
+  await until("the switch", () => upgraded.events.some(({ event }) => event === "upgraded"));
+  await machines.tally.addTwice(1);
+  assert.is(await machines.tally.sum(), 102);
+});
+
 test("the first call of an added machine waits for it", async () => {
   const app = await opened({ data: await usedDirectory(), machines: [tally(1), tally(1, { name: "added" })] });
   assert.is(await app.machines.added.sum(), 0);

@@ -229,7 +229,7 @@ export class Serving {
   }
 
   #awaitsUpgrade(body: Uint8Array): boolean {
-    return awaitsUpgrade(body, this.#node.state.versions, this.#leadership.upgrade.coming);
+    return awaitsUpgrade(this.#node, body, this.#leadership.upgrade.coming);
   }
 
   #replyAgain(client: number, { session: id, number }: Request, session: Session): Refusal | undefined {

@@ -39,7 +39,7 @@ export class LocalReads {
     if (config.view?.acceptors.length !== 1 || !config.isMember() || readiness.hasFailed) return false;
     const { machine, versions } = state;
     const coming = newestCommon([withoutPassive(readiness.hold.allowed, machine.passive, versions)]) ?? versions;
-    return !sameVersions(coming, versions) && awaitsUpgrade(body, versions, coming);
+    return !sameVersions(coming, versions) && awaitsUpgrade(this.#node, body, coming);
   }
 
   clientGone(client: number): void {

@@ -6,22 +6,27 @@
 import { type Call, decodeCall } from "../../protocol/calls.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
 import { SYSTEM_MACHINE, versionOf } from "../../protocol/machine-versions.ts";
+import type { Uses } from "../components.ts";
 
 export const UPGRADING = "the cluster is upgrading to the machine version that this call needs";
 
 export function awaitsUpgrade(
+  { state, config, options }: Uses<"state">,
   body: Uint8Array,
-  running: readonly MachineVersion[],
   coming: readonly MachineVersion[] | undefined,
 ): boolean {
   if (coming === undefined) return false;
   const outer = callIn(body);
   // The HTTP API wraps a call in one of the system machine, which would store the failure under the idempotency key.
   const wrapped: unknown = outer?.machine === SYSTEM_MACHINE && Object(outer.input).body;
-  return [outer, wrapped instanceof Uint8Array ? callIn(wrapped) : undefined].some(
-    (call) =>
-      call && versionOf(running, call.machine) < call.version && call.version <= versionOf(coming, call.machine),
-  );
+  return [outer, wrapped instanceof Uint8Array ? callIn(wrapped) : undefined].some((call) => {
+    if (call === undefined) return false;
+    const [from, to] = [versionOf(state.versions, call.machine), versionOf(coming, call.machine)];
+    const isBuiltIn = versionOf(options.previousVersions ?? [], call.machine) > 0;
+    // A program expects the migrated state once it has opened a single node, also in the calls that it has not changed.
+    const needed = config.view?.acceptors.length === 1 && !isBuiltIn ? Math.max(to, call.version) : call.version;
+    return from < needed && needed <= to;
+  });
 }
 
 function callIn(body: Uint8Array): Call | undefined {
