@@ -74,7 +74,10 @@ function systemAt(version: number): AnyMachine {
     commands: {},
     deadline: (state) => state.next?.[0],
     tick: () => {},
-    snapshot: withAccount(slicesOf, { bytes: (state) => state.bytes, lockBytes: (state) => state.leaseBytes }),
+    snapshot: withAccount(slicesOf, {
+      bytes: (state) => state.bytes,
+      count: (state) => ({ lockBytes: state.leaseBytes }),
+    }),
     restore: restoration,
     ...(version > 1 && { previous: systemAt(version - 1), migrate: (state: object) => state as GatewayState }),
   });

@@ -213,7 +213,7 @@ export const account: Account<KvState> = {
     const { attributes, deletedFences, endedSessions } = storeOf(state);
     return (state as EntryMap).bytes + attributes.bytes + deletedFences.bytes + endedSessions.bytes;
   },
-  valueBytes: (state) => (state as EntryMap).valueBytes,
+  count: (state) => ({ valueBytes: (state as EntryMap).valueBytes }),
 };
 
 /** The keys that changed after a log index, or `undefined` if the history does not reach back that far. */

@@ -17,6 +17,8 @@ import type { SessionId } from "../protocol/session.ts";
 import { type InterceptingMachine, tryDecodeCall } from "./interceptor.ts";
 import type { Router } from "./router.ts";
 
+type Figure = Exclude<keyof Counted, "bytes" | "work">;
+
 const LISTED_QUEUES = 5;
 
 export class CombinedMemory implements MachineMemory {
@@ -51,21 +53,12 @@ export class CombinedMemory implements MachineMemory {
     const sum = { ...NOTHING_COUNTED };
     for (const { account, state } of this.#router.running) {
       if (account === undefined) continue;
-      const droppableBytes = account.droppableBytes?.(state) ?? 0;
-      sum.bytes += account.bytes(state) - droppableBytes;
-      sum.droppableBytes += droppableBytes;
-      const droppableOutsideBytes = account.droppableOutsideBytes?.(state) ?? 0;
-      sum.outsideBytes += (account.outsideBytes?.(state) ?? 0) - droppableOutsideBytes;
-      sum.droppableOutsideBytes += droppableOutsideBytes;
-      sum.valueBytes += account.valueBytes?.(state) ?? 0;
-      sum.idBytes += account.idBytes?.(state) ?? 0;
-      sum.failedBytes += account.failedBytes?.(state) ?? 0;
-      sum.workerBytes += account.workerBytes?.(state) ?? 0;
-      sum.followBytes += account.followBytes?.(state) ?? 0;
-      sum.work ??= account.work?.(state);
-      sum.lockBytes += account.lockBytes?.(state) ?? 0;
-      sum.backlogBytes += account.backlogBytes?.(state) ?? 0;
+      sum.bytes += account.bytes(state);
+      const counted = account.count?.(state);
+      sum.work ??= counted?.work;
+      for (const name in counted) if (name !== "work") sum[name as Figure] += counted[name as Figure] ?? 0;
     }
+    sum.bytes -= sum.droppableBytes;
     return sum;
   }
 
@@ -81,11 +74,7 @@ export class CombinedMemory implements MachineMemory {
   }
 
   backlogOf(queue: string): number {
-    return this.#router.running.reduce(
-      (sum, { account, state }) =>
-        sum + (account?.backlogBytes?.(state, queue) ?? 0) + (account?.failedBytes?.(state, queue) ?? 0),
-      0,
-    );
+    return this.#router.running.reduce((sum, { account, state }) => sum + (account?.backlogOf?.(state, queue) ?? 0), 0);
   }
 
   expectedBytes(command: Uint8Array): number {

@@ -122,9 +122,9 @@ test("a finished job that has given way keeps its caller's id in a small record"
   replica.add(id, { data: "x".repeat(100), group: "tenant", priority: 1 });
   replica.work("1.1", 0, replica.work("1.1", 1).jobs.map(done));
   const { account } = replica.machine.snapshot;
-  const promised = account.idBytes(replica.state);
+  const promised = account.count(replica.state).idBytes;
   account.drop(replica.state, 0);
-  assert.ok(account.idBytes(replica.state) <= promised);
+  assert.ok(account.count(replica.state).idBytes <= promised);
   assert.ok(promised < 200);
   assert.is(replica.stateOf(id), "done");
   assert.not(replica.restored().add(id).added);

@@ -77,12 +77,13 @@ export class Replica {
     const { reply, notices, result, thrown } = this.#run(entry);
     if (thrown) this.thrown.push(new Error(thrown.message));
     const { account, state } = this.router.find(JOBS) ?? {};
+    const counted = account && this.machine.memory.counted();
     return {
       reply: reply?.slice(),
       notices,
       result,
       deadline: this.machine.nextDeadline(entry.calendarOffset),
-      account: account && [account.bytes(state), account.backlogBytes(state), account.droppableBytes?.(state)],
+      account: account && [account.bytes(state), counted.backlogBytes, account.drop && counted.droppableBytes],
     };
   }
 

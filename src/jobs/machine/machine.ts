@@ -204,28 +204,28 @@ const evenAtQuota = { ...byQueue, grows: false };
 const filtered = { names: () => [] };
 const named = { names: (queue: string) => [queue] };
 
-const ACCOUNT: Account<Tables> = {
-  bytes: (tables) => tables.bytes,
-  outsideBytes: ({ ledger }) => ledger.outsideBytes,
-  droppableOutsideBytes: ({ ledger }) => ledger.droppableOutsideBytes,
-  idBytes: ({ ledger }) => ledger.idBytes,
-  failedBytes: ({ ledger }, queue) => (queue === undefined ? ledger : ledger.of(queue)).failedBytes,
-  backlogBytes: (tables, queue) => (queue === undefined ? tables : tables.queues.get(queue))?.backlogBytes ?? 0,
-  workerBytes,
-  followBytes,
-  parts: (tables) =>
-    Array.from(tables.queues, ([name, queue]) => [name, queue.bytes, isHeldBack(tables, queue)] as const),
-};
-
 function accountOf(rules: Rules): Account<Tables> {
-  if (!rules.dropsData) return ACCOUNT;
-  const account: Account<Tables> = { ...ACCOUNT, droppableBytes: (tables) => tables.droppableBytes, drop };
-  if (!rules.heedsShortages) return account;
   return {
-    ...account,
-    work: workOf,
-    setShortage: (tables, shortage, ctx) =>
-      execute(tables, ctx, rules, (execution) => setShortage(execution, shortage)),
+    bytes: (tables) => tables.bytes,
+    count: (tables) => ({
+      backlogBytes: tables.backlogBytes,
+      droppableBytes: rules.dropsData ? tables.droppableBytes : 0,
+      outsideBytes: tables.ledger.outsideBytes - tables.ledger.droppableOutsideBytes,
+      droppableOutsideBytes: tables.ledger.droppableOutsideBytes,
+      idBytes: tables.ledger.idBytes,
+      failedBytes: tables.ledger.failedBytes,
+      workerBytes: workerBytes(tables),
+      followBytes: followBytes(tables),
+      work: rules.heedsShortages ? workOf(tables) : undefined,
+    }),
+    backlogOf: ({ queues, ledger }, queue) => (queues.get(queue)?.backlogBytes ?? 0) + ledger.of(queue).failedBytes,
+    parts: (tables) =>
+      Array.from(tables.queues, ([name, queue]) => [name, queue.bytes, isHeldBack(tables, queue)] as const),
+    ...(rules.dropsData && { drop }),
+    ...(rules.heedsShortages && {
+      setShortage: (tables, shortage, ctx) =>
+        execute(tables, ctx, rules, (execution) => setShortage(execution, shortage)),
+    }),
   };
 }
 
