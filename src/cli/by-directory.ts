@@ -13,7 +13,6 @@ import { existingDirectory } from "./commands/log.ts";
 import { timeoutOf, transportOf, WAIT_TIMEOUT_MS } from "./connection.ts";
 import { messageOf, UsageError } from "./exit-codes.ts";
 import type { Terminal } from "./output/terminal.ts";
-import { got } from "./promisify.ts";
 
 const POLL_MS = 250;
 
@@ -28,7 +27,7 @@ function choosesDirectory(args: Arguments): boolean {
 export async function stoppedDirectory(args: Arguments): Promise<string | undefined> {
   if (!choosesDirectory(args)) return undefined;
   const directory = await existingDirectory(args.text("data"));
-  const holder = await got<string | undefined>((held) => holderOf(directory, held));
+  const holder = await holderOf(directory);
   return holder === undefined && mayHoldData(directory) ? directory : undefined;
 }
 

@@ -10,9 +10,8 @@ import { assert, hasCode, ViewstampError } from "../protocol/errors.ts";
 import type { DurableState, Storage } from "../protocol/storage.ts";
 import type { View } from "../protocol/view.ts";
 import { systemClock, wait } from "../setup/clock.ts";
-import { retrying } from "../storage/exhaustion.ts";
 import { leftByRecovery, unusable } from "../storage/file/advice.ts";
-import { DIRECTORY_MODE, isOpenElsewhere } from "../storage/file/calls.ts";
+import { DIRECTORY_MODE } from "../storage/file/calls.ts";
 import type { KernelLock } from "../storage/file/kernel-lock.ts";
 import { claimDirectory } from "../storage/file/lock.ts";
 import { createSmallFile, giveNewDirectories } from "../storage/file/user.ts";
@@ -105,19 +104,16 @@ export class Directory {
  */
 export function claim(settings: NodeSettings, warn: (text: string) => void): Promise<Freed<KernelLock>> {
   const directory = settings.data;
-  const once = (): Promise<KernelLock> =>
-    new Promise<KernelLock>((resolve, reject) => {
+  const once = async (): Promise<KernelLock> => {
+    try {
       const left = leftByRecovery(directory);
       if (left !== undefined) throw new ViewstampError("StorageFailed", left);
       giveNewDirectories(directory, mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE }));
-      retrying<KernelLock>(
-        isOpenElsewhere,
-        (done) => claimDirectory(directory, done),
-        (error, lock) => (lock ? resolve(lock) : reject(error)),
-      );
-    }).catch((error) => {
-      throw error instanceof ViewstampError ? error : unusable(directory, error);
-    });
+      return await claimDirectory(directory);
+    } catch (error) {
+      throw error instanceof ViewstampError ? error : unusable(directory, error as Error);
+    }
+  };
   return onceFree(settings, warn, once);
 }
 

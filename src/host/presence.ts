@@ -9,7 +9,7 @@ import { join } from "node:path";
 import type { Timer } from "../protocol/environment.ts";
 import { systemClock, wait } from "../setup/clock.ts";
 import { LOCK_TIMES } from "../storage/file/lease.ts";
-import { originOf, ownerIn, placeOf, thisProcess, type Verdict, verdictOn } from "../storage/file/owner.ts";
+import { ownerIn, placeOf, thisProcess, type Verdict, verdictOn } from "../storage/file/owner.ts";
 import { createSmallFile } from "../storage/file/user.ts";
 import { errorOf } from "../storage/steps.ts";
 
@@ -70,10 +70,7 @@ function sharersOf(directory: string): Sharer[] {
 
 function verdictAt(path: string): Verdict {
   try {
-    const sharer = ownerIn(readFileSync(path, "utf8"));
-    const [origin, verdict] = [originOf(path, sharer), verdictOn(sharer)];
-    if (origin === "copy") return "dead";
-    return origin === "unknown" && verdict === "alive" ? "unknown" : verdict;
+    return verdictOn(path, ownerIn(readFileSync(path, "utf8")));
   } catch {
     return "unknown";
   }

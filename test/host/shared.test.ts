@@ -125,10 +125,7 @@ needing(test, LINUX)("silent connections do not keep a dialer out", async () => 
 });
 
 needing(test, LINUX)("a lock counts in a renamed directory and through hard links, but not in a copy", async () => {
-  const isHeld = (directory) =>
-    new Promise((resolve, reject) =>
-      holderOf(directory, (error, holder) => (error ? reject(error) : resolve(holder !== undefined)), { watchMs: 24 }),
-    );
+  const isHeld = async (directory) => (await holderOf(directory, { watchMs: 24 })) !== undefined;
   const [data, copy, linked, renamed, mounted, old] = Array.from({ length: 6 }, newDirectory);
   writeLock(data);
   cpSync(data, copy, { recursive: true });

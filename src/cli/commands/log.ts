@@ -17,7 +17,6 @@ import { JsonList } from "../output/json-list.ts";
 import { dumpLines, dumpObjects } from "../output/log-dump.ts";
 import { blockLine, blockObject, verificationLines } from "../output/log-report.ts";
 import type { Terminal } from "../output/terminal.ts";
-import { got } from "../promisify.ts";
 
 export const log: Command = {
   name: "log",
@@ -44,7 +43,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const [action, directory = ""] = args.positionals;
   if (action === "dump" && args.has("blocks")) throw new UsageError("--blocks applies only to log verify");
   const path = await dataDirectory(directory);
-  const holder = await got<string | undefined>((held) => holderOf(path, held));
+  const holder = await holderOf(path);
   if (holder !== undefined) {
     const { yellow } = terminal.messageStyle;
     terminal.message(

@@ -85,7 +85,7 @@ export const recover: Command = {
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
   // Resolve symbolic links, because the new data belongs on the same disk as the old.
   const directory = await realpath(await dataDirectory(args.positionals[0]!));
-  const holder = await got<string | undefined>((held) => holderOf(directory, held));
+  const holder = await holderOf(directory);
   if (holder !== undefined)
     throw new ViewstampError("DataInUse", `${directory} is in use by ${holder}; stop that process first`);
   const written = await writtenAt(directory);

@@ -58,14 +58,16 @@ class FileDisk implements Disk {
     fs.mkdir(this.name, { recursive: true, mode: DIRECTORY_MODE }, (error, made) => {
       if (error !== null) return done(unusable(this.name, error));
       giveNewDirectories(this.name, made);
-      const locked: Callback<DirectoryLock> = (fault, lock) => {
-        if (fault !== undefined) return done(fault instanceof ViewstampError ? fault : unusable(this.name, fault));
+      const locked = (lock: DirectoryLock): void => {
         this.#lock = lock;
-        lock?.onLoss(lost);
+        lock.onLoss(lost);
         this.#syncNames(made, (failure) => (failure === undefined ? done(failure) : this.unlock(() => done(failure))));
       };
+      const refused = (fault: Error): void =>
+        done(fault instanceof ViewstampError ? fault : unusable(this.name, fault));
       // Answers wait for renewals, so a node that may block keeps them out of a pool that the application can fill.
-      lockDirectory(this.name, locked, this.#times, this.#call === onThreadPool ? onThreadPool : onEventLoop);
+      const call = this.#call === onThreadPool ? onThreadPool : onEventLoop;
+      lockDirectory(this.name, this.#times, call).then(locked, refused);
     });
   }
 

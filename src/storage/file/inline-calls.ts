@@ -3,6 +3,7 @@
  * two threads (docs/internals/event-loop.md).
  * @module
  */
+import { pbkdf2 } from "node:crypto";
 import type { Callback } from "../disk.ts";
 
 /** A call that takes longer than this shows that the disk is slow. */
@@ -28,6 +29,12 @@ export const onEventLoop: CallDisk = (blocking, _, done) => {
     queueMicrotask(() => done(error as Error, undefined));
   }
 };
+
+/** Calls back after so many trips through the thread pool, none of which touches a disk. */
+export function afterPoolTrips(trips: number, done: () => void): void {
+  if (trips === 0) done();
+  else pbkdf2("password", "salt", 1, 1, "sha256", () => afterPoolTrips(trips - 1, done));
+}
 
 /** Calls on the thread pool are timed too, so a disk that stays slow never blocks the loop again. */
 export function inlineWhileFast(now: () => number = () => performance.now()): CallDisk {

@@ -26,7 +26,10 @@ export interface KernelLock {
 type Outcome = (() => void) | "busy";
 
 interface DenoFiles {
-  openSync(path: string): { tryLockSync(isExclusive: boolean): boolean; close(): void };
+  openSync(
+    path: string,
+    options: { read: true; write: boolean },
+  ): { tryLockSync(isExclusive: boolean): boolean; close(): void };
 }
 
 /** Never removed, so that successive owners lock the same inode. */
@@ -44,6 +47,10 @@ const WINDOWS_TEMPORARY = 0x40;
  */
 const LOCAL_FILE_SYSTEMS = [0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0xf2f52010, 0xca451a4e, 0x1021994, 0x794c7630];
 
+/** As opposed to a missing program, file or permission. Deno gives the numbers of EBADF, ENOLCK, ENOSYS and ENOTSUP. */
+const REFUSED_BY_FILE_SYSTEM = /flock failed|ENOLCK|NOTSUP|os error (9|37|38|95)\b/;
+
+let hasWarned = false;
 const borrowed = new Map<string, KernelLock>();
 
 /** Declares that the parent thread holds the lock until this thread has ended. */
@@ -60,8 +67,13 @@ export function createMutex(directory: string): void {
 export function tryKernelLock(directory: string): KernelLock | "busy" {
   try {
     return borrowed.get(directory) ?? acquire(directory);
-  } catch {
+  } catch (error) {
     // A sandbox or a file system may refuse any of the calls. The lease then decides alone.
+    if (REFUSED_BY_FILE_SYSTEM.test(`${error}`) && !hasWarned) {
+      hasWarned = true;
+      const text = `the file system of ${directory} refuses a lock (${(error as Error).message.trim()})`;
+      process.emitWarning(`viewstamp: ${text}, so another container or host may take over from a paused owner`);
+    }
     return NONE;
   }
 }
@@ -101,18 +113,27 @@ function lock(path: string): Outcome {
   const deno = (globalThis as { Deno?: DenoFiles }).Deno;
   if (process.platform === "win32") return byFlags(path, constants.O_CREAT | WINDOWS_EXLOCK | WINDOWS_TEMPORARY);
   if (deno !== undefined) {
-    const file = deno.openSync(path);
+    const file = openedForLock((write) => deno.openSync(path, { read: true, write }));
     return keptIfLocked(
       () => file.tryLockSync(true),
       () => file.close(),
     );
   }
   if (/darwin|bsd/.test(process.platform)) return byFlags(path, constants.O_NONBLOCK | BSD_EXLOCK);
-  const descriptor = openSync(path, "r");
+  const descriptor = openedForLock((write) => openSync(path, write ? "r+" : "r"));
   return keptIfLocked(
     () => flock(descriptor),
     () => closeSync(descriptor),
   );
+}
+
+/** NFSv4 locks a file exclusively only if it is open for writing. Others also let a mere reader lock it. */
+function openedForLock<File>(open: (write: boolean) => File): File {
+  try {
+    return open(true);
+  } catch {
+    return open(false);
+  }
 }
 
 function keptIfLocked(tryLock: () => boolean, close: () => void): Outcome {

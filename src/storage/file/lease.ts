@@ -10,14 +10,14 @@
 
 import { readdir, readdirSync, readFile, readFileSync, unlink, writeFile, writeFileSync } from "node:fs";
 import { basename, dirname } from "node:path";
-import { clearInterval, setInterval } from "node:timers";
+import { clearInterval, setInterval, setTimeout } from "node:timers";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
 import { isGone } from "../errors.ts";
 import { isOutOfDescriptors, MAX_RETRIES, RETRY_MS, retrying } from "../exhaustion.ts";
 import { then } from "../steps.ts";
 import { isOpenElsewhere } from "./calls.ts";
-import type { CallDisk } from "./inline-calls.ts";
+import { afterPoolTrips, type CallDisk, onEventLoop } from "./inline-calls.ts";
 import type { Owner } from "./owner.ts";
 
 export interface LockTimes {
@@ -37,6 +37,14 @@ export function lockText(owner: Owner, id: string, beat: number): string {
 }
 
 const IN_PLACE = { flag: "r+" };
+/** Twice the trips that a renewal makes through the thread pool. */
+const PROBE_TRIPS = 16;
+
+interface Renewal {
+  readonly waiting: Done[];
+  /** What holds it up, once it is late. `queue`: the application fills the thread pool or the event loop. */
+  delay?: "queue" | "disk";
+}
 
 export class Lease {
   readonly #path: string;
@@ -53,7 +61,7 @@ export class Lease {
    * sleeps.
    */
   #trusted: Moment;
-  #renewing: Done[] | undefined;
+  #renewing: Renewal | undefined;
   #lost: ViewstampError | undefined;
   #onLoss: ((loss: Error) => void) | undefined;
   #onRenewal: (() => void) | undefined;
@@ -74,7 +82,7 @@ export class Lease {
     this.#call = call;
     this.#isHigher = isHigher;
     this.#trusted = began;
-    this.#timer = setInterval(() => this.#renew(), times.beatMs);
+    this.#timer = setInterval(() => this.#onBeat(), times.beatMs);
     this.#timer.unref();
   }
 
@@ -108,7 +116,7 @@ export class Lease {
   end(done: Done): void {
     this.#isEnding = true;
     clearInterval(this.#timer);
-    if (this.#renewing !== undefined) this.#renewing.push(() => this.end(done));
+    if (this.#renewing !== undefined) this.#renewing.waiting.push(() => this.end(done));
     else retrying(isOpenElsewhere, (ended) => this.#remove((error) => ended(error, undefined)), done);
   }
 
@@ -125,41 +133,68 @@ export class Lease {
     return isWithin(this.#times.trustMs, this.#trusted);
   }
 
-  #renew(done?: Done): void {
-    const isUnderWay = this.#renewing !== undefined;
-    this.#renewing ??= [];
-    if (done !== undefined) this.#renewing.push(done);
-    if (!isUnderWay) this.#renewNow();
+  /**
+   * A late renewal is overtaken by one on the event loop, unless the disk hangs, which would stop the application too.
+   * The disk is to blame if calls that need no disk pass through the pool meanwhile.
+   */
+  #onBeat(): void {
+    const renewal = this.#renewing;
+    if (renewal === undefined) return this.#renew();
+    if (renewal.delay === undefined) afterPoolTrips(PROBE_TRIPS, () => (renewal.delay = "disk"));
+    renewal.delay ??= "queue";
+    setTimeout(() => {
+      if (this.#renewing !== renewal || renewal.delay === "disk" || this.#isEnding) return;
+      const began = clocks();
+      this.#write(onEventLoop, (error) => {
+        if (error === undefined ? this.#isPrompt(began) : isLoss(error)) this.#settle(renewal, began, error);
+      });
+    }, this.#times.beatMs / 2).unref();
   }
 
-  #renewNow(retries: number = MAX_RETRIES): void {
-    const began = clocks();
-    this.#write((error) => {
+  #renew(done?: Done): void {
+    const isUnderWay = this.#renewing !== undefined;
+    this.#renewing ??= { waiting: [] };
+    if (done !== undefined) this.#renewing.waiting.push(done);
+    if (!isUnderWay) this.#renewNow(this.#renewing);
+  }
+
+  #renewNow({ waiting }: Renewal, retries: number = MAX_RETRIES): void {
+    const [began, renewal] = [clocks(), { waiting }];
+    this.#renewing = renewal;
+    this.#write(this.#call, (error) => {
       // After these errors the lock's state is unknown. Writers wait while the renewal is retried.
       if ((isOutOfDescriptors(error) || isOpenElsewhere(error)) && retries > 0 && !this.#isEnding)
-        return void setTimeout(() => this.#renewNow(retries - 1), RETRY_MS);
-      // The process was paused during the renewal, so another may have taken and released the lock meanwhile.
-      if (error === undefined && !isWithin(this.#times.watchMs / 2, began)) return this.#renewNow();
-      const waiting = this.#renewing ?? [];
+        return void setTimeout(() => this.#renewNow(renewal, retries - 1), RETRY_MS);
+      const isLate = error === undefined && !this.#isPrompt(began);
+      if (isLate && !this.#isEnding) return this.#renewNow(renewal);
       this.#renewing = undefined;
-      if (error === undefined) this.#trusted = began;
-      else if (isGone(error) || error instanceof TakenOver) this.#lose(error);
-      for (const one of waiting) one(this.#lost ?? error);
-      if (error !== undefined) return;
-      const resume = this.#onRenewal;
-      this.#onRenewal = undefined;
-      resume?.();
+      this.#settle(renewal, began, isLate ? new Error("the directory's lock is being released") : error);
     });
   }
 
-  #write(done: Done): void {
+  /** During a longer renewal, another process may have taken and released the lock. */
+  #isPrompt(began: Moment): boolean {
+    return isWithin(this.#times.watchMs / 2, began);
+  }
+
+  #settle({ waiting }: Renewal, began: Moment, error: Error | undefined): void {
+    if (error === undefined && !(this.#isTrusted() && began[0] < this.#trusted[0])) this.#trusted = began;
+    if (error !== undefined && isLoss(error)) this.#lose(error);
+    for (const one of waiting.splice(0)) one(this.#lost ?? error);
+    if (error !== undefined) return;
+    const resume = this.#onRenewal;
+    this.#onRenewal = undefined;
+    resume?.();
+  }
+
+  #write(call: CallDisk, done: Done): void {
     const path = this.#path;
     const checkOthers = then(done, (names: string[]) => {
       if (!names.includes(basename(path))) return done(new TakenOver("it was removed"));
       done(names.some(this.#isHigher) ? new TakenOver("another process created a newer lock file") : undefined);
     });
     const list = then<void>(done, () => {
-      this.#call(
+      call(
         () => readdirSync(dirname(path)),
         (ended) => readdir(dirname(path), ended),
         checkOthers,
@@ -168,13 +203,13 @@ export class Lease {
     const rewrite = then(done, (text: string) => {
       if (!text.includes(this.#id)) return done(new TakenOver("another process overwrote it"));
       const beat = lockText(this.#owner, this.#id, ++this.#beat);
-      this.#call(
+      call(
         () => writeFileSync(path, beat, IN_PLACE),
         (ended) => writeFile(path, beat, IN_PLACE, ended),
         list,
       );
     });
-    this.#call(
+    call(
       () => readFileSync(path, "utf8"),
       (ended) => readFile(path, "utf8", ended),
       rewrite,
@@ -197,6 +232,10 @@ export class Lease {
 }
 
 class TakenOver extends Error {}
+
+function isLoss(error: Error): boolean {
+  return isGone(error) || error instanceof TakenOver;
+}
 
 type Moment = readonly [monotonic: number, wall: number];
 

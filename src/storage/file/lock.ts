@@ -12,21 +12,22 @@ import { join } from "node:path";
 import { setTimeout } from "node:timers";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
-import type { Callback } from "../disk.ts";
 import { codeIn } from "../errors.ts";
-import { retrying } from "../exhaustion.ts";
+import { MAX_RETRIES, RETRY_MS } from "../exhaustion.ts";
 import { errorOf } from "../steps.ts";
 import { isOpenElsewhere } from "./calls.ts";
 import { type CallDisk, onThreadPool } from "./inline-calls.ts";
 import { createMutex, type KernelLock, tryKernelLock } from "./kernel-lock.ts";
 import { clocks, Lease, LOCK_TIMES, type LockTimes, lockText } from "./lease.ts";
 import { isAmong, isLockAbove, type LockFile, locksIn, remove } from "./lock-files.ts";
-import { nameOf, type Owner, originOf, ownerIn, placeOf, thisProcess, type Verdict, verdictOn } from "./owner.ts";
+import { nameOf, type Owner, ownerIn, placeOf, thisProcess, type Verdict, verdictOn } from "./owner.ts";
 import { createSmallFile } from "./user.ts";
 
 const ATTEMPTS = 100;
 const POLLS_PER_WATCH = 12;
 const FIRST_POLL_MS = 5;
+/** The pause after a try of the kernel's lock grows to this many times what the try took. */
+const MAX_PAUSE_FACTOR = 32;
 /** Bounds the files of a process that is killed during each start. */
 const MAX_UNFENCED = 16;
 
@@ -61,48 +62,47 @@ export interface CurrentLock extends LockName {
 const held = new Map<string, LockName>();
 /** The ids of locks that this process has released but failed to remove. */
 const givenBack = new Set<string>();
-/** For each directory, the lock file by which this thread has just been refused. */
-const lastSeen = new Map<string, LockFile>();
+/** For each directory, the lock file by which this thread has just been refused, and its last sign of life. */
+const lastSeen = new Map<string, LockFile & { readonly livedAt: number }>();
 
 /** Locks an existing directory, or fails with `DataInUse`. */
-export function lockDirectory(
+export async function lockDirectory(
   directory: string,
-  done: Callback<DirectoryLock>,
   times: LockTimes = LOCK_TIMES,
   call: CallDisk = onThreadPool,
-): void {
-  const real = failing(() => realpathSync(directory), done);
-  if (real === undefined) return;
-  if (held.has(real)) return done(inUse(directory, "another replica in this process"), undefined);
-  const once = (ended: Callback<DirectoryLock>): void =>
-    claimDirectory(
-      directory,
-      (refusal, kernel) => {
-        if (kernel === undefined) return ended(refusal, undefined);
-        attempt({ directory, kernel, times, call }, 0, (error, lock) => {
-          if (lock === undefined) kernel.release();
-          ended(error, lock);
-        });
-      },
-      times,
-    );
-  retrying(isOpenElsewhere, once, done);
+): Promise<DirectoryLock> {
+  if (held.has(realpathSync(directory))) throw inUse(directory, "another replica in this process");
+  return claiming(directory, times, async (kernel) => {
+    const contender = { directory, kernel, times, call };
+    for (let count = 0; count < ATTEMPTS; count++) {
+      const taken = take(contender, await judge(contender));
+      if (taken !== "lost a race") return taken;
+    }
+    throw inUse(directory, "other processes that keep locking it");
+  });
 }
 
 /** Takes the kernel's lock in order to own the directory, or fails with `DataInUse`. */
-export function claimDirectory(directory: string, done: Callback<KernelLock>, times: LockTimes = LOCK_TIMES): void {
-  const seen = lastSeen.get(directory);
-  createMutex(directory);
-  awaitKernelLock(
-    directory,
-    (refusal, kernel) => {
-      if (kernel === undefined || seen === undefined) return done(refusal, kernel);
-      const error = errorOf(() => recallIfVanished(directory, seen, kernel));
-      if (error !== undefined) kernel.release();
-      done(error, error === undefined ? kernel : undefined);
-    },
-    times,
-  );
+export function claimDirectory(directory: string): Promise<KernelLock> {
+  return claiming(directory, LOCK_TIMES, async (kernel) => kernel);
+}
+
+/** The kernel's lock stays held unless `use` fails. */
+async function claiming<T>(directory: string, times: LockTimes, use: (kernel: KernelLock) => Promise<T>): Promise<T> {
+  for (let retries = 0; ; retries++) {
+    const seen = lastSeen.get(directory);
+    let kernel: KernelLock | undefined;
+    try {
+      createMutex(directory);
+      kernel = await awaitKernelLock(directory, times);
+      if (seen !== undefined) recallIfVanished(directory, seen, kernel);
+      return await use(kernel);
+    } catch (error) {
+      kernel?.release();
+      if (!isOpenElsewhere(error) || retries === MAX_RETRIES) throw error;
+    }
+    await sleep(RETRY_MS);
+  }
 }
 
 /** Files that vanished between two attempts may have been deleted. An `owner-N` in their place is waited out. */
@@ -118,46 +118,55 @@ function recallIfVanished(directory: string, seen: LockFile, kernel: KernelLock)
   if (error !== undefined && codeIn(error) !== "EEXIST") throw error;
 }
 
-function refusedBy(directory: string, file: LockFile | undefined): ViewstampError {
+function refusedBy(directory: string, file: LockFile | undefined, livedAt: number = -Infinity): ViewstampError {
   if (file === undefined) return inUse(directory, "a process that holds the kernel's lock on it");
-  lastSeen.set(directory, file);
-  setTimeout(() => lastSeen.get(directory) === file && lastSeen.delete(directory), LOCK_TIMES.watchMs).unref();
+  const seen = { ...file, livedAt };
+  lastSeen.set(directory, seen);
+  setTimeout(() => lastSeen.get(directory) === seen && lastSeen.delete(directory), LOCK_TIMES.watchMs).unref();
   return inUse(directory, nameOf(ownerIn(file.text)));
 }
 
-/** A holder that shows no sign of life is given some time, because it may be dying, or only looking. */
-function awaitKernelLock(directory: string, done: Callback<KernelLock>, { watchMs }: LockTimes): void {
-  const refuse = (file: LockFile | undefined): void => done(refusedBy(directory, file), undefined);
-  const poll = (waitedMs: number, before?: readonly LockFile[]): void => {
-    const files = failing(() => locksIn(directory), done);
-    if (files === undefined) return;
-    const living = files.find((file) => verdictIn(file) === "alive" || !isAmong(before ?? files, file));
-    if (living !== undefined) return refuse(living);
-    const kernel = tryKernelLock(directory);
-    if (kernel !== "busy") return done(undefined, kernel);
-    if (waitedMs >= watchMs) return refuse(files.findLast((file) => verdictIn(file) !== "dead"));
+/**
+ * A holder that shows no sign of life is given some time, because it may be dying, or only looking. A try may fork,
+ * which blocks a large process for long. So none is made while an owner renews on time, and slow ones are spaced out.
+ */
+async function awaitKernelLock(directory: string, { watchMs }: LockTimes): Promise<KernelLock> {
+  const seen = lastSeen.get(directory);
+  let files = locksIn(directory);
+  const isRenewed = seen !== undefined && files.some((file) => file.path === seen.path && verdictIn(file) !== "dead");
+  let tryAt = isRenewed ? seen.livedAt + watchMs / 4 : -Infinity;
+  for (let waitedMs = 0, tries = 0, before = files; ; ) {
+    const living = files.find((file) => verdictIn(file) === "alive" || !isAmong(before, file));
+    const now = performance.now();
+    if (living !== undefined) throw refusedBy(directory, living, verdictIn(living) === "alive" ? undefined : now);
+    if (now >= tryAt || files.length < before.length || waitedMs >= watchMs) {
+      const kernel = tryKernelLock(directory);
+      if (kernel !== "busy") return kernel;
+      tryAt = now + (performance.now() - now) * Math.min(4 ** tries++, MAX_PAUSE_FACTOR);
+    }
+    if (waitedMs >= watchMs) break;
     const ms = Math.min(FIRST_POLL_MS + waitedMs / 2, watchMs / POLLS_PER_WATCH);
-    setTimeout(() => poll(waitedMs + ms, files), ms);
-  };
-  poll(0);
+    await sleep(ms);
+    waitedMs += ms;
+    [before, files] = [files, locksIn(directory)];
+  }
+  const holder = files.findLast((file) => verdictIn(file) !== "dead");
+  throw refusedBy(directory, holder);
 }
 
 /** Describes the lock's holder for a message, or gives `undefined` if there is none. Changes nothing. */
-export function holderOf(directory: string, done: Callback<string>, times: LockTimes = LOCK_TIMES): void {
-  const ended: Done = (error) => {
-    if (hasCode(error, "DataInUse")) done(undefined, `${(error as ViewstampError).data?.["holder"]}`);
-    else done(error, undefined);
-  };
-  awaitKernelLock(
-    directory,
-    (error, kernel) => {
-      if (kernel === undefined) return ended(error);
-      // `judge` has read the files when it returns, and its watch must not keep a node from starting.
-      judge({ directory, kernel, times }, (refusal) => queueMicrotask(() => ended(refusal)));
-      kernel.release();
-    },
-    times,
-  );
+export async function holderOf(directory: string, times: LockTimes = LOCK_TIMES): Promise<string | undefined> {
+  try {
+    const kernel = await awaitKernelLock(directory, times);
+    // `judge` has read the files when it returns, and its watch must not keep a node from starting.
+    const watch = judge({ directory, kernel, times });
+    kernel.release();
+    await watch;
+    return undefined;
+  } catch (error) {
+    if (!hasCode(error, "DataInUse")) throw error;
+    return `${(error as ViewstampError).data?.["holder"]}`;
+  }
 }
 
 /** The lock that this thread holds on a directory. */
@@ -203,33 +212,21 @@ interface Stale {
   readonly doubtful: readonly LockFile[];
 }
 
-function attempt(contender: Contender, count: number, done: Callback<DirectoryLock>): void {
-  if (count === ATTEMPTS) return done(inUse(contender.directory, "other processes that keep locking it"), undefined);
-  judge(contender, (error, stale) => {
-    if (stale === undefined) return done(error, undefined);
-    const taken = failing(() => take(contender, stale), done);
-    if (taken === "lost a race") attempt(contender, count + 1, done);
-    else if (taken !== undefined) done(undefined, taken);
-  });
-}
-
 /** Fails with `DataInUse` if any lock file has a live owner. */
-function judge({ directory, kernel, times }: Omit<Contender, "call">, done: Callback<Stale>): void {
-  const found = failing(() => locksIn(directory), done);
-  if (found === undefined) return;
-  const poll = (files: readonly LockFile[], polls: number): void => {
+async function judge({ directory, kernel, times }: Omit<Contender, "call">): Promise<Stale> {
+  const found = locksIn(directory);
+  for (let files = found, polls = 0; ; ) {
     const living = files.find((file) => !isAmong(found, file) || verdictIn(file) === "alive");
-    if (living !== undefined) return done(refusedBy(directory, living), undefined);
+    if (living !== undefined) throw refusedBy(directory, living, performance.now());
     // A process that was in the middle of dying may have ended by now.
     const doubtful = found.filter((file) => verdictIn(file, kernel) !== "dead");
-    if (doubtful.length === 0 || polls === POLLS_PER_WATCH) return done(undefined, { files, doubtful });
-    setTimeout(() => {
-      const now = failing(() => locksIn(directory), done);
-      // A file may have been renewed just before it vanished, so the watch begins again.
-      if (now !== undefined) poll(now, now.length < files.length ? 0 : polls + 1);
-    }, times.watchMs / POLLS_PER_WATCH);
-  };
-  poll(found, 0);
+    if (doubtful.length === 0 || polls === POLLS_PER_WATCH) return { files, doubtful };
+    await sleep(times.watchMs / POLLS_PER_WATCH);
+    const now = locksIn(directory);
+    // A file may have been renewed just before it vanished, so the watch begins again.
+    polls = now.length < files.length ? 0 : polls + 1;
+    files = now;
+  }
 }
 
 function take(
@@ -304,27 +301,15 @@ function giveBack(path: string, id: string): void {
 
 /** `kernel` must have been held when the file was read. */
 function verdictIn({ path, text }: LockFile, kernel?: KernelLock): Verdict {
-  const owner = ownerIn(text);
-  const origin = originOf(path, owner);
-  if (origin === "copy" || isGivenBack(text)) return "dead";
-  const verdict = verdictOn(owner);
-  if (verdict === "unknown" && kernel?.scope !== undefined && kernel.scope === owner.kernel) return "dead";
-  // The owner renews its own file, and not a copy.
-  return origin === "unknown" && verdict === "alive" ? "unknown" : verdict;
+  return isGivenBack(text) ? "dead" : verdictOn(path, ownerIn(text), kernel?.scope);
 }
 
 function isGivenBack(text: string): boolean {
   return [...givenBack].some((id) => text.includes(id));
 }
 
-/** Returns the result of `work`, or passes its error to `done` and returns `undefined`. */
-function failing<T>(work: () => T, done: Callback<never>): T | undefined {
-  try {
-    return work();
-  } catch (error) {
-    done(error as Error, undefined);
-    return undefined;
-  }
+function sleep(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 function inUse(directory: string, owner: string): ViewstampError {

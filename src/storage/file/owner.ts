@@ -82,7 +82,17 @@ export function isProcessGone({ pid, began, home }: Partial<Owner>): boolean {
   return !exists(pid) || isZombie(pid) || (began !== undefined && began !== (startTimeOf(pid) ?? began));
 }
 
-export function verdictOn(owner: Partial<Owner>): Verdict {
+/** Judges the owner that the file at `path` names. `heldScope` is that of a kernel's lock that its reader held. */
+export function verdictOn(path: string, owner: Partial<Owner>, heldScope?: string): Verdict {
+  const origin = originOf(path, owner);
+  if (origin === "copy") return "dead";
+  const verdict = verdictOnProcess(owner);
+  if (verdict === "unknown" && heldScope !== undefined && heldScope === owner.kernel) return "dead";
+  // The owner renews its own file, and not a copy.
+  return origin === "unknown" && verdict === "alive" ? "unknown" : verdict;
+}
+
+function verdictOnProcess(owner: Partial<Owner>): Verdict {
   const { pid, began, home, run, task } = owner;
   if (typeof pid !== "number" || !isOwnScope(home)) return "unknown";
   if (isProcessGone(owner)) return "dead";

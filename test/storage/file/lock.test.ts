@@ -25,6 +25,7 @@ import { placeOf } from "../../../src/storage/file/owner.ts";
 import { fileStorage } from "../../../src/storage/file.ts";
 import { logStorage } from "../../../src/storage/log-storage.ts";
 import { LINUX, needing, PATCHABLE_FS, POSIX } from "../../harness/needs.ts";
+import { settled } from "../../harness/virtual-clock.ts";
 import { PROCESS_START_MS, within } from "../../harness/within.ts";
 import { close, codeOf, MUTEX, open, write } from "../drive.ts";
 import { viewNumbered } from "../model.ts";
@@ -171,10 +172,7 @@ function quickStorage(directory: string, times: Partial<LockTimes> = {}) {
 }
 
 function locked(directory: string, watchMs: number): Promise<DirectoryLock> {
-  return new Promise((resolve, reject) => {
-    const times = { beatMs: 20, trustMs: 100, watchMs };
-    lockDirectory(directory, (error, lock) => (error === undefined ? resolve(lock!) : reject(error)), times);
-  });
+  return lockDirectory(directory, { beatMs: 20, trustMs: 100, watchMs });
 }
 
 needing(files, POSIX)("refuses what has the name of a lock and is no file, in words", async () => {
@@ -281,6 +279,7 @@ files("no lock has the name of an earlier one, which may still be written by an 
 files("of those that wait for the same lock to go only one gets the directory", async () => {
   const directory = leaveLock({ ...(await ownLock()), home: "elsewhere" });
   const first = locked(directory, 240);
+  await settled();
   rmSync(join(directory, "lock-7"));
   const late = codeOf(locked(directory, 2400));
   const mine = await first;

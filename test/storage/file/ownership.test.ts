@@ -14,6 +14,7 @@ import { lockDirectory } from "../../../src/storage/file/lock.ts";
 import { fileStorage } from "../../../src/storage/file.ts";
 import { logStorage } from "../../../src/storage/log-storage.ts";
 import { equipment, LINUX, needing, PATCHABLE_FS, POSIX, ROOT } from "../../harness/needs.ts";
+import { settled } from "../../harness/virtual-clock.ts";
 import { close, codeOf, MUTEX, open, write } from "../drive.ts";
 import { viewNumbered } from "../model.ts";
 
@@ -22,7 +23,7 @@ test.after(() => rmSync(folder, { recursive: true, force: true }));
 const newDirectory = () => mkdtempSync(join(folder, "data-"));
 const TIMES = { beatMs: 1e6, trustMs: 1e6, watchMs: 24 };
 const KERNEL_LOCK = equipment("the flock program", process.platform !== "linux" || !spawnSync("flock", ["-h"]).error);
-const locked = (directory) => got((done) => lockDirectory(directory, done, TIMES));
+const locked = (directory) => lockDirectory(directory, TIMES);
 const leaveOwner = (directory, name, kernel) =>
   writeFileSync(join(directory, name), JSON.stringify({ pid: 1, home: "another container", kernel }));
 const view = (vid) => ({ kind: "view", view: viewNumbered(vid) });
@@ -102,6 +103,7 @@ needing(
   leaveOwner(directory, "lock-1", kernel.scope);
   rmSync(join(directory, "mutex"));
   const refused = codeOf(locked(directory));
+  await settled();
   leaveOwner(directory, "lock-1", "renewed");
   assert.is(await refused, "DataInUse");
   kernel.release();
@@ -119,6 +121,7 @@ test("a lock file that vanishes between two attempts is waited out", async () =>
   const directory = newDirectory();
   leaveOwner(directory, "lock-1");
   const refused = codeOf(locked(directory));
+  await settled();
   leaveOwner(directory, "lock-1", "renewed");
   assert.is(await refused, "DataInUse");
   rmSync(join(directory, "lock-1"));
