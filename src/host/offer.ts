@@ -3,7 +3,9 @@
  * secret or quota. It gives up at most quota, and that only for a port or its secret. So the node never moves back.
  * @module
  */
+import type { NodeStatus } from "../protocol/client-messages.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
+import { THRESHOLDS } from "../protocol/memory-uses.ts";
 import { coreMemoryDefaults } from "../setup/memory-defaults.ts";
 import type { Guard, NodeSettings } from "./contract.ts";
 import { guardOf, keeps } from "./guard.ts";
@@ -26,6 +28,7 @@ interface CurrentNode {
   readonly guard: Guard | undefined;
   readonly offer?: Offer;
   readonly shared?: boolean;
+  readonly isShortOfRoom?: boolean | undefined;
 }
 
 export interface Comparison {
@@ -37,6 +40,14 @@ export interface Comparison {
 
 /** Quotas within this factor count as equal, because the versions of a runtime report slightly different heaps. */
 const QUOTA_TOLERANCE = 1.1;
+
+/** The share of a threshold from which room is short. The rest is for the writes until the node has moved. */
+const SHORT_FROM = 0.7;
+
+export function lacksRoom({ gauges = [] }: NodeStatus): boolean {
+  const ofQuota = gauges.filter(({ name }) => THRESHOLDS.some(([gauge]) => gauge === name));
+  return ofQuota.some(({ value, limit = Infinity }) => value >= SHORT_FROM * limit);
+}
 
 export function offerOf({ listen, cluster, replica, heapBytes, machines, modules }: NodeSettings): Offer {
   return {
@@ -53,7 +64,7 @@ export function offerOf({ listen, cluster, replica, heapBytes, machines, modules
   };
 }
 
-export function compare(given: Offer, { url, guard, offer, shared }: CurrentNode): Comparison {
+export function compare(given: Offer, { url, guard, offer, shared, isShortOfRoom }: CurrentNode): Comparison {
   // Release 0.5.0 tells only its address, and whether it has a secret.
   const theirs = offer ?? { ...given, listen: url && given.listen, guard: guard && given.guard };
   const own = url !== undefined && given.listen === url ? { ...given, listen: theirs.listen } : given;
@@ -73,11 +84,12 @@ export function compare(given: Offer, { url, guard, offer, shared }: CurrentNode
   const stays = (obstacle: string): Comparison => ({ needs, obstacle });
   const mayListen = own.guard !== undefined || guard === undefined;
   // A script may have a larger heap or a secret by chance, which must not disturb a server.
-  const isGain =
-    ((needs.includes("port") || isExposed) && mayListen) || (needs.includes("larger quota") && own.isLimit);
+  const gainsRoom = needs.includes("larger quota") && (own.isLimit || (isShortOfRoom === true && !theirs.isLimit));
+  const isGain = ((needs.includes("port") || isExposed) && mayListen) || gainsRoom;
   if (losses.length > 0) return stays(`this process lacks the owner's ${losses.join(", ")}`);
   if (!isGain && !mayListen) return stays("this process lacks the secret that the node had");
-  if (!isGain && needs.includes("larger quota")) return stays("only a quota that maxStateBytes sets moves it");
+  if (!isGain && needs.includes("larger quota"))
+    return stays(theirs.isLimit ? "the owner sets maxStateBytes" : "the owner has not reported a shortage of room");
   if (!isGain || own.cluster !== theirs.cluster || (hasPort && needs.includes("list of secrets")))
     return stays("such a change waits until the owner leaves");
   if (shared !== true) return stays(offer ? "the owner does not pass shared: true" : "the owner runs release 0.5.0");

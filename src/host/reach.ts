@@ -34,6 +34,8 @@ export interface About extends NodeAddress, Pick<NodeSettings, "cluster"> {
   readonly offer?: Offer;
   /** Whether the owner hands the node over on request. */
   readonly shared?: boolean;
+  /** Absent up to release 0.6.0, and if the owner has set its quota. */
+  readonly isShortOfRoom?: boolean | undefined;
 }
 
 /** An idle connection to the node. It lasts while the node's process is paused, and ends when that process does. */

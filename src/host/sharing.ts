@@ -16,6 +16,7 @@ import { dialDirectory } from "./local-socket.ts";
 import { compare, type Offer } from "./offer.ts";
 import { showPresence } from "./presence.ts";
 import {
+  type About,
   type Contact,
   contactNode,
   lockOf,
@@ -39,6 +40,7 @@ const HEAD_START_MS = 2000;
 const HAND_OVER_MS = 15_000;
 /** The waits before a process asks again, as for a port that was busy. They are few, because each stops a healthy node. */
 const ASK_AGAIN_MS = [2000, 15_000, 60_000, 300_000];
+const ROOM_POLL_MS = 1000;
 
 export type Role =
   | { readonly kind: "owner"; readonly share: NodeShare }
@@ -215,22 +217,36 @@ export class Sharing {
     return delayMs === undefined ? undefined : systemClock.setTimer(delayMs, ask, true);
   }
 
-  #compareWith({ about, askForNode }: Contact): void {
+  /** A larger default quota gets the node only once the owner is short of room. */
+  #watchRoom(contact: Contact): void {
+    const isCurrent = (): boolean =>
+      this.#role?.kind === "client" && this.#role.contact === contact && !this.#isLeaving;
+    const look = async (): Promise<void> => {
+      const found = isCurrent() ? await contactNode(this.#options.directory) : undefined;
+      if (found?.kind === "contact") found.close();
+      if (!isCurrent()) return;
+      if (found?.kind === "contact" && found.about.isShortOfRoom) this.#compareWith(contact, found.about);
+      else this.#watchRoom(contact);
+    };
+    systemClock.setTimer(ROOM_POLL_MS, look, true);
+  }
+
+  #compareWith(contact: Contact, about: About = contact.about): void {
     const { directory, offer, warn } = this.#options;
     const required = refusesStrangers(this.#guard) ? this.#guard : undefined;
     if (required !== undefined && guardIn(about) === undefined && about.url !== undefined)
       warn(`the node of ${directory} had a secret, but its new owner listens at ${about.url} without one`);
     this.#guard = guardIn(about) ?? required;
     const mayAsk = this.#handOver === "possible" && this.#eligibleAt !== Infinity && !this.#isLeaving;
-    const { needs, obstacle = mayAsk ? undefined : "this process cannot run it" } = compare(offer, {
-      ...about,
-      guard: this.#guard,
-    });
+    const node = { ...about, guard: this.#guard };
+    const { needs, obstacle = mayAsk ? undefined : "this process cannot run it" } = compare(offer, node);
     if (obstacle === undefined) {
       this.#handOver = "asked";
       this.#eligibleAt = 0;
-      return askForNode();
+      return contact.askForNode();
     }
+    if (mayAsk && about.isShortOfRoom === false && !compare(offer, { ...node, isShortOfRoom: true }).obstacle)
+      this.#watchRoom(contact);
     const unsaid = needs.filter((need) => !this.#saidNeeds.has(need));
     for (const need of unsaid) this.#saidNeeds.add(need);
     if (unsaid.length > 0)

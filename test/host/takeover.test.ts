@@ -20,7 +20,7 @@ import { LOCK_TIMES } from "../../src/storage/file/lease.ts";
 import { lockDirectory, ownLock } from "../../src/storage/file/lock.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { webSocket } from "../../transports/websocket.ts";
-import { LINUX, needing, PATCHABLE_FS, POSIX, ROOT } from "../harness/needs.ts";
+import { equipment, LINUX, needing, PATCHABLE_FS, POSIX, ROOT } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
@@ -37,9 +37,9 @@ test.after.each(async () => {
   await closeAll();
 });
 
-async function startMember(options) {
+async function startMember(options, flags = []) {
   const [binary, ...args] = commandFor(thisRuntime(), join(root, "test/host/member.ts"));
-  const child = spawn(binary, [...args, JSON.stringify(options)], { stdio: ["pipe", "pipe", "inherit"] });
+  const child = spawn(binary, [...flags, ...args, JSON.stringify(options)], { stdio: ["pipe", "pipe", "inherit"] });
   children.push(child);
   const lines = createInterface(child.stdout);
   const ask = async () => {
@@ -77,11 +77,36 @@ test("a larger quota gets the node, but not from a handle without shared", async
   assert.is((await opened({ ...options, maxStateBytes: 32 << 20, shared: true })).role, "node");
 });
 
+const HEAP_FLAG = equipment("Node's flag for the heap", thisRuntime().name === "node");
+
+needing(test, HEAP_FLAG)("a larger heap gets the node once the owner is short of room, and not before", async () => {
+  const options = { data: newDirectory(), shared: true };
+  const worker = await startMember(options, ["--max-old-space-size=96"]);
+  const server = await opened(options);
+  assert.is(server.role, "client");
+  const put = (app, key) => app.kv.put({ key: `${key}`, value: "x".repeat(60_000) });
+  const isShort = async () => {
+    const contact = await contactNode(options.data);
+    contact.close?.();
+    return contact.about?.isShortOfRoom;
+  };
+  let keys = 0;
+  while (server.role === "client" && !(await isShort()))
+    await Promise.all(Array.from({ length: 10 }, () => put(server, keys++)));
+  assert.ok(keys >= 100, `${keys} keys`);
+  await until("the node has moved", () => server.role === "node", PROCESS_START_MS);
+  await server.close();
+  assert.is((await worker()).role, "node");
+  const restarted = await opened(options);
+  assert.is(restarted.role, "node");
+  await put(restarted, "more");
+});
+
 test("a waiter without shared opens its port only with a secret, which may be a new one", async () => {
   for (const [start, next] of [[opened], [openedAnywhere], [opened, other]]) {
     const options = { data: newDirectory(), listen: 0, shared: false };
     await (await opened({ ...options, secret })).close();
-    const held = await got((done) => lockDirectory(options.data, done));
+    const held = await lockDirectory(options.data);
     const observer = ({ text }) => /is in use; waiting/.test(text) && held.release(() => {});
     const { node } = await start({ ...options, secret: next, observer });
     assert.is(node.url !== undefined, next !== undefined);
@@ -209,7 +234,8 @@ test("among generated processes, the node never returns to an owner, and never l
       const replica = { ...settings.replica, allowAnonymous: allowAnonymous && !isOutdated };
       if (isKept) protection = replica;
       assert.is(guard?.allowAnonymous, protection.allowAnonymous);
-      return { settings, listen, guard, offer: offerOf({ ...settings, listen, replica }), shared: true };
+      const isShortOfRoom = pick(false, true);
+      return { settings, listen, guard, offer: offerOf({ ...settings, listen, replica }), shared: true, isShortOfRoom };
     };
     start(generate());
     const all = Array.from({ length: 6 }, generate);
@@ -249,7 +275,7 @@ test("a secret for an open port outranks the quota, and a heap or a secret alone
 test("a process that arrives during a hand-over gets the description first, as 0.5.0 expects", async () => {
   const [data, frames] = [newDirectory(), []];
   mkdirSync(data);
-  const held = await got((done) => lockDirectory(data, done));
+  const held = await lockDirectory(data);
   let isAsked = false;
   const replica = { httpNode: () => ({}), stop: () => (isAsked = true) };
   const node = { settings: { data, replica: {} }, address: { clusterId: "c" }, terms: () => ({ shared: true }) };
