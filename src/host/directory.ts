@@ -7,6 +7,7 @@ import { mkdirSync } from "node:fs";
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { assert, hasCode, ViewstampError } from "../protocol/errors.ts";
+import type { NodeStorage } from "../protocol/rows.ts";
 import type { DurableState, Storage } from "../protocol/storage.ts";
 import type { View } from "../protocol/view.ts";
 import { systemClock, wait } from "../setup/clock.ts";
@@ -62,8 +63,8 @@ export class Directory {
   }
 
   /** The storage for the node. Its first `open` gives what has been read already. */
-  forNode(): Storage {
-    const storage = this.#storage as Required<Storage>;
+  forNode(): NodeStorage {
+    const storage = this.#storage as Required<NodeStorage>;
     return {
       place: storage.place,
       open: (done, failed) => {
@@ -76,6 +77,9 @@ export class Directory {
       mayAnswer: storage.mayAnswer.bind(storage),
       write: storage.write.bind(storage),
       recordResult: storage.recordResult.bind(storage),
+      recordRows: storage.recordRows.bind(storage),
+      keepCopy: storage.keepCopy.bind(storage),
+      dropPrevious: storage.dropPrevious.bind(storage),
       writeSnapshot: storage.writeSnapshot.bind(storage),
       readSnapshotChunk: storage.readSnapshotChunk.bind(storage),
       setAside: storage.setAside.bind(storage),

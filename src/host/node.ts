@@ -20,6 +20,7 @@ import { type LocalServiceOptions, serveDirectory } from "./local-service.ts";
 import { builtInMachines } from "./machines.ts";
 import { offerOf } from "./offer.ts";
 import { NO_ADDRESS, placementOf } from "./placement.ts";
+import { awaitReplay } from "./replay.ts";
 import { dropNotesBeyond } from "./session-notes.ts";
 
 /** What a node needs that cannot cross between threads. */
@@ -71,13 +72,15 @@ export async function startNode(settings: NodeSettings, parts: NodeParts): Promi
     };
     // Invalid options must leave the data as it was.
     const setup = setupOf(options, host);
-    const { identity } = directory.state;
+    const { identity, view } = directory.state;
     if (identity === undefined) await hideFromGit(data);
     recordGuard(data, guard);
     await dropNotesBeyond(data, directory.state);
     if (renaming !== undefined) await directory.adopt(renaming);
     const http = hasPort ? (await import("../http/app.ts")).httpRoutes : undefined;
     const replica = await launchReplica({ ...setup, http }, host);
+    if (view?.acceptors.length === 1 && view.acceptors[0]?.incarnation === identity?.incarnation)
+      await awaitReplay(replica, data, () => setup.impurity?.());
     const address = {
       clusterId: identity?.clusterId,
       id: replica.id,

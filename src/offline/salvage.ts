@@ -9,7 +9,14 @@ import { type ClusterId, ORIGIN, type Viewstamp } from "../protocol/view.ts";
 import type { Callback, DiskReader, FileInfo } from "../storage/disk.ts";
 import { Corruption } from "../storage/errors.ts";
 import { examine, type Finding, findSnapshot, hasBegun, whatLacks } from "../storage/examination.ts";
-import { type Inventory, quarantinedName, quarantineNumberOf, segmentName, takeInventory } from "../storage/names.ts";
+import {
+  type Inventory,
+  originalOfPrevious,
+  quarantinedName,
+  quarantineNumberOf,
+  segmentName,
+  takeInventory,
+} from "../storage/names.ts";
 import { namesBelow } from "../storage/quarantine.ts";
 import type { Metadata } from "../storage/records.ts";
 import { LogReplay } from "../storage/replay.ts";
@@ -73,13 +80,21 @@ function sourcesIn(disk: DiskReader, { files, note, verdict }: Finding): FileSet
   const present = names.filter((name) => quarantineNumberOf(name) === undefined && !spared.includes(name));
   const isNew = quarantines.length === 0 && note === undefined;
   const counts = verdict.type === "damaged" || (verdict.type === "sound" && isNew) || hasBegun(verdict);
+  const setOf = (nameOf: ReadonlyMap<string, string>, quarantine: number | undefined): FileSet => {
+    // A quarantine does not rename the previous files, but covers them by their numbers.
+    const previous = names.flatMap((name) => {
+      const original = originalOfPrevious(name);
+      const covering = quarantines.findLast((from) => from > Number(name.split("-").at(-1)));
+      return original !== undefined && covering === quarantine ? [[original, name] as const] : [];
+    });
+    const withPrevious = previous.length > 0 && renamedReader(disk, files, new Map([...previous, ...nameOf]));
+    return { disk: renamedReader(disk, files, nameOf), quarantine, ...(withPrevious && { withPrevious }) };
+  };
   return [
-    ...(counts
-      ? [{ disk: renamedReader(disk, files, new Map(present.map((name) => [name, name]))), quarantine: undefined }]
-      : []),
+    ...(counts ? [setOf(new Map(present.map((name) => [name, name])), undefined)] : []),
     ...quarantines.map((quarantine) => {
       const left = quarantine === note?.from ? spared : [];
-      return { disk: renamedReader(disk, files, quarantinedNames(names, left, quarantine)), quarantine };
+      return setOf(quarantinedNames(names, left, quarantine), quarantine);
     }),
   ];
 }
@@ -124,7 +139,7 @@ function takeFurthest(sources: readonly Source[], done: Callback<Salvaged>): voi
     highest = Math.max(highest, seqno);
   };
   const steps = sources.map((source) => (next: Done) => {
-    read(source, noteSeqno, (error, candidate) => {
+    readWithPrevious(source, noteSeqno, (error, candidate) => {
       if (candidate === undefined && !(error instanceof Corruption)) return next(error);
       if (candidate !== undefined) noteSeqno(lastOf(candidate).seqno);
       const clusterId = candidate?.facts.identity?.clusterId;
@@ -183,6 +198,19 @@ function knowsMore(one: Candidate, other: Candidate): boolean {
   return !isBefore(reach, otherReach) && (one.facts.view?.vid ?? 0) > (other.facts.view?.vid ?? 0);
 }
 
+/** Corrupt data is read again together with the previous snapshot and log, which count only if they reach further. */
+function readWithPrevious(source: Source, noteSeqno: (seqno: number) => void, done: Callback<Candidate>): void {
+  read(source, noteSeqno, (error, own) => {
+    const corruption = error instanceof Corruption ? error.message : own?.corruption;
+    if (corruption === undefined || source.withPrevious === undefined) return done(error, own);
+    read({ ...source, disk: source.withPrevious }, noteSeqno, (fault, found) => {
+      if (fault !== undefined && !(fault instanceof Corruption)) return done(fault, undefined);
+      if (found === undefined || (own !== undefined && !knowsMore(found, own))) return done(error, own);
+      done(undefined, { ...found, corruption, warnings: [...found.warnings, "reading the older files previous-*"] });
+    });
+  });
+}
+
 /** Calls `noteSeqno` with the log indexes that corrupt data mentions. */
 function read(source: Source, noteSeqno: (seqno: number) => void, done: Callback<Candidate>): void {
   const failed: Done = (error) => done(error, undefined);
@@ -236,7 +264,7 @@ function bestOf({ disk, quarantine }: Source, remnants: Remnants, corruption: Co
 
 type Candidate = Omit<Salvaged, "others" | "highest">;
 
-type FileSet = Pick<Salvaged, "disk" | "quarantine">;
+type FileSet = Pick<Salvaged, "disk" | "quarantine"> & { readonly withPrevious?: DiskReader };
 
 type Source = FileSet & { readonly viewstampOf: ViewstampOfState };
 

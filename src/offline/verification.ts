@@ -7,15 +7,18 @@ import type { ClusterId, Incarnation, Viewstamp } from "../protocol/view.ts";
 import type { Callback, DiskReader } from "../storage/disk.ts";
 import { examine, type Finding, hasBegun } from "../storage/examination.ts";
 import {
+  COPY_NAME,
   type Inventory,
   kindOfQuarantined,
   NOTE_NAME,
+  originalOfPrevious,
   RESULT_NAME,
+  ROWS_NAME,
   segmentName,
   snapshotName,
   watermarkName,
 } from "../storage/names.ts";
-import { readResult } from "../storage/result-file.ts";
+import { readResult, readRows } from "../storage/result-file.ts";
 import { readSegmentHead } from "../storage/segment.ts";
 import { infoOf } from "../storage/snapshot-reader.ts";
 import { inSequence, then } from "../storage/steps.ts";
@@ -47,6 +50,8 @@ export interface FileReport {
     | "left over"
     /** Quarantined: never read again and never removed. */
     | "set aside"
+    /** Retained for a forced recovery. No start reads it. */
+    | "spare"
     /** Not a file of this library. */
     | "foreign";
   /** The number of intact blocks. */
@@ -165,14 +170,14 @@ function inspect(
   const { name, bytes } = file;
   const use = useOf(name, finding);
   const plain: FileReport = { name, bytes, state: use.state, blocks: 0, records: 0, entries: 0, faults: [] };
-  if (name === RESULT_NAME) {
+  if (name === RESULT_NAME || name === ROWS_NAME) {
     // A starting node ignores this file if it is unreadable, so that never counts as a fault of the data.
-    return readResult(disk, (record) =>
+    const report = (record: object | undefined): void =>
       done(
         undefined,
         record === undefined ? { ...plain, state: "left over" } : { ...plain, state: "sound", blocks: 1 },
-      ),
-    );
+      );
+    return name === RESULT_NAME ? readResult(disk, report) : readRows(disk, bytes, report);
   }
   if (use.kind === undefined) return done(undefined, plain);
   const tally = new VerificationTally();
@@ -207,6 +212,7 @@ function useOf(name: string, { inventory, files, note, verdict }: Finding): Use 
   }
   if (named(inventory.watermarks, watermarkName)) return { kind: "mark", state: "sound", isLast };
   if (files.hasNote && name === NOTE_NAME) return { kind: "note", state: "sound", isLast };
+  if (name === COPY_NAME || originalOfPrevious(name) !== undefined) return { kind: undefined, state: "spare", isLast };
   const quarantinedKind = kindOfQuarantined(name);
   if (quarantinedKind !== undefined) return { kind: quarantinedKind, state: "set aside", isLast };
   // The quarantine note covers this file, but a crash came before the file was renamed.

@@ -142,6 +142,8 @@ export interface CoreOptions extends TuningOptions {
   readonly keepsMajority?: boolean;
   /** A large state lengthens the interval between snapshots. True unless the user has set that interval. */
   readonly scalesSnapshots?: boolean;
+  /** Saves users' machines at pauses and stops, and checks their tables. Off in `simulate`, whose seeds keep their runs. */
+  readonly guardsEdits?: boolean;
   /** The quota for a state that lies wholly outside the heap. Absent if the user has set `maxStateBytes`. */
   readonly maxOutsideBytes?: number | undefined;
   /** Beyond this size, the log gives up the entries that the newest snapshot covers. It is held in memory. */

@@ -143,6 +143,8 @@ export interface ReplicaSetup {
   readonly makeCoreFactory: MakeCoreFactory;
   readonly observer: ((event: ReplicaEvent) => void) | undefined;
   readonly tap: Tap | undefined;
+  /** Names a handler that was seen to use a clock or randomness. */
+  readonly impurity?: () => string | undefined;
 }
 
 /**

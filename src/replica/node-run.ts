@@ -87,7 +87,7 @@ export class NodeRun {
     this.#components?.accept({ type: "stop" });
   }
 
-  /** A single node's last snapshot takes as long as its state needs, so the deadline moves while the disk works. */
+  /** A node's last snapshot takes as long as its state needs, so the deadline moves while the disk works. */
   #stopWithin(ms: number, progressBefore: string | undefined): void {
     this.#stopTimer = this.#setup.environment.setTimer(ms, () => {
       const progress = this.#components?.snapshots.progress;

@@ -3,11 +3,13 @@
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";
+import type { NodeStorage } from "../protocol/rows.ts";
 import type { Effect, StateWork } from "../rsm/events.ts";
 import type { ReplicaEvent } from "./contract.ts";
 import type { Clients } from "./net/clients.ts";
 import type { Mesh } from "./net/mesh.ts";
 import type { RecordResult } from "./result-recorder.ts";
+import { reportRows } from "./row-report.ts";
 import type { Snapshots } from "./snapshots.ts";
 import type { WriteBatcher } from "./write-batcher.ts";
 
@@ -21,6 +23,8 @@ export interface PerformerOptions {
   readonly durability: WriteBatcher;
   readonly snapshots: Snapshots;
   readonly recordResult: RecordResult;
+  readonly storage: NodeStorage;
+  readonly rowsReported: () => void;
   readonly emit: (event: ReplicaEvent) => void;
   readonly measured: (work: StateWork, ms: number) => void;
   /** Schedules a `continue` event, because the core has more work. */
@@ -48,7 +52,15 @@ export function performWith(options: PerformerOptions): (effect: Effect, stepped
       case "announce":
         return durability.send(clients.everyone, effect.news, effect.after);
       case "recordResult":
-        return options.recordResult(effect.record, effect.sync);
+      case "recordRows":
+        return options.recordResult(effect);
+      case "reportRows":
+        return reportRows(options.storage, effect.tables, (text) => {
+          emit({ event: "warning", text });
+          options.rowsReported();
+        });
+      case "dropPrevious":
+        return options.storage.dropPrevious?.();
       case "peers":
         return mesh.setPeers(effect.peers);
       case "saveSnapshot":

@@ -1,19 +1,24 @@
 /**
- * Gives the storage the newest result that was served to clients. The node works without that record, so a failure is
- * only a warning.
+ * Gives the storage the records by which a replay is checked. The node works without them, so a failure is only a
+ * warning.
  * @module
  */
-import type { RecordedResult } from "../protocol/results.ts";
-import type { Storage } from "../protocol/storage.ts";
+import type { NodeStorage } from "../protocol/rows.ts";
+import type { Done } from "../protocol/storage.ts";
+import type { Effect } from "../rsm/events.ts";
 
-export type RecordResult = (record: RecordedResult, sync: boolean) => void;
+export type RecordResult = (effect: Extract<Effect, { readonly type: "recordResult" | "recordRows" }>) => void;
 
-export function resultRecorder(storage: Storage, warn: (text: string) => void): RecordResult {
+export function resultRecorder(storage: NodeStorage, warn: (text: string) => void): RecordResult {
   let hasWarned = false;
-  return (record, sync) =>
-    storage.recordResult?.(record, sync, (error) => {
+  return ({ type, record, sync }) => {
+    const done: Done = (error) => {
       if (error === undefined || hasWarned) return;
       hasWarned = true;
-      warn(`cannot record the running hash, so a changed handler may go unnoticed after a restart: ${error.message}`);
-    });
+      const what = type === "recordRows" ? "digests of the tables" : "running hash";
+      warn(`cannot record the ${what}, so a changed handler may go unnoticed after a restart: ${error.message}`);
+    };
+    if (type === "recordRows") storage.recordRows?.(record, sync, done);
+    else storage.recordResult?.(record, sync, done);
+  };
 }

@@ -110,6 +110,8 @@ export class Components {
       clients,
       durability: this.#durability,
       snapshots: this.snapshots,
+      storage,
+      rowsReported: () => accept({ type: "rowsReported" }),
       recordResult: resultRecorder(storage, (text) => emit({ event: "warning", text })),
       emit,
       measured: (work, ms) => accept({ type: "measured", work, ms }),

@@ -4,6 +4,7 @@
  */
 import type { Entry } from "../protocol/entry.ts";
 import type { ServedResult } from "../protocol/results.ts";
+import type { StoredData } from "../protocol/rows.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import type { AwakeClock } from "./awake-clock.ts";
 import { WallClock } from "./calendar/wall-clock.ts";
@@ -13,6 +14,7 @@ import { ReplicatedLog } from "./log/replicated-log.ts";
 import { SlowQueries } from "./reads/slow-queries.ts";
 import { ResultCheck } from "./results/result-check.ts";
 import { ResultExchange } from "./results/result-exchange.ts";
+import { RowCheck } from "./results/row-check.ts";
 import { SnapshotManager } from "./snapshots/manager.ts";
 import { Applier } from "./state/applier.ts";
 import { ReplicatedTime } from "./state/replicated-time.ts";
@@ -37,6 +39,7 @@ export interface Components extends Context {
   readonly readiness: UpgradeReadiness;
   readonly machinesRecord: MachinesRecord;
   readonly results: ResultCheck;
+  readonly rows: RowCheck;
   readonly resultExchange: ResultExchange;
   readonly slowQueries: SlowQueries;
 }
@@ -45,7 +48,7 @@ export interface Components extends Context {
 export type Uses<Name extends keyof Components = never> = Context & Pick<Components, Name>;
 
 export interface StoredNode {
-  readonly durable: DurableState;
+  readonly durable: StoredData;
   /** Restored from the newest snapshot, if there is one. */
   readonly state: ReplicatedState;
   /** The `upgrade` entries among `durable.entries`. Passing them saves a scan of a long log. */
@@ -66,13 +69,14 @@ export function createComponents(context: Context, stored: StoredNode, clock: Aw
   // deadlock: the view may need a learner before it can commit, and that learner may need a snapshot from after an upgrade.
   log.commitThrough(Math.max(state.appliedSeqno, machinesRecord.lastExecuted(log.end), recorded?.seqno ?? 0));
   const results = new ResultCheck({ state, options, output, runtime, recorded });
+  const rows = new RowCheck({ ...context, log, state, results }, durable.rows);
   const versions = new VersionHistory(log, state, machinesRecord);
   const snapshots = new SnapshotManager({ ...context, log, state }, durable.snapshot, stored.restorePauseMs ?? 0);
   const meter = new StateMeter(state, options);
   const wallClock = new WallClock(clock);
   const hold = new UpgradeHold({ ...context, log, state, versions, machinesRecord, wallClock }, durable.result);
   const readiness = new UpgradeReadiness({ state, output, scheduler, hold, endAtStart: log.end });
-  const applied = { ...context, log, state, snapshots, meter, results, readiness, machinesRecord };
+  const applied = { ...context, log, state, snapshots, meter, results, rows, readiness, machinesRecord };
   const applier = new Applier(applied);
   if (durable.view !== undefined) applier.initializeState();
   if (durable.snapshot === undefined) readiness.replaying();

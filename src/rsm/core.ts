@@ -118,7 +118,7 @@ export class Core {
     node.readiness.hold.update(now);
     this.#receiver = new SnapshotReceiver(node);
     this.#changes = new MembershipChanges(node);
-    this.#joinAndLeave = new JoinAndLeave(node);
+    this.#joinAndLeave = new JoinAndLeave(node, () => this.#receiver.position !== undefined);
     this.#exports = new StateExports(node);
     this.#localReads = new LocalReads(node);
     this.#digests = new Digests(node);
@@ -335,6 +335,8 @@ export class Core {
       case "snapshotFailed":
         snapshots.policy.failed(event.reason);
         return this.#joinAndLeave.snapshotEnded(now);
+      case "rowsReported":
+        return this.#node.rows.settle();
       case "sessionAbandoned":
         return this.#primary?.serving.expire(event.session);
       case "measured":
@@ -456,6 +458,7 @@ export class Core {
   #recordResult(now: number, isStopping: boolean): void {
     this.#primary?.publishResult();
     this.#resultRecord.tick(now, isStopping);
+    this.#node.rows.tick(now, isStopping);
   }
 
   /** Runs after every event: commits, executes, and lets the role act on what that changed. */
@@ -523,7 +526,7 @@ export class Core {
 
   #maybeSaveSnapshot(now: number): void {
     if (this.#receiver.position !== undefined || this.#primary?.leadership.retainsLog(now) === true) return;
-    if (this.#node.results.maySave) this.#node.snapshots.saveIfDue(now);
+    if (this.#node.results.maySave && this.#node.rows.isSettled) this.#node.snapshots.saveIfDue(now);
   }
 
   #measureState(at: number): void {

@@ -9,6 +9,7 @@ import type { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
 import type { PeerMessage } from "../protocol/messages.ts";
 import type { RecordedResult } from "../protocol/results.ts";
+import type { RecordedRows } from "../protocol/rows.ts";
 import type { SnapshotInfo, StorageRecord } from "../protocol/storage.ts";
 import type { UptimeReading } from "../protocol/uptime.ts";
 import type { Identity, Member, NodeId, View, Viewstamp } from "../protocol/view.ts";
@@ -62,6 +63,8 @@ export type CoreEvent =
   | { readonly type: "snapshotFailed"; readonly reason: string }
   /** The process that opened this session is known to have ended, so the session need not wait for its TTL. */
   | { readonly type: "sessionAbandoned"; readonly session: Viewstamp }
+  /** The answer to `reportRows`. */
+  | { readonly type: "rowsReported" }
   /** The answer to `measure`. */
   | { readonly type: "measured"; readonly work: StateWork; readonly ms: number }
   /** The answer to `continue`: each component may do its next slice of work. */
@@ -72,7 +75,7 @@ export type CoreEvent =
   | { readonly type: "uptime"; readonly reading: UptimeReading | undefined }
   /** The event-loop iteration ends, so the batched entries and acknowledgements are written and sent. */
   | { readonly type: "iterationEnd" }
-  /** Leave the view and stop. The effect `stopped` follows within `suspectMs`, or after a single node's last snapshot. */
+  /** Leave the view and stop. The effect `stopped` follows within `suspectMs`, or after the node's last snapshot. */
   | { readonly type: "stop" };
 
 export type Effect =
@@ -86,6 +89,11 @@ export type Effect =
   | { readonly type: "announce"; readonly news: ClusterInfo; readonly after: number }
   /** Give this to the storage's `recordResult`. Nothing waits for it. */
   | { readonly type: "recordResult"; readonly record: RecordedResult; readonly sync: boolean }
+  | { readonly type: "recordRows"; readonly record: RecordedRows; readonly sync: boolean }
+  /** The replay wrote other rows to these tables than the first run. Keep a copy of the data, and warn. */
+  | { readonly type: "reportRows"; readonly tables: readonly string[] }
+  /** What the storage retains from before the newest snapshot is mostly deleted data. */
+  | { readonly type: "dropPrevious" }
   /** Keep outgoing connections to exactly these peers. */
   | { readonly type: "peers"; readonly peers: readonly { readonly id: NodeId; readonly url: string }[] }
   /** Save the chunks, in slices, as a durable snapshot of the state at `at`. Only one save runs at a time. */

@@ -40,6 +40,7 @@ export function coreOptionsOf(
     minCopies: Math.min(CORE_DEFAULTS.minCopies, nodes),
     keepsMajority: given.minCopies === undefined,
     scalesSnapshots: (given.snapshotEveryBytes ?? given.snapshotEveryEntries) === undefined,
+    guardsEdits: true,
     minSuspectMs: chosen.suspectMs ?? CORE_DEFAULTS.minSuspectMs,
     maxOutsideBytes:
       given.maxStateBytes === undefined ? Math.floor(memoryBytes * MEMORY_SHARES.outsideState) : undefined,

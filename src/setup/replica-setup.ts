@@ -171,6 +171,7 @@ export function setupOf(
     makeCoreFactory: realCoreFactory,
     observer,
     tap: undefined,
+    impurity: () => checks.impurity,
   };
 }
 

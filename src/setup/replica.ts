@@ -21,7 +21,7 @@ export interface Replica extends AsyncDisposable {
    * root and under the path of the node's address. It does not take WebSocket upgrades.
    */
   readonly fetch: (request: Request) => Promise<Response>;
-  /** Leaves the view, then closes connections and storage, within about twice `suspectMs`. Safe to call twice. */
+  /** Leaves the view, then closes connections and storage, within about twice `suspectMs` plus the time to save the state. Safe to call twice. */
   stop(): Promise<void>;
 }
 

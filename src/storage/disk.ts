@@ -7,6 +7,7 @@
  * file is only certain to exist after `syncDirectory`, however often its bytes were synced.
  * @module
  */
+import type { KeptCopy } from "../protocol/rows.ts";
 import type { Done } from "../protocol/storage.ts";
 
 /** A callback that receives either an error or a value. */
@@ -70,6 +71,8 @@ export interface Disk extends DiskReader {
   remove(name: string, done: Done): void;
   /** Makes creations, renames and removals durable. */
   syncDirectory(done: Done): void;
+  /** Copies the first `bytes` of each file into a directory of their own, unless such a copy exists. */
+  copyAside?(files: readonly FileInfo[], done: Callback<KeptCopy>): void;
   /** The free space in bytes, as far as it is known. */
   freeBytes?(done: Callback<number>): void;
 }

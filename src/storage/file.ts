@@ -58,5 +58,6 @@ export function fileStorage(directory: string, options?: FileStorageOptions): St
     },
     defer: (callback) => setImmediate(callback),
     paddingBytes: PADDING_BYTES,
+    keepsPrevious: true,
   });
 }

@@ -5,16 +5,18 @@
  */
 import { ViewstampError } from "../protocol/errors.ts";
 import type { RecordedResult } from "../protocol/results.ts";
-import type { Done, DurableState, SnapshotWriter, Storage, StorageRecord } from "../protocol/storage.ts";
+import type { KeptCopy, NodeStorage, RecordedRows, StoredData } from "../protocol/rows.ts";
+import type { Done, SnapshotWriter, StorageRecord } from "../protocol/storage.ts";
 import { type ClusterId, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
 import type { Callback, Disk } from "./disk.ts";
 import { asStorageError } from "./errors.ts";
 import { isFull } from "./exhaustion.ts";
 import { LogWriter } from "./log-writer.ts";
-import { numberAbove, snapshotName, takeInventory } from "./names.ts";
+import { numberAbove, RESULT_NAME, ROWS_NAME, segmentName, snapshotName, takeInventory } from "./names.ts";
+import { PreviousFiles } from "./previous.ts";
 import { quarantineFiles } from "./quarantine.ts";
 import { type Recovered, recover } from "./recovery.ts";
-import { ResultFile, readResult } from "./result-file.ts";
+import { ResultFile, readResult, readRows } from "./result-file.ts";
 import { readChunk, type StoredSnapshot } from "./snapshot-reader.ts";
 import { SnapshotFileWriter } from "./snapshot-writer.ts";
 import { then } from "./steps.ts";
@@ -29,22 +31,26 @@ export interface LogStorageOptions {
   readonly segmentBytes?: number;
   /** How many zeros are appended ahead of the log at a time, which makes syncs cheaper; none by default. */
   readonly paddingBytes?: number;
+  /** Whether a single node retains its previous snapshot and the log after it. */
+  readonly keepsPrevious?: boolean;
 }
 
 const SEGMENT_BYTES = 16 << 20;
 
-export function logStorage(options: LogStorageOptions): Storage {
+export function logStorage(options: LogStorageOptions): NodeStorage {
   return new LogStorage(options);
 }
 
-class LogStorage implements Storage {
+class LogStorage implements NodeStorage {
   readonly #options: LogStorageOptions;
   #log: LogWriter | undefined;
   #snapshot: StoredSnapshot | undefined;
   #resultFile: ResultFile | undefined;
+  #rowsFile: ResultFile | undefined;
+  #previous: PreviousFiles | undefined;
   #nextSnapshot = 1;
-  /** The snapshots that are being written or discarded. */
-  readonly #writers: Set<SnapshotFileWriter> = new Set();
+  /** The snapshots that are being written or discarded, and a copy that is being made. */
+  readonly #writers: Set<Pick<SnapshotWriter, "abort">> = new Set();
   #whenNoWriters: (() => void) | undefined;
   #isClosing = false;
   /** The error of every call while the storage is closed or has failed. */
@@ -59,7 +65,7 @@ class LogStorage implements Storage {
   }
 
   open(
-    done: (error: Error | undefined, state: DurableState | undefined) => void,
+    done: (error: Error | undefined, state: StoredData | undefined) => void,
     failed: (error: Error) => void = () => {},
   ): void {
     const { disk, randomId } = this.#options;
@@ -74,8 +80,11 @@ class LogStorage implements Storage {
         const { segment, watermark } = recovered;
         if (fault !== undefined) return segment.file.close(() => watermark.close(refused));
         this.#begin(recovered);
-        if (!recovered.hasResult) return done(undefined, recovered.state);
-        readResult(disk, (result) => done(undefined, { ...recovered.state, result }));
+        readRows(disk, recovered.rowsBytes, (rows) => {
+          const state = { ...recovered.state, ...(rows && { rows }) };
+          if (!recovered.hasResult) return done(undefined, state);
+          readResult(disk, (result) => done(undefined, { ...state, result }));
+        });
       });
     };
     disk.lock(locked, (error) => {
@@ -98,6 +107,36 @@ class LogStorage implements Storage {
     const refusal = this.#refusal;
     if (refusal === undefined) this.#resultFile!.write(record, sync, done);
     else this.#options.defer(() => done(refusal));
+  }
+
+  recordRows(record: RecordedRows, sync: boolean, done: Done): void {
+    const refusal = this.#refusal;
+    if (refusal === undefined) this.#rowsFile!.write(record, sync, done);
+    else this.#options.defer(() => done(refusal));
+  }
+
+  keepCopy(done: Callback<KeptCopy>): void {
+    const { disk, defer } = this.#options;
+    const refusal = this.#refusal ?? (disk.copyAside ? undefined : new Error("this disk makes no copies"));
+    if (refusal !== undefined) return defer(() => done(refusal, undefined));
+    const { end } = this.#log!;
+    const snapshots = this.#snapshot === undefined ? [] : [snapshotName(this.#snapshot.note.number)];
+    const copier = { abort: (): void => {} };
+    const ended: Callback<KeptCopy> = (error, copy) => {
+      done(error, copy);
+      this.#writerEnded(copier);
+    };
+    this.#writers.add(copier);
+    disk.list((error, files) => {
+      if (files === undefined) return ended(error, undefined);
+      const older = takeInventory(files).segments.filter((number) => number < end.number);
+      const whole = files.filter(({ name }) => [...snapshots, ...older.map(segmentName)].includes(name));
+      disk.copyAside!([...whole, { name: segmentName(end.number), bytes: end.bytes }], ended);
+    });
+  }
+
+  dropPrevious(): void {
+    if (this.#refusal === undefined) this.#previous?.drop();
   }
 
   writeSnapshot(at: Viewstamp): SnapshotWriter {
@@ -159,8 +198,11 @@ class LogStorage implements Storage {
     const { disk, randomId, defer, segmentBytes = SEGMENT_BYTES, paddingBytes = 0 } = this.#options;
     const failed = (error: Error): Error => this.#fail(error);
     const sizes = { segmentBytes, paddingBytes };
-    this.#log = new LogWriter({ disk, stored, segment, watermark, ...sizes, randomId, defer, failed });
-    this.#resultFile = new ResultFile(disk, randomId);
+    const previous = this.#options.keepsPrevious === true ? new PreviousFiles(disk, stored) : undefined;
+    this.#previous = previous;
+    this.#log = new LogWriter({ disk, stored, previous, segment, watermark, ...sizes, randomId, defer, failed });
+    this.#resultFile = new ResultFile(disk, RESULT_NAME, randomId);
+    this.#rowsFile = new ResultFile(disk, ROWS_NAME, randomId);
     this.#snapshot = snapshot;
     this.#nextSnapshot = nextSnapshot;
     this.#refusal = undefined;
@@ -172,9 +214,11 @@ class LogStorage implements Storage {
       if (error !== undefined) return done(error);
       const old = this.#snapshot;
       this.#snapshot = stored;
-      if (old === undefined) return done(undefined);
       // On a full disk even a removal can fail. The next start removes the file.
-      this.#options.disk.remove(snapshotName(old.note.number), (fault) => done(isFull(fault) ? undefined : fault));
+      const removed: Done = (fault) => done(isFull(fault) ? undefined : fault);
+      if (this.#previous !== undefined) this.#previous.replaceSnapshot(old?.note, removed);
+      else if (old === undefined) done(undefined);
+      else this.#options.disk.remove(snapshotName(old.note.number), removed);
     });
   }
 
@@ -183,7 +227,7 @@ class LogStorage implements Storage {
     return isFull(error) ? asStorageError(error, this.#options.disk.name) : this.#fail(error);
   }
 
-  #writerEnded(writer: SnapshotFileWriter): void {
+  #writerEnded(writer: Pick<SnapshotWriter, "abort">): void {
     this.#writers.delete(writer);
     this.#notifyIfNoWriters();
   }
@@ -217,7 +261,8 @@ class LogStorage implements Storage {
           done(hasFailed ? undefined : error);
         }),
       );
-    this.#whenNoWriters = () => this.#resultFile!.close(closeLog);
+    const closeFiles = (): void => this.#resultFile!.close(() => this.#rowsFile!.close(closeLog));
+    this.#whenNoWriters = () => (this.#previous === undefined ? closeFiles() : this.#previous.whenIdle(closeFiles));
     for (const writer of [...this.#writers]) writer.abort();
     this.#notifyIfNoWriters();
   }

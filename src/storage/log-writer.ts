@@ -11,6 +11,7 @@ import type { Disk } from "./disk.ts";
 import { isFull } from "./exhaustion.ts";
 import { segmentName } from "./names.ts";
 import { PaddedFile } from "./padded-file.ts";
+import type { PreviousFiles } from "./previous.ts";
 import type { LogRecord } from "./records.ts";
 import { makeSegment, type OpenSegment } from "./segment.ts";
 import { errorOf, inSequence, then } from "./steps.ts";
@@ -27,6 +28,7 @@ export interface LogWriterOptions {
   readonly stored: StoredState;
   readonly segment: OpenSegment;
   readonly watermark: WatermarkFile;
+  readonly previous: PreviousFiles | undefined;
   /** The size at which a new segment begins. */
   readonly segmentBytes: number;
   readonly paddingBytes: number;
@@ -69,6 +71,11 @@ export class LogWriter {
     if (failure !== undefined) return this.#options.defer(() => done(failure));
     this.#queue.push({ records, done });
     this.#next();
+  }
+
+  /** The newest segment, and how much of it is durable. */
+  get end(): { readonly number: number; readonly bytes: number } {
+    return { number: this.#segment.number, bytes: this.#bytes };
   }
 
   /** Calls back when no write is in progress or queued, or at once after a failure. */
@@ -201,12 +208,14 @@ export class LogWriter {
   }
 
   #remove(segments: readonly number[], then: () => void): void {
-    const { disk, stored } = this.#options;
+    const { disk, stored, previous } = this.#options;
     inSequence(
       segments.map((number) => (next) => {
-        stored.forgetSegment(number);
+        const holdsThrough = stored.forgetSegment(number);
         // On a full disk even a removal can fail. A later start removes the file.
-        disk.remove(segmentName(number), (fault) => next(isFull(fault) ? undefined : fault));
+        const removed: Done = (fault) => next(isFull(fault) ? undefined : fault);
+        if (previous === undefined) disk.remove(segmentName(number), removed);
+        else previous.retireSegment(number, holdsThrough, removed);
       }),
       (error) => (error === undefined ? then() : this.#fail(error)),
     );

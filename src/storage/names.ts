@@ -5,6 +5,8 @@
 
 export const NOTE_NAME = "set-aside";
 export const RESULT_NAME = "served-result";
+export const ROWS_NAME = "row-digests";
+export const COPY_NAME = "before-edit";
 const TEMPORARY = ".tmp";
 const NUMBERED = /^(log|snapshot|mark)-(\d{8,15})$/;
 const QUARANTINED = /^aside-(\d+)-(log|snapshot|mark)-\d{8,15}$/;
@@ -51,7 +53,16 @@ export function temporaryName(name: string, lockNumber?: number): string {
 
 /** Whether the file only feeds a check, so that a directory is whole without it. */
 export function isDispensable(name: string): boolean {
-  return name === RESULT_NAME || numberOf(name, "mark") !== undefined;
+  return name === RESULT_NAME || name === ROWS_NAME || numberOf(name, "mark") !== undefined;
+}
+
+export function previousName(name: string): string {
+  return `previous-${name}`;
+}
+
+/** The inverse of `previousName`; `undefined` for any other file. */
+export function originalOfPrevious(name: string): string | undefined {
+  return /^previous-((log|snapshot)-\d{8,15})$/.exec(name)?.[1];
 }
 
 export function quarantinedName(name: string, from: number): string {
@@ -116,7 +127,7 @@ function numberOf(name: string, kind: Numbered): number | undefined {
 
 function isTemporary(name: string): boolean {
   const made = name.endsWith(TEMPORARY) ? name.slice(0, -TEMPORARY.length).replace(/\.by-\d+$/, "") : "";
-  if (made === NOTE_NAME || made === RESULT_NAME) return true;
+  if (made === NOTE_NAME || made === RESULT_NAME || made === ROWS_NAME) return true;
   return numberOf(made, "log") !== undefined || numberOf(made, "mark") !== undefined;
 }
 

@@ -9,7 +9,15 @@ import { blockOf } from "./blocks.ts";
 import type { Callback, Disk, DiskFile } from "./disk.ts";
 import { examine, type Finding } from "./examination.ts";
 import { isFull } from "./exhaustion.ts";
-import { type Inventory, numberAbove, RESULT_NAME, segmentName, snapshotName, watermarkName } from "./names.ts";
+import {
+  type Inventory,
+  numberAbove,
+  RESULT_NAME,
+  ROWS_NAME,
+  segmentName,
+  snapshotName,
+  watermarkName,
+} from "./names.ts";
 import { type QuarantineNote, quarantineFiles, renameQuarantined } from "./quarantine.ts";
 import type { Replayed } from "./replay.ts";
 import { makeSegment, type OpenSegment, type SegmentHead, sealSegment } from "./segment.ts";
@@ -25,6 +33,8 @@ export interface Recovered {
   readonly watermark: WatermarkFile;
   readonly snapshot: StoredSnapshot | undefined;
   readonly hasResult: boolean;
+  /** The size of the file of row digests, or 0. */
+  readonly rowsBytes: number;
   readonly nextSnapshot: number;
 }
 
@@ -228,6 +238,7 @@ class Recovery {
       watermark,
       snapshot,
       hasResult: this.#inventory.bytesOf.has(RESULT_NAME),
+      rowsBytes: this.#inventory.bytesOf.get(ROWS_NAME) ?? 0,
       // The new number must also exceed those of leftover snapshots that could not be removed.
       nextSnapshot: Math.max(segment.number, ...this.#inventory.snapshots) + 1,
     });

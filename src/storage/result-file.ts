@@ -1,5 +1,5 @@
 /**
- * The file `served-result`: the newest served result, in one sector that is overwritten in place. Without it a node only
+ * The files `served-result` and `row-digests`, each one record that is overwritten in place. Without them a node only
  * skips a check and holds an upgrade longer, so a torn or corrupt file counts as none, and a failed write does not fail the storage.
  * @module
  */
@@ -7,17 +7,18 @@ import * as v from "valibot";
 import { Reader } from "../protocol/codec/bytes.ts";
 import { servedResult } from "../protocol/codec/result-schemas.ts";
 import { encodeValue, readValue } from "../protocol/codec/values.ts";
-import { count, incarnation, parse, type Schema } from "../protocol/codec/wire-schemas.ts";
+import { count, incarnation, parse, type Schema, viewstamp } from "../protocol/codec/wire-schemas.ts";
 import type { RecordedResult } from "../protocol/results.ts";
+import type { RecordedRows } from "../protocol/rows.ts";
 import type { Done } from "../protocol/storage.ts";
 import { BLOCK_HEAD_BYTES, blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf } from "./blocks.ts";
 import type { Disk, DiskFile, DiskReader } from "./disk.ts";
-import { RESULT_NAME, temporaryName } from "./names.ts";
+import { RESULT_NAME, ROWS_NAME, temporaryName } from "./names.ts";
 import { makeFile } from "./new-file.ts";
 import { readBlock, readFileId } from "./scan.ts";
 import { errorOf, then } from "./steps.ts";
 
-const FILE_BYTES = 512;
+const SECTOR_BYTES = 512;
 
 const recordSchema: Schema<RecordedResult> = v.object({
   served: servedResult,
@@ -26,27 +27,35 @@ const recordSchema: Schema<RecordedResult> = v.object({
   firstStarts: v.exactOptional(v.record(v.string(), count)),
 });
 
+const rowsSchema: Schema<RecordedRows> = v.object({
+  at: viewstamp,
+  incarnation,
+  digests: v.array(v.tuple([v.string(), count])),
+});
+
 interface Queued {
-  readonly record: RecordedResult;
+  readonly record: object;
   readonly sync: boolean;
   readonly done: Done;
 }
 
 export class ResultFile {
   readonly #disk: Disk;
+  readonly #name: string;
   readonly #randomId: () => string;
-  #open: { readonly file: DiskFile; readonly id: FileId } | undefined;
+  #open: { readonly file: DiskFile; readonly id: FileId; readonly bytes: number } | undefined;
   #isWriting = false;
   /** If several records arrive while a write is in progress, only the newest is written next. */
   #queued: Queued | undefined;
   #whenIdle: (() => void) | undefined;
 
-  constructor(disk: Disk, randomId: () => string) {
+  constructor(disk: Disk, name: string, randomId: () => string) {
     this.#disk = disk;
+    this.#name = name;
     this.#randomId = randomId;
   }
 
-  write(record: RecordedResult, sync: boolean, done: Done): void {
+  write(record: RecordedResult | RecordedRows, sync: boolean, done: Done): void {
     this.#queued = { record, sync: sync || this.#queued?.sync === true, done };
     if (!this.#isWriting) this.#next();
   }
@@ -71,24 +80,29 @@ export class ResultFile {
     };
     if (this.#open === undefined) return this.#create(queued.record, done);
     const { file, id } = this.#open;
-    file.overwrite(HEAD_BYTES, blockAround(queued.record, id), (error) => {
+    const block = blockAround(queued.record, id);
+    if (HEAD_BYTES + block.length > this.#open.bytes) {
+      this.#open = undefined;
+      return file.close(() => this.#create(queued.record, done));
+    }
+    file.overwrite(HEAD_BYTES, block, (error) => {
       if (error === undefined && queued.sync) file.sync(done);
       else done(error);
     });
   }
 
   /** The file from an earlier process run stays until the new file is complete. */
-  #create(record: RecordedResult, done: Done): void {
+  #create(record: object, done: Done): void {
     const id = fileIdOf(this.#randomId());
     const bytes = Uint8Array.from([...headOf("result", id), ...blockAround(record, id)]);
     const failed: Done = (error) =>
-      this.#disk.remove(temporaryName(RESULT_NAME, this.#disk.lockNumber), () => done(error));
+      this.#disk.remove(temporaryName(this.#name, this.#disk.lockNumber), () => done(error));
     makeFile(
       this.#disk,
-      RESULT_NAME,
+      this.#name,
       bytes,
       then(failed, (file) => {
-        this.#open = { file, id };
+        this.#open = { file, id, bytes: bytes.length };
         done(undefined);
       }),
     );
@@ -96,16 +110,31 @@ export class ResultFile {
 }
 
 export function readResult(disk: DiskReader, done: (record: RecordedResult | undefined) => void): void {
+  readRecord(disk, RESULT_NAME, SECTOR_BYTES, recordSchema, done);
+}
+
+export function readRows(disk: DiskReader, bytes: number, done: (record: RecordedRows | undefined) => void): void {
+  if (bytes === 0) done(undefined);
+  else readRecord(disk, ROWS_NAME, bytes, rowsSchema, done);
+}
+
+function readRecord<T>(
+  disk: DiskReader,
+  name: string,
+  limit: number,
+  schema: Schema<T>,
+  done: (record?: T) => void,
+): void {
   const none: Done = () => done(undefined);
   readFileId(
     disk,
-    RESULT_NAME,
+    name,
     "result",
     then(none, (id) =>
-      readBlock(disk, { name: RESULT_NAME, id, from: HEAD_BYTES, limit: FILE_BYTES }, (_error, block) => {
-        let record: RecordedResult | undefined;
+      readBlock(disk, { name, id, from: HEAD_BYTES, limit }, (_error, block) => {
+        let record: T | undefined;
         errorOf(() => {
-          if (block !== undefined) record = parse(recordSchema, readValue(new Reader(block.content)), "result");
+          if (block !== undefined) record = parse(schema, readValue(new Reader(block.content)), "result");
         });
         done(record);
       }),
@@ -113,8 +142,10 @@ export function readResult(disk: DiskReader, done: (record: RecordedResult | und
   );
 }
 
-function blockAround(record: RecordedResult, id: FileId): Uint8Array {
-  const content = new Uint8Array(FILE_BYTES - HEAD_BYTES - BLOCK_HEAD_BYTES);
-  content.set(encodeValue(record));
+function blockAround(record: object, id: FileId): Uint8Array {
+  const encoded = encodeValue(record);
+  const heads = HEAD_BYTES + BLOCK_HEAD_BYTES;
+  const content = new Uint8Array(Math.ceil((heads + encoded.length) / SECTOR_BYTES) * SECTOR_BYTES - heads);
+  content.set(encoded);
   return blockOf(content, id, HEAD_BYTES, HEAD_BYTES);
 }

@@ -140,8 +140,11 @@ export class StoredState {
     return obsolete.map(({ number }) => number);
   }
 
-  forgetSegment(number: number): void {
+  /** Returns the index of its last entry. */
+  forgetSegment(number: number): number {
+    const holdsThrough = this.#closed.find((one) => one.number === number)?.holdsThrough ?? 0;
     this.#closed = this.#closed.filter((one) => one.number !== number);
+    return holdsThrough;
   }
 
   /** The result shares its list of entries with this object, because the list may be long. */

@@ -13,7 +13,7 @@ import { backoffMs } from "../../util/backoff.ts";
 import type { Uses } from "../components.ts";
 import { LastSnapshot } from "../snapshots/last-snapshot.ts";
 
-type Dependencies = Uses<"durability" | "state" | "readiness" | "log" | "snapshots" | "results">;
+type Dependencies = Uses<"durability" | "state" | "readiness" | "log" | "snapshots" | "results" | "rows">;
 
 const MAX_LOGGED_JOINS = 4;
 
@@ -27,18 +27,18 @@ export class JoinAndLeave {
   /** The reason of the last warning, so that it is not repeated. */
   #warnedOf: JoinRefused["reason"] | undefined;
 
-  constructor(node: Dependencies) {
+  constructor(node: Dependencies, isReceiving: () => boolean) {
     this.#node = node;
-    this.#lastSnapshot = new LastSnapshot(node);
+    this.#lastSnapshot = new LastSnapshot(node, isReceiving);
   }
 
   get isStopping(): boolean {
     return this.#stoppingSince !== undefined;
   }
 
-  /** A single node appends nothing once it is stopping, so that its last snapshot covers the whole log. */
+  /** A primary that stops without a successor appends nothing more, so that its last snapshot covers the whole log. */
   get isSealed(): boolean {
-    return this.isStopping && this.#lastSnapshot.isWanted;
+    return this.isStopping && this.#lastSnapshot.sealsLog;
   }
 
   snapshotEnded(now: number): void {

@@ -42,6 +42,8 @@ export class Primary {
       case "join":
         return leadership.onJoin(from, message, now);
       case "leaving":
+        // The backup is about to save its state, which should cover every command that a client has had a reply to.
+        if (this.#node.snapshots.guardsEdits) leadership.announceResults(now);
         return leadership.onLeaving(from);
       case "located":
         return leadership.onLocated(from, message, now);

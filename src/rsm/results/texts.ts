@@ -8,7 +8,7 @@ import type { MachineVersion } from "../../protocol/machine.ts";
 import type { Divergence } from "../../protocol/results.ts";
 
 /** A replay cannot tell whether it has met this fault, because the snapshot that it began with shows no trace of it. */
-function knownFault(versions: readonly MachineVersion[]): string {
+export function knownFault(versions: readonly MachineVersion[]): string {
   if (!versions.some(({ name, version }) => name === "viewstampJobs" && version === 3)) return "";
   return ". If jobs had children in their parent's queue, the cause is probably a fault of viewstamp 0.5.0 instead";
 }

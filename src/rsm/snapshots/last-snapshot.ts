@@ -1,22 +1,30 @@
 /**
- * The snapshot that a single node saves when it stops gracefully, so that its next start replays nothing. A replay by
- * an edited handler could rewrite the state, and no other replica would show the difference.
+ * The snapshot that a node saves when it stops gracefully, so that no edited handler replays its log. A single node
+ * always saves one. A node of a cluster does if it has a user's machine, after it has handed over.
  * @module
  */
 import type { Uses } from "../components.ts";
 
-type Dependencies = Uses<"log" | "state" | "snapshots" | "results">;
+type Dependencies = Uses<"log" | "state" | "snapshots" | "results" | "rows">;
 
 export class LastSnapshot {
   readonly #node: Dependencies;
+  /** Whether a peer's snapshot is arriving. The storage writes only one at a time. */
+  readonly #isReceiving: () => boolean;
   #phase: "executing" | "saving" | "over" = "executing";
+  /** The end of the log when a node of a cluster was ready to stop. The others may go on appending. */
+  #end: number | undefined;
 
-  constructor(node: Dependencies) {
+  constructor(node: Dependencies, isReceiving: () => boolean) {
     this.#node = node;
+    this.#isReceiving = isReceiving;
   }
 
-  /** Whether this node is the whole cluster. */
-  get isWanted(): boolean {
+  get sealsLog(): boolean {
+    return this.#isSingle || this.#end !== undefined;
+  }
+
+  get #isSingle(): boolean {
     const { config } = this.#node;
     return config.view?.acceptors.length === 1 && config.isMember();
   }
@@ -26,16 +34,26 @@ export class LastSnapshot {
    * bounds the wait for the disk.
    */
   advance(isLate: boolean): boolean {
-    const { log, state, snapshots, results } = this.#node;
+    const { state, snapshots, results, rows } = this.#node;
     const saved = snapshots.newest?.at.seqno ?? 0;
-    if (this.#phase === "over" || !this.isWanted || saved >= log.end || results.differs) return true;
+    const through = this.#mustCover(isLate);
+    if (this.#phase === "over" || saved >= through || results.differs) return true;
     if (snapshots.policy.isSaving) return false;
-    if (this.#phase === "saving") return this.#failed();
-    if (state.appliedSeqno < log.end || !results.maySave) return isLate;
+    if (this.#phase === "saving") return snapshots.policy.failure === "" || this.#failed();
+    if (state.appliedSeqno < through || !results.maySave || !rows.isSettled) return isLate;
     this.#phase = "saving";
     snapshots.policy.stopping(state.appliedSeqno);
-    snapshots.save();
+    snapshots.saveForEdits();
     return this.advance(isLate);
+  }
+
+  #mustCover(isLate: boolean): number {
+    const { log, state, config, snapshots } = this.#node;
+    if (this.#isSingle) return log.end;
+    if (!snapshots.guardsEdits || this.#isReceiving()) return 0;
+    this.#end ??= log.end;
+    // Only a member can still learn that more is committed.
+    return Math.min(this.#end, isLate ? state.appliedSeqno : config.isMember() ? log.end : log.commit);
   }
 
   #failed(): true {

@@ -9,6 +9,7 @@ import type { Context } from "../context.ts";
 import type { StateWork } from "../events.ts";
 import type { ReplicatedLog } from "../log/replicated-log.ts";
 import type { ReplicatedState } from "../state/state.ts";
+import { PauseSaves } from "./pause-saves.ts";
 import { SnapshotPolicy } from "./policy.ts";
 
 interface Dependencies extends Context {
@@ -21,10 +22,17 @@ export class SnapshotManager {
   /** The longest pause so far, for each kind of work on the whole state. */
   readonly longestPauseMs: Record<StateWork, number>;
   readonly #node: Dependencies;
+  readonly #pauses: PauseSaves;
   #newest: SnapshotInfo | undefined;
+  /** The index of the last snapshot that was begun to keep the log from edited handlers. */
+  #savedForEdits = 0;
+  /** `policy.shrunkAt` when the storage last dropped its previous snapshot. */
+  #droppedFor = 0;
 
   constructor(node: Dependencies, newest: SnapshotInfo | undefined, restorePauseMs: number) {
-    this.policy = new SnapshotPolicy(node.options, node.output, () => node.state.machine.memory?.bytes() ?? 0);
+    const machineBytes = (): number => node.state.machine.memory?.bytes() ?? 0;
+    this.policy = new SnapshotPolicy(node.options, node.output, machineBytes);
+    this.#pauses = new PauseSaves(() => machineBytes() + node.state.sessions.replyBytes);
     this.longestPauseMs = { copy: 0, restore: restorePauseMs };
     this.#node = node;
     this.#newest = newest;
@@ -33,6 +41,10 @@ export class SnapshotManager {
   /** The newest durable snapshot. */
   get newest(): SnapshotInfo | undefined {
     return this.#newest;
+  }
+
+  get guardsEdits(): boolean {
+    return this.#node.options.guardsEdits === true && this.#node.state.machine.lastUserCommand !== undefined;
   }
 
   measured(work: StateWork, pauseMs: number): void {
@@ -45,7 +57,24 @@ export class SnapshotManager {
     const at = this.#newest?.at ?? ORIGIN;
     policy.sampleState(state.appliedSeqno, now);
     if (policy.isLogTooLarge || log.base.seqno < policy.shrunkAt) log.compact(at);
-    if (policy.isDue(at.seqno)) this.save();
+    this.#dropDeleted(at.seqno);
+    if (policy.isDue(at.seqno)) return this.save();
+    if (!this.guardsEdits || policy.isSaving) return;
+    const isCaughtUp = state.appliedSeqno === log.commit;
+    if (isCaughtUp && this.#pauses.take(state.machine.lastUserCommand ?? 0, at.seqno, now)) this.saveForEdits();
+  }
+
+  /** Such a snapshot also replaces the log for learners, whose handlers may be edited. */
+  saveForEdits(): void {
+    if (this.guardsEdits) this.#savedForEdits = this.#node.state.appliedSeqno;
+    this.save();
+  }
+
+  #dropDeleted(saved: number): void {
+    const { shrunkAt } = this.policy;
+    if (shrunkAt === this.#droppedFor || saved < shrunkAt) return;
+    this.#droppedFor = shrunkAt;
+    this.#node.output.push({ type: "dropPrevious" });
   }
 
   save(): void {
@@ -71,7 +100,8 @@ export class SnapshotManager {
     this.policy.saved(isNewest);
     if (!isNewest) return;
     this.#newest = snapshot;
-    this.#node.log.compact(previous);
+    this.#node.log.compact(snapshot.at.seqno === this.#savedForEdits ? snapshot.at : previous);
+    this.#dropDeleted(snapshot.at.seqno);
   }
 
   /** A snapshot from a peer is durable. */

@@ -7,10 +7,11 @@ import * as fs from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { ViewstampError } from "../../protocol/errors.ts";
+import type { KeptCopy } from "../../protocol/rows.ts";
 import type { Done } from "../../protocol/storage.ts";
 import type { Callback, Disk, DiskFile, FileInfo } from "../disk.ts";
 import { codeIn, Unreadable } from "../errors.ts";
-import { isOutOfDescriptors, retrying } from "../exhaustion.ts";
+import { isFull, isOutOfDescriptors, retrying } from "../exhaustion.ts";
 import { areUntouched, isDispensable, temporaryName } from "../names.ts";
 import { isForbidden, leftByRecovery, unusable } from "./advice.ts";
 import {
@@ -27,6 +28,7 @@ import { type CallDisk, onEventLoop, onThreadPool } from "./inline-calls.ts";
 import type { LockTimes } from "./lease.ts";
 import { type DirectoryLock, lockDirectory } from "./lock.ts";
 import { isLockName } from "./lock-files.ts";
+import { copyAside, removePrevious, SPARE_RESERVE_BYTES } from "./spare-files.ts";
 import { giveNewDirectories, giveToUser } from "./user.ts";
 
 /** `times` overrides the timing of the directory lock. `call` makes small syncs. */
@@ -63,8 +65,10 @@ class FileDisk implements Disk {
         lock.onLoss(lost);
         this.#syncNames(made, (failure) => (failure === undefined ? done(failure) : this.unlock(() => done(failure))));
       };
-      const refused = (fault: Error): void =>
-        done(fault instanceof ViewstampError ? fault : unusable(this.name, fault));
+      const refused = (fault: Error): void => {
+        if (isFull(fault) && removePrevious(this.name)) this.lock(done, lost);
+        else done(fault instanceof ViewstampError ? fault : unusable(this.name, fault));
+      };
       // Answers wait for renewals, so a node that may block keeps them out of a pool that the application can fill.
       const call = this.#call === onThreadPool ? onThreadPool : onEventLoop;
       lockDirectory(this.name, this.#times, call).then(locked, refused);
@@ -131,6 +135,7 @@ class FileDisk implements Disk {
     this.#confirmLock((lost) => {
       if (lost !== undefined) return queueMicrotask(() => done(lost, undefined));
       openFile(this.#path(name), "wx", (error, descriptor) => {
+        if (isFull(error) && removePrevious(this.name)) return this.create(name, done);
         // Without a lock this is no data directory, and a backup stays with the user that saved it.
         if (descriptor !== undefined && this.#lock !== undefined) giveToUser(this.name, descriptor);
         done(error, descriptor === undefined ? undefined : this.#file(descriptor, 0));
@@ -176,12 +181,22 @@ class FileDisk implements Disk {
     syncDirectory(this.name, done);
   }
 
+  copyAside(files: readonly FileInfo[], done: Callback<KeptCopy>): void {
+    this.freeBytes((_, freeBytes = Number.POSITIVE_INFINITY) =>
+      copyAside(this.name, files, freeBytes).then(
+        (copy) => done(undefined, copy),
+        (error) => done(error, undefined),
+      ),
+    );
+  }
+
   freeBytes(done: Callback<number>): void {
     fs.statfs(this.name, (error, found) => {
       if (error !== null) return done(error, undefined);
       if (found.blocks === 0) return done(new Error("the file system does not report its size"), undefined);
       // Some blocks are reserved for root.
       const blocks = process.getuid?.() === 0 ? found.bfree : found.bavail;
+      if (blocks * found.bsize < SPARE_RESERVE_BYTES && removePrevious(this.name)) return this.freeBytes(done);
       done(undefined, blocks * found.bsize);
     });
   }
@@ -209,7 +224,7 @@ class FileDisk implements Disk {
   }
 
   #file(descriptor: number, bytes: number): DiskFile {
-    return new FileOnDisk(descriptor, bytes, this.#confirmLock, this.#call);
+    return new FileOnDisk(this.name, descriptor, bytes, this.#confirmLock, this.#call);
   }
 
   #path(name: string): string {
@@ -239,6 +254,7 @@ const MAX_SYNC_WRITE_BYTES = 16 << 10;
 const MAX_INLINE_SYNC_BYTES = 4 << 10;
 
 class FileOnDisk implements DiskFile {
+  readonly #directory: string;
   readonly #descriptor: number;
   readonly #confirmLock: ConfirmLock;
   readonly #call: CallDisk;
@@ -246,18 +262,24 @@ class FileOnDisk implements DiskFile {
   /** Infinite at first, because an earlier process may have left any amount unsynced. */
   #unsyncedBytes = Number.POSITIVE_INFINITY;
 
-  constructor(descriptor: number, bytes: number, confirm: ConfirmLock, call: CallDisk) {
+  constructor(directory: string, descriptor: number, bytes: number, confirm: ConfirmLock, call: CallDisk) {
+    this.#directory = directory;
     this.#descriptor = descriptor;
     this.#bytes = bytes;
     this.#confirmLock = confirm;
     this.#call = call;
   }
 
-  append(bytes: Uint8Array, done: Done): void {
+  append(bytes: Uint8Array, done: Done, mayRetry = true): void {
     this.#confirmLock((lost) => {
       if (lost !== undefined) return queueMicrotask(() => done(lost));
       const at = this.#bytes;
       this.#writeAt(at, bytes, (error) => {
+        if (isFull(error) && mayRetry) {
+          // Another write may have removed the files a moment ago, so this one is repeated in any case.
+          removePrevious(this.#directory);
+          return this.append(bytes, done, false);
+        }
         if (error === undefined) this.#bytes = at + bytes.length;
         done(error);
       });

@@ -1,0 +1,42 @@
+/**
+ * Makes `open` wait for the replay of a single node. No peer can repair such a node, so after a replay with other
+ * results every call would wait for its timeout.
+ * @module
+ */
+import { ViewstampError } from "../protocol/errors.ts";
+import type { Divergence } from "../protocol/results.ts";
+import type { Replica } from "../replica/replica.ts";
+import { knownFault } from "../rsm/results/texts.ts";
+import { wait } from "../setup/clock.ts";
+
+const POLL_MS = 5;
+
+/**
+ * `impurity` names a handler that has used a clock or randomness.
+ * @throws {ViewstampError} `Diverged`, or the error that stopped the node
+ */
+export async function awaitReplay(replica: Replica, data: string, impurity: () => string | undefined): Promise<void> {
+  for (let through: number | undefined; ; await wait(POLL_MS)) {
+    const { divergence, applied, commit, viewstamp, machines } = await replica.status().catch(async (error) => {
+      throw (await replica.stopped) ?? error;
+    });
+    through ??= commit;
+    if (divergence === undefined && applied >= through) return;
+    if (divergence === undefined) continue;
+    await replica.stop();
+    const text =
+      `the replay of the log in ${data} gives other replies than clients got, at or before log index ${divergence.seqno}. ` +
+      `No data was changed. ${causeOf(divergence, impurity())}${knownFault(machines)}. To accept the new results, which ` +
+      `changes what clients were told, copy the directory and pass acceptResultsThrough: ${viewstamp.seqno} to open`;
+    throw new ViewstampError("Diverged", text, { data: { ...divergence } });
+  }
+}
+
+function causeOf({ runtime, expectedRuntime }: Divergence, impurity: string | undefined): string {
+  const remedy = "open and close the directory once with the old code, and the change applies only to later commands";
+  if (impurity !== undefined)
+    return `The likely cause is that ${impurity}, which no replay can repeat. If a handler was edited instead, ${remedy}`;
+  if (expectedRuntime !== "" && expectedRuntime !== runtime)
+    return `A handler was edited, or computes other results on ${runtime}. On ${expectedRuntime}, ${remedy}`;
+  return `No use of a clock or of randomness was seen, so a handler or init was probably edited without a new version: ${remedy}`;
+}

@@ -1,0 +1,83 @@
+/**
+ * Records the digests of the tables, and compares a replay with the record of the last run (docs/internals/edits.md).
+ * @module
+ */
+import type { RecordedRows } from "../../protocol/rows.ts";
+import type { Context } from "../context.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { ReplicatedState } from "../state/state.ts";
+import type { ResultCheck } from "./result-check.ts";
+
+interface Dependencies extends Context {
+  readonly log: ReplicatedLog;
+  readonly state: ReplicatedState;
+  readonly results: ResultCheck;
+}
+
+type Phase =
+  | { readonly kind: "replaying"; readonly recorded: RecordedRows }
+  /** Not reported yet. If the replies differ too, the node changes no data, and that report is the only one. */
+  | { readonly kind: "differs"; readonly tables: readonly string[] }
+  | { readonly kind: "copying" | "recording" };
+
+const SYNC_HEARTBEAT_PERIODS = 10;
+
+export class RowCheck {
+  readonly #node: Dependencies;
+  #phase: Phase = { kind: "recording" };
+  #written = { seqno: 0, at: Number.NEGATIVE_INFINITY };
+  #syncedAt = Number.NEGATIVE_INFINITY;
+  #isSynced = true;
+
+  /** A record of other data, or one that the snapshot covers, is ignored. */
+  constructor(node: Dependencies, recorded: RecordedRows | undefined) {
+    const { log, state, config } = node;
+    this.#node = node;
+    if (recorded?.incarnation !== config.self.incarnation || config.view === undefined) return;
+    if (recorded.at.seqno <= state.appliedSeqno || !log.contains(recorded.at)) return;
+    log.commitThrough(recorded.at.seqno);
+    this.#phase = { kind: "replaying", recorded };
+  }
+
+  /** Until then, a snapshot would discard what the former handlers need to rebuild the rows. */
+  get isSettled(): boolean {
+    return this.#phase.kind === "recording";
+  }
+
+  /** The next entry was executed. */
+  executed(): void {
+    if (this.isSettled) return;
+    const { state, results, output } = this.#node;
+    if (this.#phase.kind === "replaying" && state.appliedSeqno === this.#phase.recorded.at.seqno) {
+      const own = new Map(state.machine.tableDigests?.());
+      const changed = this.#phase.recorded.digests.filter(([name, digest]) => digest !== (own.get(name) ?? 0));
+      const tables = changed.map(([name]) => name);
+      this.#phase = tables.length === 0 ? { kind: "recording" } : { kind: "differs", tables };
+    }
+    if (this.#phase.kind !== "differs" || !results.isTrusted) return;
+    output.push({ type: "reportRows", tables: this.#phase.tables });
+    this.#phase = { kind: "copying" };
+  }
+
+  /** The difference is reported, or a peer's snapshot has replaced the state. */
+  settle(): void {
+    this.#phase = { kind: "recording" };
+  }
+
+  tick(now: number, isStopping: boolean): void {
+    const { state, results, options, log, config, output } = this.#node;
+    if (options.guardsEdits !== true || !this.isSettled || !results.maySave) return;
+    const { applied } = state;
+    const sync = isStopping || now - this.#syncedAt >= SYNC_HEARTBEAT_PERIODS * options.heartbeatMs;
+    const owesSync = sync && !this.#isSynced;
+    const isDue = applied.seqno > this.#written.seqno && (sync || now - this.#written.at >= options.heartbeatMs);
+    // The next start takes the log as committed through this entry, so the entry and the view must be on disk.
+    if (!(isDue || owesSync) || applied.seqno > log.durability.seqno || log.durability.write < config.viewWrite) return;
+    const digests = state.machine.tableDigests?.() ?? [];
+    if (digests.length === 0) return;
+    output.push({ type: "recordRows", record: { at: applied, incarnation: config.self.incarnation, digests }, sync });
+    this.#written = { seqno: applied.seqno, at: now };
+    this.#isSynced = sync;
+    if (sync) this.#syncedAt = now;
+  }
+}

@@ -1,0 +1,87 @@
+// The law: whichever byte of a single node's newest snapshot is corrupt, a salvage reaches the end of its log.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { got } from "../../src/cli/promisify.ts";
+import { type Salvaged, salvage } from "../../src/offline/salvage.ts";
+import { ORIGIN } from "../../src/protocol/view.ts";
+import { logStorage } from "../../src/storage/log-storage.ts";
+import { CrashDisk, randomOf } from "./crash-disk.ts";
+import { close, open, save, write } from "./drive.ts";
+import { entriesFrom, viewNumbered } from "./model.ts";
+
+let ids = 0;
+const randomId = () => `${++ids}`.padStart(16, "0");
+const storageOn = (disk) =>
+  logStorage({ disk, randomId, defer: queueMicrotask, segmentBytes: 300, keepsPrevious: true });
+const named = (disk, prefix) => [...disk.contents.keys()].filter((name) => name.startsWith(prefix));
+
+async function history(random, nodes) {
+  const disk = new CrashDisk();
+  const storage = storageOn(disk);
+  const [self] = viewNumbered(1).members;
+  const acceptors = [self, { ...self, id: "z", incarnation: "z1" }].slice(0, nodes);
+  await open(storage);
+  await write(storage, { kind: "identity", incarnation: self.incarnation, clusterId: "c1" });
+  await write(storage, { kind: "view", view: { ...viewNumbered(1), members: acceptors, acceptors } });
+  let [end, newest, previous, base] = [ORIGIN, ORIGIN, ORIGIN, ORIGIN];
+  const grow = async () => {
+    for (let count = 1 + Math.floor(random() * 5); count > 0; count--) {
+      await write(storage, { kind: "append", entries: entriesFrom(end, 1, 2, 40) });
+      end = { vid: 1, seqno: end.seqno + 2 };
+    }
+    if (random() < 0.4) await close(storage).then(() => open(storage));
+  };
+  for (let rounds = 1 + Math.floor(random() * 12); rounds > 0; rounds--) {
+    await grow();
+    [previous, newest] = [newest, end];
+    if (random() < 0.5) await grow();
+    await save(storage, newest, 2);
+    if (random() < 0.5) await grow();
+    const at = random() < 0.5 ? previous : newest;
+    if (at !== base) await write(storage, { kind: "base", at });
+    base = at;
+  }
+  await close(storage);
+  return { disk, end, previous };
+}
+
+test("a salvage rebuilds a corrupt snapshot from the previous one, also after a quarantine", async () => {
+  for (let seed = 1; seed <= 100; seed++) {
+    const random = randomOf(seed);
+    const { disk, end, previous } = await history(random, 1);
+    assert.ok(named(disk, "previous-snapshot").length <= 1 && named(disk, "previous-log").length <= 15, `seed ${seed}`);
+    const files = disk.contents;
+    const bytes = files.get(named(disk, "snapshot-")[0]);
+    bytes[Math.floor(random() * bytes.length)] ^= 1;
+    const corrupt = new CrashDisk(files);
+    if (seed % 2 === 0) assert.ok((await open(storageOn(corrupt))).setAside);
+    const { base, entries } = await got<Salvaged>((done) => salvage(corrupt, () => undefined, done));
+    assert.ok([0, previous.seqno].includes(base.seqno), `seed ${seed}`);
+    assert.equal([entries.length, entries.at(-1)?.seqno], [end.seqno - base.seqno, end.seqno], `seed ${seed}`);
+  }
+});
+
+test("a node of a cluster retains nothing", async () => {
+  assert.equal(named((await history(randomOf(1), 2)).disk, "previous-"), []);
+});
+
+test("the record of the rows grows and shrinks with the number of tables", async () => {
+  const storage = storageOn(new CrashDisk());
+  for (const counts of [
+    [1, 200],
+    [200, 1],
+  ]) {
+    const records = counts.map((length) => ({
+      at: ORIGIN,
+      incarnation: "a1",
+      digests: Array.from({ length }, (_, n) => [`machine.table${n}`, 2 ** 32 - 1 - n] as const),
+    }));
+    await open(storage);
+    for (const record of records) await new Promise((done) => storage.recordRows(record, false, done));
+    await close(storage);
+    assert.equal(Reflect.get(await open(storage), "rows"), records[1]);
+    await close(storage);
+  }
+});
+
+test.run();
