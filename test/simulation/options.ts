@@ -14,7 +14,7 @@ Run simulated clusters under faults and check the invariants. A seed always prod
 
 Options:
   --seeds N      run N seeds (default 100; 1 with --seed; up to 2000 per mutant with --mutants)
-  --seed S       start at seed S (default: derived from the clock)
+  --seed S       start at seed S (default: derived from the clock; 1 with --mutants)
   --nodes N      use N nodes (default: chosen by the seed); likewise --clients N and --calls N
   --work KIND    calls: only plain calls and faults, without locks, elections, upgrades, operator actions,
                  large values, distant nodes or lasting faults; locks: mostly lock requests; jobs: mostly jobs;
@@ -28,6 +28,7 @@ Options:
   --hash         print the hash of each run; runs in this process, without workers
   --keep-going   continue after a failure
   --mutants      plant known bugs one at a time and check that each is caught; --mutants=TEXT selects them by name
+  --record       with --mutants: store each catching seed, which later runs try before they search
   --json         print the totals as one line of JSON and failures to stderr; not with --trace or --hash
   --help         show this help`;
 
@@ -41,6 +42,7 @@ export interface SimOptions {
   readonly hash: boolean;
   readonly keepGoing: boolean;
   readonly mutants: string | undefined;
+  readonly record: boolean;
   readonly json: boolean;
   readonly help: boolean;
   readonly listFaults: boolean;
@@ -49,7 +51,16 @@ export interface SimOptions {
 const MAX_SEEDS = 1e9;
 
 /** The options that can be combined with `--mutants`. */
-const WITH_MUTANTS: ReadonlySet<string> = new Set(["mutants", "seeds", "seed", "workers", "runtime", "json", "help"]);
+const WITH_MUTANTS: ReadonlySet<string> = new Set([
+  "mutants",
+  "record",
+  "seeds",
+  "seed",
+  "workers",
+  "runtime",
+  "json",
+  "help",
+]);
 
 /** @throws {TypeError} with what is wrong, as a message for the user */
 export function parseOptions(args: readonly string[]): SimOptions {
@@ -71,6 +82,7 @@ export function parseOptions(args: readonly string[]): SimOptions {
       trace: { type: "boolean", default: false },
       hash: { type: "boolean", default: false },
       "keep-going": { type: "boolean", default: false },
+      record: { type: "boolean", default: false },
       json: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
     },
@@ -82,6 +94,7 @@ export function parseOptions(args: readonly string[]): SimOptions {
       "--trace and --hash run in this process and ignore --runtime; start test/simulation/sim.ts with that runtime instead",
     );
   if (alone && values.json) throw new TypeError("--json cannot be combined with --trace or --hash");
+  if (values.record && values.mutants === undefined) throw new TypeError("--record needs --mutants");
   const unheeded = Object.entries(values).find(([name, value]) => !WITH_MUTANTS.has(name) && value);
   if (values.mutants !== undefined && unheeded !== undefined)
     throw new TypeError(`--mutants takes no --${unheeded[0]}: each mutant has its own settings`);
@@ -98,7 +111,9 @@ export function parseOptions(args: readonly string[]): SimOptions {
   if (values.work === "calls" && ofPrograms !== undefined)
     throw new TypeError(`--work calls has no fault ${JSON.stringify(ofPrograms)}: nothing is upgraded`);
   return {
-    firstSeed: count("seed", values.seed, 0, Number.MAX_SAFE_INTEGER - MAX_SEEDS) ?? Date.now() * 1000,
+    firstSeed:
+      count("seed", values.seed, 0, Number.MAX_SAFE_INTEGER - MAX_SEEDS) ??
+      (values.mutants === undefined ? Date.now() * 1000 : 1),
     seeds:
       count("seeds", values.seeds, 1, MAX_SEEDS) ??
       (values.mutants !== undefined ? 2000 : values.seed === undefined ? 100 : 1),
@@ -117,6 +132,7 @@ export function parseOptions(args: readonly string[]): SimOptions {
     hash: values.hash,
     keepGoing: values["keep-going"],
     mutants: values.mutants,
+    record: values.record,
     json: values.json,
     help: values.help,
     listFaults,

@@ -92,9 +92,17 @@ async function main(): Promise<number> {
   if (options.help) print(USAGE);
   else if (options.listFaults) for (const kind of Object.keys({ ...FAULTS, ...OPT_IN_FAULTS })) print(kind);
   else if (options.mutants !== undefined) {
-    const { firstSeed, seeds, workers, runtime, mutants, json } = options;
+    const { firstSeed, seeds, workers, runtime, mutants, record, json } = options;
     const only = mutants === "" ? {} : { only: mutants.split(",") };
-    const result = await runMutants({ ...only, firstSeed, seeds, workers, runtime, print: json ? () => {} : print });
+    const result = await runMutants({
+      ...only,
+      firstSeed,
+      seeds,
+      workers,
+      runtime,
+      record,
+      print: json ? () => {} : print,
+    });
     if (json) print(JSON.stringify(result));
     return result.survivors.length > 0 || result.broken.length > 0 ? 1 : 0;
   } else {

@@ -16,6 +16,7 @@ import { within } from "../harness/within.ts";
 import { findRuntime, type RuntimeName } from "../runtimes.ts";
 import type { Patch } from "./mutants/patch.ts";
 import { runMutants } from "./mutants/run.ts";
+import { MUTANTS } from "./mutants/table.ts";
 import { overrideArguments, parseOptions } from "./options.ts";
 import { workerCommand } from "./worker-runtime.ts";
 import { runsFrom, WorkerHangs, WorkerProgram } from "./workers.ts";
@@ -135,6 +136,17 @@ test("what would not be heeded is refused", () => {
       new RegExp(`^--mutants takes no ${more.replace(/=.*/, "")}:`),
     );
   assert.is(parseOptions(["--mutants=promise", "--seeds=5", "--seed=1", "--workers=1", "--json"]).seeds, 5);
+});
+
+needing(test, NODE)("a mutant's recorded seed is tried first, and a search follows only a miss", async () => {
+  const mutant = MUTANTS.find(({ name }) => name.includes("a write is acknowledged without a sync"))!;
+  const trial = async (recorded, patches = mutant.patches) =>
+    (await runMutants({ mutants: [{ ...mutant, name: "m", patches }], recorded, seeds: 100 })).trials[0];
+  const { seed } = (await trial({})).verdict.failure;
+  const hit = await trial({ m: seed });
+  assert.equal([hit.verdict.kind, hit.seeds], ["caught", 1]);
+  const missed = await trial({ m: 9 }, eachSeedDoes("if (seed === 2) process.exit(1);"));
+  assert.equal([missed.verdict.kind, missed.seeds], ["broke", 3]);
 });
 
 test("a mutant that there is not is asked for by mistake", async () => {

@@ -1,13 +1,15 @@
 /**
- * Bundles each mutant and runs seeds until a rule catches it. A catch counts only if the real code passes the same
- * seed.
+ * Bundles each mutant and runs seeds until a rule catches it, beginning with its recorded seed. A catch counts only if
+ * the real code passes the same seed.
  * @module
  */
 
+import { patience } from "../../harness/within.ts";
 import type { RuntimeName } from "../../runtimes.ts";
 import type { Failure } from "../campaign.ts";
-import { runsFrom, WorkerHangs, WorkerProgram } from "../workers.ts";
+import { type Run, runsFrom, WorkerHangs, WorkerProgram } from "../workers.ts";
 import { type Mutant, RULE_NUMBERS } from "./mutant.ts";
+import { readSeeds, recordSeed } from "./seeds.ts";
 import { MUTANTS } from "./table.ts";
 
 export interface MutantsOptions {
@@ -17,7 +19,11 @@ export interface MutantsOptions {
   readonly expectedRulesOnly?: boolean;
   /** Selects the mutants whose name contains one of these. */
   readonly only?: readonly string[];
-  /** How many seeds each gets at most. */
+  /** The seed to try first, by name. Defaults to those of seeds.json. */
+  readonly recorded?: Readonly<Record<string, number>>;
+  /** Writes each catching seed to seeds.json, and begins with the mutants that have none. */
+  readonly record?: boolean;
+  /** How many seeds a search takes at most. */
   readonly seeds?: number;
   /** How many mutants run at a time. */
   readonly workers?: number;
@@ -53,18 +59,41 @@ const DEFAULT_SEEDS = 2000;
 /** The rule that a hanging run breaks. */
 const HANGS = 15;
 /** A seed takes seconds at most, unless the code spins. */
-const MAX_MS_PER_SEED = 60_000;
+const MAX_MS_PER_SEED = 60_000 * patience;
+const SEEDS = new URL("seeds.json", import.meta.url);
 
 export async function runMutants(options: MutantsOptions = {}): Promise<MutantsResult> {
-  const { mutants = MUTANTS, only, workers = 1, runtime, print = () => {} } = options;
+  const {
+    mutants = MUTANTS,
+    only,
+    workers = 1,
+    runtime,
+    recorded = readSeeds(SEEDS),
+    record,
+    print = () => {},
+  } = options;
   const waiting = mutants.filter(({ name }) => only === undefined || only.some((part) => name.includes(part)));
   if (waiting.length === 0) throw new TypeError(`--mutants: no mutant has ${only?.join(" or ")} in its name`);
+  if (record) waiting.sort((a, b) => Number(a.name in recorded) - Number(b.name in recorded));
   const real = await WorkerProgram.build({ limitMs: MAX_MS_PER_SEED, runtime });
+  // Many mutants are caught by the same seed.
+  const controls = new Map<string, Promise<boolean>>();
+  const realPasses: Control = (run) => {
+    const key = JSON.stringify(run);
+    if (!controls.has(key))
+      controls.set(
+        key,
+        real.run([run]).then(({ failures }) => failures.length === 0),
+      );
+    return controls.get(key)!;
+  };
   try {
     const trials: Trial[] = [];
     const work = async (): Promise<void> => {
       for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
-        const trial = await tried(next, real, options);
+        const trial = await tried(next, realPasses, { ...options, recorded });
+        if (record && trial.verdict.kind === "caught")
+          recordSeed(SEEDS, MUTANTS, next.name, trial.verdict.failure.seed);
         trials.push(trial);
         print(lineOf(trial));
       }
@@ -72,20 +101,24 @@ export async function runMutants(options: MutantsOptions = {}): Promise<MutantsR
     await Promise.all(Array.from({ length: workers }, work));
     const result = resultOf(trials);
     print(summaryOf(result));
+    const searched = trials.filter(({ seeds }) => seeds > 1).length;
+    if (searched > 0 && !record) print(`${searched} needed a search; --record stores the seeds that it finds`);
     return result;
   } finally {
     real.remove();
   }
 }
 
-async function tried(mutant: Mutant, real: WorkerProgram, options: MutantsOptions): Promise<Trial> {
+type Control = (run: Run) => Promise<boolean>;
+
+async function tried(mutant: Mutant, realPasses: Control, options: MutantsOptions): Promise<Trial> {
   const program = await WorkerProgram.build({
     patches: mutant.patches,
     limitMs: MAX_MS_PER_SEED,
     runtime: options.runtime,
   });
   try {
-    return await hunted(mutant, program, real, options);
+    return await hunted(mutant, program, realPasses, options);
   } finally {
     program.remove();
   }
@@ -95,8 +128,8 @@ async function tried(mutant: Mutant, real: WorkerProgram, options: MutantsOption
 async function hunted(
   mutant: Mutant,
   program: WorkerProgram,
-  real: WorkerProgram,
-  { seeds = DEFAULT_SEEDS, firstSeed = 1, expectedRulesOnly = false }: MutantsOptions,
+  realPasses: Control,
+  { seeds = DEFAULT_SEEDS, firstSeed = 1, expectedRulesOnly = false, recorded }: MutantsOptions,
 ): Promise<Trial> {
   const { overrides = {} } = mutant;
   const began = performance.now();
@@ -105,20 +138,24 @@ async function hunted(
   const over = (verdict: Verdict): Trial => {
     return { mutant, verdict, seeds: done, seconds: (performance.now() - began) / 1000, voidSeeds };
   };
-  while (done < seeds) {
+  const known = recorded?.[mutant.name];
+  const runs = (function* () {
+    if (known !== undefined) yield { seed: known, overrides };
+    for (const run of runsFrom(firstSeed, seeds, overrides)) if (run.seed !== known) yield run;
+  })();
+  for (;;) {
     let failure: Failure | undefined;
     try {
-      [failure] = (await program.run(runsFrom(firstSeed + done, seeds - done, overrides))).failures;
+      [failure] = (await program.run(runs, { done: () => done++ })).failures;
     } catch (error) {
+      done++;
       const text = (error as Error).message;
       if (!(error instanceof WorkerHangs)) return over({ kind: "broke", text });
       failure = { seed: error.seed, rule: HANGS, statement: "Every run ends.", text };
     }
-    done = failure === undefined ? seeds : failure.seed - firstSeed + 1;
     if (failure === undefined) break;
     if (expectedRulesOnly && !mutant.rules.includes(failure.rule)) continue;
-    const same = await real.run([{ seed: failure.seed, overrides }]);
-    if (same.failures.length === 0) return over({ kind: "caught", failure });
+    if (await realPasses({ seed: failure.seed, overrides })) return over({ kind: "caught", failure });
     voidSeeds.push(failure.seed);
   }
   return over({ kind: "survived" });
