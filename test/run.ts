@@ -1,37 +1,23 @@
-// The test runner behind `npm test` and `npm run test:full`. It ends with the line `N passed, N failed`.
-// test/gate/selection.ts lists what `npm test` leaves to `test:full`.
+// The runner behind `npm test`, `test:full` and `release:check`. It ends with the line `N passed, N failed`.
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { checkPackage, checkTypes } from "./gate/checks.ts";
-import { checkConsumer } from "./gate/consumer.ts";
-import type { Plan } from "./gate/plan.ts";
+import { groupsOf } from "./gate/checks.ts";
 import { killAll } from "./gate/process.ts";
+import { runJobs } from "./gate/queue.ts";
 import { Report } from "./gate/report.ts";
-import { runFullSuites, runScenarios, runSimulation, runUnitSuites } from "./gate/suites.ts";
-import { fetchNode, findRuntime, isNewerNode, type Runtime, type RuntimeName, runtimeNames } from "./runtimes.ts";
+import { openVerdicts, type Verdicts } from "./gate/verdicts.ts";
+import { fetchNode, findRuntime, isNewerNode, type Runtime, type RuntimeName, root, runtimeNames } from "./runtimes.ts";
 
-type Stage = (plan: Plan, folder: string) => Promise<void>;
+const QUICK = "types,package,consumer,unit,scenarios,sim";
 
-const stages: Readonly<Record<string, Stage>> = {
-  types: checkTypes,
-  package: checkPackage,
-  consumer: checkConsumer,
-  unit: runUnitSuites,
-  scenarios: runScenarios,
-  sim: runSimulation,
-  full: runFullSuites,
-};
+const USAGE = `npm test -- [options]               the quick part of ${QUICK}
+npm run test:full -- [options]      all of those on every runtime, and full (the *.full.ts programs)
+npm run release:check -- [options]  also mutants,seeds,soak; reuses the verdicts in .verdicts
 
-/** The stages that run files, which `--match` can select. */
-const SUITE_STAGES = ["unit", "scenarios", "sim", "full"];
-
-const USAGE = `npm test -- [options]
-npm run test:full -- [options]
-
-  --full           run every suite on every runtime, every scenario and the *.full.ts programs
-  --only=LIST      run only these stages: ${Object.keys(stages).join(", ")} (the *.full.ts programs)
+  --only=LIST      run only these of the groups above
   --match=TEXT     run only the suites whose path contains TEXT
   --runtime=LIST   runtimes for unit and consumer: node, bun, deno, lts, current
                    (the last two are the newest LTS and the newest Node, which micromamba or conda downloads)
@@ -43,6 +29,7 @@ npm run test:full -- [options]
 const { values: options } = parseArgs({
   options: {
     full: { type: "boolean", default: false },
+    release: { type: "boolean", default: false },
     strict: { type: "boolean", default: false },
     only: { type: "string" },
     runtime: { type: "string" },
@@ -57,24 +44,36 @@ const { values: options } = parseArgs({
 async function main(): Promise<void> {
   if (options.help) return console.log(USAGE);
   const report = new Report(options.strict);
-  const folder = mkdtempSync(join(tmpdir(), "viewstamp-gate-"));
-  process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
-  const { match, full } = options;
-  const stageNames = options.only === undefined ? usualStages() : chosen(options.only, Object.keys(stages), "stage");
+  const home = mkdtempSync(join(tmpdir(), "viewstamp-gate-"));
+  process.on("exit", () => rmSync(home, { recursive: true, force: true }));
+  const { match, release } = options;
+  const [full, atOnce, patience] = [options.full || release, positive("jobs"), positive("patience")];
   const usualRuntimes = runtimeNames.filter((name) => full || !isNewerNode(name)).join(",");
   const runtimes = meetRuntimes(report, chosen(options.runtime ?? usualRuntimes, runtimeNames, "runtime"));
-  const plan = { runtimes, report, match, full, jobs: positive("jobs"), patience: positive("patience") };
   if (options.cache !== undefined)
     process.env["VIEWSTAMP_CACHE"] = chosen(options.cache, ["both", "on", "off"], "cache")[0];
-  for (const name of stageNames) await runStage(name, plan, folder);
+  const verdicts = release ? storedVerdicts(report, patience) : undefined;
+  const groups = groupsOf({ runtimes, report, match, full, home });
+  const usual = release ? Object.keys(groups).join() : full ? `${QUICK},full` : QUICK;
+  const names = chosen(options.only ?? usual, Object.keys(groups), "group");
+  const all = (await Promise.all(names.map((name) => groups[name]!()))).flat();
+  const jobs = all.filter(({ file }) => file?.includes(match) ?? (match === "" || options.only !== undefined));
+  await runJobs(jobs, { report, atOnce, patience, verdicts });
+  for (const path of verdicts?.edited() ?? []) report.fail(`${path} changed during the run; run again to resume`);
   if (report.passed + report.failed === 0) console.log("\nNo test ran with these options.");
   report.close();
   process.exitCode = report.failed > 0 || report.passed === 0 ? 1 : 0;
 }
 
-function usualStages(): string[] {
-  const names = options.match === "" ? Object.keys(stages) : SUITE_STAGES;
-  return names.filter((name) => options.full || name !== "full");
+function storedVerdicts(report: Report, patience: number): Verdicts {
+  const git = (...args: string[]) => execFileSync("git", args, { cwd: root, encoding: "utf8" });
+  const paths = git("ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0").filter(Boolean);
+  const variables = Object.entries(process.env)
+    .filter(([name]) => /^(VIEWSTAMP_|NODE_OPTIONS$|TZ$)/.test(name))
+    .sort();
+  const versions = runtimeNames.map((name) => findRuntime(name)?.version);
+  const setting = [process.platform, process.arch, versions, variables, patience];
+  return openVerdicts(root, [...paths, "node_modules/.package-lock.json"], git("rev-parse", "HEAD"), setting, report);
 }
 
 function positive(name: "jobs" | "patience"): number {
@@ -110,13 +109,6 @@ const title: Readonly<Record<RuntimeName, string>> = {
   deno: "Deno",
 };
 
-async function runStage(name: string, plan: Plan, folder: string): Promise<void> {
-  console.log(`\n-- ${name}`);
-  const startedAt = performance.now();
-  await stages[name]!(plan, folder);
-  console.log(`-- ${name} took ${((performance.now() - startedAt) / 1000).toFixed(1)} s`);
-}
-
 function chosen<Name extends string>(list: string, known: readonly Name[], kind: string): Name[] {
   const names = list.split(",");
   const unknown = names.find((name) => !known.includes(name as Name));
@@ -124,12 +116,7 @@ function chosen<Name extends string>(list: string, known: readonly Name[], kind:
   return known.filter((name) => names.includes(name));
 }
 
-for (const signal of ["SIGINT", "SIGTERM"] as const) {
-  process.on(signal, () => {
-    killAll();
-    process.exit(130);
-  });
-}
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(130));
 process.on("exit", killAll);
 
 await main().catch((error: unknown) => {

@@ -1,9 +1,10 @@
-// Suites as one file each, for Node. Through tsx it translates hundreds of sources one by one at each start, and gives every
+// Bundled suites, for Node. Through tsx it translates hundreds of sources one by one at each start, and gives every
 // closure its name anew whenever it is made.
+import { existsSync, readFileSync } from "node:fs";
 import { readFile, symlink, writeFile } from "node:fs/promises";
 import { SourceMap } from "node:module";
 import { join } from "node:path";
-import { pathToFileURL } from "node:url";
+import { fileURLToPath, pathToFileURL } from "node:url";
 import { build, type Plugin } from "esbuild";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import { root } from "../runtimes.ts";
@@ -11,36 +12,33 @@ import { root } from "../runtimes.ts";
 export interface Bundles {
   pathOf(file: string): string;
   /** Replaces the bundle's positions in an output with those in the sources. */
-  withSourceLines(file: string, output: string): Promise<string>;
+  withSourceLines(output: string): string;
 }
 
-/** The files are named from the root of the checkout. Source maps are slow to make and load, so only a failure gets one. */
+/** The files are named from the root of the checkout. Source maps are slow to load, so only a failure uses them. */
 export async function bundleSuites(files: readonly string[], drive = ""): Promise<Bundles> {
   const outdir = bundleFolder();
   const threadFolder = join(outdir, "host");
   await bundleThread(threadFolder);
   const options = {
     ...FOR_NODE,
+    entryPoints: files.map((file) => ({ in: file, out: file })),
+    splitting: true,
     outdir,
     outExtension: { ".js": ".mjs" },
     plugins: [staysInPlace(threadFolder, drive)],
   };
-  const entries = files.map((file) => ({ in: file, out: file }));
-  // esbuild holds all bundles of a call in memory.
-  for (let at = 0; at < entries.length; at += 64) await build({ ...options, entryPoints: entries.slice(at, at + 64) });
-  const pathOf = (file: string) => join(outdir, `${file}.mjs`);
+  await build({ ...options, sourcemap: "external", sourcesContent: false });
   return {
-    pathOf,
-    async withSourceLines(file, output) {
-      const entryPoints = [{ in: file, out: file }];
-      const { outputFiles } = await build({ ...options, entryPoints, sourcemap: true, write: false });
-      const map = new SourceMap(JSON.parse(outputFiles.find(({ path }) => path.endsWith(".map"))!.text));
-      return output.replace(/([^\s(]+)\.mjs:(\d+):(\d+)/g, (place, path, line, column) => {
-        const entry = map.findEntry(line - 1, column - 1);
-        if (!path.endsWith(file) || !("originalSource" in entry)) return place;
-        return `${join(pathOf(file), "..", entry.originalSource)}:${entry.originalLine + 1}:${entry.originalColumn + 1}`;
-      });
-    },
+    pathOf: (file) => join(outdir, `${file}.mjs`),
+    withSourceLines: (output) =>
+      output.replace(/([^\s(]+\.mjs):(\d+):(\d+)/g, (place, name, line, column) => {
+        const map = `${name.startsWith("file:///") ? fileURLToPath(name) : name}.map`;
+        const entry =
+          existsSync(map) && new SourceMap(JSON.parse(readFileSync(map, "utf8"))).findEntry(line - 1, column - 1);
+        if (!entry.originalSource) return place;
+        return `${join(map, "..", entry.originalSource)}:${entry.originalLine + 1}:${entry.originalColumn + 1}`;
+      }),
   };
 }
 

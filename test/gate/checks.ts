@@ -1,74 +1,143 @@
-// Stages `types` and `package`: what tools can tell without running our code.
-import { existsSync, readFileSync } from "node:fs";
+// The checks, by the groups that `--only` selects.
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { getRuntime, npm, root } from "../runtimes.ts";
-import { type Job, type Plan, present, runJobs, tool } from "./plan.ts";
+import { isNode } from "../harness/program.ts";
+import { getRuntime, type Runtime, type RuntimeName, root } from "../runtimes.ts";
+import { bundleSuites } from "./bundles.ts";
+import type { Job } from "./queue.ts";
+import { judgeSuite, type Report } from "./report.ts";
+import { rowOf } from "./table.ts";
 
-const limitMs = 180_000;
-
-export async function checkTypes(plan: Plan): Promise<void> {
-  const sources = present(["mod.ts", "src", "transports", "examples"]);
-  const jobs: Job[] = [
-    { name: "tsc", command: tool("typescript/bin/tsc", "--noEmit"), limitMs },
-    { name: "biome check", command: tool("@biomejs/biome/bin/biome", "check", "--error-on-warnings"), limitMs },
-  ];
-  if (plan.full) jobs.push({ name: "deno check", command: deno("check", ...sources), limitMs });
-  await runJobs(plan, jobs);
+interface Plan {
+  readonly runtimes: readonly Runtime[];
+  readonly report: Report;
+  readonly match: string;
+  readonly full: boolean;
+  /** An empty folder for the package's consumer. */
+  readonly home: string;
 }
 
-/** Builds and packs, then checks the tarball. The full run also checks the sources that go to JSR. */
-export async function checkPackage(plan: Plan, folder: string): Promise<void> {
-  await Promise.all([checkTarball(plan, folder), plan.full && checkJsr(plan)]);
+const MINUTE = 60_000;
+
+export function groupsOf({ runtimes, report, match, full, home }: Plan): Record<string, () => Job[] | Promise<Job[]>> {
+  const node = getRuntime("node").command;
+  const tool = (path: string, ...args: string[]) => [process.execPath, join(root, "node_modules", path), ...args];
+  const check = (name: string, command: string[], more = {}): Job => ({
+    name,
+    command,
+    limitMs: 3 * MINUTE,
+    seconds: 10,
+    ...more,
+  });
+  const deno = (name: string, ...args: string[]) =>
+    full ? [check(`deno ${name}`, [getRuntime("deno").command[0]!, ...name.split(" "), ...args])] : [];
+  const tarball = join(home, "viewstamp.tgz");
+  const needs = check("build and pack", [...node, "test/package/install.ts", home, full ? "--scripts" : ""], {
+    alone: full ? "the scripts of npm pack rewrite package.json" : undefined,
+  });
+
+  /** A variable that the user has set wins over its default. */
+  function suite(file: string, limitMinutes: number, leastSeconds: number, defaults = {}): Job {
+    const { alone, seconds = 0 } = rowOf(file);
+    const env = Object.fromEntries<string>(Object.entries(defaults).filter(([name]) => !(name in process.env)));
+    const times = { limitMs: limitMinutes * MINUTE, seconds: Math.max(seconds, leastSeconds) };
+    return { name: file, file, command: [...node, file], env, alone, judge: judgeSuite, ...times };
+  }
+  const on = ({ name, command }: Runtime, job: Job): Job => ({
+    ...job,
+    name: `${name.padEnd(7)} ${job.file}`,
+    command: [...command, job.file!],
+  });
+  const long = (name: string, file: string, ...args: string[]): Job =>
+    check(name, [...node, file, ...args], { file, limitMs: 180 * MINUTE, seconds: 1800, alone: rowOf(file).alone });
+
+  function selected(ending: string, isQuick: (file: string) => unknown): string[] {
+    return suites(ending, match).filter((title) => {
+      if (!full && !isQuick(title)) report.skip({ title, reason: "runs only in npm run test:full", kind: "expected" });
+      return full || isQuick(title);
+    });
+  }
+
+  return {
+    types: () => [
+      check("tsc", tool("typescript-7/bin/tsc", "--noEmit"), { seconds: 30 }),
+      check("biome check", tool("@biomejs/biome/bin/biome", "check", "--error-on-warnings"), { seconds: 30 }),
+      ...deno("check", "mod.ts", "src", "transports", "examples"),
+    ],
+    package: () => [
+      check("publint", tool("publint/src/cli.js", tarball, "--strict"), { needs }),
+      check("attw", tool("@arethetypeswrong/cli/dist/index.js", tarball), { needs }),
+      ...deno("publish --dry-run", "--allow-dirty"),
+      ...deno("doc --lint", ...Object.values(JSON.parse(readFileSync(join(root, "deno.json"), "utf8")).exports)),
+    ],
+    consumer: () =>
+      [
+        ["types", tool("typescript/bin/tsc", "-p", home)],
+        ...["bundles", "sizes"].map((name) => [name, [process.execPath, join(root, `test/package/${name}.mjs`)]]),
+        ...runtimes.flatMap(consumersOn),
+      ].map(([name, command]) => check(`consumer ${name}`, command, { needs, cwd: home })),
+    async unit() {
+      const files = selected(".test.ts", (file) => !rowOf(file).isSlow);
+      const { pathOf, withSourceLines } = await bundleSuites(files.filter((file) => !rowOf(file).unbundled));
+      return runtimes.flatMap((runtime, index) =>
+        files
+          .filter((file) => index === 0 || alsoRunsOn(runtime.name, file, full))
+          .map((file) => {
+            const job = on(runtime, suite(file, 2, 1));
+            if (!isNode(runtime) || rowOf(file).unbundled) return job;
+            return { ...job, command: [runtime.command[0]!, pathOf(file)], explain: withSourceLines };
+          }),
+      );
+    },
+    scenarios: () =>
+      selected(".scenario.ts", (file) => rowOf(file).titles).map((file) => {
+        const quick = { VIEWSTAMP_CACHE: "on", VIEWSTAMP_SCENARIO: rowOf(file).titles?.join("|") };
+        return suite(file, 10, 60, full ? { VIEWSTAMP_CACHE: "both" } : quick);
+      }),
+    sim: () => [suite("test/simulation/gate.ts", 20, full ? 300 : 30, full ? {} : { VIEWSTAMP_SIM_QUICK: "1" })],
+    full: () =>
+      suites(".full.ts", match).flatMap((file) => {
+        const job = { ...suite(file, 30, 60, { VIEWSTAMP_TARBALL: tarball }), needs };
+        return [
+          job,
+          ...runtimes.filter(({ name }) => rowOf(file).programOn?.includes(name)).map((one) => on(one, job)),
+        ];
+      }),
+    mutants: () => [long("mutants", "test/simulation/sim.ts", "--mutants", "--workers=1")],
+    seeds: () => [long("2,000 fresh seeds", "test/simulation/sim.ts", "--seeds=2000", "--workers=1")],
+    soak: () => [long("soak", "test/bench/soak/main.ts")],
+  };
 }
 
-/** One at a time, beside the build. */
-async function checkJsr(plan: Plan): Promise<void> {
-  const entries = Object.values(jsrExports());
-  const jobs: Job[] = [
-    { name: "deno publish --dry-run", command: deno("publish", "--dry-run", "--allow-dirty"), limitMs },
-    { name: "deno doc --lint", command: deno("doc", "--lint", ...entries), limitMs },
-  ];
-  await runJobs(plan, jobs, 1);
+function consumersOn(runtime: Runtime): [string, string[]][] {
+  const run = [runtime.command[0]!, ...(runtime.name === "deno" ? ["run", "--allow-all"] : [])];
+  const program = "node_modules/viewstamp/dist/entry/cli.js";
+  const watch = [process.execPath, join(root, "test/package/watch.mjs"), ...run];
+  const commands = {
+    library: [...run, "consumer.mjs"],
+    viewstamp: [process.execPath, "program.mjs", ...run, program],
+    "--watch": [...watch, "--watch"],
+    ...(isNode(runtime) && {
+      "tsx watch": [...watch, join(root, "node_modules/tsx/dist/cli.mjs"), "watch"],
+      preloads: [...run, join(root, "test/package/preloads.mjs")],
+      "import and require": [...run, "two-builds.mjs"],
+      "lazy loading": [...run, "lazy-loading.mjs"],
+      "import has no effect": [...run, "import-only.mjs"],
+    }),
+  };
+  return Object.entries(commands).map(([name, command]) => [`${runtime.name} ${name}`, command]);
 }
 
-async function checkTarball(plan: Plan, folder: string): Promise<void> {
-  const tarball = await buildTarball(plan, folder);
-  if (tarball === undefined) return;
-  await runJobs(plan, [
-    { name: "publint", command: tool("publint/src/cli.js", tarball, "--strict"), limitMs },
-    { name: "attw", command: tool("@arethetypeswrong/cli/dist/index.js", tarball), limitMs },
-  ]);
+/** The first runtime of a run takes every unit suite. This decides for the others. */
+export function alsoRunsOn(runtime: RuntimeName, file: string, full: boolean): boolean {
+  const { quickOn = [], fullOn = ["bun", "deno"] } = rowOf(file);
+  return (full ? fullOn : quickOn).includes(runtime);
 }
 
-let packed: string | undefined;
-
-/** The packed tarball, made once a run; undefined when it can't be built (which the report then says). */
-export async function buildTarball(plan: Plan, folder: string): Promise<string | undefined> {
-  if (packed !== undefined) return packed;
-  const [build] = await runJobs(plan, [{ name: "build", command: [process.execPath, "scripts/build.mjs"], limitMs }]);
-  if (build?.code !== 0) return undefined;
-  const { status, stdout, stderr } = npm(["pack", "--json", "--ignore-scripts", "--pack-destination", folder], limitMs);
-  const file = status === 0 ? join(folder, tarballName()) : "";
-  const ok = existsSync(file);
-  const outcome = { code: ok ? 0 : 1, signal: null, output: stdout + stderr, timedOut: false, elapsedMs: 0, strays: 0 };
-  plan.report.add("npm pack", outcome, { passed: ok ? 1 : 0, failed: ok ? 0 : 1, reason: ok ? "" : "no tarball" });
-  packed = ok ? file : undefined;
-  return packed;
-}
-
-export function packageJson(): { name: string; version: string; dependencies: Record<string, string> } {
-  return JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-}
-
-function tarballName(): string {
-  const { name, version } = packageJson();
-  return `${name}-${version}.tgz`;
-}
-
-function jsrExports(): Record<string, string> {
-  return JSON.parse(readFileSync(join(root, "deno.json"), "utf8")).exports;
-}
-
-function deno(...args: string[]): string[] {
-  return [getRuntime("deno").command[0]!, ...args];
+/** The files under test/, at any depth, as paths from the root of the checkout. */
+export function suites(ending: string, match: string): string[] {
+  return readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })
+    .map((file) => `test/${file.replaceAll("\\", "/")}`)
+    .filter((file) => file.endsWith(ending) && file.includes(match) && !file.includes("/node_modules/"))
+    .sort();
 }

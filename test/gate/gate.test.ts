@@ -5,11 +5,11 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { getRuntime, root } from "../runtimes.ts";
 import { bundleSuites } from "./bundles.ts";
-import { type Plan, runJobs } from "./plan.ts";
+import { alsoRunsOn, suites } from "./checks.ts";
 import { CAN_LIST_PROCESSES, type Outcome, runCommand, survivors } from "./process.ts";
+import { runJobs } from "./queue.ts";
 import { judgeCommand, judgeSuite, Report } from "./report.ts";
-import { isIn, QUICK } from "./selection.ts";
-import { alsoRunsOn, suites } from "./suites.ts";
+import { TABLE } from "./table.ts";
 
 const gate = suite("the gate");
 const quiet: Outcome = { code: 0, signal: null, output: "", timedOut: false, elapsedMs: 1, strays: 0 };
@@ -73,11 +73,38 @@ gate("takes a command's exit code", () => {
   assert.is(judgeCommand({ ...quiet, code: 2 }).failed, 1);
 });
 
+/** Runs jobs that print an expression, and returns their names and outputs in the order in which they end. */
+async function queued(jobs: object[], options = {}): Promise<string[]> {
+  const ended = [];
+  const report = {
+    add: (name, { output }) => ended.push(`${name} ${output}`.trim()),
+    skip: ({ reason }) => ended.push(reason),
+  };
+  await runJobs(jobs, { report, atOnce: 2, patience: 1, ...options });
+  return ended;
+}
+
+const job = (name: string, expression = '""', more = {}) => ({
+  name,
+  command: [process.execPath, "-p", expression],
+  limitMs: 20_000,
+  seconds: 1,
+  ...more,
+});
+
 gate("makes its programs as patient as itself", async () => {
-  const plan: Plan = { runtimes: [], report: new Report(), match: "", full: false, jobs: 1, patience: 3 };
-  const command = node("console.log(process.env.VIEWSTAMP_PATIENCE)");
-  const [outcome] = await runJobs(plan, [{ name: "patience", command, limitMs: 20_000 }]);
-  assert.is(outcome?.output, "3\n");
+  assert.equal(await queued([job("a", "process.env.VIEWSTAMP_PATIENCE")], { patience: 3 }), ["a 3"]);
+});
+
+gate("runs what others need once and first, and then the longest", async () => {
+  const needs = job("build");
+  const jobs = [60, 80, 70].map((seconds) => job(`${seconds}`, '""', { seconds, needs }));
+  assert.equal(await queued(jobs, { atOnce: 1 }), ["build", "80", "70", "60"]);
+});
+
+gate("skips a job that needs a failed one", async () => {
+  const needs = job("build", "process.exit(1)");
+  assert.equal(await queued([job("a", '""', { needs })]), ["build", "needs build, which failed"]);
 });
 
 gate("kills a program that hangs, with its children", async () => {
@@ -98,14 +125,9 @@ gate("a program that can't be started is a failure", async () => {
   assert.is(judgeCommand(await runCommand(["/no/such/program"], { limitMs: 1_000 })).failed, 1);
 });
 
-gate("jobs that overlap have different lanes, and their outcomes keep their order", async () => {
-  const plan = { runtimes: [], report: new Report(false, () => {}), match: "", full: false, jobs: 2, patience: 1 };
-  const command = [process.execPath, "-p", "process.env.VIEWSTAMP_LANE"];
-  const outcomes = await runJobs(plan, Array(2).fill({ name: "lane", command, limitMs: 20_000 }), 2, 6);
-  assert.equal(
-    outcomes.map(({ output }) => output.trim()),
-    ["0/6", "1/6"],
-  );
+gate("jobs that overlap have different lanes, and one that must be alone overlaps with none", async () => {
+  const jobs = [..."abcd"].map((name) => job(name, "process.env.VIEWSTAMP_LANE", name < "c" && { alone: "a reason" }));
+  assert.equal((await queued(jobs)).sort(), ["a 0/6", "b 0/6", "c 0/6", "d 1/6"]);
 });
 
 gate("a position in a bundle is shown as that in its source", async () => {
@@ -113,21 +135,15 @@ gate("a position in a bundle is shown as that in its source", async () => {
   const bundles = await bundleSuites([file]);
   const lineIn = (path: string) => readFileSync(path, "utf8").split("clearTimeout")[0]!.split("\n").length;
   const frame = `at within (file://${bundles.pathOf(file).replaceAll("\\", "/")}:${lineIn(bundles.pathOf(file))}:5)`;
-  assert.is(
-    await bundles.withSourceLines(file, frame),
-    `at within (${join(root, file)}:${lineIn(join(root, file))}:5)`,
-  );
+  assert.is(bundles.withSourceLines(frame), `at within (${join(root, file)}:${lineIn(join(root, file))}:5)`);
 });
 
 gate("selects only suites and scenarios that exist", () => {
-  const files = suites(".test.ts", "");
-  for (const prefix of [...QUICK.slowSuites, ...QUICK.onNodeOnly, ...QUICK.onNewerNodes])
-    assert.ok(
-      files.some((file) => isIn([prefix], file)),
-      `no suite starts with ${prefix}`,
-    );
-  for (const [file, titles] of Object.entries(QUICK.scenarios)) {
-    const text = readFileSync(join(root, "test", file), "utf8");
+  const files = suites(".ts", "");
+  for (const [prefix, { titles = [] }] of Object.entries(TABLE)) {
+    const file = files.find((one) => one.startsWith(`test/${prefix}`));
+    assert.ok(file, `no suite starts with ${prefix}`);
+    const text = readFileSync(join(root, file), "utf8");
     for (const title of titles) assert.match(text, new RegExp(`["\`]${title}`), `${file} has no scenario ${title}`);
   }
 });

@@ -55,11 +55,12 @@ function lastCount(output: string, label: string): number {
   return Number(lines.at(-1)?.[1] ?? 0);
 }
 
-const SLOWEST_SHOWN = 15;
+const SLOWEST_SHOWN = 10;
 
 export class Report {
   passed = 0;
   failed = 0;
+  #reused = 0;
   readonly #failures: string[] = [];
   readonly #times: { readonly name: string; readonly ms: number }[] = [];
   readonly #skips: Skip[] = [];
@@ -90,11 +91,21 @@ export class Report {
     this.#print(outcome.output.trimEnd().replace(/^/gm, "      | "));
   }
 
+  reuse(name: string, { passed, skips, at }: { passed: number; skips: Skip[]; at: string }): void {
+    this.passed += passed;
+    this.#reused++;
+    for (const skip of skips) this.skip({ ...skip, title: `${name}: ${skip.title}` });
+    this.#print(`reused  ${name}  ${passed}/${passed}  from ${at}`);
+  }
+
+  fail(text: string): void {
+    this.failed++;
+    this.#failures.push(text);
+  }
+
   skip(skip: Skip): void {
     this.#skips.push(skip);
-    if (!this.#isStrict || skip.kind !== "missing") return;
-    this.failed++;
-    this.#failures.push(`${skip.title}: ${skip.reason}`);
+    if (this.#isStrict && skip.kind === "missing") this.fail(`${skip.title}: ${skip.reason}`);
   }
 
   /** Prints the slowest jobs, the skips, the failures and the counts; the counts are the last line. */
@@ -107,6 +118,7 @@ export class Report {
     }
     this.#listSkips("expected", "skipped");
     this.#listSkips("missing", "NOT TESTED, because this machine lacks a program or a right");
+    if (this.#reused > 0) this.#print(`${this.#reused} verdicts reused, ${this.#times.length} checks run`);
     for (const failure of this.#failures) this.#print(`failed: ${failure}`);
     this.#print(`${this.passed} passed, ${this.failed} failed`);
   }

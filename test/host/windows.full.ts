@@ -8,7 +8,7 @@ import { dirname, join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { bundleSuites } from "../gate/bundles.ts";
-import { isIn, QUICK } from "../gate/selection.ts";
+import { rowOf } from "../gate/table.ts";
 import { equipment, needing } from "../harness/needs.ts";
 import { root } from "../runtimes.ts";
 
@@ -56,13 +56,14 @@ const POSIX_ONLY = [
   "restore-paths",
   "secured",
   "watch",
-].map((name) => `cli/${name}.`);
+].map((name) => `test/cli/${name}.`);
 const suites = ["storage", "storage/file", "host", "cli"]
   .flatMap((part) => readdirSync(join(root, "test", part)).map((name) => `test/${part}/${name}`))
   .filter(
     (file) =>
       file.endsWith(".test.ts") &&
-      !isIn([...QUICK.onNodeOnly, ...POSIX_ONLY], file) &&
+      rowOf(file).quickOn?.length !== 0 &&
+      !POSIX_ONLY.some((prefix) => file.startsWith(prefix)) &&
       file.match(process.argv[2] ?? ""),
   );
 

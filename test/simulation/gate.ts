@@ -30,13 +30,15 @@ const WITNESSES: Readonly<Record<number, string>> = {
   15: "a silent backup is never removed",
 };
 
-const WORKERS = 2;
-const FIXED = Number(process.env["VIEWSTAMP_SIM_FIXED"] ?? 100);
-const FRESH = Number(process.env["VIEWSTAMP_SIM_FRESH"] ?? 300);
+const IS_QUICK = process.env["VIEWSTAMP_SIM_QUICK"] !== undefined;
+/** The runner keeps the other cores busy. */
+const WORKERS = process.env["VIEWSTAMP_LANE"] === undefined ? 2 : 1;
+const FIXED = Number(process.env["VIEWSTAMP_SIM_FIXED"] ?? (IS_QUICK ? 20 : 100));
+const FRESH = Number(process.env["VIEWSTAMP_SIM_FRESH"] ?? (IS_QUICK ? 20 : 300));
 const firstFresh = Number(process.env["VIEWSTAMP_SIM_SEED"] ?? Date.now() * 1000);
 
 /** `npm test` runs too few seeds to meet every kind of fault, and leaves the planted bugs to `npm run test:full`. */
-const thorough = needing(test, condition("npm run test:full", process.env["VIEWSTAMP_SIM_QUICK"] === undefined));
+const thorough = needing(test, condition("npm run test:full", !IS_QUICK));
 
 const all = noTotals();
 let program: WorkerProgram;

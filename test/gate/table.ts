@@ -1,0 +1,126 @@
+// What runs when. A file's name gives the default, and the table has the exceptions.
+//
+//   *.test.ts      `npm test` on the first runtime; `test:full` on Bun and Deno too
+//   *.scenario.ts  `test:full`, on Node
+//   *.full.ts      `test:full`, on Node, with the packed tarball
+import type { RuntimeName } from "../runtimes.ts";
+
+interface Row {
+  /** Leaves a unit suite to `test:full`. */
+  readonly isSlow?: boolean;
+  /** The further runtimes of a unit suite in `npm test` and in `test:full`, and those of a `*.full.ts` program. */
+  readonly quickOn?: readonly RuntimeName[];
+  readonly fullOn?: readonly RuntimeName[];
+  readonly programOn?: readonly RuntimeName[];
+  /** The scenarios that `npm test` runs, by the prefixes of their titles. */
+  readonly titles?: readonly string[];
+  /** Why nothing may run beside it. */
+  readonly alone?: string;
+  /** Why Node cannot run it from a bundle. */
+  readonly unbundled?: string;
+  /** Inputs that verdicts.ts cannot tell from its text. */
+  readonly reads?: "everything" | "commit";
+  /** Roughly how long it takes. This only orders the queue. */
+  readonly seconds?: number;
+}
+
+const OTHERS = ["bun", "deno"] as const;
+const NEWER = ["lts", "current"] as const;
+const SLOW = { isSlow: true, seconds: 20 };
+const PORTABLE = { quickOn: OTHERS };
+/** Only files, sockets and processes can differ between versions of Node. */
+const IO = { fullOn: [...OTHERS, ...NEWER], seconds: 3 };
+/** A long run of code that does no I/O. */
+const COMPUTES = { quickOn: [], seconds: 5 };
+const IMPORTS = { unbundled: "imports TypeScript files by computed paths" };
+const RESIDENT = { alone: "resident memory grows when the garbage collector lacks CPU" };
+
+/** The keys are prefixes of paths under test/. A file gets every row that matches, and a later one wins. */
+export const TABLE: Readonly<Record<string, Row>> = {
+  "app/": IO,
+  "app/handle.": { quickOn: NEWER },
+  "auth/": IO,
+  "bench/soak/": RESIDENT,
+  "cli/": IO,
+  "cli/arguments.": PORTABLE,
+  "cli/by-directory.": { ...SLOW, ...IMPORTS },
+  "cli/call.": PORTABLE,
+  "cli/commands.": { seconds: 15 },
+  "cli/kv.": PORTABLE,
+  "cli/locks.": SLOW,
+  "cli/machine-option.": SLOW,
+  "cli/operations.": PORTABLE,
+  "cli/program.": PORTABLE,
+  "cli/recover.": SLOW,
+  "cli/settings.": PORTABLE,
+  "cli/watch.": PORTABLE,
+  "client/": { ...IO, ...PORTABLE },
+  "compat/": { ...IO, ...PORTABLE },
+  "compat/recorded-log.": COMPUTES,
+  "compat/stored-data.": { seconds: 15 },
+  "edge/": IO,
+  "edge/calls.": PORTABLE,
+  "edge/locks.": SLOW,
+  "entry/": IO,
+  "entry/environment.": PORTABLE,
+  "gate/": { fullOn: [], reads: "everything" },
+  "harness/": IO,
+  "host/": { ...IO, quickOn: NEWER },
+  "host/dead-process.": { seconds: 15 },
+  "host/growing.": SLOW,
+  "host/owners.full": { seconds: 300 },
+  "host/shared.full": { seconds: 300 },
+  "host/takeover.": { seconds: 15 },
+  "host/thread.": SLOW,
+  "host/windows.full": { seconds: 300 },
+  "house/": { fullOn: [], reads: "everything" },
+  "house/programs.": IMPORTS,
+  "http/": IO,
+  "http/embedded.": SLOW,
+  "jobs/law.full": { seconds: 300 },
+  "jobs/version-2.": IMPORTS,
+  "locks/": PORTABLE,
+  "locks/api-model.": SLOW,
+  "locks/client/cache-": COMPUTES,
+  "locks/client/chaos.": COMPUTES,
+  "locks/machine/": COMPUTES,
+  "memory/admission.": { seconds: 15 },
+  "memory/backlog.full": RESIDENT,
+  "memory/draining.": { seconds: 15 },
+  "memory/quota.": { seconds: 15 },
+  "memory/resident.full": RESIDENT,
+  "model/": { seconds: 300 },
+  "offline/salvage.": SLOW,
+  "package/frameworks.": { seconds: 300 },
+  "package/git.": { reads: "commit" },
+  "package/open.": { programOn: NEWER },
+  "replica/": IO,
+  "rsm/fuzz.": SLOW,
+  "rsm/slow-learner.": SLOW,
+  "scenarios/crash-recovery.": { titles: ["20:", "21:", "26:"] },
+  "scenarios/lock-holders.": { titles: ["28:"] },
+  "scenarios/mixed.": { titles: [""] },
+  "scenarios/network.": { alone: "a node that lacks CPU is demoted in place of the one with the slow disk" },
+  "scenarios/replication.": { titles: ["10:", "12:", "15:", "16:"] },
+  "scenarios/views.": { titles: ["1:", "2:", "3:", "7:"] },
+  "simulation/memory.": SLOW,
+  "simulation/scenarios/operations.": SLOW,
+  "simulation/scenarios/replication.": SLOW,
+  "simulation/simulate-nondeterminism.": SLOW,
+  "simulation/simulate-plans.": SLOW,
+  "simulation/simulate-upgrade.": SLOW,
+  "simulation/simulate.": SLOW,
+  "simulation/trace-hash.": SLOW,
+  "simulation/trace-lines.": SLOW,
+  "simulation/workers.": SLOW,
+  "state/": { fullOn: [] },
+  "storage/": { ...IO, ...PORTABLE },
+  "storage/corruption-fuzz.": COMPUTES,
+  "storage/log-crash.": COMPUTES,
+  "transports/": { ...IO, ...PORTABLE },
+};
+
+/** `file` is relative to the root of the checkout. */
+export function rowOf(file: string): Row {
+  return Object.assign({}, ...Object.keys(TABLE).map((prefix) => file.startsWith(`test/${prefix}`) && TABLE[prefix]));
+}

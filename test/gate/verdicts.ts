@@ -1,0 +1,68 @@
+// The stored verdicts of `release:check`. Law: a verdict is reused only if its check passed whole on the same inputs.
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { join, posix } from "node:path";
+import type { Outcome } from "./process.ts";
+import type { Job } from "./queue.ts";
+import { type Report, skipsIn, type Verdict } from "./report.ts";
+import { rowOf } from "./table.ts";
+
+/** Every file is an input of every check, except that these kinds count only for test code that mentions their kind. */
+const KINDS = [
+  { path: /\.md$|^docs\//, mention: /\.md\b|\bdocs\b/ },
+  { path: /^test\/.*\.(test|scenario|full)\.ts$/, mention: /\.(test|scenario|full)\\?\.ts/ },
+  { path: /\/seeds\.json$/, mention: /seeds\.json/ },
+];
+
+const hashOf = (data: string | Uint8Array) => createHash("sha256").update(data).digest("hex");
+
+export type Verdicts = ReturnType<typeof openVerdicts>;
+
+/** `setting` is whatever else can change a verdict, such as the runtimes' versions. */
+export function openVerdicts(root: string, paths: readonly string[], commit: string, setting: unknown, report: Report) {
+  const read = (path: string) => readFileSync(join(root, path));
+  // Packing rewrites package.json and restores it.
+  const stampOf = (path: string) =>
+    path === "package.json" ? hashOf(read(path)) : statSync(join(root, path), { throwIfNoEntry: false })?.ctimeMs;
+  const files = paths
+    .filter((path) => existsSync(join(root, path)))
+    .sort()
+    .map((path) => ({ path, stamp: stampOf(path), hash: hashOf(read(path)) }));
+  const programs = files.filter(({ path }) => /^test\/.*\.[cm]?[jt]s$/.test(path));
+  const code = new Map(programs.map(({ path }) => [path, `${read(path)}`.replace(/^\s*(\/\/|\/\*\*|\* ).*/gm, "")]));
+  const isEdited = ({ path, stamp }) => stampOf(path) !== stamp;
+  mkdirSync(join(root, ".verdicts"), { recursive: true });
+
+  function inputsOf({ file }: Job) {
+    if (file === undefined || rowOf(file).reads) return files;
+    // It follows every string that names a program, so also those that are spawned.
+    const reached = new Set([file]);
+    for (const from of reached)
+      for (const [name] of code.get(from)!.matchAll(/(?<=["`])[\w./-]+\.[cm]?[jt]s\b/g))
+        for (const path of [name, posix.join(from, "..", name)]) if (code.has(path)) reached.add(path);
+    const unread = KINDS.filter(({ mention }) => ![...reached].some((path) => mention.test(code.get(path)!)));
+    return files.filter(({ path }) => reached.has(path) || !unread.some((kind) => kind.path.test(path)));
+  }
+
+  function placeOf(job: Job): string {
+    const inputs = inputsOf(job).map(({ path, hash }) => path + hash);
+    const key = [job.name, setting, rowOf(job.file ?? "").reads === "commit" && commit, inputs];
+    return join(root, ".verdicts", hashOf(JSON.stringify(key)));
+  }
+
+  return {
+    edited: () => files.filter(isEdited).map(({ path }) => path),
+    /** Reports the job's stored verdict, if it has one. */
+    reuse(job: Job): boolean {
+      const place = placeOf(job);
+      if (existsSync(place)) report.reuse(job.name, JSON.parse(readFileSync(place, "utf8")));
+      return existsSync(place);
+    },
+    store(job: Job, { output }: Outcome, { passed, failed }: Verdict): void {
+      const [place, skips] = [placeOf(job), skipsIn(output)];
+      if (failed > 0 || skips.some(({ kind }) => kind === "missing") || inputsOf(job).some(isEdited)) return;
+      writeFileSync(`${place}.${process.pid}`, JSON.stringify({ passed, skips, at: new Date() }), { flush: true });
+      renameSync(`${place}.${process.pid}`, place);
+    },
+  };
+}

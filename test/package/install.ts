@@ -1,0 +1,46 @@
+// Builds and packs the checkout as FOLDER/viewstamp.tgz, and installs that beside the consumer's programs. It needs no
+// network: the dependencies are those of the checkout. With --scripts, npm runs the scripts that it runs for a release.
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { npm, root } from "../runtimes.ts";
+
+const [home, scripts] = process.argv.slice(2);
+const readJson = (file: string) => JSON.parse(readFileSync(join(root, file), "utf8"));
+const { name, version, exports } = readJson("package.json");
+
+if (!scripts) execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: root, stdio: "inherit" });
+const { status, stdout, stderr } = npm(["pack", `--ignore-scripts=${!scripts}`, "--pack-destination", home], 600_000);
+if (status !== 0) throw new Error(`npm pack failed:\n${stdout}${stderr}`);
+renameSync(join(home, `${name}-${version}.tgz`), join(home, "viewstamp.tgz"));
+
+mkdirSync(join(home, "node_modules", name), { recursive: true });
+execFileSync("tar", ["-xzf", "viewstamp.tgz", "-C", `node_modules/${name}`, "--strip-components=1"], { cwd: home });
+const { packages } = readJson("package-lock.json");
+const required = Object.keys(packages).filter((path) => path !== "" && packages[path].dev !== true);
+const copy = (from: string, to = from) => cpSync(join(root, from), join(home, to), { recursive: true });
+// `viewstamp/otel` cannot be imported without its optional peer.
+for (const path of [...required, "node_modules/@opentelemetry/api"]) copy(path);
+for (const file of ["consumer.mjs", "program.mjs", "two-builds.mjs", "import-only.mjs", "lazy-loading.mjs"])
+  copy(`test/package/${file}`, file);
+copy("test/types", "types");
+
+const paths = Object.keys(exports).filter((path) => path !== "./package.json");
+const imports = paths.map((path, index) => `import * as module${index} from "${name}${path.slice(1)}";\n`).join("");
+const files = ["types.mts", "types.cts"];
+for (const file of files)
+  writeFileSync(join(home, file), `${imports}export const all = [${paths.map((_, index) => `module${index}`)}];\n`);
+
+/** No Node types and no skipLibCheck: our declarations must stand alone. */
+const compilerOptions = {
+  target: "ES2022",
+  module: "Node16",
+  types: [],
+  strict: true,
+  exactOptionalPropertyTypes: true,
+  allowImportingTsExtensions: true,
+  noEmit: true,
+  skipLibCheck: false,
+};
+writeFileSync(join(home, "tsconfig.json"), JSON.stringify({ compilerOptions, files, include: ["types"] }));
+writeFileSync(join(home, "package.json"), '{ "private": true, "type": "module" }\n');
