@@ -70,6 +70,8 @@ async function measure(cluster: Cluster, visitors: Visitors): Promise<Pick<Resul
     // A node is a member once it holds the log, and serves as primary once it has executed it.
     { what: "the primary, its successor just restarted", role: "primary" },
     { what: "a backup", role: "backup", after },
+    { what: "the primary", role: "primary", isGraceful: true, after },
+    { what: "a backup", role: "backup", isGraceful: true, after },
   ];
   for (const kill of kills) gaps.push(await measureGap(cluster, kill, Number(options.rounds), ask));
   return { rates, gaps };

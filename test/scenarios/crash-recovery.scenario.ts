@@ -11,10 +11,6 @@ import { steadily } from "./steady.ts";
 
 const three = { nodes: 3 };
 
-/** The longest gap in a rolling restart with graceful stops, beyond what the machine's own noise makes of it. */
-const GRACEFUL_GAP_MS = 100;
-const CALM_MS = 1_000;
-
 /** Of the session of a client that dies. */
 const DEAD_TTL_MS = 1_000;
 
@@ -228,56 +224,30 @@ oneWay(
   180_000,
 );
 
-/**
- * So often at most, for a handover that costs time costs it each time, the machine's noise does not: the least gap of a
- * node's restart in the same role counts. Each round ends with the role of primary back at p0.
- */
-const ROUNDS = 3;
-
+// No node is suspected within the time limit, so a stop that left the others waiting would hang. `npm run bench` has the gaps.
 oneWay(
   "32: a rolling restart with graceful stops, under load",
-  three,
+  { nodes: 3, core: { suspectMs: 600_000 }, viewMs: 30_000 },
   async (cluster, visitors) => {
     const client = await visitors.client();
     const add = (): Promise<number> => client.tally.add({ name: "t", by: 1 });
     await underLoad(visitors, async (load) => {
-      await load.goesOn();
-      const calm = await steadily(add, (goesOn) => goesOn(CALM_MS));
-      const limitMs = (GRACEFUL_GAP_MS + 2 * calm.longestGapMs) * patience;
-      let sum = calm.done;
-      const restart = async (id: string): Promise<number> => {
-        const { done, longestGapMs } = await steadily(add, async (goesOn) => {
+      await load.goesOn(30_000);
+      const { done: sum } = await steadily(add, async (goesOn) => {
+        for (const id of cluster.ids) {
           await goesOn();
           await cluster.node(id).stop();
           await goesOn();
           await cluster.kill(id);
           await cluster.restart(id);
           await cluster.view("p0", "p1", "p2");
-          await goesOn();
-        });
-        sum += done;
-        return Math.round(longestGapMs);
-      };
-      const leastGaps = new Map<string, number>();
-      const stalled = (): string[] => [...leastGaps].filter(([, gapMs]) => gapMs >= limitMs).map(([who]) => who);
-      for (let round = 1; round === 1 || (round <= ROUNDS && stalled().length > 0); round++) {
-        const gaps: string[] = [];
-        for (const id of cluster.ids) {
-          await cluster.warmUp(id);
-          const { primary } = await cluster.view("p0", "p1", "p2");
-          const who = `${id} as ${id === primary ? "primary" : "backup"}`;
-          const gapMs = await restart(id);
-          leastGaps.set(who, Math.min(gapMs, leastGaps.get(who) ?? gapMs));
-          gaps.push(`${who} ${gapMs} ms`);
         }
-        console.log(`32: no request failed; longest gaps in round ${round}: ${gaps.join(", ")}`);
-      }
-      console.log(`32: longest gap with nothing going on ${Math.round(calm.longestGapMs)} ms`);
-      assert.equal(stalled(), [], `writes stalled for ${Math.round(limitMs)} ms and more each time`);
+        await goesOn();
+      });
       assert.is(await client.tally.sum("t"), sum, "nothing is lost or done twice");
-      await load.goesOn();
+      await load.goesOn(30_000);
     });
-    await visitors.agree("p0", "p1", "p2");
+    await visitors.caughtUp("p0", "p1", "p2");
   },
   180_000,
 );

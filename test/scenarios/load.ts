@@ -9,7 +9,7 @@ export interface Load {
   /** Returns after some more locks have been granted, how many nobody knows. */
   randomMoment(): Promise<void>;
   /** Returns when the load has been served for a while from now on. */
-  goesOn(): Promise<void>;
+  goesOn(limitMs?: number): Promise<void>;
 }
 
 class Watcher implements Load {
@@ -27,8 +27,8 @@ class Watcher implements Load {
     return this.#grantsMore(1 + Math.floor(Math.random() * 60));
   }
 
-  async goesOn(): Promise<void> {
-    await within(STEP_MS, "the load is served", this.#grantsMore(1));
+  async goesOn(limitMs = STEP_MS): Promise<void> {
+    await within(limitMs, "the load is served", this.#grantsMore(1));
     await this.#grantsMore(grantsThatShowService);
   }
 
