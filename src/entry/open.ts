@@ -22,7 +22,7 @@ import type { AppNode, OpenOptions } from "../setup/open-options.ts";
  * await app.locks.request("invoice/42", () => app.kv.put({ key: "invoice/42", value: "paid" }));
  * ```
  *
- * @throws {ViewstampError} `InvalidOptions`, `DataInUse`, `AddressInUse`, `StorageFailed`, `WrongMachine`
+ * @throws {ViewstampError} `InvalidOptions`, `DataInUse`, `AddressInUse`, `StorageFailed`, `WrongMachine`, `Diverged`
  */
 export async function open<
   Queues extends object = UntypedQueues,

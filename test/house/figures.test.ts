@@ -43,6 +43,13 @@ const CLAIMS = {
     says`finish for up to ${src("app/app")("DEFAULT_GRACE_MS")},`,
     says`It waits ${src("host/leaving")("SKEW_MS")} for`,
   ],
+  "internals/edits": [
+    says`is due ${src("rsm/snapshots/pause-saves")("PAUSE_MS")} after`,
+    says`takes at most ${src("rsm/snapshots/pause-saves")("MAX_STATE_BYTES")}.`,
+    says`It holds ${src("rsm/snapshots/pause-saves")("BURST_BYTES")} and`,
+    says`and at least ${src("rsm/snapshots/pause-saves")("MIN_COST_BYTES")}.`,
+    says`must leave ${src("storage/file/spare-files")("SPARE_RESERVE_BYTES")} of`,
+  ],
   "internals/shared-directory": [
     says`stays out for ${src("host/sharing")("FIRST_PAUSE_MS")}, doubling up to ${src("host/sharing")("MAX_PAUSE_MS")}.`,
     says`A greeting may take ${src("host/local-socket")("GREETING_MS")} and`,

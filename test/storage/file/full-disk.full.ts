@@ -1,0 +1,52 @@
+// The previous snapshot and log give way when the disk fills. The disk here is full exactly while they exist.
+import fs from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { ORIGIN } from "../../../src/protocol/view.ts";
+import { fileStorage } from "../../../src/storage/file.ts";
+import { close, commit, open, save, write, writeChunk } from "../drive.ts";
+import { entriesFrom, viewNumbered } from "../model.ts";
+
+const full = Object.assign(new Error("no space left on device"), { code: "ENOSPC" });
+const fail = (...args) => setImmediate(args.at(-1), full);
+const FAULTS = {
+  write: fail,
+  open: fail,
+  statfs: (_, done) => done(null, { blocks: 9, bfree: 1, bavail: 1, bsize: 4096 }),
+};
+
+for (const [call, fault] of Object.entries(FAULTS))
+  test(`a full disk that shows in ${call} costs the previous files, and no write`, async () => {
+    const directory = fs.mkdtempSync(join(tmpdir(), "viewstamp-full-"));
+    const hasPrevious = () => fs.readdirSync(directory).includes("previous-snapshot-00000002");
+    const storage = fileStorage(directory);
+    const real = fs[call];
+    try {
+      await open(storage);
+      const members = viewNumbered(1).members.slice(0, 1);
+      await write(storage, { kind: "view", view: { ...viewNumbered(1), members, acceptors: members } });
+      await write(storage, { kind: "append", entries: entriesFrom(ORIGIN, 1, 2) });
+      for (const seqno of [1, 2]) await save(storage, { vid: 1, seqno }, 1);
+      assert.ok(hasPrevious());
+      fs[call] = (...args) => (hasPrevious() ? fault : real)(...args);
+      syncBuiltinESMExports();
+      await write(storage, { kind: "append", entries: entriesFrom({ vid: 1, seqno: 2 }, 1, 1, 50_000) });
+      const writer = storage.writeSnapshot({ vid: 1, seqno: 3 });
+      for (let chunk = 0; chunk < 20; chunk++) await writeChunk(writer, new Uint8Array(60_000));
+      assert.not.ok(hasPrevious());
+      await commit(writer);
+      await close(storage);
+      const { entries, snapshot } = await open(storage);
+      assert.equal([entries.length, snapshot.chunks], [3, 20]);
+    } finally {
+      fs[call] = real;
+      syncBuiltinESMExports();
+      await close(storage);
+      fs.rmSync(directory, { recursive: true });
+    }
+  });
+
+test.run();
