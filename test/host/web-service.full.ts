@@ -158,7 +158,7 @@ test("down to three copies, which are all killed", async () => {
   await nothingIsLost();
 });
 
-test("back to one copy, as the manual says", async () => {
+test("back to one copy, by recovering a member", async () => {
   await allNodesAreMembers();
   await stop("SIGTERM", ...ids.slice(0, 3));
   const recover = ["node_modules/viewstamp/dist/entry/cli.js", "recover"];
