@@ -45,10 +45,10 @@ for (const [name, handler] of impure)
     assert.equal(others, []);
   });
 
-test("a named import of node:crypto is observed on Node only, as the manual says", () => {
-  const isNode = !("Bun" in globalThis || "Deno" in globalThis);
+test("a named import of node:crypto is observed except on Bun, as the manual says", () => {
+  const isObserved = !("Bun" in globalThis);
   for (const handler of [() => randomUUID(), () => randomBytes(4)])
-    assert.is(warningsOf(handler).length, Number(isNode));
+    assert.is(warningsOf(handler).length, Number(isObserved));
 });
 
 test("a warning gives the line of the call", () => {

@@ -71,6 +71,18 @@ const program = ({ head, fake, load = "import" }, timers) => `${head}
     await app.jobs.add("hung", null);
     await app.advance(0);
     await app.close();
+
+    const { command, defineMachine } = await ${load}("viewstamp");
+    const input = (await ${load}("valibot")).any();
+    const commands = { stamp: command(input, () => +new Date()), copy: command(input, (_, ms) => +new Date(ms)) };
+    const own = await openTest({ machines: [defineMachine({ name: "box", version: 1, init: () => ({}), commands })] });
+    const [warnings, globals] = [[], [Date, Date.now, Math.random]];
+    console.error = (text) => warnings.push(text.split(" (at")[0]);
+    await own.machines.box.copy(5);
+    await own.machines.box.stamp();
+    await own.close();
+    assert.deepEqual(warnings, ['viewstamp: command "stamp" of machine "box" called new Date()']);
+    assert.deepEqual([Date, Date.now, Math.random], globals);
     console.log("state:", state, "end");
   });`;
 

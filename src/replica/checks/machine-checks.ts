@@ -51,7 +51,7 @@ export class MachineChecks {
     const of = `of machine "${machine.name}"`;
     let steps = 0;
     const checked = (what: string, role: Role, code: Code, onWarm?: () => void): Code => {
-      let left = this.#runs;
+      let left = role === "schema" ? CHECKED_RUNS : this.#runs;
       let seenSteps = -1;
       const check = this.#check.bind(this, `${what} ${of}`, role, checks);
       return function (...given) {
@@ -104,7 +104,7 @@ export class MachineChecks {
       for (const [kind, { name, stack }] of calls) {
         const finding = `${subject} called ${name}`;
         if (role !== "query") this.impurity ??= finding;
-        const place = /\n\s*(at [^\n]+)/.exec(String(stack))?.[1];
+        const place = /\n\s*(at [^\n]+:\d+\)?)/.exec(String(stack))?.[1];
         const text = `${finding}${place ? ` (${place})` : ""}, which gives another value on each node and after a restart`;
         this.#report(kind, subject, `${text}: ${adviceOn(kind, role)}`);
       }

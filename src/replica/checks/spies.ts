@@ -11,6 +11,7 @@ const NODE_RANDOMNESS = ["randomUUID", "randomBytes", "randomInt", "randomFillSy
 
 /** Returns a function that removes the spies. */
 export function spyOn(kinds: readonly Impurity[], onCall: OnCall): () => void {
+  if (kinds.length === 0) return () => {};
   // The machine's code may keep a reference to a spy, and the application may call it later.
   let isActive = true;
   const report: OnCall = (...call) => {
