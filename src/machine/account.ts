@@ -3,6 +3,7 @@
  * @module
  */
 import type { Counted, Shortage } from "../protocol/machine-memory.ts";
+import type { SessionId } from "../protocol/session.ts";
 import type { StepContext } from "./definition.ts";
 
 /** All figures are upper estimates. The primary reads them after every entry, so only `parts` may take a loop. */
@@ -18,6 +19,8 @@ export interface Account<State> {
   readonly parts?: (state: State) => Iterable<readonly [queue: string, bytes: number, isHeldBack: boolean]>;
   /** Frees one batch, and stops when `droppableBytes` is at most `keepBytes`. Every replica runs it at the same entry. */
   readonly drop?: (state: State, keepBytes: number, ctx: StepContext) => void;
+  /** Whether the session is running an undo. See `Claim`. */
+  readonly runsUndo?: (state: State, session: SessionId) => boolean;
   /** A machine that counts `work` is told when room is short. Every replica runs `setShortage` at the same entry. */
   readonly setShortage?: (state: State, shortage: Shortage | undefined, ctx: StepContext) => void;
 }

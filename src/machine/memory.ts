@@ -20,6 +20,8 @@ import type { Router } from "./router.ts";
 type Figure = Exclude<keyof Counted, "bytes" | "work">;
 
 const LISTED_QUEUES = 5;
+/** The largest command that may use the reserve for an undo. */
+const MAX_UNDO_WRITE_BYTES = 1024;
 
 export class CombinedMemory implements MachineMemory {
   readonly #router: Router;
@@ -90,9 +92,9 @@ export class CombinedMemory implements MachineMemory {
     const body = typeof content === "number" ? command : content;
     const callee = calleeOf(body);
     const input = (): unknown => tryDecodeCall(body)?.input;
-    return (
-      callee && (this.#router.find(callee.machine)?.hint(callee.name, "claim", input, session) as Claim | undefined)
-    );
+    const claim = callee && this.#router.find(callee.machine)?.hint(callee.name, "claim", input, session);
+    if (claim !== undefined || body.length > MAX_UNDO_WRITE_BYTES) return claim as Claim | undefined;
+    return this.#router.running.some(({ account, state }) => account?.runsUndo?.(state, session)) ? "undo" : undefined;
   }
 
   /** The command that this one wraps, or else its overhead. */

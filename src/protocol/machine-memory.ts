@@ -80,9 +80,10 @@ export const NOTHING_COUNTED: Counted = {
 
 /**
  * What a command would store, where that depends on the state: a `worker` or queue, or a `follow`, despite declaring no
- * growth, the `firstRecord` of a job, or a `record` of a job that has begun.
+ * growth, the `firstRecord` of a job, or a `record` of a job that has begun. Any other small command of a
+ * session that is running an `undo` is taken for a part of that.
  */
-export type Claim = "worker" | "follow" | "firstRecord" | "record";
+export type Claim = "worker" | "follow" | "firstRecord" | "record" | "undo";
 
 /** The body of a tick about memory. A `shortage` of `null` ends the shortage. */
 export type RoomTick = { readonly keepBytes: number } | { readonly shortage: Shortage | null };

@@ -26,10 +26,16 @@ export function kindOf(
   return isCounted ? "countedWrites" : "writes";
 }
 
-export function roomFor(kind: Kind, { reserve }: CallAccess, usage: Usage, bytes: number): number {
+export function roomFor(
+  kind: Kind,
+  { reserve }: CallAccess,
+  claim: Claim | undefined,
+  usage: Usage,
+  bytes: number,
+): number {
   if (kind === "firstRecord") return roomForFirstRecords(usage, bytes);
   if (kind === "worker" || kind === "follow") return roomForClients(usage, kind);
-  return reserve === undefined ? roomForWrites(usage) : roomInReserve(usage, reserve);
+  return reserve === undefined && claim !== "undo" ? roomForWrites(usage) : roomInReserve(usage, reserve ?? "work");
 }
 
 /**
@@ -53,7 +59,9 @@ export function roomForAddedJobs(
       ((addsTo.length === 1 || addsTo.includes(addsFrom)) && backlog <= memory.backlogOf(addsFrom)));
   // Ids outlast their jobs, so running more jobs would not free them.
   const fillsWithIds = keepsIds === true && areIdsLarger(usage) && usage.counted.idBytes > reserve;
-  if ((drains || claim !== undefined) && !fillsWithIds) return undefined;
+  // The session of an undo may also be the one that floods a queue.
+  const isClaimed = claim === "undo" ? backlog < reserve : claim !== undefined;
+  if ((drains || isClaimed) && !fillsWithIds) return undefined;
   // Clients may keep a queue full, so a commit has the room of an empty one.
   return roomForJobs(usage, addsFrom === undefined ? backlog : 0, keepsIds);
 }
@@ -67,7 +75,7 @@ export function isRefusedAtOnce(kind: Kind, { counted, bytes }: Usage): boolean 
  * A job's first record waits for begun jobs to make room. It holds a slot that they may need, so the wait must end even
  * if no room appears. All first records share one wait, so that only one at a time passes without room.
  */
-export class RoomWait {
+export class FirstRecordWait {
   #since: number | undefined;
   /** The size of the record whose append ends the wait: the largest that waits, or the one that was let pass. */
   #awaitedBytes = 0;

@@ -84,8 +84,8 @@ saga("steps that a deploy has added above an undo are passed over", async ({ app
   await app.advance(5000);
   assert.equal(effects, ["a", "b", "undo b", "undo a"]);
   assert.equal(
-    errors.map(({ data }) => data.names),
-    [["new", "plain", "between"]],
+    errors.map(({ data }) => data.names ?? data.error),
+    [["new", "plain", "between"], 'not undone: "a" (in doubt), "b" (in doubt)'],
   );
 });
 

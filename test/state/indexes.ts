@@ -12,7 +12,7 @@ const LOCAL: Record<string, string[]> = {
   // A cache, which is compared as the deadline after each entry; and the mark that asks the migration for a rebuild.
   Tables: ["$deadline", "hasCorruptIndexes"],
   // A lower bound that only shortens a search.
-  JobQueue: ["$payloadsFrom", "$droppableFrom"],
+  JobQueue: ["$payloadsFrom", "$droppableFrom", "$cancelledFrom"],
 };
 
 /** By class: the content, where the layout depends on the order of writes. `row` reads the record of a handle. */

@@ -11,18 +11,18 @@ import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { AttemptOutcome, JobRef, WorkReply } from "../machine/calls.ts";
 import type { NextRun } from "../machine/control-calls.ts";
-import { MAX_RESULT_BYTES } from "../machine/limits.ts";
+import { MAX_RESULT_BYTES, SHOWN_ERROR_LENGTH } from "../machine/limits.ts";
 import { type AttemptControl, fenced, needsUpgrade, type WorkerControl } from "./attempt-control.ts";
 import type { Capabilities } from "./cluster-version.ts";
 import type { ErrorReports } from "./error-reports.ts";
-import { detailOf, PermanentError, RetryAfter, textOf } from "./failures.ts";
+import { chainOf, detailOf, isPermanent, PermanentError, RetryAfter, textOf } from "./failures.ts";
 import { HandlerLocks } from "./handler-locks.ts";
 import { JobCalls } from "./job-calls.ts";
-import { notAsked, onlyReplayed } from "./misuses.ts";
-import type { Entry } from "./replay.ts";
-import { chainOf } from "./stored-errors.ts";
+import { notAsked } from "./misuses.ts";
+import { lackOfRoomIn } from "./room-wait.ts";
 import { harmless } from "./stray-rejections.ts";
 import type { SuspendedRuns } from "./suspended-runs.ts";
+import { verdictOn } from "./thrown.ts";
 import { TIMEOUTS } from "./timeouts.ts";
 import type { UndoRun } from "./undo-run.ts";
 import { capture, revive } from "./values.ts";
@@ -173,7 +173,7 @@ export class Attempt implements AttemptControl {
         if (journal?.hasRunningSteps) this.abort(fenced(this));
         this.#vacate(false);
       };
-      if (this.isLive && this.#isLast(error instanceof PermanentError)) journal?.link.flushChildren();
+      if (this.isLive && this.#isLast(isPermanent(error))) journal?.link.flushChildren();
       return journal === undefined ? report() : journal.afterSteps(report);
     }
     this.#vacate(false);
@@ -323,29 +323,31 @@ export class Attempt implements AttemptControl {
   #threw(error: unknown): void {
     const chain = chainOf(error);
     const { journal, refusal } = this.#calls ?? {};
-    const forgets = journal?.replay.forgottenBy(chain);
-    const isUnstorable = ({ record }: Entry): boolean => record.fault === "unstorable" || record.fault === "full";
-    const isFinal = error instanceof PermanentError || journal?.replay.failuresIn(chain).some(isUnstorable) === true;
+    const { isFinal, hint, warning, ...journalFields } = verdictOn(error, journal?.replay, this);
     const lacksRoom = refusal !== undefined && chain.has(refusal.error);
     // With a small `maxBodyBytes` the report must still fit into a command.
     const room = this.owner.connection.batchBytes / 8;
-    const text = textOf(error).slice(0, room);
-    const stuck = this.isLive && !isFinal && !lacksRoom ? journal?.replay.stuckSteps(forgets!) : undefined;
-    if (stuck?.length && (this.taken.attempt > 1 || error instanceof RetryAfter))
-      this.owner.errors.reportOnce(this.taken.idempotencyKey ?? this.taken.id, onlyReplayed(stuck), this.job);
+    const text = textOf(hint === undefined ? error : `${textOf(error).slice(0, SHOWN_ERROR_LENGTH)}; ${hint}`).slice(
+      0,
+      room,
+    );
+    if (warning !== undefined && this.isLive && !lacksRoom)
+      this.owner.errors.reportOnce(`${warning[0]} ${this.taken.idempotencyKey ?? this.taken.id}`, warning[1], this.job);
     if (!isFinal && (error instanceof RetryAfter || lacksRoom) && this.owner.can.control) {
       this.#span?.end("postponed");
       if (error instanceof RetryAfter)
-        return this.#report({ ok: false, next: { type: "retry", ms: error.ms }, forgets });
+        return this.#report({ ok: false, next: { type: "retry", ms: error.ms }, ...journalFields });
       const type = refusal?.isOwnQueue && journal !== undefined ? "crowded" : "retry";
       const ms = Math.ceil(POSTPONE_MS * (0.5 + this.owner.connection.timers.random() / 2));
       this.owner.refused(refusal?.error);
-      return this.#report({ ok: false, error: text, next: { type, ms }, forgets });
+      return this.#report({ ok: false, error: text, next: { type, ms }, ...journalFields });
     }
     this.#span?.end("failed", error);
     const detail = detailOf(error)?.slice(0, room);
     const isLastAttempt = this.isLive && this.#isLast(isFinal || hasCode(error, "JobOutOfRoom"));
-    this.#report({ ok: false, error: text, detail, next: isFinal ? { type: "fail" } : undefined, forgets });
+    const isAtQuota = this.taken.isUndoing && [...chain].some((one) => lackOfRoomIn(one) === "state");
+    const next: NextRun | undefined = isFinal ? { type: "fail" } : isAtQuota ? { type: "crowded", ms: 0 } : undefined;
+    this.#report({ ok: false, error: text, detail, next, ...journalFields });
     if (this.#abortReason === undefined) this.owner.errors.report(error, this.job, { detail, isLastAttempt });
   }
 
@@ -386,14 +388,14 @@ export class Attempt implements AttemptControl {
     this.#end(this.#reportOf(fields, resultBytes));
   }
 
-  #reportOf({ forgets = [], ...fields }: Omit<AttemptOutcome, "id" | "token">, resultBytes = 0): Report {
+  #reportOf({ forgets = [], cleanup = [], ...fields }: Omit<AttemptOutcome, "id" | "token">, resultBytes = 0): Report {
     const { id, token } = this.taken;
     const { error = "", detail = "", next } = fields;
     const characters = id.length + error.length + detail.length + (next ? JSON.stringify(next).length : 0);
     return {
       job: this.job,
-      outcome: { id, token, ...fields, ...(forgets.length > 0 && { forgets }) },
-      bytes: 64 + 3 * characters + 4 * forgets.length + resultBytes,
+      outcome: { id, token, ...fields, ...(forgets.length > 0 && { forgets }), ...(cleanup.length > 0 && { cleanup }) },
+      bytes: 64 + 3 * characters + 4 * (forgets.length + cleanup.length) + resultBytes,
     };
   }
 

@@ -15,10 +15,18 @@ export interface Capabilities {
   readonly undo: boolean;
   /** Suspend a job whose children the cluster has no room for. */
   readonly waitForRoom: boolean;
+  /** Report the calls between a catch and its rethrow. */
+  readonly cleanup: boolean;
 }
 
 export function capabilitiesOf(version: number): Capabilities {
-  return { control: version >= 2, journal: version >= 3, undo: version >= 4, waitForRoom: version >= 4 };
+  return {
+    control: version >= 2,
+    journal: version >= 3,
+    undo: version >= 4,
+    waitForRoom: version >= 4,
+    cleanup: version >= 5,
+  };
 }
 
 export class ClusterVersion {

@@ -8,6 +8,8 @@ import { MAX_DELAY_MS, MAX_DETAIL_LENGTH, MAX_ERROR_LENGTH } from "../machine/li
 
 const MAX_FRAMES = 5;
 const MAX_CAUSES = 4;
+/** Bounds the search through errors that make up their causes when asked. */
+const MAX_CHAIN = 30_000;
 /** One long line must leave room for the others. */
 const MAX_LINE_LENGTH = 200;
 
@@ -51,6 +53,32 @@ export class RetryAfter extends Error {
     super(`the job is to run again after ${ms} ms`);
     this.ms = delayOf("ms", ms);
   }
+}
+
+const incurableErrors: WeakSet<object> = new WeakSet();
+
+/** Marks a misuse that every further try would repeat. Unlike a `PermanentError`, it does not say that a step had no effect. */
+export function incurable<Misuse extends Error>(error: Misuse): Misuse {
+  incurableErrors.add(error);
+  return error;
+}
+
+export function isPermanent(error: unknown): boolean {
+  return error instanceof PermanentError || [...chainOf(error)].some((one) => incurableErrors.has(one as object));
+}
+
+/** An error with its causes, and the parts of each `AggregateError` among them. */
+export function chainOf(error: unknown): Set<unknown> {
+  const chain = new Set([error]);
+  try {
+    for (const one of chain) {
+      const { cause, errors } = Object(one);
+      for (const next of [cause].concat(errors)) if (next !== undefined && chain.size < MAX_CHAIN) chain.add(next);
+    }
+  } catch {
+    // A getter has thrown.
+  }
+  return chain;
 }
 
 /** @throws {ViewstampError} `InvalidOptions` */

@@ -5,8 +5,8 @@
  */
 
 import { checkInput } from "../../machine/input.ts";
-import { hasCode } from "../../protocol/errors.ts";
 import { checkNumber, checkOption, checkWhole, refuseUnknown } from "../../protocol/option-checks.ts";
+import { VERSION_PREFIX } from "../machine/journal/notes.ts";
 import {
   DEFAULT_BACKOFF_MS,
   DEFAULT_UNDO_ATTEMPTS,
@@ -25,7 +25,7 @@ import type { Committed } from "./commit-types.ts";
 import { delayOf } from "./failures.ts";
 import { JournalRun } from "./journal-run.ts";
 import { CheckpointRun } from "./legacy/checkpoint-run.ts";
-import { isLackOfRoom, isStateFull, RoomWait } from "./room-wait.ts";
+import { lackOfRoomIn, retryForRoom } from "./room-wait.ts";
 import type { Step, Undo } from "./step-records.ts";
 import type { AddOptions } from "./types.ts";
 import { UndoRun } from "./undo-run.ts";
@@ -36,8 +36,6 @@ const UNDO_OPTIONS = ["undo", "undoAttempts", "undoBackoffMs"];
 const STEP_OPTIONS = ["attempts", "backoffMs", "timeLimitMs", ...UNDO_OPTIONS];
 /** A debounced job can stand for the calls of several parents. */
 const CHILD_OPTIONS = [...JOB_OPTIONS.filter((name) => name !== "debounce"), ...UNDO_OPTIONS];
-/** A version is recorded as a step. The prefix leaves its name free for another. */
-const VERSION_PREFIX = "version of ";
 
 export class JobCalls {
   readonly journal: JournalRun | undefined;
@@ -122,30 +120,38 @@ export class JobCalls {
 
   async commit(request: Parameters<RunningJob["commit"]>[0] = {}): Promise<Committed> {
     checkOption(typeof request === "object" && request !== null, "the commit", "an object", request);
+    const copy = { ...request };
+    return this.#run.commit(() => this.#send(copy), (copy.checks?.length ?? 0) > 0);
+  }
+
+  async #send({ result, ...effects }: NonNullable<Parameters<RunningJob["commit"]>[0]>): Promise<Committed> {
     const { owner, session, taken } = this.#attempt;
-    const { result, ...effects } = request;
-    return this.#run.commit(async () => {
-      const { value, buffers } = capture(result, "the result", MAX_RESULT_BYTES);
-      const outcome = { queue: owner.queue, id: taken.id, token: taken.token, result: value, buffers };
-      for (let wait: RoomWait | undefined; ; ) {
-        try {
-          const committed = await owner.connection.commit(effects, { timeoutMs: Infinity }, { session, outcome });
-          if (committed.done) this.#attempt.committed();
-          return committed;
-        } catch (error) {
-          if (!hasCode(error, "QuotaExceeded")) throw error;
-          const { jobs = [] } = effects;
-          const isOwnQueue = jobs.some(({ queue }) => queue === owner.queue);
-          this.refusal = { error, isOwnQueue };
-          if (!isLackOfRoom(error) || jobs.length === 0) throw error;
-          // Only the jobs behind this one can make more room, and they need its concurrency slot. Lending it would let
-          // them run between this handler's reads and its writes.
-          if (isOwnQueue && jobs.length > 1 && isStateFull(error)) throw error;
-          if (wait === undefined) owner.refused(error);
-          if (!(await (wait ??= new RoomWait(this.#attempt)).pause())) throw error;
-        }
+    const { value, buffers } = capture(result, "the result", MAX_RESULT_BYTES);
+    const outcome = { queue: owner.queue, id: taken.id, token: taken.token, result: value, buffers };
+    let committed!: Committed;
+    const findsRoom = async (): Promise<boolean> => {
+      try {
+        committed = await owner.connection.commit(effects, { timeoutMs: Infinity }, { session, outcome });
+        if (committed.done) this.#attempt.committed();
+        return true;
+      } catch (error) {
+        const lack = lackOfRoomIn(error);
+        if (lack === undefined) throw error;
+        const { jobs = [] } = effects;
+        const isOwnQueue = jobs.some(({ queue }) => queue === owner.queue);
+        this.refusal = { error, isOwnQueue };
+        // Handlers use `maxWaiting` to shed load.
+        if (lack === "limit" || jobs.length === 0) throw error;
+        // Only the jobs behind this one can make more room, and they need its concurrency slot. Lending it would let
+        // them run between this handler's reads and its writes.
+        if (isOwnQueue && jobs.length > 1 && lack === "state") throw error;
+        return false;
       }
-    });
+    };
+    if (await findsRoom()) return committed;
+    owner.refused(this.refusal!.error);
+    if (await retryForRoom(this.#attempt, findsRoom)) return committed;
+    throw this.refusal!.error;
   }
 
   #undoOf(options: UndoOptions<never>, timeLimitMs: number | undefined): Undo | undefined {

@@ -12,7 +12,7 @@ import { MAX_BATCH, MAX_TIME_LIMIT_MS, MIN_ROOM_RETRY_MS } from "../machine/limi
 import type { JournalPage, JournalRecord } from "../machine/workers/reports.ts";
 import type { AttemptControl } from "./attempt-control.ts";
 import { backOff } from "./connection.ts";
-import { RoomWait } from "./room-wait.ts";
+import { retryForRoom } from "./room-wait.ts";
 
 export interface JournalReader {
   received(record: JournalRecord): void;
@@ -104,13 +104,13 @@ export class JournalLink {
 
   /** Sends the parked children for as long as some of them find room. */
   async awaitRoom(): Promise<void> {
-    let wait = new RoomWait(this.#attempt);
-    while (this.lacksRoom && (await wait.pause())) {
+    const sendsSome = async (): Promise<boolean> => {
       const { received } = this;
       this.#sendParked();
       await this.#sending;
-      if (this.received > received) wait = new RoomWait(this.#attempt);
-    }
+      return this.received > received || !this.lacksRoom;
+    };
+    while (this.lacksRoom) if (!(await retryForRoom(this.#attempt, sendsSome))) return;
   }
 
   /** A step needs this job to exist. Returns false if it cannot be a child of this run. */

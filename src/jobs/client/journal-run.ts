@@ -21,6 +21,7 @@ import {
   scopesOf,
   type TryResult,
 } from "./delivery.ts";
+import { incurable } from "./failures.ts";
 import { JournalLink, type JournalReader } from "./journal-link.ts";
 import {
   insideLock,
@@ -290,13 +291,14 @@ export class JournalRun implements JournalReader, TryOwner {
     const { pending } = this.#delivery;
     const outer = scopes.filter(isTry);
     const record = this.replay.entry(name)?.record;
-    if (this.#usedNames.has(name)) throw usedTwice(name);
-    if (outer.length > 0 && kind !== "step") throw insideStep(name);
-    if (outer.length > 0 && undo !== undefined) throw nestedUndo(name);
-    if (step?.undo !== undefined && scopes.length > outer.length) throw undoInsideLock(name);
+    // Inside a step, the first use may have been a failure that the step's next try does not meet.
+    if (this.#usedNames.has(name)) throw outer.length > 0 ? usedTwice(name) : incurable(usedTwice(name));
+    if (outer.length > 0 && kind !== "step") throw incurable(insideStep(name));
+    if (outer.length > 0 && undo !== undefined) throw incurable(nestedUndo(name));
+    if (step?.undo !== undefined && scopes.length > outer.length) throw incurable(undoInsideLock(name));
     // A run whose locks were not watched may have begun the step, and that job can still end done.
     if (step?.undo !== undefined && record === undefined && this.#attempt.holdsLock) throw undoInsideLock(name);
-    if (this.#usedNames.size >= MAX_CALLS) throw tooManyCalls(name);
+    if (this.#usedNames.size >= MAX_CALLS) throw incurable(tooManyCalls(name));
     if ((record?.state === "open" || record?.state === "due") && record.kind !== kind) throw otherKind(record, kind);
     this.#usedNames.add(name);
     for (const { nestedNames } of outer) nestedNames.push(name);

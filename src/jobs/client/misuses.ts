@@ -79,8 +79,8 @@ export function notDeclared(name: string, cause: unknown, unrecorded: string | u
   return new ViewstampError("InvalidInput", message, { cause, data: { name } });
 }
 
-export function passedOver(names: readonly string[]): ViewstampError {
-  const message = `to reach its undos, the replayed handler has passed over ${listed(names)}, which this job never ran; put a new step behind job.version`;
+export function passedOver(names: readonly string[], undos: readonly string[]): ViewstampError {
+  const message = `to reach its undos, the replayed handler has passed over ${listed(names)}, which this job never ran, so the undos of ${listed(undos)} are in doubt; put a new step behind job.version`;
   return invalid(message, { names });
 }
 
@@ -98,4 +98,14 @@ export function notAsked(names: readonly string[]): ViewstampError {
 export function onlyReplayed(names: readonly string[]): ViewstampError {
   const message = `this attempt ran no step, and only replayed the failure of ${listed(names)}, which the handler had caught; to run such a step again, rethrow its error or give the step its own attempts, or call jobs.retry with { failedSteps: true } once the job is failed or cancelled`;
   return invalid(message, { names });
+}
+
+export function rethrownEarly(name: string, next: string): ViewstampError {
+  const message = `the replayed error of ${quoted(name)} was rethrown, perhaps after a test with instanceof, although an earlier run caught it and went on to ${quoted(next)}; that step does not run again, so test the error's name or code`;
+  return invalid(message, { name });
+}
+
+export function postponedAgain(name: string, attempts: number): ViewstampError {
+  const message = `step ${quoted(name)} has used up its ${attempts} attempts, but its last RetryAfter postpones the job, which gives it new ones; to give up, catch that error around job.step and throw PermanentError`;
+  return invalid(message, { name, attempts });
 }

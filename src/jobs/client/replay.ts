@@ -3,6 +3,7 @@
  * @module
  */
 import { callOf, type History, historyNameOf, isNote, undoNameOf } from "../machine/journal/notes.ts";
+import { MAX_CLEANUP_CALLS } from "../machine/limits.ts";
 import type { JournalRecord, StepValue } from "../machine/workers/reports.ts";
 
 /** The date and the duration of a step are each rounded. */
@@ -17,6 +18,12 @@ export interface Entry {
   readonly firstIndex: number;
   /** How many backoffs a step has begun. */
   readonly retries: number;
+}
+
+/** A failure that the handler has received. */
+interface Failure extends Entry {
+  /** How many calls the handler had made by then. */
+  readonly calls: number;
 }
 
 export class Replay {
@@ -43,8 +50,10 @@ export class Replay {
   readonly #ready: Entry[] = [];
   /** The handler has asked for every record before this index. */
   #frontier = 0;
+  /** The `cleanup` of the steps that have since succeeded. */
+  #obsolete: Set<string> | undefined;
   /** The failures that the handler has received, by their errors. */
-  readonly #failures: Map<unknown, Entry> = new Map();
+  readonly #failures: Map<unknown, Failure> = new Map();
   /** Those since its last call. */
   #unpassed: Entry[] = [];
 
@@ -80,12 +89,17 @@ export class Replay {
 
   /** The last call of the earlier runs, until the handler asks for it. */
   get lastCallAhead(): string | undefined {
-    return this.#lastInherited === undefined || this.#asked.has(this.#lastInherited) ? undefined : this.#lastInherited;
+    const name = this.#lastInherited;
+    return name === undefined || this.#asked.has(name) || this.#obsolete?.has(name) ? undefined : name;
   }
 
   /** Whether an earlier run got further than the handler is now. */
   get isBehind(): boolean {
-    return this.lastCallAhead !== undefined || this.#firstUnasked() < Math.min(this.#inherited, this.#records.length);
+    if (this.lastCallAhead !== undefined) return true;
+    const end = Math.min(this.#inherited, this.#records.length);
+    for (let index = this.#firstUnasked(); index < end; index++)
+      if (this.#isAhead(this.#records[index]!, index)) return true;
+    return false;
   }
 
   /** Whether the handler is repeating what an earlier run has done. */
@@ -117,7 +131,7 @@ export class Replay {
   get unaskedNames(): string[] {
     if (this.#inherited === 0 && this.#lastInherited === undefined) return [];
     return [...this.#entries.values()]
-      .filter(({ record, index }) => !this.#isAsked(record, index))
+      .filter(({ record, index }) => this.#isAhead(record, index))
       .map(({ record }) => record.name);
   }
 
@@ -132,8 +146,11 @@ export class Replay {
     this.hasUndo ||= kind === "undo";
     if (isNote(record)) return void this.#notes.set(name, record);
     if (state === "forgotten") return void this.#entries.delete(name);
-    if (index >= this.#inherited && kind === "step" && state === "done" && this.#notes.size > 0)
-      this.hasRenewed ||= (this.#notes.get(historyNameOf(name))?.value as History | undefined)?.renews === true;
+    if (state === "done" && this.#notes.size > 0) {
+      const { renews = false, cleanup = [] } = (this.#notes.get(historyNameOf(name))?.value ?? {}) as Partial<History>;
+      this.hasRenewed ||= renews && index >= this.#inherited;
+      for (const call of cleanup) (this.#obsolete ??= new Set()).add(call);
+    }
     const { retries = 0, firstIndex = index } = this.#entries.get(name) ?? {};
     const entry = { record, index, firstIndex, retries: retries + Number(kind === "step" && state === "open") };
     this.#entries.set(name, entry);
@@ -154,7 +171,7 @@ export class Replay {
   }
 
   failed(entry: Entry, error: unknown): void {
-    this.#failures.set(error, entry);
+    this.#failures.set(error, { ...entry, calls: this.#asked.size });
     this.#unpassed.push(entry);
   }
 
@@ -167,13 +184,52 @@ export class Replay {
     return [...chain].flatMap((error) => this.#failures.get(error) ?? []);
   }
 
+  /** For a handler that throws `chain`: a replayed failure in it, and a call that an earlier run made instead. */
+  divergenceIn(chain: ReadonlySet<unknown>): [failure: string, next: string] | undefined {
+    const next = this.#callsAhead();
+    for (const failure of this.failuresIn(chain)) {
+      const call = next.find((one) => follows(one, failure));
+      if (call !== undefined) return [failure.record.name, callOf(call.record)];
+    }
+    return undefined;
+  }
+
+  /** See `History.cleanup`. A handler that collects its errors has gone on with its ordinary calls, so it has none. */
+  cleanupBefore(chain: ReadonlySet<unknown>, forgotten: readonly number[]): number[] {
+    const [failure, ...others] = [...chain].flatMap((error) => this.#failures.get(error) ?? []);
+    if (failure === undefined || others.length > 0 || failure.index !== forgotten[0]) return [];
+    const wrappers = [...chain].slice(
+      0,
+      [...chain].findIndex((error) => this.#failures.has(error)),
+    );
+    if (wrappers.some((error) => "errors" in Object(error))) return [];
+    const indexes = [...this.#asked].slice(failure.calls).map((name) => this.entry(name)?.index ?? -1);
+    return indexes.length > MAX_CLEANUP_CALLS ? [] : indexes.filter((index) => index >= 0);
+  }
+
   /** The indexes of the failures that are forgotten if the attempt ends with the errors of `chain`. */
   forgottenBy(chain: ReadonlySet<unknown>): number[] {
     // If a later record was not asked for, an earlier run got further than this one.
     const lastUnasked = this.#records.findLastIndex((record, index) => !this.#isAsked(record, index));
     const undelivered = this.#ready.filter(({ record }) => record.state === "failed");
     const unpassed = [...this.#unpassed, ...undelivered].filter(({ index }) => index > lastUnasked);
-    return [...new Set([...this.failuresIn(chain), ...unpassed])].map(({ index }) => index);
+    const next = this.#callsAhead();
+    const failures = [...this.failuresIn(chain), ...unpassed].filter((one) => !next.some((call) => follows(call, one)));
+    return [...new Set(failures.map(({ index }) => index))];
+  }
+
+  /** The first record or note of each call that only an earlier run has made. */
+  #callsAhead(): Pick<Entry, "record" | "index">[] {
+    const seen = new Set([...this.#asked, ...(this.#obsolete ?? [])]);
+    return this.#records.slice(0, this.#inherited).flatMap((record, index) => {
+      if (seen.has(callOf(record))) return [];
+      seen.add(callOf(record));
+      return record.isNested && !isNote(record) ? [] : { record, index };
+    });
+  }
+
+  #isAhead(record: JournalRecord, index: number): boolean {
+    return !this.#isAsked(record, index) && this.#obsolete?.has(record.name) !== true;
   }
 
   #firstUnasked(): number {
@@ -186,4 +242,9 @@ export class Replay {
   #isAsked({ name, isNested }: JournalRecord, index: number): boolean {
     return isNested === true || this.#asked.has(name) || index < (this.#entries.get(name)?.firstIndex ?? Infinity);
   }
+}
+
+/** Whether a call began after a step had thrown. One that was under way belongs to another branch. */
+function follows({ index, record: { at, ms = 0 } }: Pick<Entry, "record" | "index">, failure: Entry): boolean {
+  return failure.record.fault === undefined && index > failure.index && at - ms + ROUNDING_MS >= failure.record.at;
 }

@@ -9,34 +9,25 @@ import type { AttemptControl } from "./attempt-control.ts";
 import { backOff } from "./connection.ts";
 import { TIMEOUTS } from "./timeouts.ts";
 
-export class RoomWait {
-  readonly #attempt: AttemptControl;
-  readonly #until: number;
-  #retries = 0;
-
-  constructor(attempt: AttemptControl) {
-    this.#attempt = attempt;
-    this.#until = attempt.owner.connection.timers.now() + TIMEOUTS.roomMs;
-  }
-
-  /** Returns whether to ask again. The time limit does not run meanwhile. */
-  async pause(): Promise<boolean> {
-    const attempt = this.#attempt;
-    const { connection } = attempt.owner;
-    if (!attempt.isLive || connection.timers.now() >= this.#until) return false;
+/** Calls `retry` after each pause until it returns true, and returns whether it has. The time limit does not run in a pause. */
+export async function retryForRoom(attempt: AttemptControl, retry: () => Promise<boolean>): Promise<boolean> {
+  const { connection } = attempt.owner;
+  const until = connection.timers.now() + TIMEOUTS.roomMs;
+  for (let retries = 0; attempt.isLive && connection.timers.now() < until; retries++) {
     attempt.stopTimeLimit();
-    await backOff(connection, this.#retries++, attempt.job.signal);
+    await backOff(connection, retries, attempt.job.signal);
     if (attempt.isHandlerRunning) attempt.restartTimeLimit();
-    return attempt.isLive;
+    if (attempt.isLive && (await retry())) return true;
   }
+  return false;
 }
 
-/** The refusal at `maxWaiting` has the same code, but handlers use that one to shed load. */
-export function isLackOfRoom(error: unknown): boolean {
-  return hasCode(error, "QuotaExceeded") && Object(Object(error).data).max === undefined;
-}
-
-/** Whether the whole quota is used up, and not only the part for new jobs. */
-export function isStateFull(error: unknown): boolean {
-  return String(error).includes(STATE_IS_FULL);
+/**
+ * What a refusal has met: a `limit` such as `maxWaiting`, the part of the quota for new `jobs`, or that of the whole
+ * `state`. On the wire the last two differ only in their text.
+ */
+export function lackOfRoomIn(error: unknown): "limit" | "jobs" | "state" | undefined {
+  if (!hasCode(error, "QuotaExceeded")) return undefined;
+  if (Object(Object(error).data).max !== undefined) return "limit";
+  return String(error).includes(STATE_IS_FULL) ? "state" : "jobs";
 }

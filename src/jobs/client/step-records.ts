@@ -6,7 +6,7 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { RecordInput } from "../machine/journal/calls.ts";
 import { backoffOf, MAX_ERROR_LENGTH, MAX_STEP_RESULT_BYTES } from "../machine/limits.ts";
 import type { AttemptControl } from "./attempt-control.ts";
-import { PermanentError, RetryAfter, textOf } from "./failures.ts";
+import { isPermanent, RetryAfter, textOf } from "./failures.ts";
 import { storedError } from "./stored-errors.ts";
 import { capture } from "./values.ts";
 
@@ -64,7 +64,7 @@ export function failedTry(
   const maxLength = Math.min(MAX_ERROR_LENGTH, owner.connection.batchBytes >> 4);
   const error = textOf(thrown).slice(0, maxLength);
   const attempt = retries + 1;
-  if (attempt < attempts && !(thrown instanceof PermanentError)) {
+  if (attempt < attempts && !isPermanent(thrown)) {
     const waitMs = thrown instanceof RetryAfter ? thrown.ms : backoffOf({ backoffMs, attempt });
     return { fields: { error, waitMs }, bytes: 0 };
   }

@@ -5,14 +5,12 @@
 import { ViewstampError } from "../../protocol/errors.ts";
 import { jobName } from "../machine/refusals.ts";
 import { FAULT_TEXTS, type JournalRecord } from "../machine/workers/reports.ts";
-import { PermanentError, RetryAfter, textOf } from "./failures.ts";
+import { isPermanent, PermanentError, RetryAfter, textOf } from "./failures.ts";
 import { capture } from "./values.ts";
 
 const MAX_CAUSES = 4;
 const MAX_NAME_LENGTH = 100;
 const STANDARD_FIELDS = ["name", "message", "code", "cause", "stack"];
-/** Bounds the search through errors that make up their causes when asked. */
-const MAX_CHAIN = 30_000;
 
 type StoredError =
   | { readonly value: unknown }
@@ -42,7 +40,7 @@ export function storedError(error: unknown, maxLength: number, depth = 0): Store
       ...(typeof code === "string" && { code: code.slice(0, MAX_NAME_LENGTH) }),
       ...(cause !== undefined && depth < MAX_CAUSES && { cause: storedError(cause, maxLength, depth + 1) }),
       ...(depth === 0 && plainFieldsOf(error, 2 * maxLength)),
-      ...(error instanceof PermanentError && { isPermanent: true }),
+      ...(isPermanent(error) && { isPermanent: true }),
       ...(error instanceof RetryAfter && { retryMs: error.ms }),
     };
   } catch {
@@ -63,20 +61,6 @@ export function errorOfRecord({ name, kind, fault, error, value, child }: Journa
     });
   const message = `${call}: ${FAULT_TEXTS[fault]}${error === undefined ? "" : `: ${error}`}`;
   return new ViewstampError("InvalidInput", message, { data: { ...Object(value), ...data } });
-}
-
-/** An error with its causes, and the parts of each `AggregateError` among them. */
-export function chainOf(error: unknown): Set<unknown> {
-  const chain = new Set([error]);
-  try {
-    for (const one of chain) {
-      const { cause, errors } = Object(one);
-      for (const next of [cause].concat(errors)) if (next !== undefined && chain.size < MAX_CHAIN) chain.add(next);
-    }
-  } catch {
-    // A getter has thrown.
-  }
-  return chain;
 }
 
 /** Objects and long strings often hold requests with their credentials, so they are left out. */

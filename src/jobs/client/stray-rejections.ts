@@ -6,7 +6,7 @@
  * Bun offers no other hook, and is left as it is.
  * @module
  */
-import { chainOf } from "./stored-errors.ts";
+import { chainOf } from "./failures.ts";
 
 interface RejectionEvent {
   readonly reason: unknown;

@@ -6,23 +6,23 @@
 import { inScope } from "../../client/scopes.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import type { RecordInput } from "../machine/journal/calls.ts";
-import { callOf } from "../machine/journal/notes.ts";
+import { callOf, IN_DOUBT } from "../machine/journal/notes.ts";
 import type { JournalRecord } from "../machine/workers/reports.ts";
 import { type AttemptControl, never } from "./attempt-control.ts";
-import { type Call, Delivery, isTry, releaseLocks, scopesOf } from "./delivery.ts";
-import { PermanentError } from "./failures.ts";
+import type { Committed } from "./commit-types.ts";
+import { type Call, Delivery, hasLost, isTry, releaseLocks, scopesOf } from "./delivery.ts";
+import { chainOf, incurable, PermanentError } from "./failures.ts";
 import { HandlerLocks } from "./handler-locks.ts";
 import { JournalLink, type JournalReader } from "./journal-link.ts";
-import { insideUndo, noResult, notDeclared, passedOver, undoInsideLock, usedTwice } from "./misuses.ts";
+import { insideUndo, noResult, notDeclared, passedOver, rethrownEarly, undoInsideLock, usedTwice } from "./misuses.ts";
 import { Replay } from "./replay.ts";
 import type { Step, Undo } from "./step-records.ts";
 import { newTryScope, runTry } from "./step-tries.ts";
-import { chainOf } from "./stored-errors.ts";
 import { harmless } from "./stray-rejections.ts";
 import { TIMEOUTS } from "./timeouts.ts";
 import { capture, revive } from "./values.ts";
 
-/** A loop over new steps might never end. */
+/** A loop over new steps or commits might never end. */
 const MAX_PASSED_OVER = 100;
 
 export class UndoRun implements JournalReader {
@@ -39,8 +39,11 @@ export class UndoRun implements JournalReader {
   #onChange: (() => void) | undefined;
   #isReplayOver = false;
   readonly #passedOver: string[] = [];
-  /** The error of a call inside an undo. Every further try would make that call again. */
-  #misuse: Error | undefined;
+  /** The call whose undo is next. */
+  #target = "";
+  /** The highest index of a record that the handler has received. */
+  #reached = -1;
+  #failedCommits = 0;
 
   constructor(attempt: AttemptControl) {
     this.#attempt = attempt;
@@ -70,8 +73,12 @@ export class UndoRun implements JournalReader {
     return this.#ask(name, kind, undo);
   }
 
-  commit(): Promise<never> {
-    if (!this.isReplaying) throw (this.#misuse = insideUndo("commit"));
+  /** The job is not done, so a run that got past a commit with checks has seen them fail. */
+  commit(_send: unknown, hasChecks: boolean): Promise<Committed> {
+    if (!this.isReplaying) throw incurable(insideUndo("commit"));
+    const wentOn = !this.#declared.has(this.#target) || this.#replay.lastCallAhead !== undefined;
+    if (hasChecks && wentOn && !this.#isReplayOver && this.#failedCommits++ < MAX_PASSED_OVER + this.#declared.size)
+      return Promise.resolve({ done: false, version: 0, jobs: [] });
     this.#stall();
     return never();
   }
@@ -92,15 +99,22 @@ export class UndoRun implements JournalReader {
   async run(handler: () => unknown): Promise<void> {
     const due = dueUndos(this.#records);
     if (due.length === 0) return;
-    for (const record of journalAtStartOf(due[0]!.name, this.#records)) this.#replay.add(record);
+    this.#target = due[0]!.name;
+    for (const record of journalAtStartOf(this.#target, this.#records)) this.#replay.add(record);
     void this.#watch(handler);
     try {
-      await this.#replayUntilDeclared(due[0]!.name);
+      await this.#replayUntilDeclared(this.#target);
     } finally {
       this.#isReplayOver = true;
       for (const { scopes } of this.#delivery.pending.values()) releaseLocks(scopes);
     }
-    if (this.#passedOver.length > 0) this.#attempt.warn(passedOver(this.#passedOver));
+    if (this.#passedOver.length > 0)
+      this.#attempt.warn(
+        passedOver(
+          this.#passedOver,
+          due.map(({ name }) => name),
+        ),
+      );
     for (const { name, value } of due) {
       const undo = this.#declared.get(name);
       // Another attempt may have made this call. The next run replays that one.
@@ -130,24 +144,35 @@ export class UndoRun implements JournalReader {
         const entry = gapMs === 0 ? this.#replay.takeNext() : undefined;
         if (entry === undefined) {
           if (!(await this.#changesWithin(gapMs))) delivery.passedGapMs = gapMs;
-        } else if (entry.record.state !== "due") delivery.settle(delivery.pending.get(entry.record.name)!, entry);
+        } else if (entry.record.state !== "due") {
+          this.#reached = Math.max(this.#reached, entry.index);
+          delivery.settle(delivery.pending.get(entry.record.name)!, entry);
+        }
       } else if (this.#declared.get(name) !== undefined) return;
-      else if (this.#declared.has(name) || !(await this.#goesOn(name)))
-        throw notDeclared(
-          name,
-          this.#handler.error,
-          [...this.#declared.keys()].find((call) => !this.has(call)),
-        );
+      else if (this.#declared.has(name) || !(await this.#goesOn(name))) throw this.#notDeclared(name);
     }
+  }
+
+  #notDeclared(name: string): Error {
+    const { error } = this.#handler;
+    const divergence = this.#replay.divergenceIn(chainOf(error));
+    if (divergence !== undefined) return rethrownEarly(...divergence);
+    return notDeclared(
+      name,
+      error,
+      [...this.#declared.keys()].find((call) => !this.has(call)),
+    );
   }
 
   /** Waits for the handler. If it stays stuck at a step that a deploy has added, that step is passed over. */
   async #goesOn(target: string): Promise<boolean> {
     const step = this.#addedStep(target);
     if (step === undefined) return this.#changesWithin(this.#declarationMs());
-    // The step may instead have been cut short, beside a slow branch that has the undo.
+    // The job was suspended beyond this point, which it would not have been while it awaited the step.
+    const wasAdded = this.#reached < (this.#attempt.taken.suspendedAt ?? -1) && !hasLost(step);
+    // Otherwise the step may have been cut short, beside a slow branch that has the undo.
     const ms = Math.min(TIMEOUTS.longGapMs, this.#attempt.timeLimitMs / 2);
-    if (this.#passedOver.length === 0 && (await this.#changesWithin(ms))) return true;
+    if (!wasAdded && this.#passedOver.length === 0 && (await this.#changesWithin(ms))) return true;
     this.#passedOver.push(step.name);
     this.#delivery.pending.delete(step.name);
     step.resolve(missingResult(step.name));
@@ -188,16 +213,14 @@ export class UndoRun implements JournalReader {
     const result = await runTry(newTryScope(this.#attempt), [], { name, run, timeLimitMs }, (error) =>
       this.#attempt.abandon(error),
     );
-    if ("error" in result) {
-      const isMisuse = this.#misuse !== undefined && chainOf(result.error).has(this.#misuse);
-      throw isMisuse ? new PermanentError(this.#misuse!.message, { cause: result.error }) : result.error;
-    }
-    this.link.write({ name, kind: "undo", state: "done", ms: Math.round(timers.now() - startedAt) });
+    if ("error" in result) throw result.error;
+    const ms = Math.round(timers.now() - startedAt);
+    this.link.write({ name, kind: "undo", state: "done", ms, ...(this.#passedOver.length > 0 && { value: IN_DOUBT }) });
     await this.link.sending;
   }
 
   #ask(name: string, kind: JournalRecord["kind"], undo: Undo | undefined): Promise<unknown> {
-    if (!this.isReplaying) throw (this.#misuse = insideUndo(name));
+    if (!this.isReplaying) throw incurable(insideUndo(name));
     if (this.#declared.has(name)) throw usedTwice(name);
     this.#declared.set(name, undo);
     const { promise } = this.#delivery.open(name, kind, scopesOf(this.#attempt));

@@ -388,6 +388,8 @@ export interface AttemptOutcome {
   readonly next?: NextRun | undefined;
   /** Without `ok`: the indexes of the failures in the job's journal that the next attempt does not replay. */
   readonly forgets?: readonly number[] | undefined;
+  /** From version 5. The indexes of the calls that the handler made before it rethrew the first of `forgets`. */
+  readonly cleanup?: readonly number[] | undefined;
 }
 
 /** Input of `work`, with which a worker reports outcomes and takes jobs. */
@@ -444,6 +446,8 @@ export interface WorkReply {
       readonly idempotencyKey?: string;
       readonly isLast?: true;
       readonly isUndoing?: true;
+      /** See `Undoing`. */
+      readonly suspendedAt?: number;
     })[];
   /** Jobs that have lost their last attempt, or given up an undo. One worker of level 4 is told of each. Their `token` is 0. */
   readonly failed?: readonly (TakenJob &

@@ -3,14 +3,14 @@
  * @module
  */
 
-import type { FinishedState, JobRef, PruneInput } from "./calls.ts";
+import type { JobRef, PruneInput } from "./calls.ts";
 import type { BulkInput, CancelInput, RescheduleInput, RetryInput } from "./control-calls.ts";
 import type { Execution } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
 import { finalLinkOf, forgiven, isAwaited, reportToParent } from "./journal/suspension.ts";
 import { MAX_BATCH, MAX_DATE, MAX_NOTICE_RESULT_BYTES } from "./limits.ts";
 import { refusal } from "./refusals.ts";
-import { outcomeOf, trimFinished } from "./retention.ts";
+import { outcomeOf, retentionOf, trimFinished } from "./retention.ts";
 import { lengthOf } from "./state/encoded.ts";
 import { countFinish } from "./state/recent.ts";
 import {
@@ -28,6 +28,8 @@ import {
 import type { Tables } from "./state/tables.ts";
 import {
   finalErrorOf,
+  finalUndoingOf,
+  isPartlyUndone,
   isRetriedInBulk,
   markAncestors,
   restarted,
@@ -43,7 +45,7 @@ export function cancel(execution: Execution, { queue, id, undo = true }: CancelI
   beginCascade(execution, job, "cancel");
   if (job.extras.undos === undefined) finish(execution, { ...job, state: "cancelled" });
   else if (undo) beginUndoing(execution, { ...job, error: undefined }, "cancelled");
-  else finish(execution, { ...job, state: "cancelled", error: finalErrorOf(execution, job) });
+  else finish(execution, { ...job, state: "cancelled", error: finalErrorOf(execution, job)[0] });
   for (const child of children) cancel(execution, child);
   const worker = job.holder && execution.tables.workers.get(job.holder.worker);
   if (worker !== undefined) wake(execution, worker);
@@ -59,7 +61,14 @@ export function fail(execution: Execution, job: Job): void {
 }
 
 function beginUndoing(execution: Execution, job: Job, outcome: Undoing["outcome"]): void {
-  const undoing = { outcome, error: job.error, stopping: job.holder?.token };
+  const { suspension } = job.extras;
+  const isSuspended = execution.rules.doubtsPlaceholders && suspension?.token !== undefined;
+  const undoing = {
+    outcome,
+    error: job.error,
+    stopping: job.holder?.token,
+    ...(isSuspended && { suspendedAt: suspension.seen }),
+  };
   const extras = withExtras(job.extras, {
     undoing,
     suspension: undefined,
@@ -78,13 +87,14 @@ export function continueUndoing(execution: Execution, job: Job): void {
   const at = children > 0 ? MAX_DATE : job.at;
   const isBlocked = job.state === "blocked";
   if (children + due > 0) tables.writeJob({ ...job, at, state: isBlocked ? "blocked" : stateAt(at, date) });
-  else if (isRetried && started + failed === 0 && isAwaited(tables, job))
+  else if (isRetried && started + failed === 0 && isAwaited(tables, job) && !isPartlyUndone(execution, job))
     restart(execution, { ...job, state: isBlocked ? "blocked" : "waiting" });
   else {
-    const error = finalErrorOf(execution, job);
+    const [error, needsReport] = finalErrorOf(execution, job);
     // A cancelled job raises no alert, so a call in doubt would go unnoticed.
-    const unreported = job.extras.unreported ?? (started > 0 ? error : undefined);
-    if (started > 0) wakeAll(execution, tables.queueOf(job));
+    const mayReplace = job.extras.unreported === undefined || execution.rules.tracksStepsLeft;
+    const unreported = needsReport && mayReplace ? error : job.extras.unreported;
+    if (needsReport) wakeAll(execution, tables.queueOf(job));
     finish(execution, { ...job, state: outcome, error, extras: withExtras(job.extras, { unreported }) });
   }
   wakeForJobs(execution, job.queue);
@@ -169,7 +179,9 @@ export function prune({ tables }: Execution, { queue, state }: PruneInput): numb
 
 /** Passes over the jobs whose data was dropped. After jobs with long journals it stops before `limit`. */
 export function retryAll(execution: Execution, { queue, state, limit = MAX_BATCH }: BulkInput): number {
-  const isRetried = (job: Job): boolean => isRetriedInBulk(job) && !wouldOrphanChildren(job);
+  // Only the journals of jobs that ended in version 4 are read. That must not keep the jobs behind them from their retry.
+  const reading = { ...execution };
+  const isRetried = (job: Job): boolean => isRetriedInBulk(reading, job) && !wouldOrphanChildren(job);
   const jobs = execution.tables.queues.get(queue)?.withPayloads(state, limit, isRetried) ?? [];
   return jobs.filter((job) => execution.budget > 0 && retry(execution, job)).length;
 }
@@ -182,11 +194,12 @@ export function cancelAll(execution: Execution, { queue, state, limit = MAX_BATC
 export function finish(execution: Execution, ended: Job): void {
   const { tables, date } = execution;
   const order = ended.holder === undefined ? tables.nextOrder() : ended.order;
-  const retainedMs = tables.settings.get(ended.queue)?.limits.retention?.[ended.state as FinishedState]?.ms;
+  const { retainedMs, isKept } = retentionOf(execution, ended);
   const extras = withExtras(ended.extras, {
     retainedMs,
     parent: finalLinkOf(tables, ended),
-    isKept: (ended.state === "failed" && execution.rules.keepsFailedJobs) || undefined,
+    isKept,
+    undoing: finalUndoingOf(execution, ended),
     keyOrder:
       execution.rules.informsWorkers && ended.state !== "done" ? (ended.extras.keyOrder ?? ended.order) : undefined,
     debounceUntil: undefined,

@@ -51,7 +51,11 @@ export const MAX_RECORDS = 30_000;
 export const MAX_STEP_ATTEMPTS = 1000;
 /** With the default backoff, these tries take about a day. */
 export const DEFAULT_UNDO_ATTEMPTS = 36;
-/** The start of a call with an undo reserves room for a result of this size. */
+/** An undo that is refused at the quota has this many, because only the end of its job may free any room. */
+export const UNDO_ATTEMPTS_AT_QUOTA = 5;
+/** See `History.cleanup`. */
+export const MAX_CLEANUP_CALLS = 32;
+/** A result of this size is stored even at the quota. */
 export const RESERVED_RESULT_BYTES = 256;
 export const SHOWN_ERROR_LENGTH = 200;
 export const MAX_GENERATIONS = 100;

@@ -219,6 +219,7 @@ function accountOf(rules: Rules): Account<Tables> {
       work: rules.heedsShortages ? workOf(tables) : undefined,
     }),
     backlogOf: ({ queues, ledger }, queue) => (queues.get(queue)?.backlogBytes ?? 0) + ledger.of(queue).failedBytes,
+    runsUndo: ({ sessions }, session) => (sessions.get(session)?.undoRuns ?? 0) > 0,
     parts: (tables) =>
       Array.from(tables.queues, ([name, queue]) => [name, queue.bytes, isHeldBack(tables, queue)] as const),
     ...(rules.dropsData && { drop }),
@@ -237,10 +238,7 @@ function accountOf(rules: Rules): Account<Tables> {
  * await startReplica({ id, cluster, storage, machines: [locks, viewstampJobs] });
  * ```
  */
-export const viewstampJobs: JobsMachine = builtIn(
-  withDowntime(define(4), (tables, _, reading) => saltFrom(tables as Tables, reading)),
-  1,
-) as unknown as JobsMachine;
+export const viewstampJobs: JobsMachine = builtIn(define(5), 1) as unknown as JobsMachine;
 
 function define(version: JobsVersion): AnyMachine {
   const rules = rulesOf(version);
@@ -307,7 +305,7 @@ function define(version: JobsVersion): AnyMachine {
     client: { errorOf },
   });
   if (version === 1) return defineMachine(common);
-  return defineMachine({
+  const machine = defineMachine({
     ...common,
     previous: define((version - 1) as JobsVersion) as PreviousMachine<Tables>,
     migrate: (tables: Tables) => migrate(tables, rules),
@@ -358,6 +356,8 @@ function define(version: JobsVersion): AnyMachine {
     },
     client: { errorOf, lowestVersion },
   });
+  if (!rules.informsWorkers) return machine;
+  return withDowntime(machine, (tables, _, reading) => saltFrom(tables as Tables, reading));
 }
 
 function get(tables: Tables, { queue, id }: JobRef, rules: Rules, maxBytes = Infinity): JobInfo | undefined {

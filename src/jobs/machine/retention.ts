@@ -5,15 +5,17 @@
 
 import type { FinishedState, JobOutcome } from "./calls.ts";
 import type { Execution } from "./execution.ts";
-import { JOB_WRITE_COST, MAX_BATCH, RETAINED_BYTES, RETAINED_JOBS } from "./limits.ts";
+import { JOB_WRITE_COST, MAX_BATCH, RETAINED_BYTES, RETAINED_JOBS, RETAINED_MS } from "./limits.ts";
 import { dropPayload } from "./quota/dropping.ts";
 import { decode } from "./state/encoded.ts";
 import { isDroppable, type JobQueue } from "./state/queue.ts";
 import { RECENT_MS } from "./state/recent.ts";
-import { isRetained, type Job, retainedSizeOf } from "./state/rows.ts";
+import { type Extras, hasUndosLeft, isRetained, type Job, retainedSizeOf } from "./state/rows.ts";
 
 /** Even without a budget, this many jobs give way to each that finishes, so an excess always shrinks. */
 const MIN_TRIMMED = 2;
+/** A cancelled job with undos left gets the longer of these two retentions, and is counted apart from both. */
+const KEPT_STATES = ["failed", "cancelled"] as const;
 
 /** Brings the finished jobs of a queue and state back within their bounds, after `newest` has joined them. */
 export function trimFinished(execution: Execution, newest: Job): void {
@@ -26,12 +28,14 @@ export function trimFinished(execution: Execution, newest: Job): void {
   }
 }
 
-function deleteExcess(execution: Execution, queue: JobQueue, { state }: Job): boolean {
-  const count = retainedCountOf(queue, state);
+function deleteExcess(execution: Execution, queue: JobQueue, { state, extras }: Job): boolean {
+  const isKept = state === "cancelled" && extras.isKept === true;
+  const count = isKept ? keptCountOf(queue) : retainedCountOf(queue, state);
+  const kept = state === "cancelled" ? queue.keptCancelled : 0;
   const isOverBytes =
     !execution.rules.keepsFailedJobs && count === undefined && queue.retainedBytes[state] > RETAINED_BYTES;
-  if (queue.jobs[state].size <= (count ?? RETAINED_JOBS) && !isOverBytes) return false;
-  const [oldest] = queue.jobs[state].firstJobs(1, isRetained);
+  if ((isKept ? kept : queue.jobs[state].size - kept) <= (count ?? RETAINED_JOBS) && !isOverBytes) return false;
+  const oldest = kept > 0 ? queue.oldestCancelled(isKept) : queue.jobs[state].firstJobs(1, isRetained)[0];
   if (oldest === undefined) return false;
   // The default bounds leave callers enough time, so a busy queue pays nothing for them.
   if (count !== undefined && count < RETAINED_JOBS) endRetention(execution, oldest);
@@ -51,6 +55,22 @@ function dropExcess(execution: Execution, queue: JobQueue, { id, state }: Job): 
 
 function retainedCountOf({ settings }: JobQueue, state: Job["state"]): number | undefined {
   return settings?.limits.retention?.[state as FinishedState]?.count;
+}
+
+function keptCountOf(queue: JobQueue): number {
+  return Math.max(...KEPT_STATES.map((state) => retainedCountOf(queue, state) ?? RETAINED_JOBS));
+}
+
+/** How a job that ends now is retained. */
+export function retentionOf({ tables, rules }: Execution, job: Job): Pick<Extras, "retainedMs" | "isKept"> {
+  const msOf = (state: FinishedState): number | undefined =>
+    tables.settings.get(job.queue)?.limits.retention?.[state]?.ms;
+  if (job.state === "cancelled" && rules.keepsUndosLeft && hasUndosLeft(job))
+    return { retainedMs: Math.max(...KEPT_STATES.map((state) => msOf(state) ?? RETAINED_MS[state])), isKept: true };
+  return {
+    retainedMs: msOf(job.state as FinishedState),
+    isKept: (job.state === "failed" && rules.keepsFailedJobs) || undefined,
+  };
 }
 
 /** Deletes a finished job. If it has only just finished, its outcome stays for the caller that added it. */

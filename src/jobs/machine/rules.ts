@@ -4,7 +4,7 @@
  * @module
  */
 
-export type JobsVersion = 1 | 2 | 3 | 4;
+export type JobsVersion = 1 | 2 | 3 | 4 | 5;
 
 /** The version that introduces each rule. */
 const FIRST_VERSIONS = {
@@ -54,6 +54,14 @@ const FIRST_VERSIONS = {
   wakesAtClose: 4,
   /** `stepResult` reads a result that the timeline leaves out. */
   showsLargeResults: 4,
+  /** A saga's error names its finished steps without an undo, and `retryAll` does not repeat them. */
+  tracksStepsLeft: 5,
+  /** An undo that ran after a placeholder leaves its call in doubt. Its worker is told where the job was suspended. */
+  doubtsPlaceholders: 5,
+  /** A cancelled job with undos left has the retention of failed jobs. */
+  keepsUndosLeft: 5,
+  /** A small result never fails a job for room, and an undo that finds none has only a few tries. */
+  endsSagasAtQuota: 5,
 } as const;
 
 export type Rules = { readonly version: JobsVersion } & Readonly<Record<keyof typeof FIRST_VERSIONS, boolean>>;

@@ -38,6 +38,7 @@ import {
   JOB_STATES,
   MAX_ATTEMPTS,
   MAX_BATCH,
+  MAX_CLEANUP_CALLS,
   MAX_CONCURRENCY,
   MAX_DATE,
   MAX_DELAY_MS,
@@ -238,11 +239,20 @@ const nextRun4 = v.variant("type", [
   v.strictObject({ ...suspension3.entries, lacksRoom: v.optional(v.literal(true)) }),
 ]);
 
-const workSchema4: v.GenericSchema<WorkInput> = v.strictObject({
+const outcome4 = v.strictObject({ ...outcomeFields, detail, buffers: note, next: v.optional(nextRun4), forgets });
+
+const workSchema4 = v.strictObject({
   ...workSchema3.entries,
-  outcomes: batch(v.strictObject({ ...outcomeFields, detail, buffers: note, next: v.optional(nextRun4), forgets })),
+  outcomes: batch(outcome4),
   level: v.optional(v.picklist([3, 4])),
   salt: v.optional(v.pipe(v.string(), v.regex(/^[0-9a-f]{16}$/))),
+});
+
+const cleanup = v.optional(v.pipe(v.array(recordIndex), v.maxLength(MAX_CLEANUP_CALLS)));
+
+const workSchema5 = v.strictObject({
+  ...workSchema4.entries,
+  outcomes: batch(v.strictObject({ ...outcome4.entries, cleanup })),
 });
 
 const record3 = v.variant("kind", [
@@ -366,7 +376,19 @@ const schemas2: VersionedSchemas = {
   }),
 };
 
-export const SCHEMAS: Readonly<Record<JobsVersion, VersionedSchemas> & { 4: Required<VersionedSchemas> }> = {
+const schemas4: Required<VersionedSchemas> = {
+  ...schemas2,
+  work: withShortcut(workSchema4, isPlainWork),
+  journal: journalSchema(v.strictObject(journalFields4)),
+  cancel: v.strictObject({ queue, id, undo: v.optional(v.boolean()) }),
+  retry: v.strictObject({ queue, id, failedSteps: v.optional(v.boolean()) }),
+  reschedule: v.pipe(
+    v.strictObject({ queue, id, at: v.optional(date), delayMs: v.optional(delay) }),
+    v.check(({ at, delayMs }) => (at === undefined) !== (delayMs === undefined), "give either at or delayMs"),
+  ),
+};
+
+export const SCHEMAS: Readonly<Record<JobsVersion, VersionedSchemas> & { 5: Required<VersionedSchemas> }> = {
   1: {
     add: checkedJob(v.strictObject({ queue, ...jobFields })),
     work: v.strictObject(workFields),
@@ -375,17 +397,8 @@ export const SCHEMAS: Readonly<Record<JobsVersion, VersionedSchemas> & { 4: Requ
   },
   2: schemas2,
   3: { ...schemas2, work: workSchema3, journal: journalSchema(v.strictObject(journalFields3)) },
-  4: {
-    ...schemas2,
-    work: withShortcut(workSchema4, isPlainWork),
-    journal: journalSchema(v.strictObject(journalFields4)),
-    cancel: v.strictObject({ queue, id, undo: v.optional(v.boolean()) }),
-    retry: v.strictObject({ queue, id, failedSteps: v.optional(v.boolean()) }),
-    reschedule: v.pipe(
-      v.strictObject({ queue, id, at: v.optional(date), delayMs: v.optional(delay) }),
-      v.check(({ at, delayMs }) => (at === undefined) !== (delayMs === undefined), "give either at or delayMs"),
-    ),
-  },
+  4: schemas4,
+  5: { ...schemas4, work: withShortcut(workSchema5, isPlainWork) },
 };
 
 export const namePageSchema: v.GenericSchema<NamePageInput | undefined> = v.optional(

@@ -36,7 +36,7 @@ export function isPlainFollow(input: unknown): boolean {
   return hasOnly(input, FOLLOW) && isQueue(input.queue) && isBatch(input.ids, isId) && isReplyLimit(input.maxBytes);
 }
 
-/** For version 4. */
+/** From version 4. */
 export function isPlainWork(input: unknown): boolean {
   return (
     hasOnly(input, WORK) &&

@@ -7,11 +7,13 @@ import type { AttemptOutcome } from "./calls.ts";
 import type { Execution } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
 import { callOf, NOT_UNDONE } from "./journal/notes.ts";
+import { hasStepsLeft, stepsLeft } from "./journal/steps-left.ts";
 import { childOf } from "./journal/suspension.ts";
 import { latestUndos, NO_UNDOS, nextUndo, noteUndo, remainsOf, reopenFailedUndos } from "./journal/undos.ts";
-import { backoffOf, MAX_ERROR_LENGTH, SHOWN_ERROR_LENGTH } from "./limits.ts";
+import { backoffOf, MAX_ERROR_LENGTH, SHOWN_ERROR_LENGTH, UNDO_ATTEMPTS_AT_QUOTA } from "./limits.ts";
 import { decode, encode } from "./state/encoded.ts";
 import { hasUndosLeft, type Job, type Undoing, withExtras } from "./state/rows.ts";
+import type { Tables } from "./state/tables.ts";
 import { FAULT_TEXTS, type JournalRecord } from "./workers/reports.ts";
 
 /** The names of the calls that were not undone leave the rest of the job's error to its cause. */
@@ -26,7 +28,7 @@ export function withUndoing(job: Job, changes: Partial<Undoing>): Job {
 
 /** Counts a failed try of the next undo. The row's `at` is when the job may go on. */
 export function afterFailedTry(
-  { tables, date }: Execution,
+  { tables, date, rules }: Execution,
   job: Job,
   outcome: Pick<AttemptOutcome, "error" | "next">,
 ): Job {
@@ -34,7 +36,9 @@ export function afterFailedTry(
   const note = nextUndo(journal);
   if (note === undefined) return job;
   const { next } = outcome;
-  const [attempts, backoffMs] = note.plan!;
+  const [planned, backoffMs] = note.plan!;
+  const attempts =
+    next?.type === "crowded" && rules.endsSagasAtQuota ? Math.min(planned, UNDO_ATTEMPTS_AT_QUOTA) : planned;
   const { count = 0, since = date } = job.extras.undoing!.tries ?? {};
   const error = cut(outcome.error ?? "it asked to be tried later", SHOWN_ERROR_LENGTH);
   if (count + 1 < attempts && next?.type !== "fail") {
@@ -62,12 +66,16 @@ export function endUndo(
   return withUndoing(job, { tries: undefined, hasUndone: true });
 }
 
-/** The error with which a job that has undos ends. The names come first, so that they outlast `drop`. */
-export function finalErrorOf(execution: Execution, job: Job): string | undefined {
+/**
+ * The error with which a job that has undos ends, and whether it names more than its failed undos, which were reported
+ * one by one. The names come first, so that they outlast `drop`.
+ */
+export function finalErrorOf(execution: Execution, job: Job): [error: string | undefined, needsReport: boolean] {
   const undos = job.extras.undos!;
   const cause = job.extras.undoing?.error;
   const journal = new Journal(execution.tables, job);
-  const total = undos.started + undos.failed + undos.due;
+  const left = execution.rules.tracksStepsLeft ? [...stepsLeft(execution, job, "firstUndo")].reverse() : [];
+  const total = undos.started + undos.failed + undos.due + left.length;
   const names: string[] = [];
   for (const state of ["started", "failed", "due"] as const) {
     if (undos[state] === 0) continue;
@@ -77,9 +85,14 @@ export function finalErrorOf(execution: Execution, job: Job): string | undefined
       names.push(describe(journal, note));
     }
   }
-  if (total === 0) return cause;
+  for (const { name } of left) {
+    if (names.join().length > MAX_NAMES_LENGTH) break;
+    names.push(`${JSON.stringify(name)} (it has no undo)`);
+  }
+  if (total === 0) return [cause, false];
   if (total > names.length) names.push(`and ${total - names.length} more`);
-  return cut(`${NOT_UNDONE}${names.join(", ")}${cause === undefined ? "" : `; ${cause}`}`, MAX_ERROR_LENGTH);
+  const error = cut(`${NOT_UNDONE}${names.join(", ")}${cause === undefined ? "" : `; ${cause}`}`, MAX_ERROR_LENGTH);
+  return [error, undos.started + left.length > 0];
 }
 
 function describe(journal: Journal, note: JournalRecord): string {
@@ -117,24 +130,44 @@ export function wouldStartAfresh(job: Job): boolean {
 
 /**
  * False if a retry could repeat an effect, which an operator must decide for each job: a saga's retry replaces its
- * children, a call in doubt would get a new key, and an earlier bulk retry may have meant only the undos.
+ * children, a call in doubt or without an undo would get a new key, and an earlier bulk retry may have meant only the undos.
  */
-export function isRetriedInBulk(job: Job): boolean {
+export function isRetriedInBulk(execution: Execution, job: Job): boolean {
   const { parent, undoing, hasDoubtBelow } = job.extras;
-  return hasUndosLeft(job) || !(parent?.isSaga || isUndoneInDoubt(job) || hasDoubtBelow || undoing?.wasReopened);
+  return (
+    hasUndosLeft(job) || !(parent?.isSaga || hasDoubtBelow || undoing?.wasReopened || isPartlyUndone(execution, job))
+  );
 }
 
-function isUndoneInDoubt({ extras: { undos, undoing } }: Job): boolean {
-  return undoing?.hasUndone === true && undos!.started > undos!.stuck;
+export function isPartlyUndone(execution: Execution, job: Job): boolean {
+  const { undos, undoing } = job.extras;
+  if (undoing?.hasUndone !== true) return false;
+  return undos!.started > undos!.stuck || (undoing.hasStepsLeft ?? hasStepsLeft(execution, job));
+}
+
+/** For a job that ends now. */
+export function finalUndoingOf(execution: Execution, job: Job): Undoing | undefined {
+  const { undoing } = job.extras;
+  return undoing && execution.rules.tracksStepsLeft
+    ? { ...undoing, hasStepsLeft: hasStepsLeft(execution, job) }
+    : undoing;
 }
 
 /** Call when a job has ended. Cancelled ancestors may have ended before it, so they cannot pass the mark on themselves. */
-export function markAncestors({ tables }: Execution, ended: Job): void {
-  if (!isUndoneInDoubt(ended)) return;
+export function markAncestors(execution: Execution, ended: Job): void {
+  const { tables } = execution;
+  if (ended.state === "done" || ended.extras.parent === undefined) return;
+  if (isPartlyUndone(execution, ended)) mark(tables, ended, "hasDoubtBelow");
+  if (hasStepsLeft(execution, ended)) mark(tables, ended, "hasStepsBelow");
+}
+
+function mark(tables: Tables, ended: Job, flag: "hasDoubtBelow" | "hasStepsBelow"): void {
   for (let link = ended.extras.parent; link !== undefined; ) {
     const parent = tables.job(link.queue, link.id);
-    if (parent?.extras.journal === undefined || parent.state === "done" || parent.extras.hasDoubtBelow) return;
-    tables.writeJob({ ...parent, extras: withExtras(parent.extras, { hasDoubtBelow: true }) });
+    if (parent?.extras.journal === undefined || parent.state === "done" || parent.extras[flag]) return;
+    tables.writeJob({ ...parent, extras: withExtras(parent.extras, { [flag]: true }) });
+    // The parent may still end done, and be undone as a whole. Otherwise its own end passes this mark on.
+    if (flag === "hasStepsBelow") return;
     link = parent.extras.parent;
   }
 }
@@ -148,6 +181,8 @@ export function restarted({ tables }: Execution, job: Job): Job {
     steps: undefined,
     messages: undefined,
     forgets: undefined,
+    cleanup: undefined,
+    hasStepsBelow: undefined,
     unseenFrom: undefined,
   };
   const changes = { undos: NO_UNDOS, undoing: undefined, progress: undefined, keyOrder: tables.nextOrder() };

@@ -11,7 +11,14 @@ import type { Entry } from "../../protocol/entry.ts";
 import { RESERVES } from "../../protocol/heap-shares.ts";
 import type { Callee, MemoryUse, RoomTick } from "../../protocol/machine-memory.ts";
 import { ID_ADVICE, isReadable, largestUseText, STATE_IS_FULL } from "../../protocol/memory-uses.ts";
-import { isRefusedAtOnce, type Kind, kindOf, RoomWait, roomFor, roomForAddedJobs } from "../../quota/admission.ts";
+import {
+  FirstRecordWait,
+  isRefusedAtOnce,
+  type Kind,
+  kindOf,
+  roomFor,
+  roomForAddedJobs,
+} from "../../quota/admission.ts";
 import { areIdsLarger, leastRoomForJobs, roomForWrites, type Usage } from "../../quota/room.ts";
 import { Queue } from "../../util/queue.ts";
 import type { Uses } from "../components.ts";
@@ -68,7 +75,7 @@ export class MemoryLimits {
   #expectedReplyBytes = 0;
   readonly #ticks: RoomTicks;
   #now = 0;
-  readonly #wait: RoomWait = new RoomWait();
+  readonly #wait: FirstRecordWait = new FirstRecordWait();
   /** Listing the uses visits every queue, so refusals share the list while the usage stays the same. */
   #uses: { readonly usage: Usage | undefined; readonly list: readonly MemoryUse[] } = { usage: undefined, list: [] };
   readonly #unmeasured: Partial<Record<Kind, UnmeasuredCommands>> = {};
@@ -159,7 +166,7 @@ export class MemoryLimits {
     if (kind === "writes" && !isMeasured) return MEASURING;
     // What a counted command adds is known once it is executed, so it waits only for pending commands.
     this.#unmeasuredOf(kind).measured(isCounted && kind !== "locks" ? state.appliedSeqno : meter.through);
-    const room = jobRoom ?? roomFor(kind, access, usage, request.body.length);
+    const room = jobRoom ?? roomFor(kind, access, claim, usage, request.body.length);
     if ((isCounted ? this.#pending.bytes : growth) < room) return ifItFits;
     meter.hurry();
     if (this.#fitsOwnShare(kind, access, usage.quota, room, meter.allowanceOf(callee))) return ifItFits;

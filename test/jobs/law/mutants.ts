@@ -12,6 +12,8 @@ const ROWS = "src/jobs/machine/state/rows.ts";
 const REPLAY = "src/jobs/client/replay.ts";
 const ATTEMPT = "src/jobs/client/attempt.ts";
 const ERRORS = "src/jobs/client/stored-errors.ts";
+const FAILURES = "src/jobs/client/failures.ts";
+const THROWN = "src/jobs/client/thrown.ts";
 const JOURNAL = "src/jobs/machine/journal/journal.ts";
 const SUSPENSION = "src/jobs/machine/journal/suspension.ts";
 const LIFECYCLE = "src/jobs/machine/lifecycle.ts";
@@ -49,7 +51,7 @@ export const JOURNAL_MUTANTS = [
     "got past is replayed",
   ),
   mutant("the failure that ends an attempt is kept", REPLAY, "...this.failuresIn(chain),", "", "attempt itself"),
-  mutant("the cause that ends an attempt is kept", ERRORS, "[cause].concat(errors)", "[]", "as a cause"),
+  mutant("the cause that ends an attempt is kept", FAILURES, "chain.size < MAX_CHAIN", "false", "as a cause"),
   mutant("a failure before RetryAfter is kept", REPLAY, "this.#unpassed.push(entry);", "", "only RetryAfter"),
   mutant("a short replay forgets a failure", REPLAY, "index > lastUnasked", "true", "fails early"),
   mutant(
@@ -75,12 +77,12 @@ export const JOURNAL_MUTANTS = [
     "code after the race",
   ),
   mutant("a doubtful suspension is never checked", SUSPENSION, "date + RECHECK_MS", "Infinity", "never says so"),
-  mutant("a wait inside a step is accepted", RUN, "throw insideStep(name);", ";", "inside a step"),
+  mutant("a wait inside a step is accepted", RUN, "throw incurable(insideStep(name));", ";", "inside a step"),
   mutant("a suspension keeps its lock", DELIVERY, "scope.release?.();", ";", "frees the lock"),
   mutant("a lock around the worker counts", DELIVERY, "scope.order > attempt.order", "true", "around the worker"),
   mutant(
     "an unstorable result uses further attempts",
-    ATTEMPT,
+    THROWN,
     ".some(isUnstorable)",
     ".some(() => false)",
     "only an operator",
@@ -156,8 +158,8 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["an added step blocks the undos", UNDO_RUN, "this.#addedStep(target);", "undefined;", "added above"],
     ["an added step gives undefined", UNDO_RUN, "missingResult(step.name)", "undefined", "reads the result"],
     ["a replay runs past the job's end", UNDO_RUN, "=== target", "=== 0", "last call"],
-    ["a call inside an undo is retried", UNDO_RUN, "throw isMisuse", "throw false", "at once"],
-    ["a nested undo is accepted", RUN, "throw nestedUndo(name);", ";", "misuse"],
+    ["a call inside an undo is retried", UNDO_RUN, "incurable(insideUndo(name))", "insideUndo(name)", "at once"],
+    ["a nested undo is accepted", RUN, "throw incurable(nestedUndo(name));", ";", "misuse"],
     ["a second cancel is accepted", LIFECYCLE, "undo && isUndoing(job)", "false", "is unfinished"],
     ["a retry keeps the key of an undone job", UNDOING, "keyOrder: tables.nextOrder()", "", "afresh"],
     ["a retry passes over a failed undo", LIFECYCLE, "hasUndosLeft(job)", "false", "about a day"],
@@ -200,7 +202,7 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["attempts never renew", COMMAND, "job.attempt === 1", "true", "renew when"],
     ["any step renews attempts", COMMAND, "!historyOf(journal, step).renews", "false", "renews none"],
     ["a replayed error has no status", ERRORS, "depth === 0", "false", "top-level"],
-    ["a stuck attempt says nothing", ATTEMPT, "stuck?.length", "false", "only replays"],
+    ["a stuck attempt says nothing", THROWN, "stuck.length > 0", "false", "only replays"],
     ["failedSteps does nothing", SUSPENSION, "failedSteps ? failedStepsOf", "false ? failedStepsOf", "only replays"],
     ["a sleeping job gets the new version", CALLS, "this.#run.isBehind", "false", "a version"],
     ["reschedule moves a sleep", LIFECYCLE, "suspension?.token ?? awaits", "awaits", "reschedule"],

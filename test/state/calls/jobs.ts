@@ -95,11 +95,12 @@ export function jobCalls(g: Generator) {
       return { id, token, ok: true, result: value(), buffers: seldom("0"), error: seldom("lost") };
     const error = pick(undefined, "boom", "e".repeat(200));
     const forgets = (isFocused ? pick : maybe)(Array.from({ length: Math.min(seen + 1, 40) }, (_, index) => index));
-    return { id, token, ok: false, error, detail: maybe("stack"), next: nextRun(one), forgets };
+    const cleanup = g.versions[JOBS] >= 5 && maybe({ cleanup: [0, seen] });
+    return { id, token, ok: false, error, detail: maybe("stack"), next: nextRun(one), forgets, ...cleanup };
   };
   /** A worker of level 1 names no host, and one of level 2 no level. */
   const identity = () => {
-    const level = g.versions[JOBS] - (hasOldWorkers ? (seldom(0) ?? g.sessions.indexOf(g.session)) : 0);
+    const level = Math.min(4, g.versions[JOBS]) - (hasOldWorkers ? (seldom(0) ?? g.sessions.indexOf(g.session)) : 0);
     return {
       ...(level > 1 && { host: "h" }),
       ...(level > 2 && { level }),
@@ -174,7 +175,10 @@ export function jobCalls(g: Generator) {
   const undoRecords = () => {
     const step = record();
     const [start, late] = [note("started", step.name), { ...stepValue(), ...note(pick("void", "due"), step.name) }];
-    const ends = some(5, () => note("done", name()));
+    const ends = some(5, () => ({
+      ...note("done", name()),
+      ...(g.versions[JOBS] >= 5 && maybe({ value: "in doubt" })),
+    }));
     return pick(
       [start],
       [start, late],

@@ -16,7 +16,10 @@ export interface RecordInput extends Pick<JournalRecord, "name" | "kind" | "valu
   /** The length of a sleep, the timeout of a wait, or the backoff of a step that will be tried again. */
   readonly waitMs?: number | undefined;
   readonly job?: AddInput | undefined;
-  /** For the kind `undo`, whose `name` is that of its call. `due` brings the result of a try that had timed out. */
+  /**
+   * For the kind `undo`, whose `name` is that of its call. `due` brings the result of a try that had timed out. `done`
+   * may have the value `IN_DOUBT`, which version 4 ignores.
+   */
   readonly state?: "started" | "void" | "due" | "done" | undefined;
   /** For a child with an undo, and with `started`. */
   readonly undo?: { readonly attempts: number; readonly backoffMs: number } | undefined;

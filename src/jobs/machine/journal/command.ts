@@ -30,9 +30,9 @@ import { wakeForJobs } from "../workers/waking.ts";
 import { type JournalInput, type RecordInput, recordOf } from "./calls.ts";
 import { historyOf } from "./forgetting.ts";
 import { Journal } from "./journal.ts";
-import { isNote } from "./notes.ts";
+import { IN_DOUBT, isNote } from "./notes.ts";
 import { childOf } from "./suspension.ts";
-import { endCall, endTry, moveStart, startUndo, undoOf } from "./undos.ts";
+import { endCall, endTry, moveStart, noteUndo, startUndo, undoOf } from "./undos.ts";
 
 const TOO_MANY_RECORDS = `the job has reached ${MAX_RECORDS} records; continue in another job (docs/guides/job-versions.md#continue-in-a-new-job)`;
 
@@ -73,21 +73,25 @@ function admitted(execution: Execution, job: Job, { records, waitsForRoom }: Jou
   if (records.length === 0 || isUndoing(job)) return job;
   if (waitsForRoom && childQueue !== undefined && mustWaitForRoom(tables, job, childQueue))
     throw refusal({ code: "NoRoomForChild", queue: childQueue });
+  const needsRoom = (record: RecordInput): boolean => !(execution.rules.endsSagasAtQuota && isSmallResult(record));
+  const charged = tables.shortage === undefined ? [] : records.filter(needsRoom);
   if (journal.undos === undefined) {
-    if (failIfOutOfRoom(execution, job, childQueue))
+    if (charged.length > 0 && failIfOutOfRoom(execution, job, childQueue))
       throw refusal({ code: "JobOutOfRoom", queue: job.queue, id: job.id });
     return job;
   }
-  const lacksRoom =
-    tables.shortage !== undefined &&
-    records.some(
-      ({ name, value }) =>
-        undoOf(journal, name)?.state !== "started" &&
-        isOutOfRoom(tables, childQueue ?? job.queue, encode(value).length),
-    );
+  const lacksRoom = charged.some(
+    ({ name, value }) =>
+      undoOf(journal, name)?.state !== "started" && isOutOfRoom(tables, childQueue ?? job.queue, encode(value).length),
+  );
   if (!lacksRoom && journal.length + records.length <= MAX_RECORDS) return job;
   fail(execution, { ...job, error: lacksRoom ? OUT_OF_ROOM : TOO_MANY_RECORDS });
   return tables.job(job.queue, job.id)!;
+}
+
+/** The step has had its effect, and may be the last. A job that goes on is stopped at its next wait, child or start. */
+function isSmallResult({ kind, value, error, waitMs }: RecordInput): boolean {
+  return kind === "step" && (error ?? waitMs) === undefined && encode(value).length <= RESERVED_RESULT_BYTES;
 }
 
 /** Other records are ignored and not refused, because they may share a command with the result of a step. */
@@ -116,10 +120,14 @@ function append(execution: Execution, journal: Journal, job: Job, record: Record
   return fits;
 }
 
-function updateUndo({ tables, date }: Execution, journal: Journal, job: Job, record: RecordInput): Job {
+function updateUndo({ tables, date, rules }: Execution, journal: Journal, job: Job, record: RecordInput): Job {
   const { name, state, ms, value } = record;
-  if (state === "done")
-    return undoOf(journal, name)?.state === "due" ? endUndo(journal, job, name, { state, at: date, ms }) : job;
+  if (state === "done") {
+    if (undoOf(journal, name)?.state !== "due") return job;
+    const ended = endUndo(journal, job, name, { state, at: date, ms });
+    if (value === IN_DOUBT && rules.doubtsPlaceholders) noteUndo(journal, name, { state: "started", at: date });
+    return ended;
+  }
   const bytes = encode(value).length;
   if (bytes <= RESERVED_RESULT_BYTES || (journal.hasRoomFor(bytes) && hasRoomForUndoable(tables, job.queue, bytes)))
     endTry(journal, record, date);

@@ -3,10 +3,11 @@
  * @module
  */
 import type { Execution } from "../execution.ts";
-import { KEPT_FAILURES, SHOWN_ERROR_LENGTH } from "../limits.ts";
+import { KEPT_FAILURES, MAX_CLEANUP_CALLS, SHOWN_ERROR_LENGTH } from "../limits.ts";
+import type { Extras } from "../state/rows.ts";
 import type { JournalRecord } from "../workers/reports.ts";
 import type { Journal } from "./journal.ts";
-import { type History, historyNameOf } from "./notes.ts";
+import { callOf, type History, historyNameOf } from "./notes.ts";
 
 const NO_HISTORY: History = { errors: [], tries: 0, renews: false };
 
@@ -22,12 +23,19 @@ export function forget(
   journal: Journal,
   failures: readonly JournalRecord[],
   renews: boolean,
+  { forgets, cleanup }: Extras,
 ): void {
   const names = new Set(failures.map(({ name }) => name));
   const steps = rules.renewsAttempts ? failures.filter(({ kind }) => kind === "step") : [];
   const histories = new Map(steps.map(({ name }) => [name, historyOf(journal, name)]));
+  const rethrown = cleanup && journal.head(forgets![0]!).name;
+  if (rethrown !== undefined && names.has(rethrown)) {
+    const history = historyOf(journal, rethrown);
+    const calls = new Set([...(history.cleanup ?? []), ...cleanup!.map((index) => callOf(journal.head(index)))]);
+    histories.set(rethrown, { ...history, cleanup: [...calls].slice(-MAX_CLEANUP_CALLS) });
+  }
   const removed = journal.remove(
-    new Set([...names, ...steps.map(({ name }) => historyNameOf(name))]),
+    new Set([...names, ...Array.from(histories.keys(), historyNameOf)]),
     ({ name, kind, state }) => kind === "history" || (names.has(name) && state !== "forgotten"),
   );
   for (const { name, error } of removed) {
@@ -45,6 +53,6 @@ export function forget(
   }
 }
 
-function withError({ errors, tries, renews }: History, error: string): History {
-  return { errors: [...errors, error.slice(0, SHOWN_ERROR_LENGTH)].slice(-KEPT_FAILURES), tries: tries + 1, renews };
+function withError({ errors, tries, ...rest }: History, error: string): History {
+  return { errors: [...errors, error.slice(0, SHOWN_ERROR_LENGTH)].slice(-KEPT_FAILURES), tries: tries + 1, ...rest };
 }

@@ -11,12 +11,20 @@ const HISTORY = "\0h";
 /** Begins the error of a job that may have left an effect behind. */
 export const NOT_UNDONE = "not undone: ";
 
+/** The value of an undo that has run, but may have acted on a placeholder. */
+export const IN_DOUBT = "in doubt";
+
+/** `job.version` is recorded as a nested step. The prefix leaves its name free for another. */
+export const VERSION_PREFIX = "version of ";
+
 /** The value of the note that a forgotten step leaves behind. */
 export interface History {
   readonly errors: readonly string[];
   readonly tries: number;
   /** Whether one of the errors has used up an attempt, so that the step's success renews the job's attempts. */
   readonly renews: boolean;
+  /** The calls between catching one of the errors and rethrowing it. A run in which the step succeeds need not make them. */
+  readonly cleanup?: readonly string[];
 }
 
 export const undoNameOf = (call: string): string => UNDO + call;

@@ -13,6 +13,7 @@ import {
   MIN_ROOM_RETRY_MS,
   PROMPT_CHILDREN,
   RECHECK_MS,
+  RESERVED_RESULT_BYTES,
 } from "../limits.ts";
 import { hasRoomForUndoable, isOutOfRoom, OUT_OF_ROOM, resumeAt } from "../quota/thresholds.ts";
 import { decode, lengthOf } from "../state/encoded.ts";
@@ -82,10 +83,11 @@ export function prepared(execution: Execution, job: Job): Job {
   const journal = new Journal(tables, job);
   // Repeating a child, or a step whose result could not be stored, is the operator's decision.
   const failures = forgets.map((index) => journal.head(index)).filter(({ fault }) => fault === undefined);
-  forget(execution, journal, failures, job.extras.hasFailed === true);
+  forget(execution, journal, failures, job.extras.hasFailed === true, job.extras);
   journal.expire(date);
   const changes = {
     forgets: undefined,
+    cleanup: undefined,
     hasFailed: undefined,
     patienceMs: undefined,
     suspension: suspension && { seen: suspension.seen, ...defined({ wasClosed: suspension.wasClosed }) },
@@ -106,7 +108,7 @@ export function forgiven(execution: Execution, job: Job, failedSteps: boolean): 
   for (const record of journal.heads(unseenFrom ?? journal.length))
     if (record.fault === "failed" || record.fault === "cancelled") failures.push(record);
   execution.budget -= journal.length;
-  forget(execution, journal, failures.concat(failedSteps ? failedStepsOf(journal) : []), false);
+  forget(execution, journal, failures.concat(failedSteps ? failedStepsOf(journal) : []), false, job.extras);
   const children = failures.flatMap((failure) => {
     const { name, fault, child } = failure;
     if (childOf(tables, job, failure) === undefined || fault === "unstorable") return [];
@@ -115,7 +117,10 @@ export function forgiven(execution: Execution, job: Job, failedSteps: boolean): 
     return [child!];
   });
   return [
-    journal.row({ ...job, extras: withExtras(job.extras, { forgets: undefined, unseenFrom: undefined }) }),
+    journal.row({
+      ...job,
+      extras: withExtras(job.extras, { forgets: undefined, cleanup: undefined, unseenFrom: undefined }),
+    }),
     children,
   ];
 }
@@ -176,11 +181,12 @@ export function endChild(execution: Execution, link: ParentLink, ref: JobRef, ch
   // Reports of workers are never refused, so this is the only bound on the results that parents collect.
   const bytes = lengthOf(child?.result);
   const hasUndo = undoOf(journal, link.name)?.child !== undefined;
+  const smallBytes = rules.endsSagasAtQuota ? RESERVED_RESULT_BYTES : OUT_OF_ROOM.length;
   const isTooLarge =
     child !== undefined &&
     (hasUndo
       ? !hasRoomForUndoable(tables, parent.queue, bytes)
-      : bytes > OUT_OF_ROOM.length && isOutOfRoom(tables, parent.queue));
+      : bytes > smallBytes && isOutOfRoom(tables, parent.queue));
   const ending = endingOf(isTooLarge ? { ...child, error: OUT_OF_ROOM } : child, date);
   journal.end(open, ending.fault === undefined ? ending : { ...ending, child: open.child });
   if (hasUndo) endCall(journal, link.name, date, child);

@@ -48,12 +48,16 @@ export class JobQueue {
   /** The number of workers, by their `levelOf`. */
   readonly workersByLevel: number[] = [0, 0, 0, 0, 0];
   rows = 0;
+  /** The number of cancelled jobs that are retained as failed ones. */
+  keptCancelled = 0;
   /** Most searches by id are for a held job, and a search of a long `ids` misses the processor's caches. */
   readonly #held: Map<string, Handle> = new Map();
   /** No retained job before this order has its payload. It only shortens a search, so replicas may differ in it. */
   readonly #payloadsFrom: Record<JobState, number> = byState(() => 0);
   /** The same for payloads that can be dropped. */
   readonly #droppableFrom: Record<JobState, number> = byState(() => 0);
+  /** The same for the cancelled jobs that are kept, and for the others. */
+  readonly #cancelledFrom = { kept: 0, others: 0 };
   readonly #balance: () => Readonly<Balance>;
 
   constructor(
@@ -114,6 +118,14 @@ export class JobQueue {
     return job;
   }
 
+  oldestCancelled(isKept: boolean): Job | undefined {
+    const kind = isKept ? "kept" : "others";
+    const test = (job: Job): boolean => isRetained(job) && (job.extras.isKept === true) === isKept;
+    const [job] = this.jobs.cancelled.firstJobs(1, test, { at: 0, order: this.#cancelledFrom[kind] });
+    if (job !== undefined) this.#cancelledFrom[kind] = job.order;
+    return job;
+  }
+
   /** Adds a job to every index but `ids`, or removes it. */
   count(job: Job, handle: Handle, change: 1 | -1): void {
     const { state, order, extras } = job;
@@ -122,6 +134,7 @@ export class JobQueue {
     if (isFinished(state)) {
       const bytes = change * retainedSizeOf(job);
       this.retainedBytes[state] += bytes;
+      if (state === "cancelled" && extras.isKept) this.keptCancelled += change;
       if (isDroppable(job)) this.payloadBytes[state] += bytes;
     }
     if (key !== undefined) this.keyed.count({ key, order }, handle, change);

@@ -67,7 +67,7 @@ export interface Extras extends Pick<RunOptions, "priority" | "group" | "timeLim
   readonly retainedMs?: number | undefined;
   /** The order at which the job gave up its data and result. */
   readonly droppedAt?: number | undefined;
-  /** Set on a job that has failed in version 4 or later. No lack of room deletes its row. */
+  /** Set by `keepsFailedJobs` and `keepsUndosLeft`. The job is retained as a failed one, and no lack of room deletes its row. */
   readonly isKept?: true | undefined;
   /** What a failed job knows of its steps once they are dropped. */
   readonly finishedSteps?: number | undefined;
@@ -80,12 +80,16 @@ export interface Extras extends Pick<RunOptions, "priority" | "group" | "timeLim
     | undefined;
   /** The indexes of the failed records that ended the last attempt. The timeline shows them until the next run begins. */
   readonly forgets?: readonly number[] | undefined;
+  /** See `AttemptOutcome`. */
+  readonly cleanup?: readonly number[] | undefined;
   /** The index of the first failure of a child that was recorded after the job had finished. */
   readonly unseenFrom?: number | undefined;
   /** Whether the failures of `forgets` have used up an attempt. */
   readonly hasFailed?: true | undefined;
-  /** Set if a descendant was undone except for a call in doubt. A retry of this job could start that one afresh. */
+  /** Set if a descendant was undone only in part. A retry of this job could start that one afresh. */
   readonly hasDoubtBelow?: true | undefined;
+  /** Set if a failed or cancelled child has steps left. A fresh start of this job would replace that child. */
+  readonly hasStepsBelow?: true | undefined;
   /** How many attempts no longer count, because a step has since succeeded. */
   readonly renewed?: number | undefined;
   /** The order in the job's idempotency key, once that differs from `order`. */
@@ -138,6 +142,10 @@ export interface Undoing {
   readonly tries?: { readonly count: number; readonly since: number; readonly error: string } | undefined;
   /** Whether an undo has been tried, so that the job can no longer continue. */
   readonly hasUndone?: true;
+  /** The length of the journal at the suspension in which the job was cancelled. No step was under way then. */
+  readonly suspendedAt?: number;
+  /** Noted at the job's end, so that `retryAll` need not read the journal. */
+  readonly hasStepsLeft?: boolean;
   /** Its parent was retried meanwhile. */
   readonly isRetried?: true;
 }

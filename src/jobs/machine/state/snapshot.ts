@@ -81,11 +81,14 @@ const CODEC_3: Codec = {
   jobs: jobsByState,
 };
 
+const CODEC_4: Codec = { ...CODEC_3, counters: (tables) => ({ ...CODEC_3.counters(tables), salt: tables.salt }) };
+
 const CODECS: Readonly<Record<JobsVersion, Codec>> = {
   1: { counters: ({ lastOrder }) => ({ lastOrder }), stored: decode, held: encode, jobs: jobsById },
   2: CODEC_2,
   3: CODEC_3,
-  4: { ...CODEC_3, counters: (tables) => ({ ...CODEC_3.counters(tables), salt: tables.salt }) },
+  4: CODEC_4,
+  5: CODEC_4,
 };
 
 export function* snapshotOf(state: Tables, version: JobsVersion): Generator<unknown> {

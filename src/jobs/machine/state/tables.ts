@@ -35,6 +35,8 @@ import {
   type Cascade,
   expiryOf,
   isRetained,
+  isStopping,
+  isUndoing,
   type Job,
   type JournalRef,
   jobKey,
@@ -59,6 +61,8 @@ export class SessionIndex {
   readonly followed: Set<string> = new Set();
   /** The held jobs whose previous attempt was lost. */
   readonly retriedLost: Set<Job> = new Set();
+  /** The number of held jobs that run their undos. */
+  undoRuns = 0;
 }
 
 interface SharedShortage extends Shortage {
@@ -385,6 +389,7 @@ export class Tables {
     const row = held.get(job.id) ?? job;
     if (change === 1) this.#held.set(worker, held.set(job.id, job));
     else if (held.delete(job.id) && held.size === 0) this.#held.delete(worker);
+    if (isUndoing(job) && !isStopping(job)) this.session(sessionOfWorker(worker)).undoRuns += change;
     if (job.extras.maxLostTogether === undefined) return;
     const { retriedLost } = this.session(sessionOfWorker(worker));
     const isolatedUntil = job.at + (job.extras.apartMs as number);

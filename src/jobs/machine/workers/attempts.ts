@@ -100,8 +100,15 @@ export function endAttempt(execution: Execution, job: Job, outcome: AttemptOutco
   if (ok) return succeed(execution, job, outcome);
   if (next?.type === "handBack") return handBack(execution, job);
   const forgets = outcome.forgets && failuresAmong(new Journal(execution.tables, job), outcome.forgets);
+  const cleanup = forgets?.length ? outcome.cleanup?.filter((index) => index < job.extras.journal!.length) : undefined;
   // The handler has ended without taking its process down, so the job need not be kept apart any longer.
-  const extras = withExtras(job.extras, { maxLostTogether: undefined, apartMs: undefined, crowdedRuns, forgets });
+  const extras = withExtras(job.extras, {
+    maxLostTogether: undefined,
+    apartMs: undefined,
+    crowdedRuns,
+    forgets,
+    cleanup,
+  });
   const ended = { ...job, holder: undefined, extras };
   if (next === undefined || next.type === "fail") {
     const at = execution.date + backoffOf({ backoffMs: job.backoffMs, attempt: usedAttempts(job) });

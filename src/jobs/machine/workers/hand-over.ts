@@ -12,7 +12,7 @@ import { NOT_UNDONE } from "../journal/notes.ts";
 import { nextUndo } from "../journal/undos.ts";
 import { decode } from "../state/encoded.ts";
 import type { JobQueue } from "../state/queue.ts";
-import { isLastAttempt, isUndoing, type Job, sizeOf, withExtras } from "../state/rows.ts";
+import { defined, isLastAttempt, isUndoing, type Job, sizeOf, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { wakeAll } from "./waking.ts";
 
@@ -23,7 +23,7 @@ export function detailsOf(tables: Tables, job: Job): Partial<WorkReply["jobs"][n
   const idempotencyKey = idempotencyKeyOf(tables, job);
   if (!isUndoing(job)) return isLastAttempt(job) ? { idempotencyKey, isLast: true } : { idempotencyKey };
   const [, , attempt = job.attempt] = nextUndo(new Journal(tables, job))?.plan ?? [];
-  return { idempotencyKey, attempt, isUndoing: true };
+  return { idempotencyKey, attempt, isUndoing: true, ...defined({ suspendedAt: job.extras.undoing!.suspendedAt }) };
 }
 
 /** A reading precedes the first command, and no two clusters log the same: it names a host and a fraction of a millisecond. */

@@ -1,0 +1,42 @@
+/**
+ * What the error that ends a run means for the job's journal.
+ * @module
+ */
+import type { AttemptControl } from "./attempt-control.ts";
+import { chainOf, isPermanent, RetryAfter } from "./failures.ts";
+import { onlyReplayed, postponedAgain, rethrownEarly } from "./misuses.ts";
+import type { Entry, Replay } from "./replay.ts";
+
+export interface Verdict {
+  /** Whether no further attempt could help. */
+  readonly isFinal: boolean;
+  /** As in `AttemptOutcome`. */
+  readonly forgets?: readonly number[];
+  readonly cleanup?: readonly number[];
+  /** The likely cause, for the job's error. */
+  readonly hint?: string;
+  /** `onError` hears of each subject once for a job. */
+  readonly warning?: readonly [subject: string, error: Error];
+}
+
+export function verdictOn(error: unknown, replay: Replay | undefined, { taken, can }: AttemptControl): Verdict {
+  if (replay === undefined) return { isFinal: isPermanent(error) };
+  const chain = chainOf(error);
+  const failures = replay.failuresIn(chain);
+  const isUnstorable = ({ record }: Entry): boolean => record.fault === "unstorable" || record.fault === "full";
+  const isFinal = isPermanent(error) || failures.some(isUnstorable);
+  const forgets = replay.forgottenBy(chain);
+  const verdict = { isFinal, forgets, cleanup: can.cleanup ? replay.cleanupBefore(chain, forgets) : [] };
+  const divergence = replay.divergenceIn(chain);
+  if (divergence !== undefined) {
+    const misuse = rethrownEarly(...divergence);
+    return { ...verdict, hint: misuse.message, warning: ["replay", misuse] };
+  }
+  if (isFinal) return verdict;
+  const stuck = replay.stuckSteps(forgets);
+  if (stuck.length > 0 && (taken.attempt > 1 || error instanceof RetryAfter))
+    return { ...verdict, warning: ["replay", onlyReplayed(stuck)] };
+  const [polled] = failures;
+  if (!(error instanceof RetryAfter) || !polled?.retries) return verdict;
+  return { ...verdict, warning: ["attempts", postponedAgain(polled.record.name, polled.retries + 1)] };
+}
