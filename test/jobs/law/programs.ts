@@ -73,6 +73,7 @@ export function interpret(node: Loose, job: Loose, world: Loose, suffix = ""): P
   const options = () => ({ ...node.options, ...world.undoOptions(name, node, job) });
   const ops = {
     step: () => job.step(name, (context) => world.effect(name, node, job, context), options()),
+    shape: () => world.shape.run(job, (index) => run(parts[index]), world),
     sleep: () => job.sleep(name, node.ms),
     wait() {
       if (!job.signal?.aborted) world.expectMessage(job.id, name, node.ms);

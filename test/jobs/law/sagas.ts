@@ -1,18 +1,21 @@
 // The law of undo: a job ends done with nothing undone, or failed or cancelled with each recorded step undone, newest
-// first. The reference is a ledger of the effects outside the cluster.
-// The law of retryAll: within the family of one root job, no step with an undo is in effect under two keys.
+// first. From its first step with an undo on, its error names or counts each step that is not. The reference is a ledger
+// of the effects outside the cluster.
+// The law of retryAll: within the family of one root job, no step that has an undo or a result is in effect under two keys.
 import { PermanentError } from "../../../src/jobs/client/failures.ts";
 import { Random } from "../../../src/simulator/world/random.ts";
 import type { Loose } from "../support.ts";
 import type { Campaign } from "./check.ts";
 import { generate, interpret } from "./programs.ts";
+import { SHAPES } from "./shapes.ts";
 import { connect, World } from "./worlds.ts";
 
 const UNDO_ATTEMPTS = 4;
 const RETRY_ROUNDS = 2;
 const ROUND_MS = 3_600_000;
+const DAY_MS = 86_400_000;
 
-/** Adds undos, time limits, rethrows and a bad end to a generated handler. */
+/** Adds undos, time limits, rethrows, one of `SHAPES` and a bad end to a generated handler. */
 export function generateSaga(seed: number) {
   const random = new Random(seed + 0x5a6a);
   const time = () => random.integer(1000, 200_000);
@@ -20,8 +23,16 @@ export function generateSaga(seed: number) {
     attempts: random.pick([1, 2, 3]),
     timeLimitMs: random.chance(0.25) ? 2 * time() : undefined,
   });
+  // Without sagas that undo every step, retryAll would pass over nearly all.
+  const undoChance = random.pick([0.7, 0.7, 1]);
   const extend = (node) => {
-    const undo = random.chance(0.7) ? { ms: time() >> 8, failures: random.pick([0, 0, 0, 0, 1, 2, 9]) } : undefined;
+    const undo = random.chance(undoChance)
+      ? {
+          ms: time() >> 8,
+          failures: random.pick([0, 0, 0, 0, 1, 2, 9]),
+          writes: random.pick([...Array(16).fill(0), 20, 20, 20, 5000]),
+        }
+      : undefined;
     const parts = node.parts?.map(extend);
     if (node.op === "child") return { ...node, parts, undo, options: jobOptions() };
     if (node.op !== "step") return { ...node, parts, rethrows: node.op === "try" && random.chance(0.4) };
@@ -29,7 +40,14 @@ export function generateSaga(seed: number) {
     return { ...node, undo, options, heedsSignal: random.chance(0.3), declinesAt: node.ms % 5 };
   };
   const end = random.pick(["returns", "returns", "throws", "throwsForGood"]);
-  return { program: extend(generate(seed)), end, options: jobOptions() };
+  const program = extend(generate(seed));
+  const shape = random.chance(0.5) ? random.pick(Object.keys(SHAPES)) : undefined;
+  if (shape !== undefined) {
+    const { failures = 0, isFirst } = SHAPES[shape];
+    const parts = [failures, 0].map((failures, n) => extend({ op: "step", name: `x${n}`, ms: time(), failures }));
+    program.parts.splice(isFirst ? 0 : random.pick([0, 1, 2]), 0, { op: "shape", parts });
+  }
+  return { program, shape, end, options: jobOptions() };
 }
 
 class Ledger extends World {
@@ -38,32 +56,54 @@ class Ledger extends World {
   children = new Map<string, Loose>();
   crashes = 0;
   repeats: string[] = [];
+  fullQueue = "audit";
+  jobs: Loose;
+  shape: Loose;
+  /** What the shape has noted. */
+  seen: unknown[] = [];
+  isDeployed = false;
+  /** The tokens of the runs that take the order to be free, so that their undos do nothing. */
+  freeRuns = new Set<bigint>();
   #events = 0;
   /** The idempotency key under which each step is in effect, by account and name. */
   #inEffect = new Map<string, string>();
   #accounts = new Map<string, string>();
 
-  /** A child shares its root's account. It may run again only if its parent has undone it, or has no undo for it. */
+  /** A child shares its root's account. It may run again only if its parent has undone it. */
   accountOf({ id, idempotencyKey }) {
     if (!this.#accounts.has(idempotencyKey)) this.#accounts.set(idempotencyKey, this.children.get(id)?.account ?? id);
     return this.#accounts.get(idempotencyKey);
   }
 
-  #takeEffect(name: string, job) {
+  #takeEffect(name: string, job, counts: boolean) {
     const entry = `${this.accountOf(job)}/${name}`;
     if ((this.#inEffect.get(entry) ?? job.idempotencyKey) !== job.idempotencyKey)
       this.repeats.push(`${name} is in effect under two keys`);
-    this.#inEffect.set(entry, job.idempotencyKey);
+    if (counts) this.#inEffect.set(entry, job.idempotencyKey);
+  }
+
+  /** A step without an undo counts once its result is recorded. */
+  noteResults({ timeline = [] }) {
+    for (const { name, node, value, id, idempotencyKey } of this.tries)
+      if (!node.undo && value && timeline.some(({ result }) => result === value))
+        this.#takeEffect(name, { id, idempotencyKey }, true);
   }
 
   override async effect(name: string, node, job, context) {
     const number = this.tries.filter((one) => one.name === name).length + 1;
-    const one: Loose = { id: job.id, token: job.token, name, node, began: ++this.#events };
+    const one: Loose = {
+      id: job.id,
+      token: job.token,
+      idempotencyKey: job.idempotencyKey,
+      name,
+      node,
+      began: ++this.#events,
+    };
     const { signal } = context ?? job;
     this.tries.push(one);
     // Any other failure is a lost reply.
     one.isDeclined = number <= node.failures && number === node.declinesAt;
-    if (node.undo && !one.isDeclined) this.#takeEffect(name, job);
+    if (!one.isDeclined) this.#takeEffect(name, job, node.undo !== undefined);
     await new Promise((resolve) => {
       void this.sleep(node.ms).then(resolve);
       if (node.heedsSignal) signal.addEventListener("abort", resolve);
@@ -77,7 +117,7 @@ class Ledger extends World {
   override undoOptions(name: string, node, job) {
     if (node.op === "child") {
       const undone = this.undos.filter((one) => one.name === name && one.hasSucceeded).length;
-      const account = `${this.accountOf(job)}/${node.undo ? undone : job.idempotencyKey}`;
+      const account = `${this.accountOf(job)}/${undone}`;
       this.children.set(name, { parent: job.id, node, account });
     }
     const undo = async (value) => {
@@ -87,7 +127,10 @@ class Ledger extends World {
       await this.sleep(node.undo.ms);
       one.ended = ++this.#events;
       if (number <= node.undo.failures) throw new RangeError(`undo of ${name}`);
+      if (node.undo.writes) await this.jobs.add("audit", "x".repeat(node.undo.writes));
       one.hasSucceeded = true;
+      one.isSkipped = this.freeRuns.has(job.token);
+      if (one.isSkipped) return;
       this.#inEffect.delete(`${this.accountOf(job)}/${name}`);
     };
     return node.undo && { undo, undoAttempts: UNDO_ATTEMPTS };
@@ -99,19 +142,22 @@ class Ledger extends World {
   }
 }
 
-export async function runSaga({ program, end, options }, { cancelAt = -1, crashAt = -1, isRetried = false }) {
+export async function runSaga({ program, shape, end, options }, { cancelAt = -1, crashAt = -1, isRetried = false }) {
   const ledger: Loose = new Ledger();
   const reports: Loose[] = [];
   let points = 0;
   const again = (call) =>
     call().catch((error) => (error.code === "SessionExpired" ? again(call) : Promise.reject(error)));
-  const { jobs, engine, expected } = connect(ledger, true, () => {
+  const onPoint = () => {
+    ledger.isDeployed ||= points === cancelAt || points === crashAt;
     if (points === cancelAt) void again(() => jobs.cancel("q", "root"));
     if (points++ !== crashAt) return;
     ledger.crashes++;
     ledger.orphan(() => true);
     engine.loseSession();
-  });
+  };
+  const { jobs, engine, expected } = connect(ledger, true, onPoint, async () => ({ done: false }));
+  Object.assign(ledger, { jobs, shape: SHAPES[shape] });
   const handler = async (job) => {
     await interpret(job.data.program, job, ledger, job.data.suffix);
     if (job.id === "root" && end !== "returns") throw end === "throws" ? new RangeError(end) : new PermanentError(end);
@@ -134,13 +180,20 @@ export async function runSaga({ program, end, options }, { cancelAt = -1, crashA
     // Whatever is still running shows its effect.
     await ledger.sleep(200_001);
     for (const job of ends.values()) if (job) faults.push(...faultsOf(job, ledger, ends, reports));
+    faults.push(...(ledger.shape?.faults?.(ends.get("root"), ledger, reports) ?? []));
+    const stuck = [...ends.values()].filter((job) => job?.timeline?.some(({ undo }) => undo?.state === "failed"));
+    if (stuck.length > 0 && !isRetried) await ledger.sleep(2 * DAY_MS);
+    for (const { id } of stuck)
+      if (!(await again(() => jobs.get("q", id)))) faults.push(`${id} has expired with undos left`);
     for (let round = 0; isRetried && faults.length === 0 && round < RETRY_ROUNDS; round++) {
       expected.clear();
+      for (const id of ["root", ...ledger.children.keys()])
+        ledger.noteResults((await again(() => jobs.get("q", id))) ?? {});
       for (const state of ["failed", "cancelled"] as const) retried += await again(() => jobs.retryAll("q", state));
       if (retried > 0) await ledger.sleep(ROUND_MS);
     }
   };
-  const { value: trouble } = await ledger.finish(awaitAll(), engine);
+  const { value: trouble } = await ledger.finish(awaitAll(), engine, 3 * DAY_MS);
   return { faults: trouble ? [trouble] : faults.concat(ledger.repeats), points, retried, ledger, ends };
 }
 
@@ -155,17 +208,29 @@ function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {
   if (state === "failed" && !ledger.crashes && finals.filter((one) => !one.isUndoing).length !== 1)
     yield `the last attempt of ${id} is not reported once`;
   const isNamed = (name) => error.includes(`"${name}" (`);
+  const counted = new Set<string>();
+  const isTold = (name) => isNamed(name) || counted.add(name).size <= Number(/, and (\d+) more/.exec(error)?.[1] ?? 0);
+  if (ledger.shape !== SHAPES.instanceof && error.includes("instanceof")) yield "instanceof is blamed without reason";
+  // A replay that takes another path may not reach an undo. The error must then say so.
+  const mayMissUndos = id === "root" && ledger.shape?.hidesUndos;
   const firstUndo = undos[0]?.began ?? Infinity;
   const firstUndoable = tries.find(({ node }) => node.undo)?.began;
   for (const { name, began, ended, isOrphan } of tries)
     if (began >= firstUndoable && ended > firstUndo && !isOrphan) yield `${name} ran beside an undo`;
+  for (const { name, node, began, value, isOrphan } of tries.filter(({ node }) => !node.undo)) {
+    const isLeft = began > firstUndoable && value && !isOrphan && !(node.options.timeLimitMs <= node.ms);
+    if (isLeft && !isTold(name)) yield `${name} has no undo, and is not named`;
+    if (isNamed(name) && !tries.some((one) => one.name === name && one.value)) yield `${name} is named without reason`;
+    if (isNamed(name) && !ledger.crashes && !finals.some((one) => one.error.message.includes(`"${name}"`)))
+      yield `${name} has no undo, and is not reported`;
+  }
   const calls = new Map<string, Loose>();
   for (const { name, node } of tries.filter(({ node }) => node.undo)) {
     const own = tries.filter((one) => one.name === name);
     const isUnsure = own.some((one) => one.isOrphan || one.wasAborted || !(one.value || one.isDeclined));
     calls.set(name, { node, effects: own.filter(({ value }) => value), mayBeNamed: isUnsure || ledger.crashes > 0 });
     const isInDoubt = own.some((one) => (one.wasAborted || !one.isDeclined) && !one.value);
-    if (isInDoubt && !isNamed(name) && !undos.some((one) => one.name === name))
+    if (isInDoubt && !isTold(name) && !undos.some((one) => one.name === name))
       yield `${name} is in doubt, and is not named`;
   }
   for (const [name, { parent, node }] of ledger.children) {
@@ -173,21 +238,25 @@ function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {
     if (parent !== id || !node.undo || child === undefined) continue;
     const effects = child.state === "done" ? [{ value: name, at: child.at }] : [];
     calls.set(name, { node, effects, mayBeNamed: child.state !== "done" });
-    if (child.error?.startsWith("not undone") && !isNamed(name)) yield `${id} hides what ${name} has not undone`;
+    if (child.error?.startsWith("not undone") && !isTold(name)) yield `${id} hides what ${name} has not undone`;
     if (child.at > ends.get(id).at) yield `${name} has outlived its parent`;
     if (ledger.undos.some((one) => one.id === name && one.began > firstUndo)) yield `${id} did not wait for ${name}`;
   }
   for (const [name, { node, effects, mayBeNamed }] of calls) {
     const own = undos.filter((one) => one.name === name);
-    const failsForGood = node.undo.failures >= UNDO_ATTEMPTS;
+    const failsForGood = node.undo.failures >= UNDO_ATTEMPTS || node.undo.writes > 1024;
+    if (own.some((one) => one.isSkipped) || (mayMissUndos && own.length === 0 && effects.length > 0)) {
+      if (!isTold(name)) yield `${name} is still in effect, and is not named`;
+      continue;
+    }
     if (own.length === 0) {
-      if (effects.some((one) => !one.isOrphan || !isNamed(name))) yield `${name} has returned, and is not undone`;
+      if (effects.some((one) => !one.isOrphan || !isTold(name))) yield `${name} has returned, and is not undone`;
       if (isNamed(name) && !mayBeNamed) yield `${name} is named without reason`;
       continue;
     }
-    if (Math.abs(own.length - Math.min(node.undo.failures + 1, UNDO_ATTEMPTS)) > ledger.crashes)
+    if (Math.abs(own.length - (failsForGood ? UNDO_ATTEMPTS : node.undo.failures + 1)) > ledger.crashes)
       yield `the undo of ${name} had ${own.length} tries`;
-    if (failsForGood !== isNamed(name) || failsForGood === own.some((one) => one.hasSucceeded))
+    if ((failsForGood ? !isTold(name) : isNamed(name)) || failsForGood === own.some((one) => one.hasSucceeded))
       yield `the error is wrong about ${name}`;
     if (failsForGood && !ledger.crashes && !finals.some((one) => one.error.message.includes(`"${name}"`)))
       yield `the failed undo of ${name} is not reported`;

@@ -6,6 +6,8 @@ import { PermanentError } from "../../../src/jobs/client/failures.ts";
 import { viewstampJobs } from "../../../src/jobs/machine/machine.ts";
 import { replicated } from "../../../src/machine/replicated.ts";
 import { decodeCall } from "../../../src/protocol/calls.ts";
+import { ViewstampError } from "../../../src/protocol/errors.ts";
+import { STATE_IS_FULL } from "../../../src/protocol/memory-uses.ts";
 import { systemEnvironment } from "../../../src/setup/environment.ts";
 import { TestClock } from "../../../src/testing/clock.ts";
 import { TestEngine } from "../../../src/testing/engine.ts";
@@ -69,7 +71,7 @@ export class World {
       if (one.endsAt >= this.clock.elapsedMs && !recorded.has(`${name} ${one.endsAt}`)) one.isCutShort = true;
   }
 
-  async finish(result: Promise<unknown>, engine?: TestEngine) {
+  async finish(result: Promise<unknown>, engine?: TestEngine, maxMs = MAX_MS) {
     const { clock } = this;
     const end = (value) => (this.outcome ??= { value, at: clock.elapsedMs, effects: [...this.effects].sort() });
     result.then(end, (error) => end(String(error)));
@@ -78,7 +80,7 @@ export class World {
       if (count > MAX_ITERATIONS) end("never rests");
       if (!clock.isIdle || this.outcome !== undefined) continue;
       const next = Math.min(clock.nextTimerAt, engine?.nextDeadline ?? Infinity);
-      if (next > MAX_MS) end("hangs");
+      if (next > maxMs) end("hangs");
       else clock.moveTo(next);
       engine?.catchUp();
     }
@@ -153,6 +155,9 @@ export function connect(
     override execute(call, body, session) {
       const { name, input }: Loose = decodeCall(body);
       const records = name === "step" ? [input] : (input.records ?? input.outcomes ?? []);
+      // Stands for a primary at its quota. test/memory/sagas.test.ts has a real one.
+      if (input.queue === world.fullQueue && machine.memory.claimOf(body, this.session?.id) !== "undo")
+        return call.failed(new ViewstampError("QuotaExceeded", `${STATE_IS_FULL} quota`));
       if (records.length === 0) return super.execute(call, body, session);
       clock.afterIteration(onPoint);
       const answered = call.answered.bind(call);
