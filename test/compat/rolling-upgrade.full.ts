@@ -11,6 +11,7 @@ import { open } from "../../src/entry/app.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
+import { PREVIOUS_RELEASE } from "../../src/protocol/release.ts";
 import { systemEnvironment } from "../../src/setup/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import type { Child } from "../harness/child.ts";
@@ -25,15 +26,16 @@ const currentCli = join(root, "src/cli/main.ts");
 const SESSION_TTL_MS = 60_000;
 
 // Node a starts as the primary. The first order has an old primary lead new backups. The second gives the role to a new
-// node while an old backup remains, because the smallest id takes over.
+// node while an old backup remains, because the smallest id takes over. The first stops at the previous release's versions,
+// and the second goes on to the newest.
 const ORDERS = [
-  [["c", "b", "a"], "SIGTERM"],
-  [["b", "a", "c"], "SIGKILL"],
+  [["c", "b", "a"], "SIGTERM", []],
+  [["b", "a", "c"], "SIGKILL", ["--upgrade-after", "0"]],
 ] as const;
 
 for (const release of RELEASE_NAMES) {
   const old = await buildRelease(release);
-  for (const [order, signal] of ORDERS)
+  for (const [order, signal, flags] of ORDERS)
     test(`${release} nodes stopped with ${signal} are upgraded in the order ${order.join(", ")} and no call fails`, async () => {
       const folder = mkdtempSync(join(tmpdir(), "viewstamp-upgrade-"));
       const ports = await freePorts(3);
@@ -111,7 +113,9 @@ for (const release of RELEASE_NAMES) {
         const createLease = async () => (await overHttp("leases", {})).code ?? "done";
         const keyedIncrement = () => overHttp("machines/kv/increment", { key: "keyed" }, { "Idempotency-Key": "k" });
         const switched = async () => {
-          const isNewest = ({ version, able }) => version === Math.max(...able);
+          const isNewest = ({ name, version, able }) =>
+            version ===
+            (name === "viewstampJobs" && flags.length === 0 ? PREVIOUS_RELEASE.jobsVersion : Math.max(...able));
           const status = async () => await clusterStatus(options.cluster, systemEnvironment, webSocket(), HANG_MS);
           while (!(await status()).every((node) => node.status?.machines.every(isNewest)));
           let outcome = await createLease();
@@ -138,7 +142,7 @@ for (const release of RELEASE_NAMES) {
                 if (release !== "0.1.0") assert.is((await keyedIncrement()).value, 1);
               }
               await stop(nodes.get(id)!, signal);
-              nodes.set(id, serve(currentCli, id, urls, folder));
+              nodes.set(id, serve(currentCli, id, urls, folder, flags));
               await serving(nodes.get(id)!);
               await goesOn();
               await load.goesOn();

@@ -80,6 +80,7 @@ export function campaignPlan(seed: number, overrides: CampaignOverrides = {}): C
     copies: random.pick([0, 0, 0, 0, 0, 0, 0, 1, 3, 8]),
     options: {
       ...options,
+      upgradeAfterMs: new Random(seed).fork("hold").pick([undefined, undefined, undefined, 300, 1500]),
       maxPendingBytes: options.maxPendingBytes + 3 * valueBytes,
       snapshotEveryBytes: Math.max(options.snapshotEveryBytes, MIN_VALUES_PER_SNAPSHOT * valueBytes),
     },

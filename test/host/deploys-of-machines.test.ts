@@ -1,0 +1,88 @@
+// What an application sees when it holds, removes or retires a machine.
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import { command, defineMachine, open, Table } from "../../mod.ts";
+import { parseArguments } from "../../src/cli/arguments.ts";
+import { serve } from "../../src/cli/commands/serve.ts";
+import { coreOptionsOf } from "../../src/cli/core-options.ts";
+import { until } from "../harness/until.ts";
+import { root } from "../runtimes.ts";
+
+const counter = defineMachine({
+  name: "counter",
+  version: 1,
+  init: () => ({ rows: new Table() }),
+  commands: {
+    add: command(v.string(), ({ rows }, key) => {
+      rows.set(key, true);
+      return rows.size;
+    }),
+  },
+});
+
+const recipe = readFileSync(join(root, "docs/operations/upgrading.md"), "utf8").split("## Retiring a machine")[1];
+const [retired, empty] = recipe
+  .match(/^defineMachine.*/gm)!
+  .map((code) => new Function("defineMachine", "counter1", `return ${code}`)(defineMachine, counter));
+
+let data: string;
+test.before.each(() => {
+  data = mkdtempSync(join(tmpdir(), "viewstamp-deploys-"));
+});
+test.after.each(() => rmSync(data, { recursive: true, force: true }));
+
+async function run(machines, work, options = {}) {
+  await using app = await open({ data, machines, observer() {}, ...options });
+  return await work(app);
+}
+
+const refusalWith = (machines) => run(machines, () => "opened").catch(({ code, message }) => `${code}: ${message}`);
+
+test("a start without a stored machine names only that one, and the manual's recipe retires it", async () => {
+  await run([counter], (app) => Promise.all([app.machines.counter.add("x"), app.kv.put({ key: "k", value: "kept" })]));
+  const refusal = await refusalWith([]);
+  assert.match(refusal, /^WrongMachine: .*put "counter" back, or retire it .* deletes its data/);
+  assert.not.match(refusal, /kv|locks|Jobs/);
+  const isRetired = ({ name, version }) => name === "counter" && version === 2;
+  await run([retired], (app) => until("the switch", async () => (await app.node.status()).machines.some(isRetired)));
+  assert.is((await run([empty], (app) => app.kv.get("k"))).value, "kept");
+  assert.match(await refusalWith([counter]), /^WrongMachine: [^"]*"counter" version 2, but [^"]*"counter" version 1: /);
+});
+
+test("the start of a wait is stored in the directory, and the old build still opens it", async () => {
+  const endOfWait = async (app) => {
+    await app.kv.put({ key: "k", value: "v" });
+    return (await app.node.status()).hold.machines[0].until;
+  };
+  await run([counter], (app) => app.machines.counter.add("x"));
+  await run([retired], endOfWait, { upgradeAfterMs: 3_600_000 });
+  const stoppedAt = Date.now();
+  assert.ok((await run([retired], endOfWait, { upgradeAfterMs: 7_200_000 })) < stoppedAt + 7_200_000);
+  process.env.VIEWSTAMP_UPGRADE_AFTER = "Infinity";
+  try {
+    assert.is(await run([retired], endOfWait), undefined);
+  } finally {
+    delete process.env.VIEWSTAMP_UPGRADE_AFTER;
+  }
+  assert.is(await run([counter], (app) => app.machines.counter.add("y")), 2);
+});
+
+test("serve takes the wait from a flag, a variable or a config file", () => {
+  const waitOf = (flags, variables = {}) =>
+    coreOptionsOf(parseArguments(["--id=a", "--cluster=a=ws://127.0.0.1:1", ...flags], serve, variables))
+      .upgradeAfterMs;
+  const file = join(data, "config.json");
+  for (const given of [0, 5000, "Infinity"]) {
+    writeFileSync(file, JSON.stringify({ "upgrade-after": given }));
+    assert.is(waitOf(["--config", file]), Number(given));
+    assert.is(waitOf([`--upgrade-after=${given}`]), Number(given));
+    assert.is(waitOf([], { VIEWSTAMP_UPGRADE_AFTER: String(given) }), Number(given));
+  }
+  assert.throws(() => waitOf(["--upgrade-after=1d"]), /--upgrade-after must be a number/);
+});
+
+test.run();
