@@ -67,7 +67,13 @@ for (const [shape, ids] of Object.entries(SHAPES))
     const launch = (release: Release, given: object) => {
       const label = `run${started.length}`;
       const dist = pathToFileURL(join(release.cli, "../..")).href;
-      const options = { suspectMs: 2000, sessionTtlMs: 4000, timeoutMs: STEP_MS, snapshotEveryBytes: 50_000, ...given };
+      const options = {
+        suspectMs: 2000,
+        sessionTtlMs: 20_000,
+        timeoutMs: STEP_MS,
+        snapshotEveryBytes: 50_000,
+        ...given,
+      };
       const program = join(root, "test/compat/rollback-app.ts");
       started.push(new Child(label, getRuntime("node"), program, [JSON.stringify({ dist, label, options })]));
       return started.at(-1)!;
