@@ -35,6 +35,9 @@ export interface CampaignsSetup {
  */
 const MAX_DOUBLINGS = 7;
 
+/** From its start until this node learns the decision, a ballot waits for about this many writes in a row. */
+const WRITES_PER_BALLOT = 6;
+
 export class Campaigns {
   readonly #newest: NewestView;
   readonly #suspicions: Suspicions;
@@ -48,6 +51,9 @@ export class Campaigns {
   #seenRound = 0;
   #failures = 0;
   #nextAttemptAt = 0;
+  /** When this node first met a rival's ballot in this instance, or last lost to one. */
+  #rivalAt: number | undefined;
+  #lastWriteMs = 0;
   /** An `accept` that adds a member has been sent. That view may be chosen at any time, so the primary must not append. */
   #isAdmissionSent = false;
   /** Some acceptor may hold an accepted value, so the primary must run the instance until a view is decided. */
@@ -91,6 +97,7 @@ export class Campaigns {
     this.#successor = undefined;
     this.#demoted = [];
     this.#seenRound = 0;
+    this.#rivalAt = undefined;
     this.#failures = 0;
     this.#nextAttemptAt = now;
   }
@@ -154,13 +161,15 @@ export class Campaigns {
 
   /** Call when this node has promised or accepted another node's ballot. Its own ballot can then no longer win. */
   overtaken(now: number): void {
+    this.#rivalAt ??= now;
     if (this.#campaign === undefined) return;
+    this.#rivalAt = now;
     this.#output.path("duelOfProposers");
     this.abandon(now);
   }
 
   tick(now: number): void {
-    if (this.#campaign === undefined) this.#maybeBegin(now);
+    if (this.#campaign === undefined && !this.#yieldsToRival(now)) this.#maybeBegin(now);
     const campaign = this.#campaign;
     if (campaign === undefined) return;
     if (campaign.proposer.value === undefined && this.#intent(now) === undefined) {
@@ -193,11 +202,14 @@ export class Campaigns {
   onRefused(message: Refused, now: number): void {
     if (this.#campaignOf(message) === undefined) return;
     this.#seenRound = Math.max(this.#seenRound, message.round);
-    if (!message.sticky) this.abandon(now);
+    if (message.sticky) return;
+    this.#rivalAt = now;
+    this.abandon(now);
   }
 
   /** Counts this node's own promise or acceptance once it is durable. Returns the view if that decides it. */
-  onDurable(write: number, now: number): View | undefined {
+  onDurable(write: number, now: number, tookMs: number): View | undefined {
+    this.#lastWriteMs = tookMs;
     const campaign = this.#campaign;
     if (campaign === undefined || campaign.ownWrite === 0 || write < campaign.ownWrite) return undefined;
     campaign.ownWrite = 0;
@@ -216,6 +228,13 @@ export class Campaigns {
     const backOff = backoffMs(this.#options.heartbeatMs / 4, this.#failures);
     this.#nextAttemptAt = now + backOff * (0.5 + this.#random.next());
     this.#output.path("campaignAbandoned");
+  }
+
+  /** On slow disks the back-off is far shorter than a ballot, and two proposers would preempt each other for seconds. */
+  #yieldsToRival(now: number): boolean {
+    const { heartbeatMs, suspectMs } = this.#options;
+    if (this.#rivalAt === undefined || this.#lastWriteMs < heartbeatMs) return false;
+    return now - this.#rivalAt < WRITES_PER_BALLOT * Math.min(this.#lastWriteMs, suspectMs);
   }
 
   /** Starts a campaign for a new intent. It replaces a campaign in phase 1; a campaign in phase 2 continues. */

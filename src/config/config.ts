@@ -227,8 +227,8 @@ export class Config {
     }
   }
 
-  onDurable(write: number, now: number): View | undefined {
-    return this.#decide(this.#campaigns.onDurable(write, now), now);
+  onDurable(write: number, now: number, tookMs: number = 0): View | undefined {
+    return this.#decide(this.#campaigns.onDurable(write, now, tookMs), now);
   }
 
   tick(now: number): View | undefined {

@@ -120,7 +120,7 @@ export class Core {
     this.#changes = new MembershipChanges(node);
     this.#joinAndLeave = new JoinAndLeave(node, () => this.#receiver.position !== undefined);
     this.#exports = new StateExports(node);
-    this.#localReads = new LocalReads(node);
+    this.#localReads = new LocalReads(node, this.#receiver);
     this.#digests = new Digests(node);
     this.#resultRecord = new ResultRecord(node);
     this.#ticks = new TickPlanner(node, this.#resultRecord, this.tickMs, unnoticedPauseMs, now);
@@ -315,10 +315,12 @@ export class Core {
         this.#primary?.leadership.continued();
         for (const worker of this.#workers) worker.continued?.(now);
         return;
-      case "durable":
-        if (this.#role.kind === "primary") config.paces.of(config.self).record(this.durability.waitedMs(now), now);
+      case "durable": {
+        const tookMs = this.durability.waitedMs(now);
+        if (this.#role.kind === "primary") config.paces.of(config.self).record(tookMs, now);
         this.durability.durable(event.write, now);
-        return this.#enterView(config.onDurable(event.write, now), now);
+        return this.#enterView(config.onDurable(event.write, now, tookMs), now);
+      }
       case "chunkRead":
         return this.#primary?.leadership.onChunkRead(event.to, event.at, event.index, event.bytes, now);
       case "chunkStored":

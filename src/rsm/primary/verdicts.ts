@@ -83,8 +83,9 @@ export class Verdicts {
     const ms = Math.max(inFlight.lagMs(now), waitedMs);
     config.paces.of(peer).record(ms, now, isLearner);
     if (!isLearner) return;
-    if (ms > options.suspectMs + inFlight.bytes / LEAST_SPEED.linkBytesPerMs)
-      config.removals.acknowledgedLate(peer, now);
+    // An entry that queues behind a sync waits for two. That is no stall if the primary's own disk is about as slow.
+    const limitMs = Math.max(options.suspectMs, 2 * config.paces.of(config.self).lastMeanMs);
+    if (ms > limitMs + inFlight.bytes / LEAST_SPEED.linkBytesPerMs) config.removals.acknowledgedLate(peer, now);
     // Entries that a probe has sent again look prompt, although they have waited for longer.
     const isFirstSending = seqno > acked && !inFlight.isEmpty && now - reprobedAt > options.suspectMs;
     if (isFirstSending && ms < timeout(options, "reprobe")) config.removals.acknowledgedInTime(peer, now);

@@ -12,12 +12,18 @@ import { answerQuery, type PendingQuery, ReadBacklog } from "./queries.ts";
 
 type Dependencies = Uses<"state" | "time" | "results" | "readiness" | "slowQueries">;
 
+interface Transfer {
+  readonly isReplacingLog: boolean;
+}
+
 export class LocalReads {
   readonly #node: Dependencies;
+  readonly #transfer: Transfer;
   readonly #waiting: FairQueue<PendingQuery> = new FairQueue();
   readonly #backlog: ReadBacklog;
 
-  constructor(node: Dependencies) {
+  constructor(node: Dependencies, transfer: Transfer) {
+    this.#transfer = transfer;
     this.#node = node;
     this.#backlog = new ReadBacklog(node.options);
   }
@@ -49,20 +55,22 @@ export class LocalReads {
   /** Answers the next slice. */
   continued(now: number): void {
     const { state, time, results } = this.#node;
-    // Reads wait until the replay has been checked against the recorded result.
-    if (!results.isTrusted && !results.differs)
+    // Reads wait until the replay has been checked against the recorded result. A transfer stops the replay.
+    if (!results.isTrusted && !results.differs && !this.#transfer.isReplacingLog)
       return this.#waiting.size > 0 ? this.#node.scheduler.requestContinue() : undefined;
     const present = Math.max(state.time, time.at(now));
     const hasWork = (): boolean => this.#waiting.size > 0;
     this.#node.scheduler.runHandlers("localReads", hasWork, () => {
       const read = this.#waiting.shift() as PendingQuery;
       this.#backlog.remove(read.client, read.body.length);
-      return results.differs ? this.#refuse(read) : answerQuery(this.#node, read, present);
+      return results.isTrusted ? answerQuery(this.#node, read, present) : this.#refuse(read);
     });
   }
 
   #refuse({ client, xid }: PendingQuery): number {
-    const text = "this replica has diverged, and answers nothing from its state until it is repaired";
+    const text = this.#node.results.differs
+      ? "this replica has diverged, and answers nothing from its state until it is repaired"
+      : "this node is receiving a snapshot: try again, or ask another node";
     this.#node.output.decline(client, xid, "BUSY", text);
     return 0;
   }
