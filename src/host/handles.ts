@@ -111,7 +111,8 @@ async function release(
   graceMs: number,
 ): Promise<void> {
   if (share === undefined || !share.release()) return;
-  await waitForDrainingCopies(share.node, client, graceMs, replica.suspectMs ?? CORE_DEFAULTS.suspectMs);
+  const connect = (): App => startApp({ ...client, onTrouble: () => {} });
+  await waitForDrainingCopies(share.node, connect, graceMs, replica.suspectMs ?? CORE_DEFAULTS.suspectMs);
   await share.node.stop();
 }
 

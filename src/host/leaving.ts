@@ -3,9 +3,8 @@
  * node waits: two that each saw a node to spare would end the majority together.
  * @module
  */
-import { DRAINING_LOCK } from "../app/app.ts";
-import { type AppOptions, startApp } from "../setup/app-client.ts";
-import { systemClock, wait } from "../setup/clock.ts";
+import { type App, DRAINING_LOCK } from "../app/app.ts";
+import { systemClock } from "../setup/clock.ts";
 import type { RunningNode } from "./contract.ts";
 
 /** Copies that are stopped together get their signals, and ask for the lock, within this time. */
@@ -15,20 +14,21 @@ const POLL_MS = 50;
 const SILENT_TIMEOUTS = 3;
 
 export async function waitForDrainingCopies(
-  node: RunningNode,
-  client: AppOptions,
+  node: Pick<RunningNode, "url" | "status">,
+  connect: () => App,
   graceMs: number,
   suspectMs: number,
+  clock: typeof systemClock = systemClock,
 ): Promise<void> {
   if (node.url === undefined || graceMs < 1) return;
-  const began = systemClock.now();
-  const leftMs = (): number => began + graceMs - systemClock.now();
-  const app = startApp({ ...client, onTrouble: () => {} });
+  const began = clock.now();
+  const leftMs = (): number => began + graceMs - clock.now();
+  const app = connect();
   /** The end of the log after `SKEW_MS`. A query overtakes requests for the lock that still wait for a slow disk. */
   let lastRequest = Infinity;
   try {
     while (leftMs() >= 1) {
-      const haveAllAsked = systemClock.now() - began >= SKEW_MS;
+      const haveAllAsked = clock.now() - began >= SKEW_MS;
       const { sessions, viewstamp, applied } = await node.status();
       // A copy that drains has a session, but a backup may not have executed its opening yet.
       if (sessions === 0 && applied === viewstamp.seqno) return;
@@ -37,7 +37,8 @@ export async function waitForDrainingCopies(
       const { held } = await app.locks.query({ names: [DRAINING_LOCK], showsKept: true, timeoutMs });
       const isDone = held.length === 0 && applied >= lastRequest;
       // The last pause lets the other stopping nodes get the same answer.
-      await wait(Math.max(0, Math.min(leftMs(), isDone ? 2 * POLL_MS : POLL_MS)));
+      const pauseMs = Math.max(0, Math.min(leftMs(), isDone ? 2 * POLL_MS : POLL_MS));
+      await new Promise<void>((resolve) => clock.setTimer(pauseMs, resolve));
       if (isDone) return;
     }
   } catch {

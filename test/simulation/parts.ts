@@ -16,6 +16,7 @@ import type { ReplicatedMachine } from "../../src/protocol/machine.ts";
 import { realCoreFactory } from "../../src/replica/core-factory.ts";
 import { RESTARTED_IN_UPGRADE } from "../../src/simulator/plan.ts";
 import type { Parts } from "../../src/simulator/simulation.ts";
+import { loadParts } from "./load/parts.ts";
 import { BackupOperator } from "./operators/backup-operator.ts";
 import { moveOperator } from "./operators/move-operator.ts";
 import { RestoreCheck } from "./operators/restore-check.ts";
@@ -38,6 +39,7 @@ const LONG_DRY_RUN_SLICES = 200;
 const ASSUME_ROOM = new JobModel().rules().map(({ number }) => number);
 
 export function realParts(plan: CampaignPlan): Parts {
+  if (plan.work === "load") return loadParts(plan);
   const model = new LockModel();
   const jobModel = new JobModel();
   const jobs = plan.hasJobs ? [viewstampJobs] : [];

@@ -13,8 +13,11 @@ import {
 } from "../../src/simulator/plan.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 
-/** `calls` runs only plain calls and faults. `locks` spends most calls on locks, and `jobs` on jobs. `quota` drains a full cluster. */
-export const WORKS = ["calls", "locks", "jobs", "quota"] as const;
+/**
+ * `calls` runs only plain calls and faults. `locks` spends most calls on locks, and `jobs` on jobs. `quota` drains a full cluster.
+ * `load` gives time to handlers, disks and connections, and checks that every client is served.
+ */
+export const WORKS = ["calls", "locks", "jobs", "quota", "load"] as const;
 export type Work = (typeof WORKS)[number];
 
 export interface CampaignOverrides extends PlanOverrides {
@@ -42,6 +45,9 @@ export interface CampaignPlan extends Plan {
 
 const DEFAULT_CALLS = 200;
 const QUOTA_CHANCE = 0.02;
+const LOAD_CHANCE = 0;
+/** Lower seeds are pinned in tests, or recorded for mutants, and keep their plans. Seeds from the clock are higher. */
+const FIRST_LOAD_SEED = 1_798_600_000_000_000;
 const JOBS_CHANCE = 0.15;
 const ADDED_MACHINE_CHANCE = 0.4;
 /** Large values make a snapshot longer than the window of chunks that is sent to a learner at once. */
@@ -59,6 +65,8 @@ export function campaignPlan(seed: number, overrides: CampaignOverrides = {}): C
   const plain = { ...shared, work: "calls", valueBytes: 0, addingBuild: undefined, copies: 0, hasJobs: false } as const;
   if (work === "calls") return { ...withoutOperations(plan), ...plain, distance: 0 };
   const isDefaultMix = Object.keys(overrides).length === 0;
+  const drawsLoad = isDefaultMix && seed >= FIRST_LOAD_SEED && new Random(seed).fork("load").chance(LOAD_CHANCE);
+  if (work === "load" || drawsLoad) return { ...withDefaultLimits(plan), ...plain, work: "load", hasJobs: true };
   if (work === "quota" || (isDefaultMix && new Random(seed).fork("quota").chance(QUOTA_CHANCE))) {
     const oneBuild = generatePlan(new Random(seed).fork("plan"), { ...overrides, versions: 1 });
     const options = { ...oneBuild.options, ...smallMemory(random) };
@@ -85,6 +93,14 @@ export function campaignPlan(seed: number, overrides: CampaignOverrides = {}): C
       snapshotEveryBytes: Math.max(options.snapshotEveryBytes, MIN_VALUES_PER_SNAPSHOT * valueBytes),
     },
   };
+}
+
+/** Tight limits would refuse the load, and short sessions would not outlast a slow handler. */
+function withDefaultLimits(plan: Plan): Plan {
+  const { heartbeatMs, suspectMs, minSuspectMs } = plan.options;
+  const minCopies = Math.min(CORE_DEFAULTS.minCopies, plan.nodes);
+  const options = { ...CORE_DEFAULTS, heartbeatMs, suspectMs, minSuspectMs, minCopies, snapshotEveryBytes: 200_000 };
+  return { ...plan, options, distance: 0, sessionTtlMs: 10_000, segmentBytes: 1 << 20 };
 }
 
 /** The other limits have room for the large steps of that workload. */

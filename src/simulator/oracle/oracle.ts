@@ -49,6 +49,8 @@ export interface CopiedBytes {
 }
 
 export class Oracle {
+  /** How long after the world's present the step under review began, because earlier steps of its event took time. */
+  leadMs = 0;
   readonly facts: Facts;
   readonly #hooks: Hooks;
   readonly #found: (violation: Violation) => void;
@@ -60,7 +62,7 @@ export class Oracle {
     this.#found = found;
     this.#rules = rules;
     this.#machine = machine;
-    this.facts = new Facts(options.options, now);
+    this.facts = new Facts(options.options, now && (() => now() + this.leadMs));
     this.#hooks = hooksOf(rules.map((rule) => rule.watch(this.facts, (text) => this.violated(rule.number, text))));
   }
 

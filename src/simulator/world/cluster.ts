@@ -11,7 +11,7 @@ import type { PeerMessage } from "../../protocol/messages.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import { findById, type Identity, includesIdentity, type NodeId, quorumOf, sameIdentity } from "../../protocol/view.ts";
-import { DRIVER_LIMITS, type MakeCoreFactory } from "../../replica/contract.ts";
+import { DRIVER_LIMITS, type DriverLimits, type MakeCoreFactory } from "../../replica/contract.ts";
 import type { FaultContext } from "../faults/fault.ts";
 import { Triggers } from "../faults/triggers.ts";
 import { identityKey } from "../oracle/disk-model.ts";
@@ -60,6 +60,8 @@ export interface ClusterParts {
   /** Defaults to the rules that hold for any machine. The cluster is still being constructed when this is called. */
   readonly rules?: (cluster: SimCluster) => readonly Rule[];
   readonly drained?: Drained;
+  /** By default the seed chooses small limits, which exercise the slicing but slow a node down. */
+  readonly limits?: DriverLimits;
 }
 
 export class SimCluster {
@@ -284,7 +286,7 @@ export class SimCluster {
       makeCoreFactory: this.#parts.makeCoreFactory,
       options,
       // Time does not pass within an iteration, so sliced work gets one iteration per slice.
-      limits: {
+      limits: this.#parts.limits ?? {
         ...DRIVER_LIMITS,
         sliceMs: 0,
         sliceEntries: slices.pick([1, 2, 16]),

@@ -194,6 +194,7 @@ export class SimNode {
   #run(proc: SimProcess): Replica {
     const { network, oracle, cluster, machine, makeCoreFactory, options, limits, framed } = this.#setup;
     const { trace } = network.world;
+    let lastStepEnded = 0;
     return new Replica(
       {
         id: this.id,
@@ -220,7 +221,10 @@ export class SimNode {
               trace.log(this.id, event.type === "message" ? describeReceived(event) : `takes ${describe(event)}`);
             if (event.type === "snapshotInstalled" && effects.some(isInstalled) && observedCore.differs !== true)
               oracle.facts.node(this.id).hasMiscomputed = false;
+            oracle.leadMs = this.host.untilLocal(lastStepEnded);
             oracle.stepped(this.id, observedCore, event, effects);
+            oracle.leadMs = 0;
+            lastStepEnded = proc.now();
           },
           framed,
         },

@@ -173,6 +173,9 @@ export class SimProcess implements Environment {
   readonly #onEnd: ((death: Death) => void)[] = [];
   #alive = true;
   #paused = false;
+  /** The time on the host's clock at which the code that called `block` is done. */
+  #blockedUntil = 0;
+  #unblocking: Scheduled | undefined;
   #timers = 0;
   /** The callbacks for the end of the current iteration; `undefined` if none is scheduled. */
   #iterationCallbacks: (() => void)[] | undefined;
@@ -188,9 +191,9 @@ export class SimProcess implements Environment {
     return this.#alive;
   }
 
-  /** Whether the process is paused, or is still working off the events of a pause. */
+  /** Whether the process is paused or blocked, or is still working off the events of a pause. */
   get paused(): boolean {
-    return this.#paused || this.#waiting.length > 0;
+    return this.#paused || this.#unblocking !== undefined || this.#waiting.length > 0;
   }
 
   /** Timers set and not yet fired or cancelled. */
@@ -245,6 +248,21 @@ export class SimProcess implements Environment {
   resume(): void {
     if (!this.#paused) return;
     this.#paused = false;
+    this.#runWaiting();
+  }
+
+  /** The calling code takes `ms`. It returns at once and sees the later time, and further events wait until then. */
+  block(ms: number): void {
+    if (ms === 0) return;
+    this.#blockedUntil = this.now() + ms;
+    this.#unblocking?.cancel();
+    this.#unblocking = this.host.world.after(this.host.untilLocal(this.#blockedUntil), () => {
+      this.#unblocking = undefined;
+      this.#runWaiting();
+    });
+  }
+
+  #runWaiting(): void {
     if (this.host.promises) return this.#catchUp();
     const waiting = this.#waiting.splice(0);
     for (let i = 0; i < waiting.length; i++) {
@@ -259,11 +277,11 @@ export class SimProcess implements Environment {
   }
 
   now(): number {
-    return this.host.now();
+    return Math.max(this.host.now(), this.#blockedUntil);
   }
 
   wallNow(): number {
-    return this.host.wallNow();
+    return this.host.wallNow() + (this.now() - this.host.now());
   }
 
   setTimer(ms: number, callback: () => void): Timer {
@@ -314,7 +332,10 @@ export class SimProcess implements Environment {
   readonly #endIteration = (): void => {
     const callbacks = this.#iterationCallbacks ?? [];
     this.#iterationCallbacks = undefined;
-    for (const callback of callbacks) if (this.#alive) callback();
+    for (const callback of callbacks) {
+      if (this.#unblocking !== undefined) this.enter(callback);
+      else if (this.#alive) callback();
+    }
   };
 }
 

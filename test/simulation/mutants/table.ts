@@ -23,6 +23,7 @@ import { QUOTA_MUTANTS } from "./quota-mutants.ts";
 import { RECIPE_MUTANTS } from "./recipe-mutants.ts";
 import { REGRESSION_MUTANTS } from "./regression-mutants.ts";
 import { RSM_MUTANTS } from "./rsm-mutants.ts";
+import { SERVICE_MUTANTS } from "./service-mutants.ts";
 import { SERVING_MUTANTS } from "./serving-mutants.ts";
 import { STORAGE_MUTANTS } from "./storage-mutants.ts";
 import { SUBSCRIPTION_MUTANTS } from "./subscription-mutants.ts";
@@ -54,4 +55,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...CALENDAR_MUTANTS,
   ...DIVERGENCE_MUTANTS,
   ...SUBSCRIPTION_MUTANTS,
+  ...SERVICE_MUTANTS,
 ];

@@ -17,6 +17,7 @@ import { JobModel } from "./jobs.ts";
 import { LockModel } from "./lock-model.ts";
 import { oneResult } from "./one-result.ts";
 import { servedResults } from "./served-results.ts";
+import { service } from "./service.ts";
 import { freshMirrors, subscriptionRules } from "./subscriptions.ts";
 import { tokens } from "./tokens.ts";
 import { wakeUps } from "./wake-ups.ts";
@@ -41,6 +42,7 @@ export function allRules(
     freshMirrors,
     slowNodes,
     draining,
+    service,
     ...commitRules(model, jobs),
   ];
   const general = RULES.filter(({ number }) => !own.some((rule) => rule.number === number));

@@ -39,18 +39,12 @@ function shopWith(block: (ms: number) => void) {
 export async function slowStage(seed: number, nodes: number, level?: number) {
   /** `runs` has the node of each handler that blocked. `stallMs` is added to the next handler, as a paused process would. */
   const seen = { runs: [] as string[], warnings: [] as string[], stallMs: 0 };
-  const blockedUntil = new Map<string, number>();
   const block = (id: string, ownMs: number) => {
     const ms = ownMs + seen.stallMs;
     seen.stallMs = 0;
     if (ms === 0) return;
     seen.runs.push(id);
-    const { host } = stage.node(id);
-    const until = host.now() + ms;
-    blockedUntil.set(id, until);
-    host.pause();
-    const trueNow = Object.getPrototypeOf(host).now.call(host);
-    stage.world.after(until - trueNow, () => blockedUntil.get(id) === until && host.resume());
+    stage.node(id).host.proc.block(ms);
   };
   const machineWith = (block: (ms: number) => void) => replicated(withSystem([tally, kv, shopWith(block)], level));
   const { rules: _, ...parts } = PARTS;
@@ -67,9 +61,6 @@ export async function slowStage(seed: number, nodes: number, level?: number) {
     },
   );
   for (const node of stage.cluster.nodes) {
-    // The handler returns at once, but its node already sees the time at which it will be resumed.
-    const now = node.host.now.bind(node.host);
-    node.host.now = () => Math.max(now(), blockedUntil.get(node.id) ?? 0);
     node.watch = (event) => event.event === "warning" && seen.warnings.push(event.text);
   }
   await stage.begin();

@@ -1,0 +1,66 @@
+/**
+ * The clients of a run under load, and one call of each kind.
+ * @module
+ */
+import {
+  type App,
+  appOn,
+  calledMachines,
+  DEFAULT_GRACE_MS,
+  type OwnNode,
+  reservedSlots,
+} from "../../../src/app/app.ts";
+import type { ClientCore } from "../../../src/client/contract.ts";
+import { startCore } from "../../../src/client/core.ts";
+import { PermanentError } from "../../../src/jobs/client/failures.ts";
+import type { DurableJob } from "../../../src/jobs/client/work-types.ts";
+import { hasCode } from "../../../src/protocol/errors.ts";
+import type { Violated } from "../../../src/simulator/workload/contract.ts";
+import type { ClusterParts } from "../../../src/simulator/world/cluster.ts";
+import { withPlainStack } from "../workloads/jobs.ts";
+import { NEVER_MS } from "../workloads/load.ts";
+
+export const connectWith =
+  (sessionTtlMs: number): ClusterParts["connect"] =>
+  (transport, environment, cluster) => {
+    const machines = [...calledMachines([]), { name: "shop", version: 1 }];
+    return startCore({ cluster, transport, environment, machines, reservedSlots, sessionTtlMs, timeoutMs: NEVER_MS });
+  };
+
+export function appOf(core: ClientCore, node?: OwnNode): App {
+  return appOn(core, { machines: [], lockOptions: { cache: false }, node, defaultGraceMs: DEFAULT_GRACE_MS });
+}
+
+export const SHOP_CALLS = {
+  commands: (core: ClientCore, input: object) => core.execute("shop", "add", input),
+  reads: (core: ClientCore, input: object) => core.ask("shop", "count", input),
+  localReads: (core: ClientCore, input: object) => core.ask("shop", "count", input, { consistency: "local" }),
+  subscriptions: (core: ClientCore, input: object) => core.pull("shop", "count", input, {}),
+};
+
+/** Jobs that fail after two steps, which must then be undone. The record outlives the clients' processes. */
+export class Sagas {
+  readonly #undone = new Map<string, Set<string>>();
+  readonly #violated: Violated;
+
+  constructor(violated: Violated) {
+    this.#violated = violated;
+  }
+
+  work({ jobs }: App, queue: string) {
+    const handle = async (job: DurableJob) => {
+      const undo = (step: string) => void this.#undone.set(job.id, (this.#undone.get(job.id) ?? new Set()).add(step));
+      for (const step of ["charge", "reserve"]) await job.step(step, () => step, { undo });
+      throw new PermanentError("planned");
+    };
+    return jobs.work(queue, (job) => handle(job).catch(withPlainStack), { onError() {} });
+  }
+
+  /** Safe to repeat with the same id. */
+  async run({ jobs }: App, queue: string, id: string): Promise<void> {
+    await jobs.add(queue, null, { id, attempts: 1000, backoffMs: 0 });
+    await jobs.result(queue, id).catch((error) => (hasCode(error, "JobFailed") ? undefined : Promise.reject(error)));
+    const undone = [...(this.#undone.get(id) ?? [])].join();
+    if (undone !== "reserve,charge") this.#violated(38, `job ${id} has ended, and undone [${undone}]`);
+  }
+}

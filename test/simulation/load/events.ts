@@ -1,0 +1,184 @@
+/**
+ * The ordinary events that a cluster must get through under load.
+ * @module
+ */
+import { ClientLink } from "../../../src/client/connection/link.ts";
+import { waitForDrainingCopies } from "../../../src/host/leaving.ts";
+import { encodeCall } from "../../../src/protocol/calls.ts";
+import { hasCode } from "../../../src/protocol/errors.ts";
+import type { Core } from "../../../src/rsm/core.ts";
+import type { SimNode } from "../../../src/simulator/world/node.ts";
+import { sleeper } from "../../../src/simulator/world/sim-client.ts";
+import { NEVER_MS } from "../workloads/load.ts";
+import { appOf, SHOP_CALLS } from "./calls.ts";
+import { type LoadPlan, ROUND_TRIP_MS } from "./plan.ts";
+import type { Stretch } from "./stretch.ts";
+
+export const PLAYS: Record<LoadPlan["event"], (stretch: Stretch) => Promise<void>> = {
+  "slow pages": slowPages,
+  "fail-over": failOver,
+  upgrade,
+  transfer,
+  closing,
+};
+
+/** One customer's pages each unseat a primary. The same query stays fast for all others, and they must not be refused. */
+async function slowPages(stretch: Stretch): Promise<void> {
+  const customer = stretch.client("customer");
+  const ms = 2 * stretch.plan.options.suspectMs;
+  for (let page = 0; page < 4; page++) {
+    const slow = SHOP_CALLS.reads(customer, { key: `page ${page}`, ms });
+    await stretch.awaits(
+      "a slow page",
+      slow.catch((error) => hasCode(error, "MachineFailed") || Promise.reject(error)),
+    );
+    await stretch.passes(ms);
+    await stretch.awaits("a fast page", SHOP_CALLS.reads(customer, { key: "small" }));
+  }
+  await stretch.recovers();
+}
+
+async function failOver(stretch: Stretch): Promise<void> {
+  const { primary, plan, load } = stretch;
+  primary.die("kill");
+  const isServing = () => stretch.primary.core?.activeVid !== undefined;
+  await stretch.until("a successor serves", isServing, 2 * plan.options.suspectMs + 8 * load.syncMs + load.boundMs);
+  // A holder that has not reached the successor notices that within its TTL.
+  if (load.crowd > 0) await stretch.passes(load.sessionTtlMs);
+  await stretch.recovers();
+  await stretch.steady();
+}
+
+/** A rolling upgrade. The members must migrate side by side, so that writes stop for the time of one migration. */
+async function upgrade(stretch: Stretch): Promise<void> {
+  const { cluster, load } = stretch;
+  const migrated = new Set<string>();
+  let members: readonly { id: string }[] = [];
+  for (const node of cluster.nodes) {
+    await stretch.until("all nodes are members", () => cluster.isComplete);
+    await stretch.recovers();
+    const build = ++node.build;
+    node.watch = (event) => {
+      if (
+        event.event !== "upgraded" ||
+        !event.machines.some(({ name, version }) => name === "shop" && version === build)
+      )
+        return;
+      if (migrated.size === 0) members = node.core!.view!.members;
+      migrated.add(node.id);
+    };
+    node.stop();
+    if (node !== cluster.nodes.at(-1)) await stretch.until(`${node.id} restarts`, () => node.started === build);
+  }
+  await stretch.until("the upgrade begins", () => migrated.size > 0);
+  await stretch.until("all members begin to migrate", () => members.every(({ id }) => migrated.has(id)), load.boundMs);
+  await stretch.recovers();
+}
+
+/** A node returns with a log that is slow to replay, and that the cluster has compacted. The replay must not delay it. */
+async function transfer(stretch: Stretch): Promise<void> {
+  const { cluster, load, plan } = stretch;
+  const writer = stretch.client("writer");
+  const write = (count: number, input: object) =>
+    stretch.awaits(
+      "writes",
+      Promise.all(
+        Array.from({ length: count }, (_, key) => SHOP_CALLS.commands(writer, { key: `row ${key}`, ...input })),
+      ),
+    );
+  await write(100, { ms: 20 });
+  await stretch.passes(1000);
+  const learner = cluster.nodes.find((node) => node !== stretch.primary)!;
+  const { end } = learner.core!.log;
+  learner.die("kill");
+  while (stretch.primary.core!.log.base.seqno <= end)
+    await write(20, { note: "n".repeat(plan.options.snapshotEveryBytes / 20) });
+  let isInstalled = false;
+  learner.watch = (event) => void (isInstalled ||= event.event === "path" && event.name === "snapshotInstalled");
+  let isOffered = false;
+  const { stepped } = cluster.oracle;
+  cluster.oracle.stepped = (id, core, event, effects) => {
+    isOffered ||= id === learner.id && effects.some(({ type }) => type === "receiveSnapshot");
+    stepped.call(cluster.oracle, id, core, event, effects);
+  };
+  learner.start();
+  await stretch.until("the transfer begins", () => isOffered);
+  const { chunks } = (stretch.primary.core as unknown as Core).snapshot!;
+  const dueAt = stretch.now + 4 * ROUND_TRIP_MS + 8 * load.syncMs + chunks * (5 + 2 * load.turnMs);
+  await stretch.awaits(
+    "the learner answers or refuses a local read",
+    localRead(stretch, learner),
+    4 * ROUND_TRIP_MS + plan.options.heartbeatMs,
+  );
+  await stretch.until("the transfer ends", () => isInstalled, dueAt - stretch.now);
+  await stretch.recovers();
+}
+
+/** A whole client would move on to the primary. */
+function localRead(stretch: Stretch, { url }: SimNode): Promise<void> {
+  const proc = stretch.process("dashboard");
+  const body = encodeCall("shop", "count", { key: "own" });
+  const options = { url, greeting: { credential: undefined }, helloMs: NEVER_MS, silenceMs: NEVER_MS };
+  return new Promise((resolve) => {
+    new ClientLink(stretch.cluster.network.transport(proc), proc, options, {
+      welcomed: (link) => link.send({ type: "query", xid: 1, consistency: "local", body }),
+      received: (_, message) => "xid" in message && message.xid === 1 && resolve(),
+      ended() {},
+    });
+  });
+}
+
+/** Each node belongs to a copy of an application. All copies close at once, and each job that finishes must be recorded. */
+async function closing(stretch: Stretch): Promise<void> {
+  const { cluster, plan, load } = stretch;
+  const random = cluster.world.random.fork("closing");
+  const running: string[] = [];
+  let signal: () => void;
+  const signalled = new Promise<void>((resolve) => (signal = resolve));
+  const copies = cluster.nodes.map((node) => {
+    const proc = stretch.process("copy");
+    const stop = async (graceMs: number) => {
+      const own = {
+        url: node.url,
+        status: () =>
+          new Promise<never>((resolve) =>
+            node.host.proc!.enter(() => {
+              resolve(node.replica!.status() as never);
+              cluster.world.touch();
+            }),
+          ),
+      };
+      await waitForDrainingCopies(own, () => appOf(stretch.connect(proc)), graceMs, plan.options.suspectMs, proc);
+      node.autoRestart = false;
+      node.stop();
+    };
+    const app = appOf(stretch.connect(proc), { stop });
+    const handle = async ({ id }: { id: string }) => {
+      running.push(id);
+      await signalled;
+      await sleeper(proc)(random.pick([0, 300, 3000]));
+    };
+    app.jobs.work("last", handle, { concurrency: 1, onError() {} });
+    return { app, proc };
+  });
+  const count = random.integer(1, copies.length);
+  for (let job = 0; job < count; job++) await stretch.awaits("a job is added", copies[0]!.app.jobs.add("last", null));
+  await stretch.until("the jobs run", () => running.length === count);
+  stretch.killClients(copies.map(({ proc }) => proc));
+  signal!();
+  const graceMs = 8000 + 4 * load.boundMs;
+  await stretch.awaits(
+    "the copies close",
+    Promise.all(
+      copies.map(({ app, proc }) => sleeper(proc)(random.between(0, 200)).then(() => app.close({ graceMs }))),
+    ),
+  );
+  await stretch.until("the nodes stop", () => cluster.nodes.every(({ up }) => !up));
+  for (const node of cluster.nodes) node.start();
+  const { jobs } = appOf(stretch.client("auditor"));
+  const audit = async (id: string) => {
+    const job = await jobs.get("last", id);
+    if (job?.state !== "done") stretch.failed(`a job that finished while its copy closed is ${job?.state}`);
+  };
+  await stretch.awaits("the cluster restarts", Promise.all(running.map(audit)));
+}
