@@ -16,15 +16,18 @@ import { type AttemptControl, fenced, needsUpgrade, type WorkerControl } from ".
 import type { Capabilities } from "./cluster-version.ts";
 import type { ErrorReports } from "./error-reports.ts";
 import { chainOf, detailOf, isPermanent, PermanentError, RetryAfter, textOf } from "./failures.ts";
-import { HandlerLocks } from "./handler-locks.ts";
-import { JobCalls } from "./job-calls.ts";
-import { notAsked } from "./misuses.ts";
-import { lackOfRoomIn } from "./room-wait.ts";
+import { CheckpointRun } from "./steps/checkpoint-run.ts";
+import { HandlerLocks } from "./steps/handler-locks.ts";
+import { JobCalls } from "./steps/job-calls.ts";
+import { JournalRun } from "./steps/journal-run.ts";
+import { notAsked } from "./steps/misuses.ts";
+import { lackOfRoomIn } from "./steps/room-wait.ts";
+import { PLAIN_RUN, type Run } from "./steps/run.ts";
+import { verdictOn } from "./steps/thrown.ts";
+import { UndoRun } from "./steps/undo-run.ts";
 import { harmless } from "./stray-rejections.ts";
 import type { SuspendedRuns } from "./suspended-runs.ts";
-import { verdictOn } from "./thrown.ts";
 import { TIMEOUTS } from "./timeouts.ts";
-import type { UndoRun } from "./undo-run.ts";
 import { capture, revive } from "./values.ts";
 import type { DurableJob, Job } from "./work-types.ts";
 
@@ -83,6 +86,7 @@ export class Attempt implements AttemptControl {
   /** Made on first use, because a signal costs more than the rest of a short job. */
   #controller: CheckedController | undefined;
   #abortReason: Error | undefined;
+  #run: Run = PLAIN_RUN;
   #calls: JobCalls | undefined;
   #locks: HandlerLocks | undefined;
   #timeLimit: Timer | undefined;
@@ -97,7 +101,7 @@ export class Attempt implements AttemptControl {
     this.session = session;
     this.taken = taken;
     const { id, key, group, attempt, token, slot, idempotencyKey, isUndoing = false } = taken;
-    const calls = (): JobCalls => (this.#calls ??= new JobCalls(this));
+    const calls = (): JobCalls => (this.#calls ??= this.#newCalls());
     // Handlers destructure and spread their job, so it has only own properties, and no method needs `this`.
     const job: Omit<DurableJob, "signal"> = {
       id,
@@ -141,9 +145,7 @@ export class Attempt implements AttemptControl {
   async run(handler: (job: DurableJob) => unknown, defaultLimitMs: number = Infinity): Promise<void> {
     const { owner } = this;
     const { id, attempt, trace, timeLimitMs = defaultLimitMs } = this.taken;
-    const undoing = this.#calls?.undoing;
-    // A long journal comes in several replies.
-    const loading = (undoing ?? this.#calls?.journal)?.link.sending;
+    const { loading } = this.#run;
     if (loading !== undefined) {
       await loading;
       if (!this.isLive) return this.suspend({ type: "handBack" });
@@ -153,30 +155,39 @@ export class Attempt implements AttemptControl {
     this.isHandlerRunning = true;
     try {
       this.#span = tracing.tracer?.attempt({ queue: owner.queue, id, attempt, trace });
-      const run = (): unknown => (undoing === undefined ? this.#callHandler(handler) : this.#undo(undoing, handler));
+      const run = (): unknown =>
+        this.#run instanceof UndoRun ? this.#undo(this.#run, handler) : this.#callHandler(handler);
       const result = await (this.#span === undefined ? run() : this.#span.within(run));
-      const journal = this.#handlerEnded();
-      if (this.#state === "stopping") await new Promise<void>((resolve) => journal!.afterSteps(resolve));
-      journal?.succeed(false);
+      this.#handlerEnded();
+      if (this.#state === "stopping") await new Promise<void>((resolve) => this.#run.stop(resolve));
+      this.#run.succeed();
       // A child that the handler has not awaited is still added.
-      if (journal?.link.sending !== undefined) await journal.link.sending;
-      if (journal?.link.lacksRoom) {
+      const { link } = this.#run;
+      if (link?.sending !== undefined) await link.sending;
+      if (link?.lacksRoom) {
         owner.lendSlot(this);
-        await journal.link.awaitRoom();
+        await link.awaitRoom();
       }
-      if (journal?.link.lacksRoom && this.isLive) journal.suspendForRoom();
+      if (link?.lacksRoom && this.isLive) this.#run.suspendForRoom();
       else this.#returned(result);
     } catch (error) {
-      const journal = this.#handlerEnded();
+      this.#handlerEnded();
       const report = (): void => {
         this.#threw(error);
-        if (journal?.hasRunningSteps) this.abort(fenced(this));
+        if (this.#run.hasRunningSteps) this.abort(fenced(this));
         this.#vacate(false);
       };
-      if (this.isLive && this.#isLast(isPermanent(error))) journal?.link.flushChildren();
-      return journal === undefined ? report() : journal.afterSteps(report);
+      if (this.isLive && this.#isLast(isPermanent(error))) this.#run.link?.flushChildren();
+      return this.#run.stop(report);
     }
     this.#vacate(false);
+  }
+
+  #newCalls(): JobCalls {
+    const Kind = this.taken.isUndoing ? UndoRun : this.can.journal ? JournalRun : CheckpointRun;
+    const run = new Kind(this);
+    this.#run = run;
+    return new JobCalls(this, run);
   }
 
   /** Watching the locks must not slow down a process without steps. `UndoRun` catches what is missed here. */
@@ -197,26 +208,24 @@ export class Attempt implements AttemptControl {
   }
 
   async addChildNow(child: JobRef): Promise<boolean> {
-    return this.#calls?.journal?.link.addChildNow(child) ?? false;
+    return this.#run.link?.addChildNow(child) ?? false;
   }
 
   journalGrew(length: number): void {
-    this.#calls?.journal?.link.grownTo(length);
+    this.#run.link?.grownTo(length);
   }
 
   abort(reason: Error): void {
     if (this.#state !== "ended") this.#state = "aborted";
     this.#abortSignal(reason);
-    this.#calls?.journal?.end(this.isHandlerRunning);
-    this.#calls?.undoing?.changed();
+    this.#run.abort();
   }
 
   stop(failure?: string): void {
     if (this.#state !== "live") return;
-    const journal = this.#calls?.journal;
     const reason = stopReasonOf(failure);
     if (failure !== undefined) this.owner.errors.report(reason, this.job, { isLastAttempt: true });
-    if (journal?.replay.hasUndo !== true) return this.abort(reason);
+    if (this.#run.replay?.hasUndo !== true) return this.abort(reason);
     this.#state = "stopping";
     // A handler that ignores its signal must not hold up the undos for good.
     const giveUp = (): void => {
@@ -226,7 +235,7 @@ export class Attempt implements AttemptControl {
     };
     this.#stopLimit = this.owner.connection.timers.setTimer(TIMEOUTS.stragglerMs, giveUp, true);
     this.#abortSignal(reason);
-    journal.afterSteps(() => {});
+    this.#run.stop(() => {});
   }
 
   warn(error: Error): void {
@@ -243,8 +252,8 @@ export class Attempt implements AttemptControl {
     this.#span?.end("done");
     this.#warnOfUnasked();
     this.#end(undefined);
-    this.#calls?.journal?.succeed(this.isHandlerRunning);
-    this.#calls?.journal?.end(this.isHandlerRunning);
+    this.#run.succeed();
+    this.#run.abort();
   }
 
   resume(ms: number): void {
@@ -261,8 +270,7 @@ export class Attempt implements AttemptControl {
   giveUp(error: Error): void {
     if (!this.holdsJob) return;
     // The worker's next reply tells why the attempt has ended, and its handler keeps the job until it returns.
-    if (hasCode(error, "Fenced"))
-      return this.taken.isUndoing ? this.abort(error) : this.#calls?.journal?.end(this.isHandlerRunning);
+    if (hasCode(error, "Fenced")) return this.taken.isUndoing ? this.abort(error) : this.#run.abort();
     this.#threw(hasCode(error, "InvalidInput") ? new PermanentError(error.message, { cause: error }) : error);
     this.abort(error);
   }
@@ -291,10 +299,9 @@ export class Attempt implements AttemptControl {
     this.abort(fenced(this));
   }
 
-  #handlerEnded(): JobCalls["journal"] {
+  #handlerEnded(): void {
     this.isHandlerRunning = false;
-    this.#calls?.journal?.handlerEnded();
-    return this.#calls?.journal;
+    this.#run.handlerEnded();
   }
 
   #abortSignal(reason: Error): void {
@@ -322,8 +329,8 @@ export class Attempt implements AttemptControl {
 
   #threw(error: unknown): void {
     const chain = chainOf(error);
-    const { journal, refusal } = this.#calls ?? {};
-    const { isFinal, hint, warning, ...journalFields } = verdictOn(error, journal?.replay, this);
+    const refusal = this.#calls?.refusal;
+    const { isFinal, hint, warning, ...journalFields } = verdictOn(error, this.#run.replay, this);
     const lacksRoom = refusal !== undefined && chain.has(refusal.error);
     // With a small `maxBodyBytes` the report must still fit into a command.
     const room = this.owner.connection.batchBytes / 8;
@@ -337,7 +344,7 @@ export class Attempt implements AttemptControl {
       this.#span?.end("postponed");
       if (error instanceof RetryAfter)
         return this.#report({ ok: false, next: { type: "retry", ms: error.ms }, ...journalFields });
-      const type = refusal?.isOwnQueue && journal !== undefined ? "crowded" : "retry";
+      const type = refusal?.isOwnQueue && this.can.journal ? "crowded" : "retry";
       const ms = Math.ceil(POSTPONE_MS * (0.5 + this.owner.connection.timers.random() / 2));
       this.owner.refused(refusal?.error);
       return this.#report({ ok: false, error: text, next: { type, ms }, ...journalFields });
@@ -354,30 +361,29 @@ export class Attempt implements AttemptControl {
   /** Only the machine knows when an undo has had its last try, and it reports that itself. */
   #isLast(isFinal: boolean): boolean {
     const { isUndoing, isLast } = this.taken;
-    return !isUndoing && (isFinal || (isLast === true && this.#calls?.journal?.replay.hasRenewed !== true));
+    return !isUndoing && (isFinal || (isLast === true && this.#run.replay?.hasRenewed !== true));
   }
 
   #timeOut(): void {
     const { isLive, timeLimitMs } = this;
-    const journal = this.#calls?.journal;
-    if (isLive && journal?.stopWaiting()) return;
+    if (isLive && this.#run.stopWaiting()) return;
     const message = `the attempt exceeded its time limit of ${timeLimitMs} ms`;
     const error = new ViewstampError("Timeout", message, { data: { timeLimitMs } });
     this.#span?.end("failed", error);
     const report = (): void => {
       this.abort(error);
-      this.#report({ ok: false, error: message, forgets: journal?.replay.forgottenBy(new Set()) });
+      this.#report({ ok: false, error: message, forgets: this.#run.replay?.forgottenBy(new Set()) });
       if (isLive) this.owner.errors.report(error, this.job, { isLastAttempt: this.#isLast(false) });
       this.#vacate(this.isHandlerRunning);
     };
-    if (journal?.replay.hasUndo !== true) return report();
+    if (this.#run.replay?.hasUndo !== true) return report();
     if (isLive) this.#state = "stopping";
     this.#abortSignal(error);
-    journal.afterSteps(report);
+    this.#run.stop(report);
   }
 
   #warnOfUnasked(): void {
-    const names = this.#calls?.journal?.replay.unaskedNames;
+    const names = this.#run.replay?.unaskedNames;
     if (!names?.length || !this.isLive) return;
     const error = notAsked(names);
     // A deploy may have renamed a step of many sleeping jobs.

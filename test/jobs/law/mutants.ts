@@ -1,19 +1,19 @@
 // One mutant for each rule of the journal, with the suite that must catch it.
-const RUN = "src/jobs/client/journal-run.ts";
-const TRIES = "src/jobs/client/step-tries.ts";
-const DELIVERY = "src/jobs/client/delivery.ts";
-const UNDO_RUN = "src/jobs/client/undo-run.ts";
-const CALLS = "src/jobs/client/job-calls.ts";
+const RUN = "src/jobs/client/steps/journal-run.ts";
+const TRIES = "src/jobs/client/steps/step-tries.ts";
+const DELIVERY = "src/jobs/client/steps/delivery.ts";
+const UNDO_RUN = "src/jobs/client/steps/undo-run.ts";
+const CALLS = "src/jobs/client/steps/job-calls.ts";
 const COMMAND = "src/jobs/machine/journal/command.ts";
 const UNDOS = "src/jobs/machine/journal/undos.ts";
 const UNDOING = "src/jobs/machine/undoing.ts";
 const ATTEMPTS = "src/jobs/machine/workers/attempts.ts";
 const ROWS = "src/jobs/machine/state/rows.ts";
-const REPLAY = "src/jobs/client/replay.ts";
+const REPLAY = "src/jobs/client/steps/replay.ts";
 const ATTEMPT = "src/jobs/client/attempt.ts";
-const ERRORS = "src/jobs/client/stored-errors.ts";
+const ERRORS = "src/jobs/client/steps/stored-errors.ts";
 const FAILURES = "src/jobs/client/failures.ts";
-const THROWN = "src/jobs/client/thrown.ts";
+const THROWN = "src/jobs/client/steps/thrown.ts";
 const JOURNAL = "src/jobs/machine/journal/journal.ts";
 const SUSPENSION = "src/jobs/machine/journal/suspension.ts";
 const LIFECYCLE = "src/jobs/machine/lifecycle.ts";
@@ -68,7 +68,7 @@ export const JOURNAL_MUTANTS = [
     "stragglerMs: 1e12",
     "five minutes",
   ),
-  mutant("the time limit hides the handler's error", ATTEMPT, "journal?.stopWaiting()", "false", "its time limit"),
+  mutant("the time limit hides the handler's error", ATTEMPT, "this.#run.stopWaiting()", "false", "its time limit"),
   mutant(
     "a wait that lost a race suspends the job",
     DELIVERY,
@@ -123,13 +123,13 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     [
       "a step that returns after a cancel is lost",
       ATTEMPT,
-      "journal?.replay.hasUndo !== true) return this.abort",
+      "this.#run.replay?.hasUndo !== true) return this.abort",
       "true) return this.abort",
     ],
     [
       "a step that returns after the job's limit is lost",
       ATTEMPT,
-      "journal?.replay.hasUndo !== true) return report",
+      "this.#run.replay?.hasUndo !== true) return report",
       "true) return report",
     ],
     ["a step that returns after its own limit is lost", TRIES, "fields.fault === undefined", "false"],

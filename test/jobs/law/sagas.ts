@@ -159,7 +159,7 @@ export async function runSaga({ program, shape, end, options }, { cancelAt = -1,
   const { jobs, engine, expected } = connect(ledger, true, onPoint, async () => ({ done: false }));
   Object.assign(ledger, { jobs, shape: SHAPES[shape] });
   const handler = async (job) => {
-    await interpret(job.data.program, job, ledger, job.data.suffix);
+    await interpret(job.data.program ?? program, job, ledger, job.data.suffix);
     if (job.id === "root" && end !== "returns") throw end === "throws" ? new RangeError(end) : new PermanentError(end);
     // A handler that returns gives up its running steps, even if a cancel then overtakes its report.
     if (!job.signal.aborted) ledger.orphan(({ token }) => token === job.token);
@@ -174,7 +174,7 @@ export async function runSaga({ program, shape, end, options }, { cancelAt = -1,
   const faults: string[] = [];
   let retried = 0;
   const awaitAll = async () => {
-    await jobs.add("q", { program }, { id: "root", ...options });
+    await jobs.add("q", {}, { id: "root", ...options });
     await awaitEnd("root");
     for (const id of ledger.children.keys()) await awaitEnd(id);
     // Whatever is still running shows its effect.

@@ -4,9 +4,9 @@
  * @module
  */
 
-import { checkInput } from "../../machine/input.ts";
-import { checkNumber, checkOption, checkWhole, refuseUnknown } from "../../protocol/option-checks.ts";
-import { VERSION_PREFIX } from "../machine/journal/notes.ts";
+import { checkInput } from "../../../machine/input.ts";
+import { checkNumber, checkOption, checkWhole, refuseUnknown } from "../../../protocol/option-checks.ts";
+import { VERSION_PREFIX } from "../../machine/journal/notes.ts";
 import {
   DEFAULT_BACKOFF_MS,
   DEFAULT_UNDO_ATTEMPTS,
@@ -16,21 +16,19 @@ import {
   MAX_STEP_ATTEMPTS,
   MAX_STEP_NAME_LENGTH,
   MAX_TIME_LIMIT_MS,
-} from "../machine/limits.ts";
-import { JOB_OPTIONS } from "../machine/options.ts";
-import { JOBS_SIGNATURE } from "../machine/signature.ts";
-import { additionOf } from "./adding.ts";
-import { type AttemptControl, needsUpgrade } from "./attempt-control.ts";
-import type { Committed } from "./commit-types.ts";
-import { delayOf } from "./failures.ts";
-import { JournalRun } from "./journal-run.ts";
-import { CheckpointRun } from "./legacy/checkpoint-run.ts";
+} from "../../machine/limits.ts";
+import { JOB_OPTIONS } from "../../machine/options.ts";
+import { JOBS_SIGNATURE } from "../../machine/signature.ts";
+import { additionOf } from "../adding.ts";
+import { type AttemptControl, needsUpgrade } from "../attempt-control.ts";
+import type { Committed } from "../commit-types.ts";
+import { delayOf } from "../failures.ts";
+import type { AddOptions } from "../types.ts";
+import { capture } from "../values.ts";
+import type { RunningJob, StepOptions, UndoOptions } from "../work-types.ts";
 import { lackOfRoomIn, retryForRoom } from "./room-wait.ts";
+import type { StepRun } from "./run.ts";
 import type { Step, Undo } from "./step-records.ts";
-import type { AddOptions } from "./types.ts";
-import { UndoRun } from "./undo-run.ts";
-import { capture } from "./values.ts";
-import type { RunningJob, StepOptions, UndoOptions } from "./work-types.ts";
 
 const UNDO_OPTIONS = ["undo", "undoAttempts", "undoBackoffMs"];
 const STEP_OPTIONS = ["attempts", "backoffMs", "timeLimitMs", ...UNDO_OPTIONS];
@@ -38,19 +36,15 @@ const STEP_OPTIONS = ["attempts", "backoffMs", "timeLimitMs", ...UNDO_OPTIONS];
 const CHILD_OPTIONS = [...JOB_OPTIONS.filter((name) => name !== "debounce"), ...UNDO_OPTIONS];
 
 export class JobCalls {
-  readonly journal: JournalRun | undefined;
-  readonly undoing: UndoRun | undefined;
   /** The last commit that was refused for lack of room. */
   refusal: { readonly error: unknown; readonly isOwnQueue: boolean } | undefined;
   readonly #attempt: AttemptControl;
-  readonly #run: JournalRun | UndoRun | CheckpointRun;
+  readonly #run: StepRun;
   #versions: Map<string, Promise<unknown>> | undefined;
 
-  constructor(attempt: AttemptControl) {
+  constructor(attempt: AttemptControl, run: StepRun) {
     this.#attempt = attempt;
-    if (attempt.taken.isUndoing) this.undoing = new UndoRun(attempt);
-    else if (attempt.can.journal) this.journal = new JournalRun(attempt);
-    this.#run = this.journal ?? this.undoing ?? new CheckpointRun(attempt);
+    this.#run = run;
   }
 
   progress(value: unknown): void {

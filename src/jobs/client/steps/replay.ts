@@ -2,9 +2,9 @@
  * A run's copy of the journal. It says which call settles next, and which failures the end of the attempt forgets.
  * @module
  */
-import { callOf, type History, historyNameOf, isNote, undoNameOf } from "../machine/journal/notes.ts";
-import { MAX_CLEANUP_CALLS } from "../machine/limits.ts";
-import type { JournalRecord, StepValue } from "../machine/workers/reports.ts";
+import { callOf, type History, historyNameOf, isNote, undoNameOf } from "../../machine/journal/notes.ts";
+import { MAX_CLEANUP_CALLS } from "../../machine/limits.ts";
+import type { JournalRecord, StepValue } from "../../machine/workers/reports.ts";
 
 /** The date and the duration of a step are each rounded. */
 const ROUNDING_MS = 2;

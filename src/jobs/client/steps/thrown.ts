@@ -2,8 +2,8 @@
  * What the error that ends a run means for the job's journal.
  * @module
  */
-import type { AttemptControl } from "./attempt-control.ts";
-import { chainOf, isPermanent, RetryAfter } from "./failures.ts";
+import type { AttemptControl } from "../attempt-control.ts";
+import { chainOf, isPermanent, RetryAfter } from "../failures.ts";
 import { onlyReplayed, postponedAgain, rethrownEarly } from "./misuses.ts";
 import type { Entry, Replay } from "./replay.ts";
 

@@ -2,11 +2,11 @@
  * The errors and warnings for a handler that uses its job wrongly.
  * @module
  */
-import { ViewstampError } from "../../protocol/errors.ts";
-import { MAX_CALLS } from "../machine/limits.ts";
-import { CONTINUE_ADVICE } from "../machine/refusals.ts";
-import type { JournalRecord } from "../machine/workers/reports.ts";
-import { PermanentError, textOf } from "./failures.ts";
+import { ViewstampError } from "../../../protocol/errors.ts";
+import { MAX_CALLS } from "../../machine/limits.ts";
+import { CONTINUE_ADVICE } from "../../machine/refusals.ts";
+import type { JournalRecord } from "../../machine/workers/reports.ts";
+import { PermanentError, textOf } from "../failures.ts";
 
 const SHOWN_NAMES = 5;
 

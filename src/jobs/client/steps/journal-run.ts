@@ -3,13 +3,16 @@
  * settle in the journal's order, each in a task of its own.
  * @module
  */
-import type { Scope } from "../../client/scopes.ts";
-import type { Timer } from "../../protocol/environment.ts";
-import type { RecordInput } from "../machine/journal/calls.ts";
-import { callOf } from "../machine/journal/notes.ts";
-import { MAX_CALLS, MAX_TIME_LIMIT_MS } from "../machine/limits.ts";
-import type { JournalRecord } from "../machine/workers/reports.ts";
-import { type AttemptControl, fenced, never } from "./attempt-control.ts";
+import type { Scope } from "../../../client/scopes.ts";
+import type { Timer } from "../../../protocol/environment.ts";
+import type { RecordInput } from "../../machine/journal/calls.ts";
+import { callOf } from "../../machine/journal/notes.ts";
+import { MAX_CALLS, MAX_TIME_LIMIT_MS } from "../../machine/limits.ts";
+import type { JournalRecord } from "../../machine/workers/reports.ts";
+import { type AttemptControl, fenced, never } from "../attempt-control.ts";
+import { incurable } from "../failures.ts";
+import { harmless } from "../stray-rejections.ts";
+import { TIMEOUTS } from "../timeouts.ts";
 import {
   type Call,
   Delivery,
@@ -21,7 +24,6 @@ import {
   scopesOf,
   type TryResult,
 } from "./delivery.ts";
-import { incurable } from "./failures.ts";
 import { JournalLink, type JournalReader } from "./journal-link.ts";
 import {
   insideLock,
@@ -35,10 +37,9 @@ import {
 } from "./misuses.ts";
 import { type Move, nextMove } from "./next-move.ts";
 import { type Entry, Replay } from "./replay.ts";
+import { Run, type StepRun } from "./run.ts";
 import type { Step, Undo } from "./step-records.ts";
 import { StepTries, type TryOwner } from "./step-tries.ts";
-import { harmless } from "./stray-rejections.ts";
-import { TIMEOUTS } from "./timeouts.ts";
 
 type Phase =
   | { readonly type: "running" | "done" | "ended" }
@@ -47,9 +48,9 @@ type Phase =
   /** Whatever the handler may be busy with began at `since`. */
   | { readonly type: "suspended"; readonly since: number; readonly wasPatient: boolean; hasResumed: boolean };
 
-export class JournalRun implements JournalReader, TryOwner {
-  readonly link: JournalLink;
-  readonly replay: Replay;
+export class JournalRun extends Run implements StepRun, JournalReader, TryOwner {
+  override readonly link: JournalLink;
+  override readonly replay: Replay;
   readonly #attempt: AttemptControl;
   readonly #delivery: Delivery;
   readonly #tries: StepTries;
@@ -68,6 +69,7 @@ export class JournalRun implements JournalReader, TryOwner {
   #timer: Timer | undefined;
 
   constructor(attempt: AttemptControl) {
+    super();
     const { steps, journal } = attempt.taken;
     this.#attempt = attempt;
     this.#startedAt = this.#activeAt = this.#now();
@@ -78,7 +80,7 @@ export class JournalRun implements JournalReader, TryOwner {
     if (journal !== undefined) this.link.accept(journal);
   }
 
-  get hasRunningSteps(): boolean {
+  override get hasRunningSteps(): boolean {
     return this.#tries.running.size > 0;
   }
 
@@ -102,7 +104,6 @@ export class JournalRun implements JournalReader, TryOwner {
     return this.#ask(name, "step", step, step.undo, (call) => this.#tries.begin(call));
   }
 
-  /** A sleep, a wait for a message, or a child. */
   wait(record: RecordInput, bytes?: number, undo?: Undo): Promise<unknown> {
     return this.#ask(record.name, record.kind, undefined, undo, () => this.link.write(record, bytes));
   }
@@ -124,8 +125,7 @@ export class JournalRun implements JournalReader, TryOwner {
     }
   }
 
-  /** The job must not end before all its children are added, even those that the handler has not awaited. */
-  suspendForRoom(): void {
+  override suspendForRoom(): void {
     this.#phase = { type: "suspended", since: this.#now(), wasPatient: false, hasResumed: true };
     releaseLocks(scopesOf(this.#attempt));
     this.#attempt.suspend({ type: "suspend", seen: this.link.received, isUnsure: false, lacksRoom: true });
@@ -176,14 +176,12 @@ export class JournalRun implements JournalReader, TryOwner {
     else if (this.link.sending === undefined) this.changed();
   }
 
-  /** The handler has returned or thrown. */
-  handlerEnded(): void {
+  override handlerEnded(): void {
     if (!this.#isUnderWay) this.#stopTimer();
     this.#resume();
   }
 
-  /** The job is done, so the branches that the handler leaves behind start nothing more. */
-  succeed(isHandlerRunning: boolean): void {
+  override succeed(): void {
     if (this.#phase.type !== "running") return;
     for (const call of this.#tries.cancelStarts()) this.#unheeded.set(call, "the job ended before it could begin");
     const trying = this.#tries.calls;
@@ -191,12 +189,11 @@ export class JournalRun implements JournalReader, TryOwner {
       const error = call.own && "error" in call.own ? call.own.error : this.replay.entry(call.name)?.record.error;
       if (call.step !== undefined && error !== undefined && !trying.has(call)) this.#unheeded.set(call, error);
     }
-    this.end(isHandlerRunning, "done");
+    this.#end(this.#attempt.isHandlerRunning, "done");
     this.#reportUnheeded();
   }
 
-  /** Admits no further call. Calls back once the running steps are recorded, or at once if the run is over. */
-  afterSteps(callback: () => void): void {
+  override stop(callback: () => void): void {
     if (this.#phase.type === "running") {
       this.#phase = { type: "ending", callbacks: [] };
       this.#activeAt = this.#now();
@@ -207,11 +204,10 @@ export class JournalRun implements JournalReader, TryOwner {
     this.#turn();
   }
 
-  /** At the time limit. Returns true if only the worker was waiting, and not the handler, which has then not exceeded it. */
-  stopWaiting(): boolean {
+  override stopWaiting(): boolean {
     const { taken, timeLimitMs } = this.#attempt;
     if (this.#phase.type === "ending") {
-      if (!this.#mustAwaitSteps) this.end(false);
+      if (!this.#mustAwaitSteps) this.#end(false);
       return true;
     }
     if (this.#phase.type !== "running" || this.link.sending !== undefined || this.replay.hasReady) return false;
@@ -224,8 +220,12 @@ export class JournalRun implements JournalReader, TryOwner {
     return true;
   }
 
-  /** The attempt is over. Its waits reject if the handler or a lock's callback would otherwise hang on them. */
-  end(isHandlerRunning: boolean, type: "ended" | "done" = "ended"): void {
+  override abort(): void {
+    this.#end(this.#attempt.isHandlerRunning);
+  }
+
+  /** The waits reject if the handler or a lock's callback would otherwise hang on them. */
+  #end(isHandlerRunning: boolean, type: "ended" | "done" = "ended"): void {
     const phase = this.#phase;
     this.link.stopTimer();
     if (!this.#isUnderWay) return;
@@ -358,7 +358,7 @@ export class JournalRun implements JournalReader, TryOwner {
     const idleMs = this.#now() - this.#activeAt;
     if (phase.type === "ending") {
       if (this.hasRunningSteps && idleMs < TIMEOUTS.stragglerMs) this.#turnAfter(TIMEOUTS.stragglerMs - idleMs, true);
-      else this.end(this.#attempt.isHandlerRunning);
+      else this.abort();
     } else if (gapMs > 0) this.#awaitGap(gapMs, idleMs);
     else {
       const move = this.#nextMove(idleMs);

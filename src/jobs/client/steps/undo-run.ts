@@ -3,30 +3,31 @@
  * functions, and calls those that are due, newest first. A try that fails ends the run, and the machine counts it.
  * @module
  */
-import { inScope } from "../../client/scopes.ts";
-import type { Timer } from "../../protocol/environment.ts";
-import type { RecordInput } from "../machine/journal/calls.ts";
-import { callOf, IN_DOUBT } from "../machine/journal/notes.ts";
-import type { JournalRecord } from "../machine/workers/reports.ts";
-import { type AttemptControl, never } from "./attempt-control.ts";
-import type { Committed } from "./commit-types.ts";
+import { inScope } from "../../../client/scopes.ts";
+import type { Timer } from "../../../protocol/environment.ts";
+import type { RecordInput } from "../../machine/journal/calls.ts";
+import { callOf, IN_DOUBT } from "../../machine/journal/notes.ts";
+import type { JournalRecord } from "../../machine/workers/reports.ts";
+import { type AttemptControl, never } from "../attempt-control.ts";
+import type { Committed } from "../commit-types.ts";
+import { chainOf, incurable, PermanentError } from "../failures.ts";
+import { harmless } from "../stray-rejections.ts";
+import { TIMEOUTS } from "../timeouts.ts";
+import { capture, revive } from "../values.ts";
 import { type Call, Delivery, hasLost, isTry, releaseLocks, scopesOf } from "./delivery.ts";
-import { chainOf, incurable, PermanentError } from "./failures.ts";
 import { HandlerLocks } from "./handler-locks.ts";
 import { JournalLink, type JournalReader } from "./journal-link.ts";
 import { insideUndo, noResult, notDeclared, passedOver, rethrownEarly, undoInsideLock, usedTwice } from "./misuses.ts";
 import { Replay } from "./replay.ts";
+import { Run, type StepRun } from "./run.ts";
 import type { Step, Undo } from "./step-records.ts";
 import { newTryScope, runTry } from "./step-tries.ts";
-import { harmless } from "./stray-rejections.ts";
-import { TIMEOUTS } from "./timeouts.ts";
-import { capture, revive } from "./values.ts";
 
 /** A loop over new steps or commits might never end. */
 const MAX_PASSED_OVER = 100;
 
-export class UndoRun implements JournalReader {
-  readonly link: JournalLink;
+export class UndoRun extends Run implements StepRun, JournalReader {
+  readonly #link: JournalLink;
   readonly #attempt: AttemptControl;
   readonly #records: JournalRecord[] = [];
   readonly #replay: Replay;
@@ -46,11 +47,16 @@ export class UndoRun implements JournalReader {
   #failedCommits = 0;
 
   constructor(attempt: AttemptControl) {
+    super();
     this.#attempt = attempt;
     this.#replay = new Replay(attempt.taken.steps, Infinity);
     this.#delivery = new Delivery(this.#replay);
-    this.link = new JournalLink(attempt, this);
-    this.link.accept(attempt.taken.journal!);
+    this.#link = new JournalLink(attempt, this);
+    this.#link.accept(attempt.taken.journal!);
+  }
+
+  override get loading(): Promise<void> | undefined {
+    return this.#link.sending;
   }
 
   get isBehind(): boolean {
@@ -93,6 +99,10 @@ export class UndoRun implements JournalReader {
 
   changed(): void {
     this.#onChange?.();
+  }
+
+  override abort(): void {
+    this.changed();
   }
 
   /** Call when the whole journal has come. Rejects with the error of a failed try. */
@@ -215,8 +225,14 @@ export class UndoRun implements JournalReader {
     );
     if ("error" in result) throw result.error;
     const ms = Math.round(timers.now() - startedAt);
-    this.link.write({ name, kind: "undo", state: "done", ms, ...(this.#passedOver.length > 0 && { value: IN_DOUBT }) });
-    await this.link.sending;
+    this.#link.write({
+      name,
+      kind: "undo",
+      state: "done",
+      ms,
+      ...(this.#passedOver.length > 0 && { value: IN_DOUBT }),
+    });
+    await this.#link.sending;
   }
 
   #ask(name: string, kind: JournalRecord["kind"], undo: Undo | undefined): Promise<unknown> {

@@ -3,11 +3,11 @@
  * the handler's effects. The wait is bounded, since that attempt may itself hold up the jobs that would make room.
  * @module
  */
-import { hasCode } from "../../protocol/errors.ts";
-import { STATE_IS_FULL } from "../../protocol/memory-uses.ts";
-import type { AttemptControl } from "./attempt-control.ts";
-import { backOff } from "./connection.ts";
-import { TIMEOUTS } from "./timeouts.ts";
+import { hasCode } from "../../../protocol/errors.ts";
+import { STATE_IS_FULL } from "../../../protocol/memory-uses.ts";
+import type { AttemptControl } from "../attempt-control.ts";
+import { backOff } from "../connection.ts";
+import { TIMEOUTS } from "../timeouts.ts";
 
 /** Calls `retry` after each pause until it returns true, and returns whether it has. The time limit does not run in a pause. */
 export async function retryForRoom(attempt: AttemptControl, retry: () => Promise<boolean>): Promise<boolean> {

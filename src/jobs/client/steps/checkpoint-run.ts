@@ -11,11 +11,12 @@ import type { RecordInput } from "../../machine/journal/calls.ts";
 import { MAX_STEP_BYTES } from "../../machine/limits.ts";
 import { type AttemptControl, fenced, needsUpgrade, never } from "../attempt-control.ts";
 import { backOff } from "../connection.ts";
-import { insideStep, usedTwice } from "../misuses.ts";
-import type { Step } from "../step-records.ts";
 import { capture, revive } from "../values.ts";
+import { insideStep, usedTwice } from "./misuses.ts";
+import { Run, type StepRun } from "./run.ts";
+import type { Step } from "./step-records.ts";
 
-export class CheckpointRun {
+export class CheckpointRun extends Run implements StepRun {
   readonly #attempt: AttemptControl;
   readonly #recorded: ReadonlyMap<string, StepValue>;
   readonly #usedNames: Set<string> = new Set();
@@ -23,6 +24,7 @@ export class CheckpointRun {
   #isSuspended = false;
 
   constructor(attempt: AttemptControl) {
+    super();
     this.#attempt = attempt;
     this.#recorded = new Map(attempt.taken.steps?.map((step) => [step.name, step]));
   }

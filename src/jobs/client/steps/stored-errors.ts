@@ -2,11 +2,11 @@
  * The failures of steps and children, on their way into the journal and back.
  * @module
  */
-import { ViewstampError } from "../../protocol/errors.ts";
-import { jobName } from "../machine/refusals.ts";
-import { FAULT_TEXTS, type JournalRecord } from "../machine/workers/reports.ts";
-import { isPermanent, PermanentError, RetryAfter, textOf } from "./failures.ts";
-import { capture } from "./values.ts";
+import { ViewstampError } from "../../../protocol/errors.ts";
+import { jobName } from "../../machine/refusals.ts";
+import { FAULT_TEXTS, type JournalRecord } from "../../machine/workers/reports.ts";
+import { isPermanent, PermanentError, RetryAfter, textOf } from "../failures.ts";
+import { capture } from "../values.ts";
 
 const MAX_CAUSES = 4;
 const MAX_NAME_LENGTH = 100;

@@ -2,13 +2,13 @@
  * Turns the end of one try of a step into its record.
  * @module
  */
-import { ViewstampError } from "../../protocol/errors.ts";
-import type { RecordInput } from "../machine/journal/calls.ts";
-import { backoffOf, MAX_ERROR_LENGTH, MAX_STEP_RESULT_BYTES } from "../machine/limits.ts";
-import type { AttemptControl } from "./attempt-control.ts";
-import { isPermanent, RetryAfter, textOf } from "./failures.ts";
+import { ViewstampError } from "../../../protocol/errors.ts";
+import type { RecordInput } from "../../machine/journal/calls.ts";
+import { backoffOf, MAX_ERROR_LENGTH, MAX_STEP_RESULT_BYTES } from "../../machine/limits.ts";
+import type { AttemptControl } from "../attempt-control.ts";
+import { isPermanent, RetryAfter, textOf } from "../failures.ts";
+import { capture } from "../values.ts";
 import { storedError } from "./stored-errors.ts";
-import { capture } from "./values.ts";
 
 /** Room in a command for a step's name and the other fields. */
 const ENVELOPE_BYTES = 512;

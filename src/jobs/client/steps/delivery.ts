@@ -2,15 +2,15 @@
  * The promises of a handler's calls. Each settles only from its record, so a first run and a replay look the same.
  * @module
  */
-import { currentScopes, type Scope } from "../../client/scopes.ts";
-import type { JournalRecord } from "../machine/workers/reports.ts";
-import type { AttemptControl } from "./attempt-control.ts";
+import { currentScopes, type Scope } from "../../../client/scopes.ts";
+import type { JournalRecord } from "../../machine/workers/reports.ts";
+import type { AttemptControl } from "../attempt-control.ts";
+import { TIMEOUTS } from "../timeouts.ts";
+import { revive } from "../values.ts";
 import { WatchedPromise } from "./races.ts";
 import type { Entry, Replay } from "./replay.ts";
 import type { Step } from "./step-records.ts";
 import { errorOfRecord } from "./stored-errors.ts";
-import { TIMEOUTS } from "./timeouts.ts";
-import { revive } from "./values.ts";
 
 export type TryResult = { readonly value: unknown } | { readonly error: unknown };
 

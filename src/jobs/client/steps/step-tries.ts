@@ -3,12 +3,12 @@
  * @module
  */
 
-import { offAbort, onAbort } from "../../client/aborts.ts";
-import { inScope, nextOrder, type Scope } from "../../client/scopes.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
-import type { AttemptControl } from "./attempt-control.ts";
+import { offAbort, onAbort } from "../../../client/aborts.ts";
+import { inScope, nextOrder, type Scope } from "../../../client/scopes.ts";
+import { ViewstampError } from "../../../protocol/errors.ts";
+import type { AttemptControl } from "../attempt-control.ts";
+import { PermanentError } from "../failures.ts";
 import { type Call, isNested, type TryResult, type TryScope } from "./delivery.ts";
-import { PermanentError } from "./failures.ts";
 import type { JournalLink } from "./journal-link.ts";
 import { returnedLate } from "./misuses.ts";
 import type { Replay } from "./replay.ts";

@@ -3,15 +3,15 @@
  * share the next, and the run receives every record once and in order.
  * @module
  */
-import { isTransient } from "../../client/retry.ts";
-import type { Timer } from "../../protocol/environment.ts";
-import { hasCode, ViewstampError } from "../../protocol/errors.ts";
-import type { JobRef } from "../machine/calls.ts";
-import { type RecordInput, recordOf } from "../machine/journal/calls.ts";
-import { MAX_BATCH, MAX_TIME_LIMIT_MS, MIN_ROOM_RETRY_MS } from "../machine/limits.ts";
-import type { JournalPage, JournalRecord } from "../machine/workers/reports.ts";
-import type { AttemptControl } from "./attempt-control.ts";
-import { backOff } from "./connection.ts";
+import { isTransient } from "../../../client/retry.ts";
+import type { Timer } from "../../../protocol/environment.ts";
+import { hasCode, ViewstampError } from "../../../protocol/errors.ts";
+import type { JobRef } from "../../machine/calls.ts";
+import { type RecordInput, recordOf } from "../../machine/journal/calls.ts";
+import { MAX_BATCH, MAX_TIME_LIMIT_MS, MIN_ROOM_RETRY_MS } from "../../machine/limits.ts";
+import type { JournalPage, JournalRecord } from "../../machine/workers/reports.ts";
+import type { AttemptControl } from "../attempt-control.ts";
+import { backOff } from "../connection.ts";
 import { retryForRoom } from "./room-wait.ts";
 
 export interface JournalReader {

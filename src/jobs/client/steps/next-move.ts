@@ -2,8 +2,9 @@
  * Decides what a run does when it has no record to deliver.
  * @module
  */
+
+import { TIMEOUTS } from "../timeouts.ts";
 import { type Call, hasLost, isNested, isOpen } from "./delivery.ts";
-import { TIMEOUTS } from "./timeouts.ts";
 
 /** A run with this many records waits a moment for its children, because a replay would cost more. */
 const LONG_JOURNAL = 64;
