@@ -2,14 +2,14 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { done, failed, ids, Replica } from "./support.ts";
+import { jobsVersion } from "./versions.ts";
 
 const NEW = { host: "h", level: 4 };
 const JOB = { queue: "q", id: "j" };
 const start = (name: string) => ({ kind: "undo", state: "started", name, undo: { attempts: 1, backoffMs: 0 } });
 
 /** A running job whose step "a" has an undo. */
-function charged() {
-  const replica = new Replica();
+function charged(replica = new Replica()) {
   replica.add("j", { data: "order", attempts: 1 });
   const [job] = replica.work("1.1", 1, [], NEW).jobs;
   const write = (...records) => replica.run("journal", { ...JOB, token: job.token, from: 0, records, maxBytes: 1 });
@@ -54,6 +54,30 @@ test("without room, a started step is still recorded, and the next one begins th
   write({ kind: "step", name: "b", value: "receipt" });
   assert.match(write(start("c")).stop.error, "JobOutOfRoom");
   assert.is(replica.state.job("q", "j").extras.undos.due, 2);
+});
+
+test("without room, a small result fails no job, but the next wait does", () => {
+  const { replica, write } = charged();
+  replica.add("plain");
+  const [{ id, token }] = replica.work("1.1", 1, [], NEW).jobs;
+  replica.state.shortage = { freeBytes: 0, maxBegunBytes: 0, reserveBytes: 0, shareBytes: 0 };
+  const ship = { kind: "step", name: "ship", value: "x".repeat(250) };
+  replica.run("journal", { queue: "q", id, token, from: 0, records: [ship] });
+  assert.equal([write(ship).stop, replica.stateOf(id)], [undefined, "running"]);
+  assert.match(write({ kind: "wait", name: "go" }).stop.error, "JobOutOfRoom");
+});
+
+test("retryAll passes over a job that has left a step behind in version 4", () => {
+  const { replica, job, write } = charged(new Replica(jobsVersion(4)));
+  write({ kind: "step", name: "ship" });
+  const [undoRun] = replica.work("1.1", 1, [failed(job)], NEW).jobs;
+  const records = [{ kind: "undo", state: "done", name: "a", value: "in doubt" }];
+  replica.run("journal", { ...JOB, token: undoRun.token, from: 0, records });
+  replica.work("1.1", 0, [done(undoRun)], NEW);
+  assert.is(replica.ask("get", JOB).error, "boom");
+  replica.machine = jobsVersion(5);
+  replica.state = replica.machine.migrate(replica.state);
+  assert.is(replica.run("retryAll", { queue: "q", state: "failed" }), 0);
 });
 
 for (const room of [0, 10_000])

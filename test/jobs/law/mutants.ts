@@ -165,7 +165,17 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["a retry passes over a failed undo", LIFECYCLE, "hasUndosLeft(job)", "false", "about a day"],
     ["an unstorable result is not named", UNDOING, "if (total === 0)", "if (total === undos.started)", "hung step"],
   ],
+  leftovers: [
+    ["a step without an undo is not named", UNDOING, "+ left.length;", ";", "without an undo"],
+    ["a failed child's steps are repeated", UNDOING, 'mark(tables, ended, "hasStepsBelow");', ";", "failed child"],
+    ["a placeholder leaves no doubt", COMMAND, "value === IN_DOUBT", "false", "added step"],
+    ["a step that was cut short counts as added", UNDO_RUN, "!wasAdded &&", "false &&", "cut short"],
+    ["an early rethrow is forgotten", REPLAY, "follows(call, one)", "false", "instanceof"],
+    ["collected errors have a cleanup", REPLAY, '"errors" in Object(error)', "false", "collected"],
+    ["a replay stops at a failed commit", UNDO_RUN, "hasChecks && wentOn", "false", "commits"],
+  ],
   "machine-undo": [
+    ["a small result fails a job for room", COMMAND, "&& isSmallResult(record)", "&& false"],
     ["an earlier worker gets a saga", ROWS, "return 4;", "return 3;"],
     ["a failed undo loses its payloads", ROWS, "extras.undos?.failed", "undefined"],
     ["a start reserves no room", COMMAND, "date), isReserved", "date), false"],
