@@ -472,7 +472,10 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     }
   }
 
-  /** Retries the jobs that are failed, or those that are cancelled, and returns how many. It skips jobs whose data was dropped. */
+  /**
+   * Retries the jobs that are failed, or those that are cancelled, and returns how many. It skips jobs whose data was
+   * dropped, and sagas that would repeat a step which was not undone.
+   */
   retryAll(queue: QueueName<Queues>, state: "failed" | "cancelled", options?: CallOptions): Promise<number> {
     return this.#changeAll("retryAll", queue, state, options);
   }
