@@ -17,7 +17,7 @@ export function shopOf(version: number, block: (ms: number) => void, migrateMs: 
   return defineMachine({
     name: "shop",
     version,
-    ...(version > 1 && { previous: shopOf(version - 1, block, migrateMs), migrate }),
+    ...((version > 1 ? { previous: shopOf(version - 1, block, migrateMs), migrate } : {}) as object),
     init: () => ({ rows: new Table<string, { count: number; note: string }>() }),
     commands: {
       add: command(call, ({ rows }, { key, ms, note }) => {
