@@ -15,7 +15,7 @@ const outsideCore = [
   /^transports\//,
   /^src\/kv\/client\//,
   /^src\/commit\/client\.ts/,
-  /^src\/(adapters|app|auth|cli|client|edge|entry|host|http|offline|replica|setup|simulator|storage|testing)\//,
+  /^src\/(adapters|app|auth|cli|client|conformance|edge|entry|host|http|offline|replica|setup|simulator|storage|testing)\//,
   /^src\/jobs\/client\//,
   /^src\/locks\/(client\/|recipes\/|cluster-locks\.ts$)/,
 ];
@@ -25,7 +25,7 @@ const hands = [
   /^transports\/builtin/,
   /^transports\/websocket/,
   /^src\/storage\/file/,
-  /^src\/(setup|entry|host|cli)\//,
+  /^src\/(setup|entry|host|cli|conformance)\//,
 ];
 
 const impureNames = new Set([
