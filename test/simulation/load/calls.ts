@@ -15,6 +15,7 @@ import { startCore } from "../../../src/client/core.ts";
 import { PermanentError } from "../../../src/jobs/client/failures.ts";
 import type { DurableJob } from "../../../src/jobs/client/work-types.ts";
 import { hasCode } from "../../../src/protocol/errors.ts";
+import type { WorkKind } from "../../../src/rsm/handler-turns.ts";
 import type { Violated } from "../../../src/simulator/workload/contract.ts";
 import type { ClusterParts } from "../../../src/simulator/world/cluster.ts";
 import { withPlainStack } from "../workloads/jobs.ts";
@@ -31,11 +32,11 @@ export function appOf(core: ClientCore, node?: OwnNode): App {
   return appOn(core, { machines: [], lockOptions: { cache: false }, node, defaultGraceMs: DEFAULT_GRACE_MS });
 }
 
-export const SHOP_CALLS = {
-  commands: (core: ClientCore, input: object) => core.execute("shop", "add", input),
-  reads: (core: ClientCore, input: object) => core.ask("shop", "count", input),
-  localReads: (core: ClientCore, input: object) => core.ask("shop", "count", input, { consistency: "local" }),
-  subscriptions: (core: ClientCore, input: object) => core.pull("shop", "count", input, {}),
+export const SHOP_CALLS: Record<WorkKind, (core: ClientCore, input: object) => Promise<unknown>> = {
+  commands: (core, input) => core.execute("shop", "add", input),
+  reads: (core, input) => core.ask("shop", "count", input),
+  localReads: (core, input) => core.ask("shop", "count", input, { consistency: "local" }),
+  subscriptions: (core, input) => core.pull("shop", "count", input, {}),
 };
 
 /** Jobs that fail after two steps, which must then be undone. The record outlives the clients' processes. */
@@ -47,7 +48,7 @@ export class Sagas {
     this.#violated = violated;
   }
 
-  work({ jobs }: App, queue: string) {
+  work({ jobs }: App, queue: string): { close(): Promise<void> } {
     const handle = async (job: DurableJob) => {
       const undo = (step: string) => void this.#undone.set(job.id, (this.#undone.get(job.id) ?? new Set()).add(step));
       for (const step of ["charge", "reserve"]) await job.step(step, () => step, { undo });

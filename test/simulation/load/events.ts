@@ -2,6 +2,7 @@
  * The ordinary events that a cluster must get through under load.
  * @module
  */
+import { DEFAULT_GRACE_MS } from "../../../src/app/app.ts";
 import { ClientLink } from "../../../src/client/connection/link.ts";
 import { waitForDrainingCopies } from "../../../src/host/leaving.ts";
 import { encodeCall } from "../../../src/protocol/calls.ts";
@@ -133,10 +134,12 @@ async function closing(stretch: Stretch): Promise<void> {
   const { cluster, plan, load } = stretch;
   const random = cluster.world.random.fork("closing");
   const running: string[] = [];
-  let signal: () => void;
-  const signalled = new Promise<void>((resolve) => (signal = resolve));
+  const count = random.pick([1, 1, cluster.nodes.length]);
+  const working = random.shuffle([...cluster.nodes]).slice(0, count);
   const copies = cluster.nodes.map((node) => {
     const proc = stretch.process("copy");
+    let signal: () => void;
+    const signalled = new Promise<void>((resolve) => (signal = resolve));
     const stop = async (graceMs: number) => {
       const own = {
         url: node.url,
@@ -158,21 +161,22 @@ async function closing(stretch: Stretch): Promise<void> {
       await signalled;
       await sleeper(proc)(random.pick([0, 300, 3000]));
     };
-    app.jobs.work("last", handle, { concurrency: 1, onError() {} });
-    return { app, proc };
+    if (working.includes(node)) app.jobs.work("last", handle, { concurrency: 1, onError() {} });
+    const closeAfter = async (ms: number) => {
+      await sleeper(proc)(ms);
+      signal();
+      await app.close({ graceMs: DEFAULT_GRACE_MS + 4 * load.boundMs });
+    };
+    return { app, proc, closeAfter };
   });
-  const count = random.integer(1, copies.length);
   for (let job = 0; job < count; job++) await stretch.awaits("a job is added", copies[0]!.app.jobs.add("last", null));
   await stretch.until("the jobs run", () => running.length === count);
   stretch.killClients(copies.map(({ proc }) => proc));
-  signal!();
-  const graceMs = 8000 + 4 * load.boundMs;
-  await stretch.awaits(
-    "the copies close",
-    Promise.all(
-      copies.map(({ app, proc }) => sleeper(proc)(random.between(0, 200)).then(() => app.close({ graceMs }))),
-    ),
-  );
+  // If one copy is ahead, the others close during the view change that its node causes.
+  const first = random.pick(copies);
+  const leadMs = copies.length >= 3 && random.chance(0.5) ? random.between(500, 1000 + 8 * load.syncMs) : 0;
+  const closed = copies.map((copy) => copy.closeAfter(copy === first ? 0 : leadMs + random.between(0, 200)));
+  await stretch.awaits("the copies close", Promise.all(closed));
   await stretch.until("the nodes stop", () => cluster.nodes.every(({ up }) => !up));
   for (const node of cluster.nodes) node.start();
   const { jobs } = appOf(stretch.client("auditor"));

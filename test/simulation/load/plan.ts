@@ -11,9 +11,28 @@ export const EVENTS = ["slow pages", "fail-over", "upgrade", "transfer", "closin
 /** The network's rare delay in both directions, and an event-loop iteration at each end. */
 export const ROUND_TRIP_MS = 25;
 
-export type LoadPlan = ReturnType<typeof loadPlan>;
+export interface LoadPlan {
+  readonly event: (typeof EVENTS)[number];
+  readonly syncMs: number;
+  /** A busy client keeps `lanes` calls of each of the `kinds` in flight. Each takes `handlerMs`, in a replay too. */
+  readonly kinds: readonly (typeof LOAD_KINDS)[number][];
+  readonly lanes: number;
+  readonly handlerMs: number;
+  /** The longest turn of one kind. */
+  readonly turnMs: number;
+  /** Sessions must outlast a fail-over, which takes a dozen syncs. */
+  readonly sessionTtlMs: number;
+  readonly migrateMs: number;
+  /** The number of further clients, which each hold a lock. */
+  readonly crowd: number;
+  /** A node takes this long for each new connection of a client. */
+  readonly acceptMs: number;
+  /** Slower plans check safety only. */
+  readonly isWithinLimit: boolean;
+  readonly boundMs: number;
+}
 
-export function loadPlan({ seed, nodes, options: { heartbeatMs, suspectMs }, sessionTtlMs }: CampaignPlan) {
+export function loadPlan({ seed, nodes, options: { heartbeatMs, suspectMs }, sessionTtlMs }: CampaignPlan): LoadPlan {
   const random = new Random(seed).fork("load plan");
   const event = random.pick(nodes >= 3 ? EVENTS : (["slow pages", "closing"] as const));
   const syncMs = random.pick([
@@ -33,19 +52,14 @@ export function loadPlan({ seed, nodes, options: { heartbeatMs, suspectMs }, ses
   return {
     event,
     syncMs,
-    /** A busy client keeps `lanes` calls of each of the `kinds` in flight. Each takes `handlerMs`, in a replay too. */
     kinds,
     lanes,
     handlerMs,
     turnMs,
-    /** Sessions must outlast a fail-over, which takes a dozen syncs. */
     sessionTtlMs: sessionTtlMs + Math.round(20 * syncMs),
     migrateMs: random.between(0, 2000),
-    /** The number of further clients, which each hold a lock. */
     crowd,
-    /** A node takes this long for each new connection of a client. */
     acceptMs: crowd === 0 ? random.pick([0, 5]) : (random.between(0.1, 0.45) * sessionTtlMs) / crowd,
-    /** Slower plans check safety only. */
     isWithinLimit: ROUND_TRIP_MS + syncMs + turnMs <= 0.8 * suspectMs,
     boundMs: heartbeatMs + 4 * (ROUND_TRIP_MS + syncMs) + (turnsAhead + 4) * kinds.length * turnMs,
   };

@@ -113,7 +113,7 @@ export class Stretch {
     return this.until("time passes", () => this.now >= end, Infinity);
   }
 
-  async until(what: string, condition: () => boolean, withinMs = SETTLE_MS): Promise<void> {
+  async until(what: string, condition: () => boolean, withinMs: number = SETTLE_MS): Promise<void> {
     for (const end = this.now + withinMs; !condition(); await this.cluster.world.run(this.now + POLL_MS)) {
       for (const { what, since, calls } of this.#pending) {
         const boundMs = Math.round(calls * this.load.boundMs);
