@@ -25,6 +25,7 @@ import { webSocket } from "../../transports/websocket.ts";
 import { LINUX, needing } from "../harness/needs.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
+import { settled } from "../harness/virtual-clock.ts";
 import { within } from "../harness/within.ts";
 import { closeAll, clusterOf, newDirectory, opened as openedAnywhere } from "./support.ts";
 
@@ -141,6 +142,7 @@ needing(test, LINUX)("a lock counts in a renamed directory and through hard link
   renew();
   assert.not(await isHeld(mounted), "a copy on another device");
   const watched = isHeld(mounted);
+  await settled();
   renew();
   assert.ok(await watched, "a mount that shows other inodes");
 });
