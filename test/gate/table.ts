@@ -63,6 +63,7 @@ export const TABLE: Readonly<Record<string, Row>> = {
   "edge/locks.": SLOW,
   "entry/": IO,
   "entry/environment.": PORTABLE,
+  "machine/checks.": PORTABLE,
   "gate/": { fullOn: [], reads: "everything" },
   "harness/": IO,
   "host/": { ...IO, quickOn: NEWER },

@@ -38,6 +38,11 @@ const tiny = { ...coreMemoryDefaults(0), ...driverMemoryDefaults(0) };
 const shareOf = (limit: string, each?: string) => (small[limit] * (each ? memory(each) : 1)) / HEAP_BYTES;
 
 const CLAIMS = {
+  "reference/machine-checks": [
+    says`checks the first ${src("replica/checks/machine-checks")("CHECKED_RUNS")} runs`,
+    says`after ${src("replica/checks/spies")("MAX_DATE_USES")} uses`,
+    says`beyond the first ${src("replica/checks/lost-changes")("MAX_OBSERVED_ROWS")} reads`,
+  ],
   "reference/open": [
     says`| dataWaitMs | ${src("host/settings")("DATA_WAIT_MS")} |`,
     says`finish for up to ${src("app/app")("DEFAULT_GRACE_MS")},`,

@@ -1,5 +1,6 @@
 // The law of the checks: a machine gives the same results with and without them, and each mistake draws one warning.
 import nodeCrypto, { randomBytes, randomUUID } from "node:crypto";
+import { inspect } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -29,6 +30,18 @@ function warningsOf(handler, more?) {
 const impure = [
   ["Date.now()", () => Date.now()],
   ["new Date()", () => new Date()],
+  [
+    "new Date()",
+    ({ log }) => {
+      const row = {
+        // Not Date.parse.
+        at: new Date().toISOString(),
+      };
+      log.set(1, row);
+    },
+  ],
+  ["new Date()", () => [new Date(5), new Date()]],
+  ["new Date()", () => new Date().toISOString().slice(0, 10)],
   ["Date()", () => Date()],
   ["performance.now()", () => performance.now()],
   ["process.hrtime.bigint()", () => process.hrtime.bigint()],
@@ -111,6 +124,10 @@ test("dates keep their class, however code tests for it", () => {
     (date) => date instanceof Date && new Date(5).getTime() === 5,
     (date) => date.constructor === Date,
     (date) => Date === date.constructor,
+    () => cloners.has(Date),
+    (date) => ({}).constructor !== Date && cloners.has(date.constructor),
+    (date) => inspect(date) === date.toISOString(),
+    (date) => (date ? new Date(5) : new Date()).getTime() === 5,
     (date) => date instanceof Date && cloners.has(date.constructor),
     () => cloners.has(new Date(5).constructor),
     (date) => new date.constructor(5).getTime() === 5,

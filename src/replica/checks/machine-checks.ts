@@ -88,11 +88,8 @@ export class MachineChecks {
 
   #check(subject: string, role: Role, checks: AnyMachine["checks"], run: () => unknown, state: unknown): unknown {
     const isOn = (check: Check): boolean => checks?.[check] !== false && !this.#reported.has(`${check} ${subject}`);
-    const calls = new Map<Impurity, { readonly name: string; readonly stack?: unknown }>();
     const rows = (role === "step" || role === "builder") && isOn("rows") ? new LostChanges() : undefined;
-    const removeSpies = spyOn((["clock", "randomness"] as const).filter(isOn), (kind, name, spy) => {
-      if (!calls.has(kind)) Error.captureStackTrace?.(calls.set(kind, { name }).get(kind)!, spy);
-    });
+    const removeSpies = spyOn((["clock", "randomness"] as const).filter(isOn));
     let result: unknown;
     try {
       observeRows(rows);
@@ -100,12 +97,10 @@ export class MachineChecks {
     } finally {
       // The listener of warnings may read the clock itself.
       observeRows(undefined);
-      removeSpies();
-      for (const [kind, { name, stack }] of calls) {
+      for (const [kind, { name, site }] of removeSpies()) {
         const finding = `${subject} called ${name}`;
         if (role !== "query") this.impurity ??= finding;
-        const place = /\n\s*(at [^\n]+:\d+\)?)/.exec(String(stack))?.[1];
-        const text = `${finding}${place ? ` (${place})` : ""}, which gives another value on each node and after a restart`;
+        const text = `${finding}${site ? ` (at ${site})` : ""}, which gives another value on each node and after a restart`;
         this.#report(kind, subject, `${text}: ${adviceOn(kind, role)}`);
       }
     }
