@@ -19,7 +19,6 @@ import type {
   StepContext,
 } from "./definition.ts";
 import type { Hints } from "./hints.ts";
-import type { parseInput } from "./input.ts";
 
 /** An error in a machine's code. Errors differ between engines, so they are reported here and kept out of replies. */
 export interface MachineFault {
@@ -51,8 +50,8 @@ export interface MachineHooks {
 export interface Handler<Context> extends CommandDeclaration<unknown>, Hints<object> {
   (state: object, input: unknown, ctx: Context): unknown;
   readonly schema: Schema;
-  /** Replaces `parseInput` while a command is being checked; see `MachineChecks`. */
-  readonly parse?: typeof parseInput;
+  /** Parses the input of a command that is being checked; see `MachineChecks`. */
+  readonly checkParse?: <Parsed>(parse: (schema: Schema, input: unknown) => Parsed, input: unknown) => Parsed;
   /** See `amended`. */
   readonly before?: { readonly feature: Feature; readonly released: Handler<Context> };
   /** See `withOperations`. */

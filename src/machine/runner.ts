@@ -481,7 +481,9 @@ export class MachineRunner {
     this.#thrown = undefined;
     try {
       const isLogged = viewstamp !== undefined;
-      const parsed = isLogged ? (call.parse ?? parseInput)(call.schema, input) : parseNewInput(call.schema, input);
+      const parsed = isLogged
+        ? (call.checkParse?.(parseInput, input) ?? parseInput(call.schema, input))
+        : parseNewInput(call.schema, input);
       if ("issue" in parsed) {
         const what = `${this.name}.${name}`;
         const text = isLogged ? replicatedIssueText(what, call.schema, parsed.issue) : issueText(what, parsed.issue);

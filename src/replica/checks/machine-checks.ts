@@ -5,7 +5,7 @@
  */
 import { isBuiltIn } from "../../machine/built-in.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
-import { parseInput } from "../../machine/input.ts";
+import type { parseInput } from "../../machine/input.ts";
 import type { Handler, Parts } from "../../machine/parts.ts";
 import { observeRows, rowsOf } from "../../machine/table.ts";
 import { LostChanges } from "./lost-changes.ts";
@@ -68,7 +68,8 @@ export class MachineChecks {
       for (const [name, handler] of Object.entries(handlers)) {
         const what = `${kind} "${name}"`;
         const run = checked(what, kind === "query" ? kind : "step", handler, () => (copies[name] = handler));
-        copies[name] = Object.assign(run, handler, { parse: checked(`the schema of ${what}`, "schema", parseInput) });
+        const parse = (using: typeof parseInput, input: unknown): unknown => using(handler.schema, input);
+        copies[name] = Object.assign(run, handler, { checkParse: checked(`the schema of ${what}`, "schema", parse) });
       }
       return copies;
     };
