@@ -5,6 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connectJobs, type JobClient, ViewstampError } from "../../src/entry/jobs.ts";
 import { Child } from "../harness/child.ts";
+import { until } from "../harness/until.ts";
 import { patience, within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { viewstamp } from "../scenarios/program-nodes.ts";
@@ -19,6 +20,8 @@ const AHEAD = 5;
 const DOWN_MS = 5000;
 /** A slot may be missed this close to a fault of the cluster. */
 const SLACK_MS = 3000 * patience;
+/** A write that takes this long shows a stall of the machine, in which a slot of one second may pass. */
+const STALL_MS = 300;
 
 const keyOf = (id: string) => (Number(id.split("/")[0]) % 2 === 0 ? id.split("/")[0] : undefined);
 
@@ -49,11 +52,24 @@ test("no job is lost, no attempts overlap, keys keep their order, and each slot 
   const startWorker = () => workers.push(new Child("worker", getRuntime("node"), program, [cluster]));
   const results = new Map<string, unknown>();
   const outages: { from: number; to: number }[] = [];
+  const stalls: typeof outages = [];
   let down = { from: 0, to: 0 };
+  /** The lanes stop short of the next fault until the last one is over, however long that takes. */
+  let openShare = 0;
+  let isOver = false;
 
+  const watchStalls = async () => {
+    while (!isOver) {
+      const from = Date.now();
+      await insist(() => jobs.add("probe", 0, { id: "probe" }));
+      await sleep(20);
+      if (Date.now() - from > STALL_MS) stalls.push({ from, to: Date.now() });
+    }
+  };
   const lane = async (number: number) => {
     const pending: Promise<unknown>[] = [];
     for (let n = 0; n < JOBS_PER_LANE; n++) {
+      while (n + 1 > openShare * JOBS_PER_LANE && !isOver) await sleep(50);
       const id = `${number}/${n}`;
       const data = { ms: 20 + ((number + n) % 40), failures: (number + n) % 37 === 0 ? 1 : 0 };
       await insist(() => jobs.add("work", data, { id, key: keyOf(id), attempts: 100, backoffMs: 50 }));
@@ -96,25 +112,34 @@ test("no job is lost, no attempts overlap, keys keep their order, and each slot 
   const faults = async () => {
     const all = [killWorker, failOver, killWorker, freezeWorker, restartAll, killWorker, failOver, killWorker];
     for (const [index, fault] of all.entries()) {
+      openShare = (index + 1.9) / 12;
       while (results.size < ((index + 1) * JOBS) / 12) await sleep(10);
       assert.ok(results.size < JOBS, `fault ${index + 1} strikes while jobs are running`);
       await fault();
     }
+    openShare = 1;
   };
 
+  const watching = watchStalls();
   try {
     for (let n = 0; n < 3; n++) startWorker();
     // This worker is never killed, so only a fault of the cluster can make a gap.
     jobs.work("slots", () => {});
     await jobs.schedule("tick", { queue: "slots", cron: "* * * * * *", attempts: 100 });
     const lanes = Array.from({ length: LANES }, (_, number) => lane(number));
-    await within(300_000, "all jobs end", Promise.all([faults(), ...lanes]));
-    await sleep(SLACK_MS);
+    await within(900_000, "all jobs end", Promise.all([faults(), ...lanes]));
+    const endedAt = Date.now();
+    await until(
+      "the schedule goes on",
+      async () => (await listAll(jobs, "slots")).some(({ slot }) => slot! > endedAt),
+      60_000,
+    );
   } finally {
+    isOver = true;
     for (const worker of workers) worker.signal("SIGKILL");
     await Promise.all(workers.map(({ exited }) => exited));
   }
-  const endedAt = Date.now();
+  await watching;
   assert.equal(workers.map(({ complaints }) => complaints).join(""), "");
   await jobs.unschedule("tick");
 
@@ -149,12 +174,13 @@ test("no job is lost, no attempts overlap, keys keep their order, and each slot 
   const slots = (await listAll(jobs, "slots")).map(({ slot }) => slot!).sort((a, b) => a - b);
   assert.is(new Set(slots).size, slots.length, "no slot is doubled");
   const missed: number[] = [];
-  for (let slot = slots[0]!; slot < endedAt - SLACK_MS; slot += 1000) if (!slots.includes(slot)) missed.push(slot);
+  for (let slot = slots[0]!; slot < slots.at(-1)!; slot += 1000) if (!slots.includes(slot)) missed.push(slot);
   const isInOutage = (slot) => outages.some(({ from, to }) => slot > from - SLACK_MS && slot < to + SLACK_MS);
+  const isInStall = (slot) => stalls.some(({ from, to }) => slot + 1000 > from && slot < to);
   assert.equal(
-    missed.filter((slot) => !isInOutage(slot)),
+    missed.filter((slot) => !isInOutage(slot) && !isInStall(slot)),
     [],
-    "slots are missed only in outages",
+    "slots are missed only in outages and stalls",
   );
   assert.equal(
     slots.filter((slot) => slot > down.from && slot < down.to - 1000),

@@ -1,5 +1,6 @@
 // Partitions, packet loss and slow disks on real TCP. Three nodes run in network namespaces of their own, and this program
 // runs itself again in a fourth, which has the bridge. It needs root, iproute2, nftables and, for slow disks, strace.
+// An argument selects faults by name.
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -15,11 +16,14 @@ import type { NodeStatus } from "../../src/protocol/client-messages.ts";
 import { systemEnvironment } from "../../src/setup/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { equipment, LINUX, needing } from "../harness/needs.ts";
-import { root } from "../runtimes.ts";
+import { commandFor } from "../harness/program.ts";
+import { patience } from "../harness/within.ts";
+import { getRuntime, root } from "../runtimes.ts";
 
 const IDS = ["a", "b", "c"];
 const HUB = process.env["VIEWSTAMP_NAMESPACE"] ?? `viewstamp${process.pid}`;
-const WAIT_MS = 90_000;
+/** Only a hang takes longer: a node that was removed repeatedly has a probation of up to 320 s. */
+const WAIT_MS = 400_000 * patience;
 const space = (id: string) => `${HUB}-${id}`;
 const host = (id: string) => `10.78.0.${IDS.indexOf(id) + 1}`;
 const cluster = IDS.map((id) => `${id}=ws://${host(id)}:7001`).join(",");
@@ -79,11 +83,12 @@ interface Scene {
 
 /** `inject` starts the fault, and returns what the primary's status must then show. */
 function fault(name: string, inject: (scene: Scene) => (status: NodeStatus) => boolean): void {
+  if (!name.match(process.argv[2] ?? "")) return;
   test(`${name}: writes go on, none is lost or repeated, and all nodes return`, async () => {
     const folder = mkdtempSync(join(tmpdir(), "viewstamp-network-"));
     const nodes = IDS.map((id) => {
       const serve = ["serve", "--id", id, "--cluster", cluster, "--data", join(folder, id), "--with-parent"];
-      const command = [process.execPath, "--import", "tsx", join(root, "src/cli/main.ts"), ...serve];
+      const command = [...commandFor(getRuntime("node"), join(root, "src/cli/main.ts")), ...serve];
       return spawn("ip", ["netns", "exec", space(id), ...command], { cwd: root, stdio: ["pipe", "ignore", "ignore"] });
     });
     const tracers: typeof nodes = [];
@@ -97,7 +102,7 @@ function fault(name: string, inject: (scene: Scene) => (status: NodeStatus) => b
     };
     let isWriting = true;
     try {
-      const { primary } = await serving("the cluster forms", isWhole);
+      await serving("the cluster forms", isWhole);
       const client = await connect({ cluster, machine: kv, timeoutMs: WAIT_MS, sessionTtlMs: 600_000 });
       try {
         let acknowledged = 0;
@@ -108,7 +113,8 @@ function fault(name: string, inject: (scene: Scene) => (status: NodeStatus) => b
         );
         // A failure is reported where the writers are awaited.
         writers.catch(() => {});
-        await serving("the load begins", () => acknowledged > 200);
+        // On a busy machine the load itself changes views, so the roles are read just before the fault.
+        const { primary } = await serving("the load begins", (status) => acknowledged > 200 && isWhole(status));
         await serving("the view adapts", inject({ primary, backups: IDS.filter((id) => id !== primary), slowDisk }));
         const before = acknowledged;
         await serving("writes go on under the fault", () => acknowledged > before + 200);
