@@ -30,6 +30,14 @@ const WITNESSES: Readonly<Record<number, string>> = {
   15: "a silent backup is never removed",
 };
 
+/** Seeds that found a bug. They share the workers of the fixed seeds, because a cold worker is several times slower. */
+const REGRESSIONS = {
+  "a first step larger than half the reserve waits for room, and fails no job": 1798448993184332,
+  "a primary that is repaired just before its view is active keeps the lead": 1798452674565178,
+  "a lock delay that is over at a correction of the calendar ends with the next tick": 1798578615449737,
+  "a learner finishes its dry run while it waits for a snapshot": 1798584673158326,
+};
+
 const IS_QUICK = process.env["VIEWSTAMP_SIM_QUICK"] !== undefined;
 /** The runner keeps the other cores busy. */
 const WORKERS = process.env["VIEWSTAMP_LANE"] === undefined ? 2 : 1;
@@ -49,16 +57,17 @@ function textsOf(failures: readonly Failure[], overrides: CampaignOverrides): st
   );
 }
 
-async function run(firstSeed: number, seeds: number): Promise<void> {
+async function run(firstSeed: number, seeds: number, further: number[] = []): Promise<void> {
   const began = performance.now();
-  const totals = await program.run(runsFrom(firstSeed, seeds, {}), { workers: WORKERS });
+  const runs = [...runsFrom(firstSeed, seeds, {}), ...further.map((seed) => ({ seed, overrides: {} }))];
+  const totals = await program.run(runs, { workers: WORKERS });
   const minutes = (totals.simulatedMs / 60_000).toFixed(1);
   const seconds = ((performance.now() - began) / 1000).toFixed(1);
   console.log(
     `\n  ${seeds} seeds from ${firstSeed}: ${totals.steps} steps, ${minutes} simulated minutes in ${seconds} s`,
   );
   assert.equal(textsOf(totals.failures, {}), []);
-  assert.is(totals.seeds, seeds);
+  assert.is(totals.seeds, runs.length);
   addTotals(all, totals);
 }
 
@@ -81,16 +90,7 @@ thorough("the rules catch the bugs that they are there for", async () => {
   assert.equal([survivors, broken], [[], []]);
 });
 
-test(`${FIXED} fixed seeds find nothing`, () => run(1, FIXED));
-
-test("a first step larger than half the reserve waits for room, and fails no job", () => run(1798448993184332, 1));
-
-test("a primary that is repaired just before its view is active keeps the lead", () => run(1798452674565178, 1));
-
-test("a lock delay that is over at a correction of the calendar ends with the next tick", () =>
-  run(1798578615449737, 1));
-
-test("a learner finishes its dry run while it waits for a snapshot", () => run(1798584673158326, 1));
+test(`${FIXED} fixed seeds and those of earlier bugs find nothing`, () => run(1, FIXED, Object.values(REGRESSIONS)));
 
 test(`${FRESH} fresh seeds from ${firstFresh} find nothing`, () => run(firstFresh, FRESH));
 

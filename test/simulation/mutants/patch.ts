@@ -66,6 +66,9 @@ function patternOf(find: string): RegExp {
   return new RegExp(tokens.join("\\s*"), "g");
 }
 
+/** By text, because many mutants patch the same file. */
+const trees = new Map<string, ts.SourceFile>();
+
 function declarationsOf(name: string, text: string): Range[] {
   const found: Range[] = [];
   const visit = (node: ts.Node): void => {
@@ -74,7 +77,8 @@ function declarationsOf(name: string, text: string): Range[] {
     if (declares && declared === name) found.push({ start: node.getStart(), end: node.end });
     else ts.forEachChild(node, visit);
   };
-  visit(ts.createSourceFile("patched.ts", text, ts.ScriptTarget.Latest, true));
+  if (!trees.has(text)) trees.set(text, ts.createSourceFile("patched.ts", text, ts.ScriptTarget.Latest, true));
+  visit(trees.get(text)!);
   return found;
 }
 
