@@ -80,6 +80,21 @@ test("retryAll passes over a job that has left a step behind in version 4", () =
   assert.is(replica.run("retryAll", { queue: "q", state: "failed" }), 0);
 });
 
+test("a dropped error still counts what is not undone, and has its cause", () => {
+  const { replica, job, write } = charged();
+  write(...[..."bcdefg"].map((name) => ({ kind: "step", name, value: new Uint8Array(1000) })));
+  const [undoRun] = replica.work("1.1", 1, [failed(job)], NEW).jobs;
+  replica.run("journal", {
+    ...JOB,
+    token: undoRun.token,
+    from: 0,
+    records: [{ kind: "undo", state: "done", name: "a" }],
+  });
+  replica.work("1.1", 0, [done(undoRun)], NEW);
+  replica.machine.snapshot.account.drop(replica.state, 0);
+  assert.is(replica.ask("get", JOB).error, 'not undone: "g" (it has no undo), "f" (it has no undo), and 4 more; boom');
+});
+
 for (const room of [0, 10_000])
   test(`with ${room} bytes left, a result that no undo needs leaves the second reserve alone`, () => {
     const { replica, write } = charged();

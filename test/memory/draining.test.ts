@@ -82,7 +82,7 @@ test("jobs that run out of room undo every step that has returned", async () => 
   jobs.work("q", handler, { concurrency: 4, onError() {} });
   assert.is((await ended(12)).failed, 12);
   for (const { error } of (await jobs.list("q")).jobs)
-    assert.match(error, /^(not undone: ("large \d+" \(it has no undo\)[,;] )+)?JobOutOfRoom/);
+    assert.match(error, /^(not undone: ("large \d+" \(it has no undo\)[,;] )+(and \d+ more; )?)?JobOutOfRoom/);
   assert.is(effects.size, 0);
 });
 

@@ -33,3 +33,6 @@ export interface WakeUps {
 export function wholeDateOf(ctx: QueryContext): number {
   return Math.floor(dateOf(ctx));
 }
+
+/** Enough to read journals. A `drop` has no more. */
+export type Reading = Pick<Execution, "tables" | "budget">;

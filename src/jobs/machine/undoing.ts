@@ -4,13 +4,19 @@
  */
 
 import type { AttemptOutcome } from "./calls.ts";
-import type { Execution } from "./execution.ts";
+import type { Execution, Reading } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
 import { callOf, NOT_UNDONE } from "./journal/notes.ts";
 import { hasStepsLeft, stepsLeft } from "./journal/steps-left.ts";
 import { childOf } from "./journal/suspension.ts";
 import { latestUndos, NO_UNDOS, nextUndo, noteUndo, remainsOf, reopenFailedUndos } from "./journal/undos.ts";
-import { backoffOf, MAX_ERROR_LENGTH, SHOWN_ERROR_LENGTH, UNDO_ATTEMPTS_AT_QUOTA } from "./limits.ts";
+import {
+  backoffOf,
+  MAX_ERROR_LENGTH,
+  SHORT_ERROR_LENGTH,
+  SHOWN_ERROR_LENGTH,
+  UNDO_ATTEMPTS_AT_QUOTA,
+} from "./limits.ts";
 import { decode, encode } from "./state/encoded.ts";
 import { hasUndosLeft, type Job, type Undoing, withExtras } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
@@ -18,6 +24,7 @@ import { FAULT_TEXTS, type JournalRecord } from "./workers/reports.ts";
 
 /** The names of the calls that were not undone leave the rest of the job's error to its cause. */
 const MAX_NAMES_LENGTH = 550;
+const SHORT_NAMES_LENGTH = 56;
 
 /** A slice would keep the whole text alive, so it is copied. */
 const cut = (text: string, length: number): string => decode(encode(text.slice(0, length))) as string;
@@ -71,10 +78,32 @@ export function endUndo(
  * one by one. The names come first, so that they outlast `drop`.
  */
 export function finalErrorOf(execution: Execution, job: Job): [error: string | undefined, needsReport: boolean] {
+  const { failed, due } = job.extras.undos!;
+  const [names, total] = notUndoneIn(execution, job);
+  if (total === 0) return [job.extras.undoing?.error, false];
+  return [cut(errorWith(names, total, job), MAX_ERROR_LENGTH), total > failed + due];
+}
+
+/** What `drop` leaves of an error. Names that would crowd out the cause are counted instead. */
+export function shortErrorOf(execution: Reading, job: Job): string | undefined {
+  const { error, extras } = job;
+  const hasNames =
+    execution.tables.rules.tracksStepsLeft && extras.undos !== undefined && error?.startsWith(NOT_UNDONE);
+  const [names, total] = hasNames && error!.length > SHORT_ERROR_LENGTH ? notUndoneIn(execution, job) : [[], 0];
+  while (names.join().length > SHORT_NAMES_LENGTH) names.pop();
+  return error && cut(total === 0 ? error : errorWith(names, total, job), SHORT_ERROR_LENGTH);
+}
+
+function errorWith(names: readonly string[], total: number, { extras: { undoing } }: Job): string {
+  const count = names.length === 0 ? `${total} of its steps` : `and ${total - names.length} more`;
+  const list = names.concat(total > names.length ? count : []).join(", ");
+  return `${NOT_UNDONE}${list}${undoing?.error === undefined ? "" : `; ${undoing.error}`}`;
+}
+
+function notUndoneIn(execution: Reading, job: Job): [names: string[], total: number] {
   const undos = job.extras.undos!;
-  const cause = job.extras.undoing?.error;
   const journal = new Journal(execution.tables, job);
-  const left = execution.rules.tracksStepsLeft ? [...stepsLeft(execution, job, "firstUndo")].reverse() : [];
+  const left = execution.tables.rules.tracksStepsLeft ? [...stepsLeft(execution, job, "firstUndo")].reverse() : [];
   const total = undos.started + undos.failed + undos.due + left.length;
   const names: string[] = [];
   for (const state of ["started", "failed", "due"] as const) {
@@ -89,10 +118,7 @@ export function finalErrorOf(execution: Execution, job: Job): [error: string | u
     if (names.join().length > MAX_NAMES_LENGTH) break;
     names.push(`${JSON.stringify(name)} (it has no undo)`);
   }
-  if (total === 0) return [cause, false];
-  if (total > names.length) names.push(`and ${total - names.length} more`);
-  const error = cut(`${NOT_UNDONE}${names.join(", ")}${cause === undefined ? "" : `; ${cause}`}`, MAX_ERROR_LENGTH);
-  return [error, undos.started + left.length > 0];
+  return [names, total];
 }
 
 function describe(journal: Journal, note: JournalRecord): string {

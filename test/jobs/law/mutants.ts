@@ -163,7 +163,13 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["a second cancel is accepted", LIFECYCLE, "undo && isUndoing(job)", "false", "is unfinished"],
     ["a retry keeps the key of an undone job", UNDOING, "keyOrder: tables.nextOrder()", "", "afresh"],
     ["a retry passes over a failed undo", LIFECYCLE, "hasUndosLeft(job)", "false", "about a day"],
-    ["an unstorable result is not named", UNDOING, "if (total === 0)", "if (total === undos.started)", "hung step"],
+    [
+      "an unstorable result is not named",
+      UNDOING,
+      "if (total === 0)",
+      "if (total === job.extras.undos.started)",
+      "hung step",
+    ],
   ],
   leftovers: [
     ["a step without an undo is not named", UNDOING, "+ left.length;", ";", "without an undo"],

@@ -2,7 +2,7 @@
  * The steps and children of a job that no undo covers (docs/internals/undo.md).
  * @module
  */
-import type { Execution } from "../execution.ts";
+import type { Execution, Reading } from "../execution.ts";
 import type { Job } from "../state/rows.ts";
 import type { JournalRecord } from "../workers/reports.ts";
 import { Journal } from "./journal.ts";
@@ -27,7 +27,7 @@ function hasLooseChild(journal: Journal): boolean {
 }
 
 /** The records of the finished calls without an undo, oldest first. */
-export function* stepsLeft(execution: Execution, job: Job, from: "start" | "firstUndo"): Generator<JournalRecord> {
+export function* stepsLeft(execution: Reading, job: Job, from: "start" | "firstUndo"): Generator<JournalRecord> {
   const journal = new Journal(execution.tables, job);
   // A nested record does not name its outer step, so it is taken for a part of any that was under way and is undone.
   const outer = new Set<string>();

@@ -4,12 +4,12 @@
  * @module
  */
 
-import type { Execution } from "../execution.ts";
+import type { Reading } from "../execution.ts";
 import { Journal } from "../journal/journal.ts";
-import { ENTRY_BUDGET, MAX_BATCH, SHORT_ERROR_LENGTH } from "../limits.ts";
-import { decode, encode } from "../state/encoded.ts";
+import { ENTRY_BUDGET, MAX_BATCH } from "../limits.ts";
 import { isRetained, type Job, NO_EXTRAS, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
+import { shortErrorOf } from "../undoing.ts";
 import { hasPayloadToDrop, isDisposable, withoutDiagnostics } from "./tariffs.ts";
 
 export function drop(tables: Tables, keepBytes: number): void {
@@ -28,11 +28,10 @@ export function drop(tables: Tables, keepBytes: number): void {
 }
 
 /** Leaves a retained job its id, the start of its error and, if it has failed, the number of its finished steps. */
-export function dropPayload(execution: Pick<Execution, "tables" | "budget">, job: Job): void {
+export function dropPayload(execution: Reading, job: Job): void {
   const { tables } = execution;
   const { retainedMs, isKept, unreported } = job.extras;
-  // A slice would keep the whole text alive, so it is copied.
-  const error = job.error && (decode(encode(job.error.slice(0, SHORT_ERROR_LENGTH))) as string);
+  const error = shortErrorOf(execution, job);
   const finishedSteps = tables.rules.keepsFailedJobs && job.state === "failed" ? countSteps(execution, job) : undefined;
   const extras = withExtras(NO_EXTRAS, {
     retainedMs,
@@ -44,7 +43,7 @@ export function dropPayload(execution: Pick<Execution, "tables" | "budget">, job
   tables.writeJob({ ...job, data: undefined, result: undefined, error, extras });
 }
 
-function countSteps(execution: Pick<Execution, "tables" | "budget">, job: Job): number {
+function countSteps(execution: Reading, job: Job): number {
   const journal = new Journal(execution.tables, job);
   let count = job.extras.steps?.length ?? 0;
   for (const { kind, state } of journal.heads()) if (kind === "step" && state === "done") count++;
