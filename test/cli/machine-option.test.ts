@@ -51,7 +51,7 @@ test("a restart with --machine adds it to existing data, which then needs it", a
   await node.exited;
   const { code, out, err } = await viewstamp("serve", "--id", "a", "--cluster", `a=${url}`, ...data);
   assert.is(code, 7);
-  assert.match(out + err, 'start this node with "notes" too');
+  assert.match(out + err, 'put "notes" back');
 });
 
 test("dev runs the machine from the start", async () => {

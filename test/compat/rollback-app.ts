@@ -51,7 +51,12 @@ async function lostAmong(writes) {
     },
     lock: (_id, granted) => BigInt(granted) < token,
   };
-  const kept = await Promise.all(writes.map(({ kind, id, result }) => isKept[kind](id, result)));
+  const kept: boolean[] = [];
+  // A client refuses more than `maxOutstanding` calls at once.
+  for (let at = 0; at < writes.length; at += 400)
+    kept.push(
+      ...(await Promise.all(writes.slice(at, at + 400).map(({ kind, id, result }) => isKept[kind](id, result)))),
+    );
   return writes.filter((_, at) => !kept[at]);
 }
 

@@ -33,12 +33,10 @@ test("the release that is held for is the last one", () => {
 const cli = (release: Release, ...args: string[]) => String(execFileSync(process.execPath, [release.cli, ...args]));
 
 function next(app: Child, event: string, since = app.facts.length) {
-  const what = () => `${event} from ${app.name}\n${JSON.stringify(app.facts.slice(-8))}\n${app.complaints}`;
-  return within(
-    STEP_MS,
-    what,
-    app.waitFor((fact) => fact.event === event, since),
-  );
+  const reported = app.waitFor((fact) => fact.event === event, since);
+  return within(STEP_MS, `${event} from ${app.name}`, reported).catch(({ message }) => {
+    throw new Error(`${message}\n${JSON.stringify(app.facts.slice(-8))}\n${app.complaints}`);
+  });
 }
 
 function ask(app: Child, question = {}) {

@@ -5,7 +5,7 @@ import * as assert from "uvu/assert";
 import { RETAINED_MS } from "../../src/jobs/machine/limits.ts";
 import { semaphoreName } from "../../src/locks/machine/names.ts";
 import { HEAP_SHARES, RESERVES, SHORTAGE } from "../../src/protocol/heap-shares.ts";
-import { CORE_OPTIONS, CORE_DEFAULTS as core } from "../../src/protocol/options.ts";
+import { CORE_OPTIONS, CORE_DEFAULTS as core, DEFAULT_HOLD_MS } from "../../src/protocol/options.ts";
 import { DRIVER_LIMITS as driver } from "../../src/replica/contract.ts";
 import { coreMemoryDefaults, driverMemoryDefaults } from "../../src/setup/memory-defaults.ts";
 import { constantsOf, disagreements, figuresIn, plainText, read, says } from "./figures.ts";
@@ -65,6 +65,7 @@ const CLAIMS = {
     says`| heartbeatMs | ${core.heartbeatMs} |`,
     says`| suspectMs | ${core.suspectMs} |`,
     says`| minSuspectMs | ${core.minSuspectMs}, …|…At least ${CORE_OPTIONS.minSuspectMs.range[0]}.`,
+    says`| upgradeAfterMs | ${DEFAULT_HOLD_MS} for what is new`,
     says`| slowNodeMs | ${core.slowNodeMs} | A node that stays ${src("config/pace")("SLOW_FACTOR")} times slower`,
     says`| minCopies | ${core.minCopies}, or`,
     says`| driftPercent | ${core.driftPercent} |`,

@@ -8,6 +8,7 @@ import { nodeAnswer, reportOf } from "../../../src/client/admin/cluster-report.t
 import { withSystem } from "../../../src/gateway/system.ts";
 import { replicated } from "../../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../../src/protocol/calls.ts";
+import { holdTexts } from "../../../src/protocol/hold-text.ts";
 import { featureLevel, SYSTEM_MACHINE, versionOf } from "../../../src/protocol/machine-versions.ts";
 import { PREVIOUS_RELEASE } from "../../../src/protocol/release.ts";
 import { Random } from "../../../src/simulator/world/random.ts";
@@ -189,6 +190,15 @@ test("status and one log line say what waits, until when, and how far back the w
   assert.equal(report().notes, []);
   deploy({ ...build, own: 3, upgradeAfterMs: Infinity });
   assert.match(report().notes[0], /"own" version 3 waits for as long as .* not to an earlier release/);
+});
+
+test("the end of a wait is written as Date writes it", () => {
+  const random = new Random(1);
+  for (let count = 0; count < 500; count++) {
+    const until = random.integer(0, 200_000) * DAY + random.integer(0, DAY);
+    const [text] = holdTexts([{ machines: [{ name: "own", version: 2, until }] }]);
+    assert.match(text, `until ${new Date(until).toISOString().slice(0, 19)}Z;`);
+  }
 });
 
 test("generated deploys, rollbacks and restarts switch exactly when every node's wait is over", () => {
