@@ -33,6 +33,7 @@ const IO = { fullOn: [...OTHERS, ...NEWER], seconds: 3 };
 /** A long run of code that does no I/O. */
 const COMPUTES = { quickOn: [], seconds: 5 };
 const IMPORTS = { unbundled: "imports TypeScript files by computed paths" };
+const VIEWS = { alone: "expects exact views, and a node that lacks CPU for 500 ms is suspected" };
 const RESIDENT = { alone: "resident memory grows when the garbage collector lacks CPU" };
 
 /** The keys are prefixes of paths under test/. A file gets every row that matches, and a later one wins. */
@@ -78,9 +79,11 @@ export const TABLE: Readonly<Record<string, Row>> = {
   "house/": { fullOn: [], reads: "everything" },
   "house/programs.": IMPORTS,
   "http/": IO,
+  "http/contention.full": VIEWS,
   "http/embedded.": SLOW,
   "jobs/law.full": { seconds: 300 },
   "jobs/version-2.": IMPORTS,
+  "kv/watch.full": VIEWS,
   "locks/": PORTABLE,
   "locks/api-model.": SLOW,
   "locks/client/cache-": COMPUTES,
@@ -99,7 +102,7 @@ export const TABLE: Readonly<Record<string, Row>> = {
   "replica/": IO,
   "rsm/fuzz.": SLOW,
   "rsm/slow-learner.": SLOW,
-  "scenarios/": { alone: "expects exact views, and a node that lacks CPU for 500 ms is suspected" },
+  "scenarios/": VIEWS,
   "scenarios/crash-recovery.": { titles: ["20:", "21:", "26:"] },
   "scenarios/lock-holders.": { titles: ["28:"] },
   "scenarios/mixed.": { titles: [""] },
