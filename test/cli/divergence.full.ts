@@ -5,12 +5,15 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
 import type { ClusterReport } from "../../src/client/admin/cluster-report.ts";
+import { fileDisk } from "../../src/storage/file/disk.ts";
+import { readResult } from "../../src/storage/result-file.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { Child } from "../harness/child.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { getRuntime, type RuntimeName, root } from "../runtimes.ts";
+import { enlargeState } from "./large-state.ts";
 import { savings } from "./savings-machine.ts";
 import { cleanUp, folder, freeUrl, viewstamp } from "./support.ts";
 
@@ -43,6 +46,17 @@ async function cluster(name: string) {
   const status = (...args: string[]) => viewstamp("status", "--cluster", list, ...args);
   return {
     status,
+    urls,
+    /** Kills every node once it has recorded the results so far. A clean stop would leave nothing to replay. */
+    async crash() {
+      const { nodes } = JSON.parse((await status("--json")).out);
+      const applied = Math.max(...nodes.map((node) => node.status?.applied ?? 0));
+      for (const id of IDS) {
+        const recorded = () => new Promise((resolve) => readResult(fileDisk(join(folder, `${name}-${id}`)), resolve));
+        await until(`the record of ${id}`, async () => (await recorded())?.served.seqno >= applied);
+      }
+      await stopAll("SIGKILL");
+    },
     start(id: string, factor: number, runtime: RuntimeName = "node", ...more: string[]) {
       const file = BUILDS[factor] as string;
       const args = ["serve", "--id", id, "--cluster", list, "--data", join(folder, `${name}-${id}`), "--machine", file];
@@ -83,11 +97,12 @@ const isStuck = ({ problems, nodes }: ClusterReport) =>
   nodes.every(({ status }) => status !== undefined) && problems.some((text) => text.includes("serves nothing"));
 
 test("an edited handler stops the cluster, until the old program or the flag brings it back", async () => {
-  const { start, until, using } = await cluster("edited");
+  const { start, until, using, urls, crash } = await cluster("edited");
   for (const id of IDS) start(id, 1);
   await until("it serves", isWhole);
+  await enlargeState(urls);
   assert.is(await using((client) => client.add(3)), 3);
-  await stopAll("SIGTERM");
+  await crash();
 
   for (const id of IDS) start(id, 2);
   const stuck = await until("it says why it does not serve", isStuck);
@@ -98,7 +113,7 @@ test("an edited handler stops the cluster, until the old program or the flag bri
   for (const id of IDS) start(id, 2, "node", "--accept-results-through", through);
   await until("it serves the new results", isWhole);
   assert.is(await using((client) => client.add(1)), 8);
-  await stopAll("SIGTERM");
+  await crash();
 
   for (const id of IDS) start(id, id === "c" ? 2 : 1, "node", "--accept-results-through", through);
   const repaired = await until("c leads and has repaired the others", isWhole);

@@ -12,6 +12,7 @@ import notes from "../compat/notes-machine.ts";
 import { commandFor } from "../harness/program.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
+import { enlargeState } from "./large-state.ts";
 import { cleanUp, fileWith, folder, freeUrl, saysOnly, serve, start, viewstamp, viewstampWith } from "./support.ts";
 
 const notesFile = commandFor(thisRuntime(), join(root, "test/compat/notes-machine.ts")).at(-1)!;
@@ -81,6 +82,7 @@ test("dev takes the flag that its warning names after a handler was edited", asy
 
   const first = dev(notesFile);
   await told(first, "active");
+  await enlargeState(url);
   const client = await connect({ cluster: url, machine: notes });
   await client.add("first");
   // The next record may be older than that reply, but not the one after it.

@@ -144,7 +144,7 @@ test("the previous snapshot goes after a large delete", async () => {
   }
   assert.ok(previousIn(data).some((name) => statSync(join(data, name)).size > 4 << 20));
   const app = await shop(data, original, options);
-  await Promise.all(keys.map((key) => app.kv.delete({ key })));
+  await Promise.all(keys.map((key) => app.kv.delete(key)));
   await app.close();
   assert.equal(previousIn(data), []);
 });

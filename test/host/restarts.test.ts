@@ -68,12 +68,11 @@ test("a state that cannot be saved is reported and replayed, and a state that ha
   await app.machines.tally.add(7);
   await closeAll();
   assert.is(app.events.filter(({ text }) => /could not be saved before stopping/.test(text)).length, 1);
-  const edited = await opened({
+  const edited = opened({
     ...options,
     machines: [tally(1, { commands: { add: command(v.number(), () => 1) } })],
   });
-  await until("the divergence", () => edited.events.some(({ text }) => /other results/.test(text)));
-  await closeAll();
+  await rejection(edited, "Diverged");
   assert.is(await (await opened(options)).machines.tally.sum(), 7);
 });
 
