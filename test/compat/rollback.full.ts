@@ -69,6 +69,7 @@ for (const [shape, ids] of Object.entries(SHAPES))
         suspectMs: 2000,
         sessionTtlMs: 20_000,
         timeoutMs: STEP_MS,
+        dataWaitMs: STEP_MS,
         snapshotEveryBytes: 50_000,
         ...given,
       };
