@@ -74,6 +74,19 @@ saga("a sleeping job passes over an added step at once, and doubts its undo", as
   assert.is(await app.jobs.retryAll("q", "cancelled"), 0);
 });
 
+saga("a retry repeats an undo that failed before one in doubt", async ({ app, run }) => {
+  const release = flaky(1, new PermanentError("down"));
+  await run(async (job) => {
+    if (job.isUndoing) await plain(job, "added");
+    await charge(job);
+    await job.step("reserve", nothing, { undo: release });
+    await job.step("ship", giveUp);
+  });
+  await app.jobs.retry("q", "j");
+  await app.advance(DAY);
+  assert.equal([(await app.jobs.get("q", "j")).state, release.runs], ["failed", 2]);
+});
+
 for (const join of ["all", "race"])
   saga(`a step that was cut short in Promise.${join} gets no early placeholder`, async ({ app, run }) => {
     const [slow, refund] = [gate(), flaky(0)];

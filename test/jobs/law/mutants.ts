@@ -53,7 +53,13 @@ export const JOURNAL_MUTANTS = [
   mutant("the failure that ends an attempt is kept", REPLAY, "...this.failuresIn(chain),", "", "attempt itself"),
   mutant("the cause that ends an attempt is kept", FAILURES, "chain.size < MAX_CHAIN", "false", "as a cause"),
   mutant("a failure before RetryAfter is kept", REPLAY, "this.#unpassed.push(entry);", "", "only RetryAfter"),
-  mutant("a short replay forgets a failure", REPLAY, "index > lastUnasked", "true", "fails early"),
+  mutant(
+    "a short replay forgets a failure",
+    REPLAY,
+    "...unpassed].filter((one) => !next.some((call) => follows(call, one)))",
+    "...this.#unpassed]",
+    "fails early",
+  ),
   mutant(
     "a failure is reported while a step runs",
     RUN,

@@ -125,7 +125,7 @@ function updateUndo({ tables, date, rules }: Execution, journal: Journal, job: J
   if (state === "done") {
     if (undoOf(journal, name)?.state !== "due") return job;
     const ended = endUndo(journal, job, name, { state, at: date, ms });
-    if (value === IN_DOUBT && rules.doubtsPlaceholders) noteUndo(journal, name, { state: "started", at: date });
+    if (value === IN_DOUBT && rules.doubtsPlaceholders) noteUndo(journal, name, { state: "started", at: date, value });
     return ended;
   }
   const bytes = encode(value).length;

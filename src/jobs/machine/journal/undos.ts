@@ -6,7 +6,7 @@ import { hasUndosLeft, type Job, type Undos } from "../state/rows.ts";
 import type { JournalRecord } from "../workers/reports.ts";
 import type { RecordInput } from "./calls.ts";
 import type { Journal } from "./journal.ts";
-import { NOT_UNDONE, undoNameOf } from "./notes.ts";
+import { IN_DOUBT, NOT_UNDONE, undoNameOf } from "./notes.ts";
 
 export const NO_UNDOS: Undos = { started: 0, children: 0, stuck: 0, due: 0, failed: 0, floor: -1 };
 
@@ -38,7 +38,8 @@ export function noteUndo(journal: Journal, call: string, fields: Omit<JournalRec
   };
   if (old !== undefined) count(old, -1);
   count(fields, 1);
-  if (fields.state === "started") undos.floor = journal.length;
+  // An undo that has run needs no replay, and a retry must still be able to remove the failed notes before it.
+  if (fields.state === "started" && fields.value !== IN_DOUBT) undos.floor = journal.length;
   journal.undos = undos;
   journal.append({ name: undoNameOf(call), kind: "undo", plan: old?.plan, ...fields }, true);
 }
