@@ -233,7 +233,8 @@ export class Campaigns {
   /** On slow disks the back-off is far shorter than a ballot, and two proposers would preempt each other for seconds. */
   #yieldsToRival(now: number): boolean {
     const { heartbeatMs, suspectMs } = this.#options;
-    if (this.#rivalAt === undefined || this.#lastWriteMs < heartbeatMs) return false;
+    // Backups drop their ballots when they hear from a restarted primary, so that one must go on.
+    if (this.#newest.isPrimary() || this.#rivalAt === undefined || this.#lastWriteMs < heartbeatMs) return false;
     return now - this.#rivalAt < WRITES_PER_BALLOT * Math.min(this.#lastWriteMs, suspectMs);
   }
 
