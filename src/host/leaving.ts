@@ -4,13 +4,14 @@
  * @module
  */
 import { type App, DRAINING_LOCK } from "../app/app.ts";
+import { hasCode } from "../protocol/errors.ts";
 import { systemClock } from "../setup/clock.ts";
 import type { RunningNode } from "./contract.ts";
 
 /** Copies that are stopped together get their signals, and ask for the lock, within this time. */
 const SKEW_MS = 500;
 const POLL_MS = 50;
-/** A cluster that is silent for this many times `suspectMs` has lost its majority, and cannot help a draining copy. */
+/** A cluster that is silent for this many times `suspectMs` may have lost its majority. */
 const SILENT_TIMEOUTS = 3;
 
 export async function waitForDrainingCopies(
@@ -26,16 +27,25 @@ export async function waitForDrainingCopies(
   const app = connect();
   /** The end of the log after `SKEW_MS`. A query overtakes requests for the lock that still wait for a slow disk. */
   let lastRequest = Infinity;
+  let servingSince = began;
   try {
     while (leftMs() >= 1) {
-      const haveAllAsked = clock.now() - began >= SKEW_MS;
-      const { sessions, viewstamp, applied } = await node.status();
+      const polledAt = clock.now();
+      const haveAllAsked = polledAt - servingSince >= SKEW_MS;
+      const { sessions, viewstamp, applied, acceptors } = await node.status();
       // A copy that drains has a session, but a backup may not have executed its opening yet.
       if (sessions === 0 && applied === viewstamp.seqno) return;
       if (haveAllAsked) lastRequest = Math.min(lastRequest, viewstamp.seqno);
       const timeoutMs = Math.max(1, Math.min(leftMs(), SILENT_TIMEOUTS * suspectMs));
-      const { held } = await app.locks.query({ names: [DRAINING_LOCK], showsKept: true, timeoutMs });
-      const isDone = held.length === 0 && applied >= lastRequest;
+      const answer = await app.locks
+        .query({ names: [DRAINING_LOCK], showsKept: true, timeoutMs })
+        .catch((error: unknown) => {
+          // On slow disks a view change takes longer than the timeout.
+          if (!hasCode(error, "Timeout") || 2 * Object(error).data.missing.length >= acceptors.length) throw error;
+        });
+      // Whatever held up the query has also held up the requests for the lock.
+      if (clock.now() - polledAt > SKEW_MS) [servingSince, lastRequest] = [clock.now(), Infinity];
+      const isDone = answer?.held.length === 0 && applied >= lastRequest;
       // The last pause lets the other stopping nodes get the same answer.
       const pauseMs = Math.max(0, Math.min(leftMs(), isDone ? 2 * POLL_MS : POLL_MS));
       await new Promise<void>((resolve) => clock.setTimer(pauseMs, resolve));
