@@ -18,7 +18,7 @@ Options:
   --nodes N      use N nodes (default: chosen by the seed); likewise --clients N and --calls N
   --work KIND    calls: only plain calls and faults, without locks, elections, upgrades, operator actions,
                  large values, distant nodes or lasting faults; locks: mostly lock requests; jobs: mostly jobs;
-                 quota: a backlog of jobs with steps on a small quota
+                 quota: a backlog of jobs with steps on a small quota; load: slow handlers, slow disks and crowds
   --versions N   upgrade the nodes through N machine versions (default: chosen by the seed)
   --faults A,B   inject only these faults, apart from lasting ones; "none" injects none, "list" prints the names
   --lasting KIND keep this fault after the others end, if the cluster can spare a node: "stays down", "stays deaf", …

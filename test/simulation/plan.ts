@@ -45,7 +45,7 @@ export interface CampaignPlan extends Plan {
 
 const DEFAULT_CALLS = 200;
 const QUOTA_CHANCE = 0.02;
-const LOAD_CHANCE = 0;
+const LOAD_CHANCE = 1 / 12;
 /** Lower seeds are pinned in tests, or recorded for mutants, and keep their plans. Seeds from the clock are higher. */
 const FIRST_LOAD_SEED = 1_798_600_000_000_000;
 const JOBS_CHANCE = 0.15;

@@ -55,8 +55,11 @@ async function upgrade(stretch: Stretch): Promise<void> {
   const { cluster, load } = stretch;
   const migrated = new Set<string>();
   let members: readonly { id: string }[] = [];
+  // A member that still replays its log has more work ahead of it than the calls in flight.
+  const isCaughtUp = (id: string) =>
+    cluster.oracle.facts.committedThrough - (cluster.node(id).core?.applied ?? -Infinity) <= load.lanes + 4;
   for (const node of cluster.nodes) {
-    await stretch.until("all nodes are members", () => cluster.isComplete);
+    await stretch.until("all nodes are members", () => cluster.isComplete || migrated.size > 0);
     await stretch.recovers();
     const build = ++node.build;
     node.watch = (event) => {
@@ -65,7 +68,7 @@ async function upgrade(stretch: Stretch): Promise<void> {
         !event.machines.some(({ name, version }) => name === "shop" && version === build)
       )
         return;
-      if (migrated.size === 0) members = node.core!.view!.members;
+      if (migrated.size === 0) members = node.core!.view!.members.filter(({ id }) => isCaughtUp(id));
       migrated.add(node.id);
     };
     node.stop();

@@ -49,6 +49,8 @@ export function loadPlan({ seed, nodes, options: { heartbeatMs, suspectMs }, ses
   const crowd = random.chance(event === "fail-over" ? 0.5 : 0.03) ? random.integer(100, 300) : 0;
   const turnMs = kinds.length === 0 ? 0 : heartbeatMs / 2 + handlerMs;
   const turnsAhead = Math.ceil((lanes * handlerMs) / Math.max(heartbeatMs / 2, handlerMs));
+  // These events change the primary several times: the crowd queues again, and a successor may first have to replay.
+  const hasLongOutages = (event === "upgrade" || event === "slow pages") && (crowd > 0 || kinds.includes("commands"));
   return {
     event,
     syncMs,
@@ -56,7 +58,7 @@ export function loadPlan({ seed, nodes, options: { heartbeatMs, suspectMs }, ses
     lanes,
     handlerMs,
     turnMs,
-    sessionTtlMs: sessionTtlMs + Math.round(20 * syncMs),
+    sessionTtlMs: (hasLongOutages ? 6 : 1) * sessionTtlMs + Math.round(20 * syncMs),
     migrateMs: random.between(0, 2000),
     crowd,
     acceptMs: crowd === 0 ? random.pick([0, 5]) : (random.between(0.1, 0.45) * sessionTtlMs) / crowd,

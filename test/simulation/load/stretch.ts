@@ -19,6 +19,8 @@ const POLL_MS = 10;
 const SETTLE_MS = 60_000;
 /** The commands and reads that one saga needs in a row. */
 const SAGA_CALLS = 10;
+/** A read may have to wait for a tick entry too, and a subscription is a read that then waits for its own turn. */
+const STAGES = { commands: 1, localReads: 1, reads: 2, subscriptions: 3 };
 
 /** Ends the stretch early: a rule is broken, or a plan beyond the limit is not served. */
 class Over extends Error {}
@@ -88,24 +90,20 @@ export class Stretch {
   /** Holds the bystander to the bound, for long enough that a starved call shows. */
   async steady(): Promise<void> {
     this.#timedFrom = this.now;
-    await this.passes(Math.max(1000, 1.5 * this.load.boundMs));
-    const begun = [...this.#pending].filter(({ calls }) => calls < SAGA_CALLS);
-    await this.until("the calls end", () => !begun.some((call) => this.#pending.has(call)));
+    await this.passes(1000 + 6 * this.load.syncMs);
+    await this.recovers();
     this.#timedFrom = Infinity;
   }
 
-  /** Waits for the bystander's calls that an event has interrupted. */
+  /** Waits for the calls that are in flight now. */
   async recovers(): Promise<void> {
     const begun = [...this.#pending];
-    await this.until("the interrupted calls end", () => !begun.some((call) => this.#pending.has(call)));
+    await this.until("the calls in flight end", () => !begun.some((call) => this.#pending.has(call)));
   }
 
   failed(text: string): void {
     if (this.load.isWithinLimit)
-      this.cluster.violated(
-        40,
-        `${text}; ${this.cluster.views()}; ${JSON.stringify(this.load)} ${this.plan.options.heartbeatMs}/${this.plan.options.suspectMs}`,
-      );
+      this.cluster.violated(40, `${text}; ${this.cluster.views()}; ${JSON.stringify(this.load)}`);
   }
 
   passes(ms: number): Promise<void> {
@@ -113,7 +111,11 @@ export class Stretch {
     return this.until("time passes", () => this.now >= end, Infinity);
   }
 
-  async until(what: string, condition: () => boolean, withinMs: number = SETTLE_MS): Promise<void> {
+  async until(
+    what: string,
+    condition: () => boolean,
+    withinMs: number = SETTLE_MS + SAGA_CALLS * this.load.boundMs,
+  ): Promise<void> {
     for (const end = this.now + withinMs; !condition(); await this.cluster.world.run(this.now + POLL_MS)) {
       for (const { what, since, calls } of this.#pending) {
         const boundMs = Math.round(calls * this.load.boundMs);
@@ -174,16 +176,16 @@ export class Stretch {
       for (let lane = 0; lane < lanes; lane++) {
         // Each input is new, because subscriptions with the same input share a result.
         const call = (round: number) => SHOP_CALLS[kind](busy, { key: `${lane}`, note: `${round}`, ms: handlerMs });
-        this.#repeat(busy, `the busy client's ${kind}`, 2, 0, call);
+        this.#repeat(busy, `the busy client's ${kind}`, STAGES[kind] + 1, 0, call);
       }
     }
     const app = appOf(bystander);
     const repeat = (what: string, calls: number, call: (round: number) => Promise<unknown>) =>
-      this.#repeat(bystander, what, calls, 200 * calls, call);
-    for (const kind of LOAD_KINDS) repeat(kind, 1, () => SHOP_CALLS[kind](bystander, { key: "own" }));
+      this.#repeat(bystander, what, calls, 100 * calls, call);
+    for (const kind of LOAD_KINDS) repeat(kind, STAGES[kind], () => SHOP_CALLS[kind](bystander, { key: "own" }));
     repeat("locks", 2, async () => (await app.locks.acquire("own")).release());
     const changes = app.kv.watch({ prefix: "own" });
-    repeat("watches", 2, (value) =>
+    repeat("watches", STAGES.commands + STAGES.subscriptions, (value) =>
       Promise.all([changes.next(), value > 0 && app.kv.put({ key: "own", value: `${value}` })]),
     );
     const sagas = new Sagas(this.cluster.violated);

@@ -42,6 +42,10 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     "2 * config.paces.of(config.self).lastMeanMs",
     "0",
   ]),
+  mutant("a closing node takes a view change for a lost majority", "src/host/leaving.ts", [
+    "2 * Object(error).data.missing.length >= acceptors.length",
+    "true",
+  ]),
   mutant("a local read waits for a whole transfer", "src/rsm/reads/local-reads.ts", [
     " && !this.#transfer.isReplacingLog",
     "",
