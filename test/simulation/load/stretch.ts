@@ -184,6 +184,11 @@ export class Stretch {
       this.#repeat(bystander, what, calls, 100 * calls, call);
     for (const kind of LOAD_KINDS) repeat(kind, STAGES[kind], () => SHOP_CALLS[kind](bystander, { key: "own" }));
     repeat("locks", 2, async () => (await app.locks.acquire("own")).release());
+    repeat("new clients", 4, async () => {
+      const newcomer = this.connect(bystander.environment as SimProcess);
+      await newcomer.openSession();
+      await newcomer.close();
+    });
     const changes = app.kv.watch({ prefix: "own" });
     repeat("watches", STAGES.commands + STAGES.subscriptions, (value) =>
       Promise.all([changes.next(), value > 0 && app.kv.put({ key: "own", value: `${value}` })]),
