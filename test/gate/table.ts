@@ -70,6 +70,7 @@ export const TABLE: Readonly<Record<string, Row>> = {
   "host/": { ...IO, quickOn: NEWER },
   "host/dead-process.": { seconds: 15 },
   "host/growing.": SLOW,
+  "host/bystander.full": { seconds: 150 },
   "host/deploys.full": { seconds: 300 },
   "host/owners.full": { seconds: 300 },
   "host/shared.full": { seconds: 300 },
