@@ -28,4 +28,10 @@ test("its keys are in the order of pages, however many there are", () => {
   }
 });
 
+test("about half of the seeds from the clock guard against edits, and no pinned seed does", () => {
+  const guarded = (first) => SEEDS.filter((seed) => campaignPlan(first + seed).options.guardsEdits).length;
+  assert.is(guarded(0), 0);
+  assert.ok(Math.abs(guarded(1_798_600_000_000_000) - SEEDS.length / 2) < 30);
+});
+
 test.run();

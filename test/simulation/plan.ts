@@ -47,7 +47,8 @@ const DEFAULT_CALLS = 200;
 const QUOTA_CHANCE = 0.02;
 const LOAD_CHANCE = 1 / 12;
 /** Lower seeds are pinned in tests, or recorded for mutants, and keep their plans. Seeds from the clock are higher. */
-const FIRST_LOAD_SEED = 1_798_600_000_000_000;
+const FIRST_FRESH_SEED = 1_798_600_000_000_000;
+const GUARDS_EDITS_CHANCE = 0.5;
 const JOBS_CHANCE = 0.15;
 const ADDED_MACHINE_CHANCE = 0.4;
 /** Large values make a snapshot longer than the window of chunks that is sent to a learner at once. */
@@ -57,6 +58,12 @@ const LARGE_VALUES_CHANCE = 0.02;
 const MIN_VALUES_PER_SNAPSHOT = 20;
 
 export function campaignPlan(seed: number, overrides: CampaignOverrides = {}): CampaignPlan {
+  const plan = workloadPlan(seed, overrides);
+  const guardsEdits = seed >= FIRST_FRESH_SEED && new Random(seed).fork("edits").chance(GUARDS_EDITS_CHANCE);
+  return guardsEdits ? { ...plan, options: { ...plan.options, guardsEdits } } : plan;
+}
+
+function workloadPlan(seed: number, overrides: CampaignOverrides): CampaignPlan {
   const generated = generatePlan(new Random(seed).fork("plan"), overrides);
   const plan = overrides.faults?.includes(RESTARTED_IN_UPGRADE) === true ? withSlowRestarts(generated) : generated;
   const random = new Random(seed).fork("campaign");
@@ -65,7 +72,7 @@ export function campaignPlan(seed: number, overrides: CampaignOverrides = {}): C
   const plain = { ...shared, work: "calls", valueBytes: 0, addingBuild: undefined, copies: 0, hasJobs: false } as const;
   if (work === "calls") return { ...withoutOperations(plan), ...plain, distance: 0 };
   const isDefaultMix = Object.keys(overrides).length === 0;
-  const drawsLoad = isDefaultMix && seed >= FIRST_LOAD_SEED && new Random(seed).fork("load").chance(LOAD_CHANCE);
+  const drawsLoad = isDefaultMix && seed >= FIRST_FRESH_SEED && new Random(seed).fork("load").chance(LOAD_CHANCE);
   if (work === "load" || drawsLoad) return { ...withDefaultLimits(plan), ...plain, work: "load", hasJobs: true };
   if (work === "quota" || (isDefaultMix && new Random(seed).fork("quota").chance(QUOTA_CHANCE))) {
     const oneBuild = generatePlan(new Random(seed).fork("plan"), { ...overrides, versions: 1 });

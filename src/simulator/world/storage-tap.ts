@@ -2,13 +2,14 @@
  * Wraps a storage, and reports to the oracle what is written and what becomes durable.
  * @module
  */
-import type { Done, SnapshotWriter, Storage } from "../../protocol/storage.ts";
+import type { NodeStorage } from "../../protocol/rows.ts";
+import type { Done, SnapshotWriter } from "../../protocol/storage.ts";
 import type { NodeId, Viewstamp } from "../../protocol/view.ts";
 import { Digest } from "../oracle/hashes.ts";
 import type { Oracle } from "../oracle/oracle.ts";
 import type { SimProcess } from "./process.ts";
 
-export function observed(storage: Storage, oracle: Oracle, id: NodeId, proc: SimProcess): Storage {
+export function observed(storage: NodeStorage, oracle: Oracle, id: NodeId, proc: SimProcess): NodeStorage {
   return {
     open: (done) =>
       storage.open((error, state) => {
@@ -28,6 +29,7 @@ export function observed(storage: Storage, oracle: Oracle, id: NodeId, proc: Sim
       });
     },
     recordResult: (record, sync, done) => storage.recordResult?.(record, sync, done),
+    recordRows: (record, sync, done) => storage.recordRows?.(record, sync, done),
     writeSnapshot: (at) => observedWriter(storage.writeSnapshot(at), at, oracle, id, proc),
     readSnapshotChunk: (at, index, done) => storage.readSnapshotChunk(at, index, done),
     setAside: (reason, clusterId, done) => {
