@@ -51,6 +51,16 @@ saga("retryAll does not run a child that failed before the first undo twice", as
   assert.equal([await app.jobs.retryAll("q", "failed"), await app.jobs.retryAll("c", "failed")], [0, 1]);
 });
 
+for (const [what, child] of Object.entries({
+  "a step in doubt": (job) => job.step("a", flaky(9), { undo: nothing }),
+  "a failed undo": (job) => charge(job, giveUp).then(giveUp),
+}))
+  saga(`retryAll does not replace a child with ${what}`, async ({ app, run }) => {
+    app.jobs.work("c", child, { onError() {} });
+    const { state } = await run((job) => charge(job).then(() => job.child("c", "c", 0)));
+    assert.equal([state, await app.jobs.retryAll("q", "failed")], ["failed", 0]);
+  });
+
 saga("a step that ends after the cancel is reported, and many are counted", async ({ app, run, errors }) => {
   await run(async (job) => {
     await charge(job);

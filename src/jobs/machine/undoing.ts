@@ -184,7 +184,8 @@ export function markAncestors(execution: Execution, ended: Job): void {
   const { tables } = execution;
   if (ended.state === "done" || ended.extras.parent === undefined) return;
   if (isPartlyUndone(execution, ended)) mark(tables, ended, "hasDoubtBelow");
-  if (hasStepsLeft(execution, ended)) mark(tables, ended, "hasStepsBelow");
+  const namesSteps = tables.rules.tracksStepsLeft && ended.error?.startsWith(NOT_UNDONE);
+  if (namesSteps || hasStepsLeft(execution, ended)) mark(tables, ended, "hasStepsBelow");
 }
 
 function mark(tables: Tables, ended: Job, flag: "hasDoubtBelow" | "hasStepsBelow"): void {
