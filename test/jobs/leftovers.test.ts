@@ -174,6 +174,39 @@ saga("an old job that has collected an error keeps the old version", async ({ ru
   assert.is(result, 1);
 });
 
+for (const [how, wrap] of Object.entries({ bare: (error) => error, wrapped: (error) => new AggregateError([error]) }))
+  for (const failures of [1, 2])
+    saga(`an old job that rethrew ${how} at its end keeps its version after ${failures} failures`, async ({ app }) => {
+      const verify = flaky(failures);
+      const handler = (isNew) => async (job) => {
+        const error = await job.step("verify", verify).then(nothing, (error) => error);
+        const version = isNew ? await job.version("v", 2) : 1;
+        await plain(job, `branch ${version}`);
+        return error ? fail(isNew ? error : wrap(error)) : version;
+      };
+      const old = app.jobs.work("q", handler(false), { onError() {} });
+      await app.jobs.add("q", 0, { id: "j" }).then(() => app.advance(0));
+      await old.close();
+      app.jobs.work("q", handler(true), { onError() {} });
+      await app.advance(60_000);
+      assert.is(await app.jobs.result("q", "j"), 1);
+    });
+
+saga("a new job gets the new version from another worker that was already at work", async ({ app }) => {
+  const [verify, busy] = [flaky(1), gate()];
+  const handler = (job) =>
+    job.data ? busy : alerting(job, job.step("verify", verify)).then(() => job.version("v", 2));
+  app.jobs.work("q", handler, { concurrency: 1 });
+  await app.jobs.add("q", "busy").then(() => app.advance(0));
+  const first = app.jobs.work("q", handler, { onError() {} });
+  await app.jobs.add("q", 0, { id: "j" }).then(() => app.advance(0));
+  await first.close();
+  assert.is(verify.runs, 1);
+  busy.open();
+  await app.advance(60_000);
+  assert.is(await app.jobs.result("q", "j"), 2);
+});
+
 const failingCommit = (job) => job.commit({ checks: [{ key: "k", version: 7 }] });
 
 saga("a step after commits whose checks have failed is undone", async ({ run }) => {

@@ -54,6 +54,8 @@ export interface WorkerControl {
   readonly queue: string;
   /** Of the version of the machine that the worker speaks. */
   readonly can: Capabilities;
+  /** Old workers stop before new ones start, so any attempt from this one on has run the same handler. */
+  readonly firstToken: bigint | undefined;
   progressed(job: Job, progress: Captured): void;
   refused(error: unknown): void;
 }

@@ -43,6 +43,7 @@ export class Worker implements AttemptOwner {
   readonly places: Set<Attempt> = new Set();
   readonly errors: ErrorReports;
   readonly suspended: SuspendedRuns;
+  firstToken: bigint | undefined;
   readonly #setup: WorkerSetup;
   readonly #abandoned: Set<Attempt> = new Set();
   /** Those of `places` whose concurrency slots other jobs may use. */
@@ -245,6 +246,7 @@ export class Worker implements AttemptOwner {
     if (this.connection.version.assumed > version) this.#isWoken = true;
     if (this.#phase === "stopped") return;
     const can = capabilitiesOf(Math.min(reply.version ?? 1, this.connection.version.assumed));
+    this.firstToken ??= reply.jobs[0]?.token;
     for (const job of reply.jobs) this.#start(registration, new Attempt(this, session, job, can));
     for (const [token, length] of reply.journals ?? []) attempts.get(token)?.journalGrew(length);
     for (const token of reply.cancelled) attempts.get(token)?.stop();

@@ -208,7 +208,6 @@ export function restarted({ tables }: Execution, job: Job): Job {
     steps: undefined,
     messages: undefined,
     forgets: undefined,
-    cleanup: undefined,
     hasStepsBelow: undefined,
     unseenFrom: undefined,
   };

@@ -184,6 +184,8 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["a step that was cut short counts as added", UNDO_RUN, "!wasAdded &&", "false &&", "cut short"],
     ["an early rethrow is forgotten", REPLAY, "follows(call, one)", "false", "instanceof"],
     ["collected errors have a cleanup", REPLAY, '"errors" in Object(error)', "false", "collected"],
+    ["an old branch counts as cleanup", REPLAY, '? "same" : "older"', '? "same" : "same"', "rethrew bare"],
+    ["a replayed old branch counts as cleanup", REPLAY, "|| this.isOnOldBranch", "", "rethrew wrapped"],
     ["a replay stops at a failed commit", UNDO_RUN, "hasChecks && wentOn", "false", "commits"],
   ],
   "machine-undo": [

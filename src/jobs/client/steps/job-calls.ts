@@ -74,11 +74,12 @@ export class JobCalls {
     const ask = (): Promise<unknown> => {
       checkWhole("newest", newest, 1, Number.MAX_SAFE_INTEGER);
       const step = VERSION_PREFIX + name;
-      const version =
-        this.#versions?.get(name) ??
-        (this.#run.isBehind && !this.#run.has(step)
-          ? Promise.resolve(1)
-          : this.#run.step(step, { run: () => newest, attempts: 1, backoffMs: 0, isOptional: true }));
+      if (this.#versions?.has(name)) return this.#versions.get(name)!;
+      const hasPassed = this.#run.isBehind && !this.#run.has(step);
+      if (hasPassed && this.#run.replay !== undefined) this.#run.replay.isOnOldBranch = true;
+      const version = hasPassed
+        ? Promise.resolve(1)
+        : this.#run.step(step, { run: () => newest, attempts: 1, backoffMs: 0, isOptional: true });
       (this.#versions ??= new Map()).set(name, version);
       return version;
     };

@@ -73,7 +73,7 @@ export class JournalRun extends Run implements StepRun, JournalReader, TryOwner 
     const { steps, journal } = attempt.taken;
     this.#attempt = attempt;
     this.#startedAt = this.#activeAt = this.#now();
-    this.replay = new Replay(steps, journal?.length);
+    this.replay = new Replay(steps, journal?.length, attempt.owner.firstToken);
     this.#delivery = new Delivery(this.replay);
     this.#tries = new StepTries(attempt, this);
     this.link = new JournalLink(attempt, this);

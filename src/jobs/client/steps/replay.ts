@@ -21,7 +21,7 @@ export interface Entry {
 }
 
 /** A failure that the handler has received. */
-interface Failure extends Entry {
+export interface Failure extends Entry {
   /** How many calls the handler had made by then. */
   readonly calls: number;
 }
@@ -33,10 +33,13 @@ export class Replay {
   hasUndo = false;
   /** Whether a step of this run has renewed the job's attempts. */
   hasRenewed = false;
+  /** Whether `job.version` has sent this run down an old branch, whose calls must never count as cleanup. */
+  isOnOldBranch = false;
   /** How many records earlier runs have left. */
   readonly #inherited: number;
   /** The call that the last of them belongs to. */
   #lastInherited: string | undefined;
+  readonly #firstToken: bigint | undefined;
   /** The index of the last record that begins a sleep, a wait or a child. */
   #lastWaitIndex: number | undefined;
   /** The index of the last record whose end the handler could notice. */
@@ -50,14 +53,15 @@ export class Replay {
   readonly #ready: Entry[] = [];
   /** The handler has asked for every record before this index. */
   #frontier = 0;
-  /** The `cleanup` of the steps that have since succeeded. */
-  #obsolete: Set<string> | undefined;
+  /** The `cleanup` of the steps that have since succeeded. What `older` code did may instead have been its old branch. */
+  #obsolete: Map<string, "same" | "older"> | undefined;
   /** The failures that the handler has received, by their errors. */
   readonly #failures: Map<unknown, Failure> = new Map();
   /** Those since its last call. */
   #unpassed: Entry[] = [];
 
-  constructor(checkpoints: readonly StepValue[] = [], inherited: number = 0) {
+  constructor(checkpoints: readonly StepValue[] = [], inherited: number = 0, firstToken?: bigint) {
+    this.#firstToken = firstToken;
     this.#inherited = inherited;
     this.#lastInherited = checkpoints.at(-1)?.name;
     for (const [position, step] of checkpoints.entries()) {
@@ -90,7 +94,7 @@ export class Replay {
   /** The last call of the earlier runs, until the handler asks for it. */
   get lastCallAhead(): string | undefined {
     const name = this.#lastInherited;
-    return name === undefined || this.#asked.has(name) || this.#obsolete?.has(name) ? undefined : name;
+    return name === undefined || this.#asked.has(name) || this.#obsolete?.get(name) === "same" ? undefined : name;
   }
 
   /** Whether an earlier run got further than the handler is now. */
@@ -142,14 +146,16 @@ export class Replay {
   add(record: JournalRecord): void {
     const { name, kind, state } = record;
     const index = this.#records.push(record) - 1;
-    if (index < this.#inherited && (isNote(record) || record.isNested !== true)) this.#lastInherited = callOf(record);
+    const isCall = kind === "history" ? !this.#entries.has(callOf(record)) : isNote(record) || !record.isNested;
+    if (index < this.#inherited && isCall) this.#lastInherited = callOf(record);
     this.hasUndo ||= kind === "undo";
     if (isNote(record)) return void this.#notes.set(name, record);
     if (state === "forgotten") return void this.#entries.delete(name);
     if (state === "done" && this.#notes.size > 0) {
-      const { renews = false, cleanup = [] } = (this.#notes.get(historyNameOf(name))?.value ?? {}) as Partial<History>;
-      this.hasRenewed ||= renews && index >= this.#inherited;
-      for (const call of cleanup) (this.#obsolete ??= new Set()).add(call);
+      const { renews, cleanup = [], token = 0n } = (this.#notes.get(historyNameOf(name))?.value ?? {}) as History;
+      this.hasRenewed ||= renews === true && index >= this.#inherited;
+      const code = token >= (this.#firstToken ?? Infinity) ? "same" : "older";
+      for (const call of cleanup) (this.#obsolete ??= new Map()).set(call, code);
     }
     const { retries = 0, firstIndex = index } = this.#entries.get(name) ?? {};
     const entry = { record, index, firstIndex, retries: retries + Number(kind === "step" && state === "open") };
@@ -180,7 +186,7 @@ export class Replay {
     this.#unpassed = [];
   }
 
-  failuresIn(chain: ReadonlySet<unknown>): Entry[] {
+  failuresIn(chain: ReadonlySet<unknown>): Failure[] {
     return [...chain].flatMap((error) => this.#failures.get(error) ?? []);
   }
 
@@ -196,13 +202,10 @@ export class Replay {
 
   /** See `History.cleanup`. A handler that collects its errors has gone on with its ordinary calls, so it has none. */
   cleanupBefore(chain: ReadonlySet<unknown>, forgotten: readonly number[]): number[] {
-    const [failure, ...others] = [...chain].flatMap((error) => this.#failures.get(error) ?? []);
-    if (failure === undefined || others.length > 0 || failure.index !== forgotten[0]) return [];
-    const wrappers = [...chain].slice(
-      0,
-      [...chain].findIndex((error) => this.#failures.has(error)),
-    );
-    if (wrappers.some((error) => "errors" in Object(error))) return [];
+    const [failure, ...others] = this.failuresIn(chain);
+    if (failure === undefined || others.length > 0 || failure.index !== forgotten[0] || this.isOnOldBranch) return [];
+    if (!this.#failures.has([...chain].find((error) => this.#failures.has(error) || "errors" in Object(error))))
+      return [];
     const indexes = [...this.#asked].slice(failure.calls).map((name) => this.entry(name)?.index ?? -1);
     return indexes.length > MAX_CLEANUP_CALLS ? [] : indexes.filter((index) => index >= 0);
   }
@@ -220,7 +223,7 @@ export class Replay {
 
   /** The first record or note of each call that only an earlier run has made. */
   #callsAhead(): Pick<Entry, "record" | "index">[] {
-    const seen = new Set([...this.#asked, ...(this.#obsolete ?? [])]);
+    const seen = new Set([...this.#asked, ...(this.#obsolete?.keys() ?? [])]);
     return this.#records.slice(0, this.#inherited).flatMap((record, index) => {
       if (seen.has(callOf(record))) return [];
       seen.add(callOf(record));
@@ -229,7 +232,7 @@ export class Replay {
   }
 
   #isAhead(record: JournalRecord, index: number): boolean {
-    return !this.#isAsked(record, index) && this.#obsolete?.has(record.name) !== true;
+    return !this.#isAsked(record, index) && this.#obsolete?.get(record.name) !== "same";
   }
 
   #firstUnasked(): number {

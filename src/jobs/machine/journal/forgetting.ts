@@ -2,9 +2,10 @@
  * Lets failed calls run again. From version 4 a step leaves a note of its errors behind.
  * @module
  */
+
+import type { AttemptOutcome } from "../calls.ts";
 import type { Execution } from "../execution.ts";
 import { KEPT_FAILURES, MAX_CLEANUP_CALLS, SHOWN_ERROR_LENGTH } from "../limits.ts";
-import type { Extras } from "../state/rows.ts";
 import type { JournalRecord } from "../workers/reports.ts";
 import type { Journal } from "./journal.ts";
 import { callOf, type History, historyNameOf } from "./notes.ts";
@@ -23,19 +24,12 @@ export function forget(
   journal: Journal,
   failures: readonly JournalRecord[],
   renews: boolean,
-  { forgets, cleanup }: Extras,
 ): void {
   const names = new Set(failures.map(({ name }) => name));
   const steps = rules.renewsAttempts ? failures.filter(({ kind }) => kind === "step") : [];
   const histories = new Map(steps.map(({ name }) => [name, historyOf(journal, name)]));
-  const rethrown = cleanup && journal.head(forgets![0]!).name;
-  if (rethrown !== undefined && names.has(rethrown)) {
-    const history = historyOf(journal, rethrown);
-    const calls = new Set([...(history.cleanup ?? []), ...cleanup!.map((index) => callOf(journal.head(index)))]);
-    histories.set(rethrown, { ...history, cleanup: [...calls].slice(-MAX_CLEANUP_CALLS) });
-  }
   const removed = journal.remove(
-    new Set([...names, ...Array.from(histories.keys(), historyNameOf)]),
+    new Set([...names, ...steps.map(({ name }) => historyNameOf(name))]),
     ({ name, kind, state }) => kind === "history" || (names.has(name) && state !== "forgotten"),
   );
   for (const { name, error } of removed) {
@@ -46,11 +40,21 @@ export function forget(
   for (const { name, kind } of failures)
     if ((journal.latest(name)?.state ?? "forgotten") !== "forgotten")
       journal.append({ name, kind, state: "forgotten", at });
-  for (const [step, history] of histories) {
-    const value = { ...history, renews: renews || history.renews };
-    // Workers of version 3 pass over a nested record.
-    journal.append({ name: historyNameOf(step), kind: "history", state: "done", at, isNested: true, value }, true);
-  }
+  for (const [step, history] of histories) note(journal, step, { ...history, renews: renews || history.renews }, at);
+}
+
+/** Appends a note only if the list grows, so an attempt that repeats itself adds nothing. */
+export function noteCleanup(journal: Journal, failure: number, { cleanup, token }: AttemptOutcome, at: number): void {
+  const { name } = journal.head(failure);
+  const { cleanup: known = [], ...history } = historyOf(journal, name);
+  const calls = cleanup!.filter((index) => index < journal.length).map((index) => callOf(journal.head(index)));
+  const all = [...new Set([...known, ...calls])].slice(0, MAX_CLEANUP_CALLS);
+  if (all.length > known.length) note(journal, name, { token, ...history, cleanup: all }, at);
+}
+
+function note(journal: Journal, step: string, value: History, at: number): void {
+  // Workers of version 3 pass over a nested record.
+  journal.append({ name: historyNameOf(step), kind: "history", state: "done", at, isNested: true, value }, true);
 }
 
 function withError({ errors, tries, ...rest }: History, error: string): History {

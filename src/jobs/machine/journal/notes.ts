@@ -25,6 +25,8 @@ export interface History {
   readonly renews: boolean;
   /** The calls between catching one of the errors and rethrowing it. A run in which the step succeeds need not make them. */
   readonly cleanup?: readonly string[];
+  /** Of the first attempt that reported a `cleanup`. */
+  readonly token?: bigint;
 }
 
 export const undoNameOf = (call: string): string => UNDO + call;

@@ -83,11 +83,10 @@ export function prepared(execution: Execution, job: Job): Job {
   const journal = new Journal(tables, job);
   // Repeating a child, or a step whose result could not be stored, is the operator's decision.
   const failures = forgets.map((index) => journal.head(index)).filter(({ fault }) => fault === undefined);
-  forget(execution, journal, failures, job.extras.hasFailed === true, job.extras);
+  forget(execution, journal, failures, job.extras.hasFailed === true);
   journal.expire(date);
   const changes = {
     forgets: undefined,
-    cleanup: undefined,
     hasFailed: undefined,
     patienceMs: undefined,
     suspension: suspension && { seen: suspension.seen, ...defined({ wasClosed: suspension.wasClosed }) },
@@ -108,7 +107,7 @@ export function forgiven(execution: Execution, job: Job, failedSteps: boolean): 
   for (const record of journal.heads(unseenFrom ?? journal.length))
     if (record.fault === "failed" || record.fault === "cancelled") failures.push(record);
   execution.budget -= journal.length;
-  forget(execution, journal, failures.concat(failedSteps ? failedStepsOf(journal) : []), false, job.extras);
+  forget(execution, journal, failures.concat(failedSteps ? failedStepsOf(journal) : []), false);
   const children = failures.flatMap((failure) => {
     const { name, fault, child } = failure;
     if (childOf(tables, job, failure) === undefined || fault === "unstorable") return [];
@@ -117,10 +116,7 @@ export function forgiven(execution: Execution, job: Job, failedSteps: boolean): 
     return [child!];
   });
   return [
-    journal.row({
-      ...job,
-      extras: withExtras(job.extras, { forgets: undefined, cleanup: undefined, unseenFrom: undefined }),
-    }),
+    journal.row({ ...job, extras: withExtras(job.extras, { forgets: undefined, unseenFrom: undefined }) }),
     children,
   ];
 }

@@ -75,7 +75,7 @@ function entriesOf(tables: Tables, job: Job): TimelineEntry[] {
     const { kind, state, at } = record;
     const name = callOf(record);
     const entry = entries.get(name);
-    if (kind === "history") histories.set(name, record.value as History);
+    if (kind === "history" && entry?.state !== "failed") histories.set(name, record.value as History);
     if (kind === "undo" || kind === "history") {
       const undo = kind === "undo" && (state === "done" || state === "failed") ? undoOf(record) : undefined;
       entries.set(name, { ...(entry ?? { name, kind: "step", state: "open", startedAt: at }), ...defined({ undo }) });

@@ -195,7 +195,7 @@ function groupMemory({ queue, extras: { group } }: Job): number {
   return group === undefined ? 0 : GROUP_MEMORY + memoryOf(queue) + 2 * memoryOf(group);
 }
 
-function runStateMemory({ waits, suspension, forgets, cleanup, parent, undos, undoing, unreported }: Extras): number {
+function runStateMemory({ waits, suspension, forgets, parent, undos, undoing, unreported }: Extras): number {
   return (
     (undos === undefined ? 0 : STEP_MEMORY) +
     (undoing === undefined ? 0 : STEP_MEMORY + memoryOf(undoing.error) + memoryOf(undoing.tries?.error)) +
@@ -203,7 +203,6 @@ function runStateMemory({ waits, suspension, forgets, cleanup, parent, undos, un
     (waits === undefined ? 0 : STEP_MEMORY + memoryOf(waits.timers)) +
     (suspension === undefined ? 0 : STEP_MEMORY + memoryOf(suspension.awaits)) +
     (forgets === undefined ? 0 : STEP_MEMORY + 12 * forgets.length) +
-    (cleanup === undefined ? 0 : STEP_MEMORY + 12 * cleanup.length) +
     (parent === undefined ? 0 : STEP_MEMORY + memoryOf(parent.queue) + memoryOf(parent.id) + memoryOf(parent.name))
   );
 }

@@ -80,8 +80,6 @@ export interface Extras extends Pick<RunOptions, "priority" | "group" | "timeLim
     | undefined;
   /** The indexes of the failed records that ended the last attempt. The timeline shows them until the next run begins. */
   readonly forgets?: readonly number[] | undefined;
-  /** See `AttemptOutcome`. */
-  readonly cleanup?: readonly number[] | undefined;
   /** The index of the first failure of a child that was recorded after the job had finished. */
   readonly unseenFrom?: number | undefined;
   /** Whether the failures of `forgets` have used up an attempt. */

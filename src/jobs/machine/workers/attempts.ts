@@ -7,6 +7,7 @@ import type { SessionId } from "../../../protocol/session.ts";
 import type { AttemptOutcome, FailedAttempt } from "../calls.ts";
 import type { AttemptRef } from "../control-calls.ts";
 import type { Execution } from "../execution.ts";
+import { noteCleanup } from "../journal/forgetting.ts";
 import { Journal } from "../journal/journal.ts";
 import { prepared, suspend } from "../journal/suspension.ts";
 import { continueUndoing, fail, finish, releaseCancelled, stateAt } from "../lifecycle.ts";
@@ -99,16 +100,14 @@ export function endAttempt(execution: Execution, job: Job, outcome: AttemptOutco
   }
   if (ok) return succeed(execution, job, outcome);
   if (next?.type === "handBack") return handBack(execution, job);
-  const forgets = outcome.forgets && failuresAmong(new Journal(execution.tables, job), outcome.forgets);
-  const cleanup = forgets?.length ? outcome.cleanup?.filter((index) => index < job.extras.journal!.length) : undefined;
+  const journal = new Journal(execution.tables, job);
+  const forgets = outcome.forgets && failuresAmong(journal, outcome.forgets);
+  if (outcome.cleanup !== undefined && forgets?.length) {
+    noteCleanup(journal, forgets[0]!, outcome, execution.date);
+    job = execution.tables.writeJob(journal.row(job));
+  }
   // The handler has ended without taking its process down, so the job need not be kept apart any longer.
-  const extras = withExtras(job.extras, {
-    maxLostTogether: undefined,
-    apartMs: undefined,
-    crowdedRuns,
-    forgets,
-    cleanup,
-  });
+  const extras = withExtras(job.extras, { maxLostTogether: undefined, apartMs: undefined, crowdedRuns, forgets });
   const ended = { ...job, holder: undefined, extras };
   if (next === undefined || next.type === "fail") {
     const at = execution.date + backoffOf({ backoffMs: job.backoffMs, attempt: usedAttempts(job) });
