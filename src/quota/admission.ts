@@ -35,7 +35,10 @@ export function roomFor(
 ): number {
   if (kind === "firstRecord") return roomForFirstRecords(usage, bytes);
   if (kind === "worker" || kind === "follow") return roomForClients(usage, kind);
-  return reserve === undefined && claim !== "undo" ? roomForWrites(usage) : roomInReserve(usage, reserve ?? "work");
+  if (reserve !== undefined) return roomInReserve(usage, reserve);
+  // Any write of an undo's session has its claim, and keys stay. They must leave room for commits and messages.
+  const kept = usage.quota * RESERVES.work * SHORTAGE.slack;
+  return claim === "undo" ? roomInReserve(usage, "work") - kept : roomForWrites(usage);
 }
 
 /**

@@ -67,6 +67,14 @@ test("without room, a small result fails no job, but the next wait does", () => 
   assert.match(write({ kind: "wait", name: "go" }).stop.error, "JobOutOfRoom");
 });
 
+test("a loop of small results ends with the second reserve", () => {
+  const { replica, write } = charged();
+  replica.state.shortage = { freeBytes: 0, maxBegunBytes: 0, reserveBytes: 20_000, shareBytes: 0 };
+  let steps = 0;
+  while (!write({ kind: "step", name: `${steps}`, value: "x".repeat(250) }).stop) steps++;
+  assert.ok(steps > 20 && steps < 80, `${steps} steps`);
+});
+
 test("retryAll passes over a job that has left a step behind in version 4", () => {
   const { replica, job, write } = charged(new Replica(jobsVersion(4)));
   write({ kind: "step", name: "ship" });

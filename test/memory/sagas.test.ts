@@ -60,4 +60,20 @@ test("at the quota an undo may write a little, and one that writes more soon fai
   await rejection(app.kv.put({ key: "other", value: "1" }), "QuotaExceeded");
 });
 
+test("other writes beside an undo leave room for commits and messages", async () => {
+  await using app = await start();
+  const undo = () => refusalOf((key) => app.kv.put({ key: `small ${key}`, value: "x".repeat(900) }));
+  app.jobs.work("q", (job) => job.step("a", () => {}, { undo }).then(() => job.waitFor("go")), { onError() {} });
+  app.jobs.work("other", (job) => job.waitFor("go").then(() => job.commit({ writes: [{ key: "k", value: "1" }] })));
+  for (const queue of ["q", "other"]) {
+    await app.jobs.add(queue, 0, { id: "j" });
+    await until("the job waits", async () => (await app.jobs.get(queue, "j"))!.isSuspended);
+  }
+  await refusalOf((key) => app.kv.put({ key, value: TEXT }));
+  await app.jobs.cancel("q", "j");
+  await rejection(app.jobs.result("q", "j"), "JobCancelled");
+  for (const name of ["unread", "go"]) await app.jobs.send("other", "j", name, "x".repeat(2000));
+  await until("the commit is made", () => app.kv.get("k"));
+});
+
 test.run();

@@ -73,8 +73,7 @@ function admitted(execution: Execution, job: Job, { records, waitsForRoom }: Jou
   if (records.length === 0 || isUndoing(job)) return job;
   if (waitsForRoom && childQueue !== undefined && mustWaitForRoom(tables, job, childQueue))
     throw refusal({ code: "NoRoomForChild", queue: childQueue });
-  const needsRoom = (record: RecordInput): boolean => !(execution.rules.endsSagasAtQuota && isSmallResult(record));
-  const charged = tables.shortage === undefined ? [] : records.filter(needsRoom);
+  const charged = tables.shortage === undefined ? [] : needingRoom(tables, job, journal, records);
   if (journal.undos === undefined) {
     if (charged.length > 0 && failIfOutOfRoom(execution, job, childQueue))
       throw refusal({ code: "JobOutOfRoom", queue: job.queue, id: job.id });
@@ -89,7 +88,13 @@ function admitted(execution: Execution, job: Job, { records, waitsForRoom }: Jou
   return tables.job(job.queue, job.id)!;
 }
 
-/** The step has had its effect, and may be the last. A job that goes on is stopped at its next wait, child or start. */
+/** A small result may be its job's last. Beyond the second reserve it must not follow another step, which bounds loops. */
+function needingRoom(tables: Tables, job: Job, journal: Journal, records: readonly RecordInput[]): RecordInput[] {
+  const followsStep = journal.length > 0 && journal.head(journal.length - 1).kind === "step";
+  const free = hasRoomForUndoable(tables, job.queue, Infinity) ? Infinity : Number(!followsStep);
+  return records.filter((record, index) => !(tables.rules.endsSagasAtQuota && index < free && isSmallResult(record)));
+}
+
 function isSmallResult({ kind, value, error, waitMs }: RecordInput): boolean {
   return kind === "step" && (error ?? waitMs) === undefined && encode(value).length <= RESERVED_RESULT_BYTES;
 }
