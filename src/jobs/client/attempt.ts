@@ -334,10 +334,8 @@ export class Attempt implements AttemptControl {
     const lacksRoom = refusal !== undefined && chain.has(refusal.error);
     // With a small `maxBodyBytes` the report must still fit into a command.
     const room = this.owner.connection.batchBytes / 8;
-    const text = textOf(hint === undefined ? error : `${textOf(error).slice(0, SHOWN_ERROR_LENGTH)}; ${hint}`).slice(
-      0,
-      room,
-    );
+    const hinted = hint && `${textOf(error).slice(0, SHOWN_ERROR_LENGTH)}; ${hint}`;
+    const text = textOf(hinted ?? error).slice(0, room);
     if (warning !== undefined && this.isLive && !lacksRoom)
       this.owner.errors.reportOnce(`${warning[0]} ${this.taken.idempotencyKey ?? this.taken.id}`, warning[1], this.job);
     if (!isFinal && (error instanceof RetryAfter || lacksRoom) && this.owner.can.control) {

@@ -7,6 +7,7 @@ import type { JobRef, PruneInput } from "./calls.ts";
 import type { BulkInput, CancelInput, RescheduleInput, RetryInput } from "./control-calls.ts";
 import type { Execution } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
+import { hasStepsLeft } from "./journal/steps-left.ts";
 import { finalLinkOf, forgiven, isAwaited, reportToParent } from "./journal/suspension.ts";
 import { MAX_BATCH, MAX_DATE, MAX_NOTICE_RESULT_BYTES } from "./limits.ts";
 import { refusal } from "./refusals.ts";
@@ -28,11 +29,11 @@ import {
 import type { Tables } from "./state/tables.ts";
 import {
   finalErrorOf,
-  finalUndoingOf,
   isPartlyUndone,
   isRetriedInBulk,
   markAncestors,
   restarted,
+  withUndoing,
   withUndosReopened,
   wouldStartAfresh,
 } from "./undoing.ts";
@@ -61,14 +62,9 @@ export function fail(execution: Execution, job: Job): void {
 }
 
 function beginUndoing(execution: Execution, job: Job, outcome: Undoing["outcome"]): void {
-  const { suspension } = job.extras;
-  const isSuspended = execution.rules.doubtsPlaceholders && suspension?.token !== undefined;
-  const undoing = {
-    outcome,
-    error: job.error,
-    stopping: job.holder?.token,
-    ...(isSuspended && { suspendedAt: suspension.seen }),
-  };
+  const { token, seen } = job.extras.suspension ?? {};
+  const suspended = execution.rules.doubtsPlaceholders && token !== undefined && { suspendedAt: seen! };
+  const undoing = { outcome, error: job.error, stopping: job.holder?.token, ...suspended };
   const extras = withExtras(job.extras, {
     undoing,
     suspension: undefined,
@@ -195,11 +191,12 @@ export function finish(execution: Execution, ended: Job): void {
   const { tables, date } = execution;
   const order = ended.holder === undefined ? tables.nextOrder() : ended.order;
   const { retainedMs, isKept } = retentionOf(execution, ended);
+  if (execution.rules.tracksStepsLeft && ended.extras.undoing !== undefined)
+    ended = withUndoing(ended, { hasStepsLeft: hasStepsLeft(execution, ended) });
   const extras = withExtras(ended.extras, {
     retainedMs,
     parent: finalLinkOf(tables, ended),
     isKept,
-    undoing: finalUndoingOf(execution, ended),
     keyOrder:
       execution.rules.informsWorkers && ended.state !== "done" ? (ended.extras.keyOrder ?? ended.order) : undefined,
     debounceUntil: undefined,

@@ -73,10 +73,7 @@ export function endUndo(
   return withUndoing(job, { tries: undefined, hasUndone: true });
 }
 
-/**
- * The error with which a job that has undos ends, and whether it names more than its failed undos, which were reported
- * one by one. The names come first, so that they outlast `drop`.
- */
+/** The error with which a job that has undos ends. Its failed undos were reported one by one, and need no other report. */
 export function finalErrorOf(execution: Execution, job: Job): [error: string | undefined, needsReport: boolean] {
   const { failed, due } = job.extras.undos!;
   const [names, total] = notUndoneIn(execution, job);
@@ -169,14 +166,6 @@ export function isPartlyUndone(execution: Execution, job: Job): boolean {
   const { undos, undoing } = job.extras;
   if (undoing?.hasUndone !== true) return false;
   return undos!.started > undos!.stuck || (undoing.hasStepsLeft ?? hasStepsLeft(execution, job));
-}
-
-/** For a job that ends now. */
-export function finalUndoingOf(execution: Execution, job: Job): Undoing | undefined {
-  const { undoing } = job.extras;
-  return undoing && execution.rules.tracksStepsLeft
-    ? { ...undoing, hasStepsLeft: hasStepsLeft(execution, job) }
-    : undoing;
 }
 
 /** Call when a job has ended. Cancelled ancestors may have ended before it, so they cannot pass the mark on themselves. */

@@ -5,6 +5,7 @@
 import { callOf, type History, historyNameOf, isNote, undoNameOf } from "../../machine/journal/notes.ts";
 import { MAX_CLEANUP_CALLS } from "../../machine/limits.ts";
 import type { JournalRecord, StepValue } from "../../machine/workers/reports.ts";
+import { rethrownEarly } from "./misuses.ts";
 
 /** The date and the duration of a step are each rounded. */
 const ROUNDING_MS = 2;
@@ -190,12 +191,12 @@ export class Replay {
     return [...chain].flatMap((error) => this.#failures.get(error) ?? []);
   }
 
-  /** For a handler that throws `chain`: a replayed failure in it, and a call that an earlier run made instead. */
-  divergenceIn(chain: ReadonlySet<unknown>): [failure: string, next: string] | undefined {
+  /** For a handler that throws `chain`: the misuse, if an earlier run caught a failure in it and made another call. */
+  divergenceIn(chain: ReadonlySet<unknown>): Error | undefined {
     const next = this.#callsAhead();
     for (const failure of this.failuresIn(chain)) {
       const call = next.find((one) => follows(one, failure));
-      if (call !== undefined) return [failure.record.name, callOf(call.record)];
+      if (call !== undefined) return rethrownEarly(failure.record.name, callOf(call.record));
     }
     return undefined;
   }

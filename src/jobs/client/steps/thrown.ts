@@ -2,17 +2,15 @@
  * What the error that ends a run means for the job's journal.
  * @module
  */
+import type { AttemptOutcome } from "../../machine/calls.ts";
 import type { AttemptControl } from "../attempt-control.ts";
 import { chainOf, isPermanent, RetryAfter } from "../failures.ts";
-import { onlyReplayed, postponedAgain, rethrownEarly } from "./misuses.ts";
+import { onlyReplayed, postponedAgain } from "./misuses.ts";
 import type { Entry, Replay } from "./replay.ts";
 
-export interface Verdict {
+export interface Verdict extends Pick<AttemptOutcome, "forgets" | "cleanup"> {
   /** Whether no further attempt could help. */
   readonly isFinal: boolean;
-  /** As in `AttemptOutcome`. */
-  readonly forgets?: readonly number[];
-  readonly cleanup?: readonly number[];
   /** The likely cause, for the job's error. */
   readonly hint?: string;
   /** `onError` hears of each subject once for a job. */
@@ -28,10 +26,7 @@ export function verdictOn(error: unknown, replay: Replay | undefined, { taken, c
   const forgets = replay.forgottenBy(chain);
   const verdict = { isFinal, forgets, cleanup: can.cleanup ? replay.cleanupBefore(chain, forgets) : [] };
   const divergence = replay.divergenceIn(chain);
-  if (divergence !== undefined) {
-    const misuse = rethrownEarly(...divergence);
-    return { ...verdict, hint: misuse.message, warning: ["replay", misuse] };
-  }
+  if (divergence !== undefined) return { ...verdict, hint: divergence.message, warning: ["replay", divergence] };
   if (isFinal) return verdict;
   const stuck = replay.stuckSteps(forgets);
   if (stuck.length > 0 && (taken.attempt > 1 || error instanceof RetryAfter))

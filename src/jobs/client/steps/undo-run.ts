@@ -17,7 +17,7 @@ import { capture, revive } from "../values.ts";
 import { type Call, Delivery, hasLost, isTry, releaseLocks, scopesOf } from "./delivery.ts";
 import { HandlerLocks } from "./handler-locks.ts";
 import { JournalLink, type JournalReader } from "./journal-link.ts";
-import { insideUndo, noResult, notDeclared, passedOver, rethrownEarly, undoInsideLock, usedTwice } from "./misuses.ts";
+import { insideUndo, noResult, notDeclared, passedOver, undoInsideLock, usedTwice } from "./misuses.ts";
 import { Replay } from "./replay.ts";
 import { Run, type StepRun } from "./run.ts";
 import type { Step, Undo } from "./step-records.ts";
@@ -118,13 +118,8 @@ export class UndoRun extends Run implements StepRun, JournalReader {
       this.#isReplayOver = true;
       for (const { scopes } of this.#delivery.pending.values()) releaseLocks(scopes);
     }
-    if (this.#passedOver.length > 0)
-      this.#attempt.warn(
-        passedOver(
-          this.#passedOver,
-          due.map(({ name }) => name),
-        ),
-      );
+    const names = due.map(({ name }) => name);
+    if (this.#passedOver.length > 0) this.#attempt.warn(passedOver(this.#passedOver, names));
     for (const { name, value } of due) {
       const undo = this.#declared.get(name);
       // Another attempt may have made this call. The next run replays that one.
@@ -165,13 +160,8 @@ export class UndoRun extends Run implements StepRun, JournalReader {
 
   #notDeclared(name: string): Error {
     const { error } = this.#handler;
-    const divergence = this.#replay.divergenceIn(chainOf(error));
-    if (divergence !== undefined) return rethrownEarly(...divergence);
-    return notDeclared(
-      name,
-      error,
-      [...this.#declared.keys()].find((call) => !this.has(call)),
-    );
+    const unrecorded = [...this.#declared.keys()].find((call) => !this.has(call));
+    return this.#replay.divergenceIn(chainOf(error)) ?? notDeclared(name, error, unrecorded);
   }
 
   /** Waits for the handler. If it stays stuck at a step that a deploy has added, that step is passed over. */
@@ -225,13 +215,8 @@ export class UndoRun extends Run implements StepRun, JournalReader {
     );
     if ("error" in result) throw result.error;
     const ms = Math.round(timers.now() - startedAt);
-    this.#link.write({
-      name,
-      kind: "undo",
-      state: "done",
-      ms,
-      ...(this.#passedOver.length > 0 && { value: IN_DOUBT }),
-    });
+    const doubt = this.#passedOver.length > 0 && { value: IN_DOUBT };
+    this.#link.write({ name, kind: "undo", state: "done", ms, ...doubt });
     await this.#link.sending;
   }
 
