@@ -149,6 +149,18 @@ saga("a late rethrow is forgotten, although the cleanup of another step is left 
   assert.equal([state, first.runs], ["done", 2]);
 });
 
+// An AggregateError reports no cleanup, like any error before the switch to version 5.
+saga("errors that are rethrown one in each attempt are all forgotten", async ({ run }) => {
+  const steps = Object.entries({ a: flaky(1), b: flaky(1) });
+  const { state } = await run(async (job) => {
+    const errors: unknown[] = [];
+    for (const [name, step] of steps)
+      await job.step(name, step).catch((error) => plain(job, `alert ${errors.push(error)}`));
+    if (errors.length > 0) throw new AggregateError(errors.slice(-1));
+  });
+  assert.is(state, "done");
+});
+
 saga("a new job gets the new version after a catch that rethrows", async ({ run, errors }) => {
   const verify = flaky(2);
   const { result } = await run((job) => alerting(job, job.step("verify", verify)).then(() => job.version("v", 2)));

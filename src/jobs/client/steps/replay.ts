@@ -45,6 +45,8 @@ export class Replay {
   #lastWaitIndex: number | undefined;
   /** The index of the last record whose end the handler could notice. */
   #lastNoticedIndex: number | undefined;
+  /** The handler has seen a forgotten step end anew from this index, which explains why it leaves out older calls. */
+  #rerunIndex = -1;
   /** The last note of each name. */
   readonly #notes: Map<string, JournalRecord> = new Map();
   readonly #entries: Map<string, Entry> = new Map();
@@ -54,8 +56,8 @@ export class Replay {
   readonly #ready: Entry[] = [];
   /** The handler has asked for every record before this index. */
   #frontier = 0;
-  /** The `cleanup` of the steps that have since succeeded. What `older` code did may instead have been its old branch. */
-  #obsolete: Map<string, "same" | "older"> | undefined;
+  /** The `cleanup` of the steps that have since succeeded, unless it may have been a branch of older code. */
+  #obsolete: Set<string> | undefined;
   /** The failures that the handler has received, by their errors. */
   readonly #failures: Map<unknown, Failure> = new Map();
   /** Those since its last call. */
@@ -95,7 +97,7 @@ export class Replay {
   /** The last call of the earlier runs, until the handler asks for it. */
   get lastCallAhead(): string | undefined {
     const name = this.#lastInherited;
-    return name === undefined || this.#asked.has(name) || this.#obsolete?.get(name) === "same" ? undefined : name;
+    return name === undefined || this.#asked.has(name) || this.#obsolete?.has(name) ? undefined : name;
   }
 
   /** Whether an earlier run got further than the handler is now. */
@@ -120,6 +122,8 @@ export class Replay {
   /** The handler has seen a call settle. One without a record counts as following all records so far. */
   noticed(entry?: Entry): void {
     this.#lastNoticedIndex = entry?.index ?? this.#records.length - 1;
+    if (entry !== undefined && this.#notes.size > 0 && this.#notes.has(historyNameOf(entry.record.name)))
+      this.#rerunIndex = Math.max(this.#rerunIndex, entry.firstIndex);
   }
 
   /** Whether the journal says that this call with an undo may have had its effect. */
@@ -155,8 +159,7 @@ export class Replay {
     if (state === "done" && this.#notes.size > 0) {
       const { renews, cleanup = [], token = 0n } = (this.#notes.get(historyNameOf(name))?.value ?? {}) as History;
       this.hasRenewed ||= renews === true && index >= this.#inherited;
-      const code = token >= (this.#firstToken ?? Infinity) ? "same" : "older";
-      for (const call of cleanup) (this.#obsolete ??= new Map()).set(call, code);
+      if (token >= (this.#firstToken ?? Infinity)) for (const call of cleanup) (this.#obsolete ??= new Set()).add(call);
     }
     const { retries = 0, firstIndex = index } = this.#entries.get(name) ?? {};
     const entry = { record, index, firstIndex, retries: retries + Number(kind === "step" && state === "open") };
@@ -224,16 +227,16 @@ export class Replay {
 
   /** The first record or note of each call that only an earlier run has made. */
   #callsAhead(): Pick<Entry, "record" | "index">[] {
-    const seen = new Set([...this.#asked, ...(this.#obsolete?.keys() ?? [])]);
+    const seen = new Set(this.#asked);
     return this.#records.slice(0, this.#inherited).flatMap((record, index) => {
       if (seen.has(callOf(record))) return [];
       seen.add(callOf(record));
-      return record.isNested && !isNote(record) ? [] : { record, index };
+      return index < this.#rerunIndex || (record.isNested && !isNote(record)) ? [] : { record, index };
     });
   }
 
   #isAhead(record: JournalRecord, index: number): boolean {
-    return !this.#isAsked(record, index) && this.#obsolete?.get(record.name) !== "same";
+    return !this.#isAsked(record, index) && this.#obsolete?.has(record.name) !== true;
   }
 
   #firstUnasked(): number {
