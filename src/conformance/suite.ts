@@ -15,7 +15,7 @@ export interface ConformanceTest {
 /** `builtIn` also checks texts and codes that this package's own implementations give, but that no node relies on. */
 export type Strictness = "contract" | "builtIn";
 
-const TIMEOUT_MS = 20_000;
+export const TIMEOUT_MS = 20_000;
 
 /** Waits until `start` calls back. */
 export async function within(what: string, start: (done: () => void) => void): Promise<void> {

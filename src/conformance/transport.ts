@@ -6,7 +6,15 @@ import assert from "node:assert/strict";
 import { ViewstampError } from "../protocol/errors.ts";
 import { type Listener, MAX_FRAME_BYTES, type Transport } from "../protocol/transport.ts";
 import { dial, echo, type Listening, listen, pair, pattern, Recorder } from "./recorder.ts";
-import { assertSameBytes, bounded, type ConformanceTest, type Strictness, until, withCleanUp } from "./suite.ts";
+import {
+  assertSameBytes,
+  bounded,
+  type ConformanceTest,
+  type Strictness,
+  TIMEOUT_MS,
+  until,
+  withCleanUp,
+} from "./suite.ts";
 
 /** The transport under test. */
 export interface TransportFixture {
@@ -346,7 +354,9 @@ function testLoad(test: AddTest): void {
   test(
     "isolates many connections from each other",
     async (rig) => {
-      const dialers = Array.from({ length: 64 }, () => dial(rig.transport, rig.listener.url));
+      // One thread does both ends of every handshake, which can outlast a transport's default limit.
+      const patient = (): Recorder => Object.assign(new Recorder(), { dialTimeoutMs: TIMEOUT_MS });
+      const dialers = Array.from({ length: 64 }, () => dial(rig.transport, rig.listener.url, patient()));
       await Promise.all(dialers.map((dialer) => dialer.isOpen()));
       for (let number = 0; number < 10; number++) {
         for (const [index, dialer] of dialers.entries()) dialer.connection.send(pattern(100 + index, number));
