@@ -69,6 +69,7 @@ export const TABLE: Readonly<Record<string, Row>> = {
   "harness/": IO,
   "host/": { ...IO, quickOn: NEWER },
   "host/dead-process.": { seconds: 15 },
+  "host/edits.test": IMPORTS,
   "host/growing.": SLOW,
   "host/bystander.full": { seconds: 150 },
   "host/deploys.full": { seconds: 300 },

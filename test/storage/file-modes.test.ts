@@ -25,7 +25,7 @@ modes("a new directory is 0700, and its lock, log, watermark and snapshot are 06
   const names = readdirSync(directory);
   assert.equal(
     new Set(names.map((name) => name.split("-")[0])),
-    new Set(["lock", "log", "mark", ...MUTEX, "owner", "snapshot"]),
+    new Set(["lock", "log", "mark", ...MUTEX, "owner", "previous", "snapshot"]),
   );
   if (hasModes) assert.equal([...new Set(names.map((name) => modeOf(directory, name)))], ["600"]);
   if (hasModes) assert.is(modeOf(directory), "700");

@@ -339,14 +339,12 @@ export class PrimaryFinder implements LinkOwner {
         canRelay: current.link.speaks(2),
         mayBeDead: !isNamed && now - current.infoAt >= silence.minMs,
       },
-      slowDials: this.#candidates
-        .all("slow")
-        .map(({ link, since }) => ({
-          url: link.url,
-          since,
-          isDialing: link.dialing !== undefined,
-          isKept: link.dialTimeoutMs !== undefined,
-        })),
+      slowDials: this.#candidates.all("slow").map(({ link, since }) => ({
+        url: link.url,
+        since,
+        isDialing: link.dialing !== undefined,
+        isKept: link.dialTimeoutMs !== undefined,
+      })),
       hasDialFailed: this.#timer.failedDials > 0,
       history: this.#history,
     };
