@@ -8,8 +8,7 @@ import type { Effect, StateWork } from "../rsm/events.ts";
 import type { ReplicaEvent } from "./contract.ts";
 import type { Clients } from "./net/clients.ts";
 import type { Mesh } from "./net/mesh.ts";
-import type { RecordResult } from "./result-recorder.ts";
-import { reportRows } from "./row-report.ts";
+import { reportRows, warnsOnce } from "./replay-warnings.ts";
 import type { Snapshots } from "./snapshots.ts";
 import type { WriteBatcher } from "./write-batcher.ts";
 
@@ -22,7 +21,6 @@ export interface PerformerOptions {
   readonly clients: Clients;
   readonly durability: WriteBatcher;
   readonly snapshots: Snapshots;
-  readonly recordResult: RecordResult;
   readonly storage: NodeStorage;
   readonly rowsReported: () => void;
   readonly emit: (event: ReplicaEvent) => void;
@@ -34,7 +32,10 @@ export interface PerformerOptions {
 }
 
 export function performWith(options: PerformerOptions): (effect: Effect, steppedAt: number) => void {
-  const { environment, mesh, clients, durability, snapshots, emit, measured, scheduleContinue, end } = options;
+  const { environment, mesh, clients, durability, snapshots, emit, measured, scheduleContinue, end, storage } = options;
+  const warn = (text: string): void => emit({ event: "warning", text });
+  const resultRecorded = warnsOnce("running hash", warn);
+  const rowsRecorded = warnsOnce("digests of the tables", warn);
   return (effect, steppedAt) => {
     switch (effect.type) {
       case "write":
@@ -52,15 +53,16 @@ export function performWith(options: PerformerOptions): (effect: Effect, stepped
       case "announce":
         return durability.send(clients.everyone, effect.news, effect.after);
       case "recordResult":
+        return storage.recordResult?.(effect.record, effect.sync, resultRecorded);
       case "recordRows":
-        return options.recordResult(effect);
+        return storage.recordRows?.(effect.record, effect.sync, rowsRecorded);
       case "reportRows":
-        return reportRows(options.storage, effect.tables, (text) => {
-          emit({ event: "warning", text });
+        return reportRows(storage, effect.tables, (text) => {
+          warn(text);
           options.rowsReported();
         });
       case "dropPrevious":
-        return options.storage.dropPrevious?.();
+        return storage.dropPrevious?.();
       case "peers":
         return mesh.setPeers(effect.peers);
       case "saveSnapshot":

@@ -20,7 +20,6 @@ import { Outgoing, type Sink } from "./net/outbox.ts";
 import { UnreadBudget } from "./net/unread-budget.ts";
 import { type LastEffect, performWith } from "./performer.ts";
 import { Relay } from "./relay.ts";
-import { resultRecorder } from "./result-recorder.ts";
 import { Snapshots } from "./snapshots.ts";
 import { Stepper } from "./stepper.ts";
 import { Ticker } from "./ticker.ts";
@@ -112,7 +111,6 @@ export class Components {
       snapshots: this.snapshots,
       storage,
       rowsReported: () => accept({ type: "rowsReported" }),
-      recordResult: resultRecorder(storage, (text) => emit({ event: "warning", text })),
       emit,
       measured: (work, ms) => accept({ type: "measured", work, ms }),
       scheduleContinue: (mayBeInThisIteration) => this.#stepper.scheduleContinue(mayBeInThisIteration),

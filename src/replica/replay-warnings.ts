@@ -1,24 +1,34 @@
 /**
- * Keeps a copy of the data after a replay that wrote other rows than the first run, and tells the operator.
+ * The warnings about replays: that one cannot be checked, or that it wrote other rows than the first run. The node
+ * goes on in both cases.
  * @module
  */
-
 import type { KeptCopy, NodeStorage } from "../protocol/rows.ts";
+import type { Done } from "../protocol/storage.ts";
 import { messageOf } from "../storage/errors.ts";
 
+/** The callback for the writes of a record. It warns of the first failure. */
+export function warnsOnce(record: string, warn: (text: string) => void): Done {
+  let hasWarned = false;
+  return (error) => {
+    if (error === undefined || hasWarned) return;
+    hasWarned = true;
+    warn(`cannot record the ${record}, so a changed handler may go unnoticed after a restart: ${error.message}`);
+  };
+}
+
+/** Keeps a copy of the data first. */
 export function reportRows(storage: NodeStorage, tables: readonly string[], report: (text: string) => void): void {
   const finding =
     `the replay of the log wrote different rows to ${tables.join(", ")} than the first run did. A handler or init was ` +
     "edited without a new version, or depends on something outside its state. The node continues with the new rows";
   if (storage.keepCopy === undefined) return report(finding);
-  storage.keepCopy((error, copy) =>
-    report(
-      `${finding}. ${copy === undefined ? `The old data could not be copied: ${messageOf(error)}` : advice(copy)}`,
-    ),
-  );
+  storage.keepCopy((error, copy) => report(`${finding}. ${advice(error, copy)}`));
 }
 
-function advice({ path, isNew }: KeptCopy): string {
+function advice(error: Error | undefined, copy: KeptCopy | undefined): string {
+  if (copy === undefined) return `The old data could not be copied: ${messageOf(error)}`;
+  const { path, isNew } = copy;
   if (!isNew)
     return `No copy was made, because ${path} holds that of an earlier report. Delete it if you do not need it`;
   return (
