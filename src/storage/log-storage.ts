@@ -49,7 +49,7 @@ class LogStorage implements NodeStorage {
   #rowsFile: ResultFile | undefined;
   #previous: PreviousFiles | undefined;
   #nextSnapshot = 1;
-  /** The snapshots that are being written or discarded, and a copy that is being made. */
+  /** The snapshots that are being written or discarded, and the work of `#beforeClose`. */
   readonly #writers: Set<Pick<SnapshotWriter, "abort">> = new Set();
   #whenNoWriters: (() => void) | undefined;
   #isClosing = false;
@@ -80,9 +80,9 @@ class LogStorage implements NodeStorage {
         const { segment, watermark } = recovered;
         if (fault !== undefined) return segment.file.close(() => watermark.close(refused));
         this.#begin(recovered);
-        readRows(disk, recovered.rowsBytes, (rows) => {
+        readRows(disk, recovered.bytesOf.get(ROWS_NAME) ?? 0, (rows) => {
           const state = { ...recovered.state, ...(rows && { rows }) };
-          if (!recovered.hasResult) return done(undefined, state);
+          if (!recovered.bytesOf.has(RESULT_NAME)) return done(undefined, state);
           readResult(disk, (result) => done(undefined, { ...state, result }));
         });
       });
@@ -121,12 +121,7 @@ class LogStorage implements NodeStorage {
     if (refusal !== undefined) return defer(() => done(refusal, undefined));
     const { end } = this.#log!;
     const snapshots = this.#snapshot === undefined ? [] : [snapshotName(this.#snapshot.note.number)];
-    const copier = { abort: (): void => {} };
-    const ended: Callback<KeptCopy> = (error, copy) => {
-      done(error, copy);
-      this.#writerEnded(copier);
-    };
-    this.#writers.add(copier);
+    const ended = this.#beforeClose(done);
     disk.list((error, files) => {
       if (files === undefined) return ended(error, undefined);
       const older = takeInventory(files).segments.filter((number) => number < end.number);
@@ -136,7 +131,17 @@ class LogStorage implements NodeStorage {
   }
 
   dropPrevious(): void {
-    if (this.#refusal === undefined) this.#previous?.drop();
+    if (this.#refusal === undefined) this.#previous!.drop(this.#beforeClose(() => {}));
+  }
+
+  /** Closing waits until the returned callback is called. */
+  #beforeClose<T>(done: Callback<T>): (error: Error | undefined, value?: T) => void {
+    const work = { abort: (): void => {} };
+    this.#writers.add(work);
+    return (error, value) => {
+      done(error, value);
+      this.#writerEnded(work);
+    };
   }
 
   writeSnapshot(at: Viewstamp): SnapshotWriter {
@@ -198,7 +203,7 @@ class LogStorage implements NodeStorage {
     const { disk, randomId, defer, segmentBytes = SEGMENT_BYTES, paddingBytes = 0 } = this.#options;
     const failed = (error: Error): Error => this.#fail(error);
     const sizes = { segmentBytes, paddingBytes };
-    const previous = this.#options.keepsPrevious === true ? new PreviousFiles(disk, stored) : undefined;
+    const previous = new PreviousFiles(disk, stored, this.#options.keepsPrevious === true);
     this.#previous = previous;
     this.#log = new LogWriter({ disk, stored, previous, segment, watermark, ...sizes, randomId, defer, failed });
     this.#resultFile = new ResultFile(disk, RESULT_NAME, randomId);
@@ -214,11 +219,7 @@ class LogStorage implements NodeStorage {
       if (error !== undefined) return done(error);
       const old = this.#snapshot;
       this.#snapshot = stored;
-      // On a full disk even a removal can fail. The next start removes the file.
-      const removed: Done = (fault) => done(isFull(fault) ? undefined : fault);
-      if (this.#previous !== undefined) this.#previous.replaceSnapshot(old?.note, removed);
-      else if (old === undefined) done(undefined);
-      else this.#options.disk.remove(snapshotName(old.note.number), removed);
+      this.#previous!.replaceSnapshot(old?.note, done);
     });
   }
 
@@ -261,8 +262,7 @@ class LogStorage implements NodeStorage {
           done(hasFailed ? undefined : error);
         }),
       );
-    const closeFiles = (): void => this.#resultFile!.close(() => this.#rowsFile!.close(closeLog));
-    this.#whenNoWriters = () => (this.#previous === undefined ? closeFiles() : this.#previous.whenIdle(closeFiles));
+    this.#whenNoWriters = () => this.#resultFile!.close(() => this.#rowsFile!.close(closeLog));
     for (const writer of [...this.#writers]) writer.abort();
     this.#notifyIfNoWriters();
   }

@@ -8,8 +8,6 @@ import { featureLevel } from "../protocol/machine-versions.ts";
 import type { Done } from "../protocol/storage.ts";
 import { Batch } from "./batch.ts";
 import type { Disk } from "./disk.ts";
-import { isFull } from "./exhaustion.ts";
-import { segmentName } from "./names.ts";
 import { PaddedFile } from "./padded-file.ts";
 import type { PreviousFiles } from "./previous.ts";
 import type { LogRecord } from "./records.ts";
@@ -28,7 +26,7 @@ export interface LogWriterOptions {
   readonly stored: StoredState;
   readonly segment: OpenSegment;
   readonly watermark: WatermarkFile;
-  readonly previous: PreviousFiles | undefined;
+  readonly previous: PreviousFiles;
   /** The size at which a new segment begins. */
   readonly segmentBytes: number;
   readonly paddingBytes: number;
@@ -208,15 +206,8 @@ export class LogWriter {
   }
 
   #remove(segments: readonly number[], then: () => void): void {
-    const { disk, stored, previous } = this.#options;
     inSequence(
-      segments.map((number) => (next) => {
-        const holdsThrough = stored.forgetSegment(number);
-        // On a full disk even a removal can fail. A later start removes the file.
-        const removed: Done = (fault) => next(isFull(fault) ? undefined : fault);
-        if (previous === undefined) disk.remove(segmentName(number), removed);
-        else previous.retireSegment(number, holdsThrough, removed);
-      }),
+      segments.map((number) => (next) => this.#options.previous.retireSegment(number, next)),
       (error) => (error === undefined ? then() : this.#fail(error)),
     );
   }

@@ -9,15 +9,7 @@ import { blockOf } from "./blocks.ts";
 import type { Callback, Disk, DiskFile } from "./disk.ts";
 import { examine, type Finding } from "./examination.ts";
 import { isFull } from "./exhaustion.ts";
-import {
-  type Inventory,
-  numberAbove,
-  RESULT_NAME,
-  ROWS_NAME,
-  segmentName,
-  snapshotName,
-  watermarkName,
-} from "./names.ts";
+import { type Inventory, numberAbove, segmentName, snapshotName, watermarkName } from "./names.ts";
 import { type QuarantineNote, quarantineFiles, renameQuarantined } from "./quarantine.ts";
 import type { Replayed } from "./replay.ts";
 import { makeSegment, type OpenSegment, type SegmentHead, sealSegment } from "./segment.ts";
@@ -32,9 +24,8 @@ export interface Recovered {
   readonly segment: OpenSegment;
   readonly watermark: WatermarkFile;
   readonly snapshot: StoredSnapshot | undefined;
-  readonly hasResult: boolean;
-  /** The size of the file of row digests, or 0. */
-  readonly rowsBytes: number;
+  /** The size of each file that the start found. */
+  readonly bytesOf: ReadonlyMap<string, number>;
   readonly nextSnapshot: number;
 }
 
@@ -237,8 +228,7 @@ class Recovery {
       segment,
       watermark,
       snapshot,
-      hasResult: this.#inventory.bytesOf.has(RESULT_NAME),
-      rowsBytes: this.#inventory.bytesOf.get(ROWS_NAME) ?? 0,
+      bytesOf: this.#inventory.bytesOf,
       // The new number must also exceed those of leftover snapshots that could not be removed.
       nextSnapshot: Math.max(segment.number, ...this.#inventory.snapshots) + 1,
     });

@@ -109,22 +109,18 @@ export class ResultFile {
   }
 }
 
-export function readResult(disk: DiskReader, done: (record: RecordedResult | undefined) => void): void {
+type Found<T> = (record: T | undefined) => void;
+
+export function readResult(disk: DiskReader, done: Found<RecordedResult>): void {
   readRecord(disk, RESULT_NAME, SECTOR_BYTES, recordSchema, done);
 }
 
-export function readRows(disk: DiskReader, bytes: number, done: (record: RecordedRows | undefined) => void): void {
+export function readRows(disk: DiskReader, bytes: number, done: Found<RecordedRows>): void {
   if (bytes === 0) done(undefined);
   else readRecord(disk, ROWS_NAME, bytes, rowsSchema, done);
 }
 
-function readRecord<T>(
-  disk: DiskReader,
-  name: string,
-  limit: number,
-  schema: Schema<T>,
-  done: (record?: T) => void,
-): void {
+function readRecord<T>(disk: DiskReader, name: string, limit: number, schema: Schema<T>, done: Found<T>): void {
   const none: Done = () => done(undefined);
   readFileId(
     disk,

@@ -61,6 +61,31 @@ test("a salvage rebuilds a corrupt snapshot from the previous one, also after a 
   }
 });
 
+test("a power loss at any step of a snapshot leaves a previous one", async () => {
+  for (let seed = 1; seed <= 4; seed++) {
+    const random = randomOf(seed);
+    const before = await history(random, 1);
+    const end = { vid: 1, seqno: before.end.seqno + 1 };
+    for (let step = 1, isOver = false; !isOver; step++) {
+      const disk = new CrashDisk(before.disk.contents);
+      const storage = storageOn(disk);
+      await open(storage);
+      await write(storage, { kind: "append", entries: entriesFrom(before.end, 1, 1, 40) });
+      disk.crashAt = disk.operations + step;
+      const saving = save(storage, end, 2).then(() => write(storage, { kind: "base", at: end }));
+      isOver = await Promise.race([saving.then(() => close(storage)).then(() => true), disk.crashed.then(() => false)]);
+      const left = disk.afterCrash(random);
+      const restarted = storageOn(left);
+      await open(restarted);
+      await close(restarted);
+      const files = left.contents;
+      files.get(named(left, "snapshot-")[0]).fill(0, 60);
+      const { entries } = await got<Salvaged>((done) => salvage(new CrashDisk(files), () => undefined, done));
+      assert.is(entries.at(-1)?.seqno, end.seqno, `seed ${seed}, step ${step}`);
+    }
+  }
+});
+
 test("a node of a cluster retains nothing", async () => {
   assert.equal(named((await history(randomOf(1), 2)).disk, "previous-"), []);
 });
