@@ -244,6 +244,8 @@ export class Core {
       if (this.#needsNoFollowUp(event)) return this.output.drain();
       this.#advance(now, mayRunSlice);
       if (this.#role.kind !== "idle" && (event.type === "iterationEnd" || event.type === "tick")) this.#role.flush(now);
+      if (this.#resultRecord.isUrgent) this.#resultRecord.tick(now, false);
+      if (this.#isViewServing) this.#node.readiness.hold.logOnce(now);
       this.#maybeSaveSnapshot(now);
       if (mayRunSlice) this.#measureState(at);
       this.#announce();
@@ -444,9 +446,7 @@ export class Core {
   }
 
   #onTick(now: number): void {
-    const { hold } = this.#node.readiness;
-    hold.update(now);
-    if (this.#isViewServing) hold.logOnce();
+    this.#node.readiness.hold.update(now);
     this.#node.slowQueries.tick(now);
     this.#enterView(this.config.tick(now), now);
     if (this.#role.kind !== "idle") this.#role.tick(now, now - this.#ticks.dueAt);

@@ -171,4 +171,13 @@ compiles("a spread keeps the types of the state and of the other calls", () => {
   const wider = { ...plain, version: 2, previous: plain, init: () => ({ a: 0, b: 0 }) };
   // @ts-expect-error the stored state lacks `b`
   defineMachine(wider);
+  const narrow = defineMachine({ ...plain, commands: { a: command(v.null(), (state) => state.a) } });
+  defineMachine({
+    name: "a",
+    version: 2,
+    previous: narrow,
+    init: wider.init,
+    migrate: (old) => ({ ...old, b: 0 }),
+    commands: { ...narrow.commands, b: command(v.null(), (state) => state.b) },
+  });
 });

@@ -32,11 +32,16 @@ export class ResultRecord {
     return isNew ? this.#writtenAt + options.heartbeatMs : Number.POSITIVE_INFINITY;
   }
 
+  /** The start of an upgrade's wait is not stored yet. A script may exit before the next tick, at every run. */
+  get isUrgent(): boolean {
+    return this.#writtenAt === Number.NEGATIVE_INFINITY && this.#node.readiness.hold.isNew;
+  }
+
   /** With `isStopping`, the result is written and synced at once, because there may be no later chance. */
   tick(now: number, isStopping: boolean): void {
     const { results, options, log, durability, config, output } = this.#node;
     const served = results.newest;
-    if (served === undefined || served === this.#synced || served.seqno === 0) return;
+    if (served === undefined || (served === this.#synced && !this.isUrgent) || served.seqno === 0) return;
     const sync = isStopping || now - this.#syncedAt >= SYNC_HEARTBEAT_PERIODS * options.heartbeatMs;
     if (!sync && (served === this.#written || now - this.#writtenAt < options.heartbeatMs)) return;
     // The next start takes the log as committed through this entry, so the entry and the view must be on disk.

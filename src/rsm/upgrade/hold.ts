@@ -36,6 +36,9 @@ interface Limit extends MachineVersion {
   readonly until: number;
 }
 
+/** A restart repeats the log line only after this long, so that a script does not print it at every run. */
+const REMINDER_MS = 60_000;
+
 export class UpgradeHold {
   readonly #node: Dependencies;
   /** The built-in machines, in the versions of the previous release. */
@@ -51,6 +54,7 @@ export class UpgradeHold {
   #completeAt: number = Number.NEGATIVE_INFINITY;
   #limits: readonly Limit[] = [];
   #allowed: readonly SupportedVersions[];
+  #servesSince: number | undefined;
   #hasLogged = false;
 
   constructor(node: Dependencies, recorded: RecordedResult | undefined) {
@@ -73,6 +77,11 @@ export class UpgradeHold {
   get firstStarts(): FirstStarts {
     if (this.#firstStarts.size === 0) return this.#stored;
     return Object.fromEntries([...this.#firstStarts].map(([key, at]) => [key, this.#wallTime(at)]));
+  }
+
+  /** Whether a wait began with this process. */
+  get isNew(): boolean {
+    return this.#limits.length > 0 && this.#firstStarts.size > 0 && this.#stored[this.#buildKey] === undefined;
   }
 
   get status(): NodeStatus["hold"] {
@@ -103,8 +112,11 @@ export class UpgradeHold {
   }
 
   /** Called while the view serves, so that a node that has missed the switch logs nothing. */
-  logOnce(): void {
-    const status = this.#hasLogged || this.#limits.length === 0 ? undefined : this.status;
+  logOnce(now: number): void {
+    if (this.#hasLogged || this.#limits.length === 0) return;
+    this.#servesSince ??= now;
+    if (!this.isNew && now - this.#servesSince < REMINDER_MS) return;
+    const { status } = this;
     if (status === undefined) return;
     this.#hasLogged = true;
     this.#node.output.happened({ event: "warning", text: holdTexts([status]).join(". ") });

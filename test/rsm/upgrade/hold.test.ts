@@ -67,6 +67,7 @@ function cluster(nodes: string, level = PREVIOUS) {
   return {
     world,
     builds,
+    boot,
     settle,
     setClocks,
     date: () => EPOCH + world.now + (world.wallSkews.a ?? 0),
@@ -129,6 +130,33 @@ for (const nodes of ["a", "abc"]) {
     assert.equal([level(), version(), version("added")], [NEW, 2, 1]);
   });
 }
+
+for (const hasRecord of [true, false])
+  test(`the day ends for a script that exits as soon as it serves, ${hasRecord ? "with" : "without"} an old record`, () => {
+    const { builds, boot, world, pass, level } = cluster("a");
+    world.kill("a");
+    if (!hasRecord) world.node("a").disk.result = undefined;
+    builds.set("a", { level: NEW });
+    boot("a");
+    world.until("the node serves", () => world.node("a").core.isTaking);
+    pass(DAY);
+    assert.is(level(), NEW);
+  });
+
+test("a restart repeats the log line only in a process that lasts", () => {
+  const { deploy, pass, world } = cluster("a");
+  const warnings = () =>
+    world
+      .node("a")
+      .happened.splice(0)
+      .filter(({ event }) => event === "warning").length;
+  deploy({ level: NEW });
+  assert.is(warnings(), 1);
+  pass(HOUR);
+  assert.is(warnings(), 0);
+  world.run(130_000);
+  assert.is(warnings(), 1);
+});
 
 test("an empty cluster starts at the newest versions", () => {
   const { level, report } = cluster("abc", NEW);
