@@ -6,7 +6,7 @@ import type { DurableState, SnapshotWriter, Storage, StorageRecord } from "../pr
 import type { ClusterId, Viewstamp } from "../protocol/view.ts";
 import { type Change, chunkOf } from "./storage-model.ts";
 
-function promised(run: (done: (error: Error | undefined) => void) => void): Promise<void> {
+export function promised(run: (done: (error: Error | undefined) => void) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     let isInside = true;
     run((error) => {

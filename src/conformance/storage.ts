@@ -7,7 +7,18 @@ import type { Entry } from "../protocol/entry.ts";
 import type { ErrorCode } from "../protocol/errors.ts";
 import type { DurableState, Storage } from "../protocol/storage.ts";
 import { ORIGIN } from "../protocol/view.ts";
-import { close, commit, open, perform, readChunk, save, setAside, write, writeChunk } from "./storage-calls.ts";
+import {
+  close,
+  commit,
+  open,
+  perform,
+  promised,
+  readChunk,
+  save,
+  setAside,
+  write,
+  writeChunk,
+} from "./storage-calls.ts";
 import { seededHistory } from "./storage-history.ts";
 import { after, type Change, chunkOf, EMPTY, entriesFrom, viewNumbered } from "./storage-model.ts";
 import { assertSameBytes, bounded, type ConformanceTest, type Strictness } from "./suite.ts";
@@ -124,6 +135,24 @@ function testRecords(test: AddTest): void {
     await close(second);
   });
 
+  test("gives back the newest result whole, if it has recordResult", async (start) => {
+    const first = start();
+    await open(first);
+    if (first.recordResult === undefined) return close(first);
+    await write(first, IDENTITY, { kind: "append", entries: entriesFrom(ORIGIN, 1, 2) });
+    const records = [1, 2].map((seqno) => ({
+      served: { vid: 1, seqno, hash: 7, runtime: "node" },
+      entryVid: 1,
+      incarnation: IDENTITY.incarnation,
+      firstStarts: { [`build${seqno}`]: 1_800_000_000_000 },
+    }));
+    for (const record of records) await promised((done) => first.recordResult!(record, true, done));
+    await close(first);
+    const second = start();
+    assertSame((await open(second)).result, records.at(-1));
+    await close(second);
+  });
+
   test("acknowledges in order, each write once, never from inside the call", async (start) => {
     const storage = start();
     await open(storage);
@@ -203,7 +232,7 @@ function testSnapshots(test: AddTest, fails: AssertFails): void {
     await close(again);
   });
 
-  test("forgets a snapshot that was aborted or not committed, and takes another one at once", async (start) => {
+  test("forgets a snapshot that was aborted or not committed, refuses its commit, and takes another one", async (start) => {
     const storage = start();
     await open(storage);
     await write(storage, { kind: "append", entries: entriesFrom(ORIGIN, 1, 9) });

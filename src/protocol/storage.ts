@@ -91,7 +91,7 @@ export interface SnapshotWriter {
   write(chunk: Uint8Array, done: Done): void;
   /** Atomically makes this snapshot durable and the newest. */
   commit(done: Done): void;
-  /** Discards this snapshot. The previous one stays the newest. */
+  /** Discards this snapshot, so that a later `commit` fails. The previous one stays the newest. */
   abort(): void;
 }
 
@@ -101,7 +101,7 @@ export interface SnapshotWriter {
  * - A node writes one stream of records. A crash must leave a prefix of the stream that includes every record for
  *   which `done` was called.
  * - A callback never runs before the call that it belongs to has returned.
- * - After the first error, every later call fails. A failed fsync is never retried. The one exception is a snapshot
+ * - After a failed write, every later call fails. A failed fsync is never retried. The one exception is a snapshot
  *   that fails for lack of space, which affects no other call.
  */
 export interface Storage {
@@ -126,7 +126,8 @@ export interface Storage {
   /**
    * Replaces the stored result, outside the stream of records and its rules. The record should survive a killed process,
    * and with `sync` a power loss. `done` is skipped if a later call overtakes this one, and an error affects no other
-   * call. Without this method a node cannot check its replay against its own earlier results.
+   * call. Without this method a node cannot check its replay against its own earlier results, and each restart
+   * begins the wait of `upgradeAfterMs` again.
    */
   recordResult?(record: RecordedResult, sync: boolean, done: Done): void;
   /** Starts a snapshot of the state at `at`. Only one snapshot is written at a time. */

@@ -70,6 +70,20 @@ test("a storage that forgets one field fails", async () => {
   assert.match(await firstFailure(storageThat(timeless)), "what was acknowledged");
 });
 
+test("a storage may lack recordResult, but not a field of its record", async () => {
+  const recording = (wrap) => {
+    const freshData = () => {
+      const storage = memoryStorage();
+      storage.recordResult = wrap(storage.recordResult.bind(storage));
+      return () => storage;
+    };
+    return firstFailure(storageTests({ freshData }));
+  };
+  const lossy = (inner) => (record, sync, done) => inner({ ...record, firstStarts: undefined }, sync, done);
+  assert.match(await recording(lossy), "recordResult");
+  assert.is(await recording(() => undefined), "none");
+});
+
 test("a storage that keeps its data only through a close fails at a crash", async () => {
   let storage = memoryStorage();
   const forget = () => void (storage = memoryStorage());
