@@ -22,8 +22,15 @@ const folder = mkdtempSync(join(tmpdir(), "viewstamp-law-"));
 symlinkSync(join(ROOT, "node_modules"), join(folder, "node_modules"), "junction");
 test.after(() => rmSync(folder, { recursive: true }));
 
+/** A call turns what it throws into a rejection, which a race would hide from `BROKEN`. */
+const SHOW_FAULTS = {
+  file: "src/jobs/client/steps/job-calls.ts",
+  find: "return Promise.reject(error);",
+  replace: "if (error.code === undefined) console.log(String(error)); return Promise.reject(error);",
+};
+
 async function outputOf(suite: string, patches, title = "", seed?: number) {
-  const texts = await patchedFiles(patches);
+  const texts = await patchedFiles([...patches, SHOW_FAULTS]);
   const outfile = join(folder, "suite.mjs");
   const load = ({ path }) => (texts.has(path) ? { contents: texts.get(path), loader: "ts" } : undefined);
   await build({
