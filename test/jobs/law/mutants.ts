@@ -185,7 +185,7 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["an early rethrow is forgotten", REPLAY, "follows(call, one)", "false", "instanceof"],
     ["collected errors have a cleanup", REPLAY, '"errors" in Object(error)', "false", "collected"],
     ["an old branch counts as cleanup", REPLAY, "this.#firstToken ?? Infinity", "0", "rethrew bare"],
-    ["a rerun explains no other path", REPLAY, "index < this.#rerunIndex", "false", "one in each attempt"],
+    ["a rerun explains no other path", REPLAY, "index < from", "false", "one in each attempt"],
     ["a replayed old branch counts as cleanup", REPLAY, "|| this.isOnOldBranch", "", "rethrew wrapped"],
     ["a replay stops at a failed commit", UNDO_RUN, "hasChecks && wentOn", "false", "commits"],
   ],

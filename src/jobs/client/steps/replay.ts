@@ -196,7 +196,7 @@ export class Replay {
 
   /** For a handler that throws `chain`: the misuse, if an earlier run caught a failure in it and made another call. */
   divergenceIn(chain: ReadonlySet<unknown>): Error | undefined {
-    const next = this.#callsAhead();
+    const next = this.#callsAhead(chain);
     for (const failure of this.failuresIn(chain)) {
       const call = next.find((one) => follows(one, failure));
       if (call !== undefined) return rethrownEarly(failure.record.name, callOf(call.record));
@@ -220,18 +220,22 @@ export class Replay {
     const lastUnasked = this.#records.findLastIndex((record, index) => !this.#isAsked(record, index));
     const undelivered = this.#ready.filter(({ record }) => record.state === "failed");
     const unpassed = [...this.#unpassed, ...undelivered].filter(({ index }) => index > lastUnasked);
-    const next = this.#callsAhead();
+    const next = this.#callsAhead(chain);
     const failures = [...this.failuresIn(chain), ...unpassed].filter((one) => !next.some((call) => follows(call, one)));
     return [...new Set(failures.map(({ index }) => index))];
   }
 
   /** The first record or note of each call that only an earlier run has made. */
-  #callsAhead(): Pick<Entry, "record" | "index">[] {
+  #callsAhead(chain: ReadonlySet<unknown>): Pick<Entry, "record" | "index">[] {
     const seen = new Set(this.#asked);
+    // A branch that cleans up before it rethrows may have overtaken another, whose forgotten step is running again.
+    const isRerun = (record: JournalRecord): boolean => record.kind === "history" && seen.has(callOf(record));
+    const hasGoneOn = this.failuresIn(chain).some(({ calls }) => calls < seen.size);
+    const from = Math.max(this.#rerunIndex, hasGoneOn ? this.#records.findLastIndex(isRerun) : -1);
     return this.#records.slice(0, this.#inherited).flatMap((record, index) => {
       if (seen.has(callOf(record))) return [];
       seen.add(callOf(record));
-      return index < this.#rerunIndex || (record.isNested && !isNote(record)) ? [] : { record, index };
+      return index < from || (record.isNested && !isNote(record)) ? [] : { record, index };
     });
   }
 
