@@ -60,9 +60,9 @@ export class World {
     return node.undo && { undo, undoBackoffMs: 0 };
   }
 
-  /** A job that fails tells `onError` which of its steps with an undo have thrown. */
-  reportDoubts(id: string, names: string[]) {
-    this.effects.push(`${id} leaves ${names.sort()} in doubt`);
+  /** A job that fails tells `onError` which of its steps with an undo have thrown, and which later ones have no undo. */
+  reportLeft(id: string, steps: string[]) {
+    this.effects.push(`${id} leaves ${steps.sort()}`);
   }
 
   /** `recorded` has the steps whose records reached the machine, with the times at which they did. */
@@ -101,15 +101,18 @@ export async function runStraight(program) {
     ends.push(world.clock.elapsedMs + ms);
     return sleep.call(world, ms);
   };
-  const jobOf = (id: string, doubts: string[] = []) => ({
+  const jobOf = (id: string, left: string[] = [], isSaga = false) => ({
     id,
     async step(name, run, { attempts = 1, backoffMs = 0, undo }: Loose = {}) {
       for (let tries = 1; ; tries++) {
         if (ended.has(id)) return never();
+        isSaga ||= undo !== undefined;
         try {
-          return await run();
+          const value = await run();
+          if (isSaga && !undo) left.push(`"${name}" (it has no undo)`);
+          return value;
         } catch (error) {
-          if (tries === attempts && undo) doubts.push(name);
+          if (tries === attempts && undo) left.push(`"${name}" (in doubt)`);
           if (tries === attempts) throw error;
           await world.sleep(backoffMs * 2 ** (tries - 1));
         }
@@ -121,15 +124,19 @@ export async function runStraight(program) {
       if (ms === 0) return name;
       return Promise.race([world.sleep(ms).then(() => name), ...(timeoutMs ? [world.sleep(timeoutMs)] : [])]);
     },
-    child: (name, _, { program, suffix }) => (ended.has(id) ? never() : runChild(name, program, suffix)),
+    async child(name, _, { program, suffix }) {
+      const value = await (ended.has(id) ? never() : runChild(name, program, suffix));
+      if (isSaga) left.push(`"${name}" (it has no undo)`);
+      return value;
+    },
   });
   const runChild = async (id, program, suffix) => {
-    const doubts: string[] = [];
-    const [outcome] = await Promise.allSettled([interpret(program, jobOf(id, doubts), world, suffix)]);
+    const left: string[] = [];
+    const [outcome] = await Promise.allSettled([interpret(program, jobOf(id, left), world, suffix)]);
     if (outcome.status === "rejected") await world.sleep(CHILD_FAILS_AFTER_MS);
     ended.add(id);
     if (outcome.status === "fulfilled") return outcome.value;
-    if (doubts.length > 0) world.reportDoubts(id, doubts);
+    if (left.length > 0) world.reportLeft(id, left);
     throw { code: "JobFailed" };
   };
   world.expectMessage = (_, name, ms) => messages.set(name, ms);
@@ -208,8 +215,8 @@ export async function runDurably(program, crashAt = -1) {
       throw new PermanentError("planned");
     });
   const onError = (error, job) => {
-    const doubts = /: not undone: ((?:"[^"]+" \(in doubt\)[,;] )+)PermanentError: planned$/.exec(error.message)?.[1];
-    if (doubts) return world.reportDoubts(job.id, doubts.match(/[^"]+(?=" )/g));
+    const left = /: not undone: (.+); PermanentError: planned$/.exec(error.message)?.[1];
+    if (left) return world.reportLeft(job.id, left.split(", "));
     if (error.code !== "SessionExpired" && !(error instanceof PermanentError)) world.effects.push(`onError: ${error}`);
   };
   jobs.work("q", handler, { concurrency: 100, onError });
