@@ -1,5 +1,7 @@
 // The law of the checks: a machine gives the same results with and without them, and each mistake draws one warning.
 import nodeCrypto, { randomBytes, randomUUID } from "node:crypto";
+import os, { hostname } from "node:os";
+import timers, { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -8,6 +10,7 @@ import { command, defineMachine, MachineError, query, Table } from "../../mod.ts
 import { openTest } from "../../src/entry/testing.ts";
 import { CHECKED_RUNS, MachineChecks } from "../../src/replica/checks/machine-checks.ts";
 import { globalSources } from "../../src/replica/checks/sources.ts";
+import { FULLY_SPIED_RUNS } from "../../src/replica/checks/spies.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { drain, Host, throwsCode } from "./support.ts";
 
@@ -116,6 +119,30 @@ test("every global is restored, also after a throw and before the listener runs"
   });
   assert.equal(new Host(checks.of(refusing)).run("box", "run"), { type: "refused", code: "NO", data: true });
   assert.equal([inListener, globals()], [before, before]);
+});
+
+test("a mock of a built-in module never reaches its named imports", () => {
+  const imports = () => [sleep, hostname, randomUUID];
+  const before = imports();
+  for (const [key, on] of Object.entries({ setTimeout: timers, hostname: os, randomUUID: nodeCrypto })) {
+    const real = on[key];
+    on[key] = () => {};
+    try {
+      assert.is(warningsOf(() => Math.random()).length, 1);
+    } finally {
+      on[key] = real;
+    }
+    assert.equal(imports(), before, key);
+  }
+});
+
+test("a long test bounds the costly spies across opens, and still finds a late mistake", () => {
+  const { uptime } = process;
+  const machine = box((_, isLate) => (isLate ? Date.now() + Math.random() : process.uptime !== uptime));
+  for (let runs = 0; runs <= FULLY_SPIED_RUNS; runs++) assert.is(checked(machine).run().value, runs < FULLY_SPIED_RUNS);
+  const { run, warnings } = checked(machine);
+  run(true);
+  assert.is(warnings.length, 2);
 });
 
 test("dates keep their class, however code tests for it", () => {

@@ -53,7 +53,7 @@ export class MachineChecks {
     const checked = (what: string, role: Role, code: Code, onWarm?: () => void): Code => {
       let left = role === "schema" ? CHECKED_RUNS : this.#runs;
       let seenSteps = -1;
-      const check = this.#check.bind(this, `${what} ${of}`, role, checks);
+      const check = this.#check.bind(this, `${what} ${of}`, role, checks, code);
       return function (...given) {
         // `deadline` runs all the time, and would use up its runs before the state has anything in it.
         const isDue = role === "reader" ? seenSteps < steps : left > 0;
@@ -87,10 +87,17 @@ export class MachineChecks {
     return Object.freeze(Object.defineProperties({}, properties)) as AnyMachine;
   }
 
-  #check(subject: string, role: Role, checks: AnyMachine["checks"], run: () => unknown, state: unknown): unknown {
+  #check(
+    subject: string,
+    role: Role,
+    checks: AnyMachine["checks"],
+    code: Code,
+    run: () => unknown,
+    state: unknown,
+  ): unknown {
     const isOn = (check: Check): boolean => checks?.[check] !== false && !this.#reported.has(`${check} ${subject}`);
     const rows = (role === "step" || role === "builder") && isOn("rows") ? new LostChanges() : undefined;
-    const removeSpies = spyOn((["clock", "randomness"] as const).filter(isOn));
+    const removeSpies = spyOn((["clock", "randomness"] as const).filter(isOn), code);
     let result: unknown;
     try {
       observeRows(rows);

@@ -3,6 +3,7 @@
  * @module
  */
 import { callSiteOf, clockReadAt } from "./call-sites.ts";
+import { attempt, builtIn, namedImportsUpdater } from "./named-imports.ts";
 import { globalSources, type Impurity, redefine, replace, sourcesOn } from "./sources.ts";
 
 interface ImpureCall {
@@ -13,9 +14,14 @@ interface ImpureCall {
 const NODE_RANDOMNESS = ["randomUUID", "randomBytes", "randomInt", "randomFillSync"];
 /** Each use of `Date` costs a stack trace, so a run looks at no more than this many. */
 const MAX_DATE_USES = 100;
+const MAX_DATE_USES_OF_HANDLER = 2000;
+/** All the spies together cost several times as much as a command, so later runs get only the most useful ones. */
+export const FULLY_SPIED_RUNS = 1000;
+/** Counted for the handler itself, because a test may open its machine many times. */
+const spentOn: WeakMap<object, { runs: number; dateUses: number }> = new WeakMap();
 
 /** Returns a function that removes the spies, and gives the first call of each kind. */
-export function spyOn(kinds: readonly Impurity[]): () => ReadonlyMap<Impurity, ImpureCall> {
+export function spyOn(kinds: readonly Impurity[], handler: object): () => ReadonlyMap<Impurity, ImpureCall> {
   const calls = new Map<Impurity, ImpureCall>();
   if (kinds.length === 0) return () => calls;
   let isActive = false;
@@ -27,8 +33,13 @@ export function spyOn(kinds: readonly Impurity[]): () => ReadonlyMap<Impurity, I
     if (call !== undefined) calls.set(kind, call);
     isActive = true;
   };
-  const nodeCrypto = attempt(() => globalThis.process.getBuiltinModule("node:crypto"));
-  const sources = [...globalSources(), ...sourcesOn(nodeCrypto, "crypto", NODE_RANDOMNESS, "randomness")];
+  const spent = spentOn.get(handler) ?? { runs: 0, dateUses: 0 };
+  spentOn.set(handler, spent);
+  const isFull = ++spent.runs <= FULLY_SPIED_RUNS;
+  const updateImports = isFull && kinds.includes("randomness") ? namedImportsUpdater() : undefined;
+  const sources = isFull
+    ? [...globalSources(), ...sourcesOn(builtIn("crypto"), "crypto", NODE_RANDOMNESS, "randomness")]
+    : [...sourcesOn(Date, "Date", ["now"], "clock"), ...sourcesOn(Math, "Math", ["random"], "randomness")];
   const undo = sources.flatMap(({ on, key, name, kind }) => {
     const real: unknown = Reflect.get(on, key);
     if (!kinds.includes(kind) || typeof real !== "function") return [];
@@ -38,13 +49,13 @@ export function spyOn(kinds: readonly Impurity[]): () => ReadonlyMap<Impurity, I
     };
     return replace(on, key, new Proxy(real, { apply }));
   });
-  if (kinds.includes("clock")) undo.push(spyOnDate((describe) => note("clock", describe)));
-  syncNamedImports();
+  if (isFull && kinds.includes("clock")) undo.push(spyOnDate(spent, (describe) => note("clock", describe)));
+  attempt(updateImports);
   isActive = true;
   return () => {
     isActive = false;
     for (const one of undo.reverse()) one();
-    syncNamedImports();
+    attempt(updateImports);
     return calls;
   };
 }
@@ -53,30 +64,19 @@ export function spyOn(kinds: readonly Impurity[]): () => ReadonlyMap<Impurity, I
  * A wrapper of `Date` would change results, because libraries that clone or compare values depend on its identity. So
  * the code gets the real one, and its source tells whether it passes arguments.
  */
-function spyOnDate(note: (describe: () => ImpureCall | undefined) => void): () => void {
+function spyOnDate(spent: { dateUses: number }, note: (describe: () => ImpureCall | undefined) => void): () => void {
   const real = Date;
-  let uses = 0;
+  const limit = Math.min(spent.dateUses + MAX_DATE_USES, MAX_DATE_USES_OF_HANDLER);
   const describe = (): ImpureCall | undefined => {
     const site = callSiteOf(get);
     const name = site && clockReadAt(site);
     return name ? { name, site } : undefined;
   };
   const get = (): DateConstructor => {
-    if (++uses <= MAX_DATE_USES) note(describe);
+    if (spent.dateUses === limit) return real;
+    spent.dateUses++;
+    note(describe);
     return real;
   };
   return redefine(globalThis, "Date", { get, set: (value) => void replace(globalThis, "Date", value) });
-}
-
-function syncNamedImports(): void {
-  attempt(() => globalThis.process.getBuiltinModule("node:module").syncBuiltinESMExports());
-}
-
-/** Where a runtime or a sandbox lacks something, a check may miss a call, but must never fail the handler. */
-function attempt<Result>(part: () => Result): Result | undefined {
-  try {
-    return part();
-  } catch {
-    return undefined;
-  }
 }
