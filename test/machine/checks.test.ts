@@ -68,7 +68,7 @@ test("a named import of node:crypto is observed except on Bun, as the manual say
 });
 
 test("a warning gives the line of the call", () => {
-  assert.match(warningsOf(() => 1 + Math.random())[0], /\(at .*checks\.test\.\w+:\d+/);
+  assert.match(warningsOf(() => 1 + Math.random())[0], /\(at .*checks\.test\.[\w.]+:\d+/);
 });
 
 test("queries, schemas and hooks are checked, even a deadline that was idle for long", () => {
