@@ -28,6 +28,11 @@ const NONE: readonly Suspect[] = [];
 const MAX_STRIKES = 2;
 /** A handler that gets strikes with this many inputs, and runs fast with none in between, is refused with every input. */
 const MAX_SLOW_INPUTS = 3;
+/**
+ * Only a run can show that other inputs are fast. So that refusal ends after as long as the slow runs took together,
+ * times this factor for each further slow input.
+ */
+const REFUSAL_GROWTH = 8;
 const MAX_SUSPECTS = 1024;
 const FORGET_MS = 600_000;
 
@@ -50,7 +55,7 @@ export class SlowQueries {
     const { state, options, scheduler } = this.#node;
     const suspect = this.#suspects.size === 0 ? undefined : this.#suspects.get(fingerprintOf(body));
     const streak = this.#streaks.size === 0 ? NONE : this.#streakOf(handlerOf(body));
-    const refusal = refusalOf(suspect, streak);
+    const refusal = refusalOf(suspect, streak, this.#now);
     if (refusal !== undefined) return refusal;
     const before = scheduler.handlerTime.spentMs;
     const answer = state.query(body, time, scope, onThrown, onTimeRead);
@@ -172,14 +177,23 @@ function handlerOf(body: Uint8Array): string {
   }
 }
 
-function refusalOf(suspect: Suspect | undefined, streak: readonly Suspect[]): Uint8Array | undefined {
-  const isAlwaysSlow = streak.length >= MAX_SLOW_INPUTS;
+function slowestMs({ reports }: Suspect): number {
+  return Math.max(...[...reports.values()].map(({ ms }) => ms));
+}
+
+function refusedUntil(streak: readonly Suspect[]): number {
+  const spentMs = streak.reduce((sum, suspect) => sum + slowestMs(suspect), 0);
+  return Math.max(...streak.map(({ at }) => at)) + spentMs * REFUSAL_GROWTH ** (streak.length - MAX_SLOW_INPUTS);
+}
+
+function refusalOf(suspect: Suspect | undefined, streak: readonly Suspect[], now: number): Uint8Array | undefined {
+  const isAlwaysSlow = streak.length >= MAX_SLOW_INPUTS && now < refusedUntil(streak);
   const blamed = isAlwaysSlow ? streak[0] : suspect;
   if (blamed === undefined) return undefined;
   const reports = [...blamed.reports.values()];
   if (!isAlwaysSlow && reports.reduce((sum, { strikes }) => sum + strikes, 0) < MAX_STRIKES) return undefined;
   const text =
-    `the query is too slow: it took ${Math.max(...reports.map(({ ms }) => ms))} ms and caused a view change, ` +
+    `the query is too slow: it took ${slowestMs(blamed)} ms and caused a view change, ` +
     `so it is refused with ${isAlwaysSlow ? "every" : "this"} input for up to ten minutes; make it faster, or raise suspectMs`;
   return encodeReply({ type: "failed", code: "MachineFailed", text });
 }

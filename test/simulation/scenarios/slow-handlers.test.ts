@@ -58,6 +58,26 @@ generated(
   },
 );
 
+generated("three slow pages in a row refuse other inputs only briefly", [3, 5], async ({ stage, core, ms }) => {
+  const ask = (input) => stage.within("the outcome", outcomeOf(core.ask("shop", "report", input)), 20_000);
+  for (let tag = 0; tag < 3; tag++) {
+    await ask({ ms, tag });
+    await stage.passes(ms + 1000);
+  }
+  await stage.passes(3 * ms);
+  assert.is(await ask({ ms: 0 }), "0");
+});
+
+generated("a query that stays slow with new inputs is tried ever more rarely", [3], async ({ stage, core, ms }) => {
+  let answers = 0;
+  for (let tag = 0; tag < 30; tag++) {
+    const outcome = await stage.within("the outcome", outcomeOf(core.ask("shop", "report", { ms, tag })), 20_000);
+    if (!REFUSAL.test(outcome)) answers++;
+    await stage.passes(3000);
+  }
+  assert.ok(answers > 3 && answers <= 5, `${answers} answers`);
+});
+
 generated("a slow live query ends with an error that names it", [3, 5], async ({ stage, seen, core, nodes, ms }) => {
   const follow = async () => {
     for await (const _ of liveQuery(core, "shop", "report", { ms })) await core.execute("shop", "add", { ms: 0 });
