@@ -132,6 +132,13 @@ export class Leadership {
     return this.#waitingSince !== undefined && now - this.#waitingSince > this.#node.options.suspectMs;
   }
 
+  /** Whether the log that the view started with has been committed for `suspectMs`, and is still being executed. */
+  isInLongReplay(now: number): boolean {
+    const { state, results, options } = this.#node;
+    if (this.#phase !== "executing" || results.differs) return false;
+    return state.appliedSeqno < this.start && now - this.#committedAt > options.suspectMs;
+  }
+
   retainsLog(now: number): boolean {
     return retainsLog(this.#node, this.#repairs.withTransfers(this.#progress.values()), now);
   }

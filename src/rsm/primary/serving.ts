@@ -22,6 +22,7 @@ import type { StateExports } from "../snapshots/exports.ts";
 import type { Session } from "../state/sessions.ts";
 import type { AppliedEntry } from "../state/state.ts";
 import { awaitsUpgrade, UPGRADING } from "../upgrade/awaited.ts";
+import { InheritedSessions } from "./inherited-sessions.ts";
 import type { Leadership } from "./leadership.ts";
 import { type LiveSession, LiveSessions } from "./live-sessions.ts";
 import { MemoryLimits, type Refusal } from "./memory-limits.ts";
@@ -67,6 +68,8 @@ export class Serving {
   /** Appended requests cannot commit for now, and their clients have been notified of that. */
   #isBlocked = false;
   #isSealed = false;
+  /** Set during a long replay, in which the primary confirms keep-alives and nothing else. */
+  #inherited: InheritedSessions | undefined;
 
   constructor(node: Dependencies, leadership: Leadership, clocks: ClockPoll, exports: StateExports) {
     this.timeEntries = new TimeEntries(node, clocks, (body, now) => this.#append("tick", body, now).seqno);
@@ -116,6 +119,8 @@ export class Serving {
     if (isBlocked && !this.#isBlocked) this.#refuseUncommitted();
     this.#isBlocked = isBlocked;
     this.#wasTaking = isTaking;
+    if (!isBlocked && this.#leadership.isInLongReplay(now)) this.#inherited ??= new InheritedSessions(this.#node);
+    else if (this.#inherited !== undefined) this.#cancelReads();
   }
 
   /** From the next `refresh` on, nothing is appended. Requests that are already in the log still get their replies. */
@@ -156,6 +161,8 @@ export class Serving {
     if (message.type === "unsubscribe") return void this.#subscriptions.withdraw(client, xid);
     if (message.type === "end" && this.#hasEnded(message.session))
       return void this.#node.output.answer(client, { type: "ended", xid });
+    if (message.type === "keepAlive" && this.#inherited?.has(message.session) === true)
+      return this.#confirmKeepAlive(client, xid, message.session);
     if (!this.isTaking) return NOT_ACCEPTING;
     if ("body" in message && this.#awaitsUpgrade(message.body)) return AWAITS_UPGRADE;
     switch (message.type) {
@@ -274,6 +281,10 @@ export class Serving {
     if (live.ending) return SESSION_ENDING;
     // The session counts as alive even if other clients' reads leave no room for the answer.
     this.#live.recordContact(live, client, now);
+    return this.#confirmKeepAlive(client, xid, session);
+  }
+
+  #confirmKeepAlive(client: number, xid: number, session: Viewstamp): Refusal | undefined {
     const refusal = this.#backlogRefusal(client, 0);
     if (refusal === undefined) this.#confirmation.add({ kind: "keepAlive", client, xid, seqno: session.seqno });
     return refusal;
@@ -351,7 +362,7 @@ export class Serving {
   }
 
   flush(now: number): void {
-    if (!this.isTaking) return;
+    if (!this.isTaking && this.#inherited === undefined) return;
     for (const keepAlive of this.#confirmation.startRound(now)) this.#answerKeepAlive(keepAlive);
     if (this.#confirmation.hasReadable) this.#node.scheduler.requestContinue();
   }
@@ -460,6 +471,8 @@ export class Serving {
 
   #answerKeepAlive({ client, xid, seqno }: KeptAlive): void {
     const { output } = this.#node;
+    // The notices of an old state are out of date. A client renews again when it hears that the view is active.
+    if (this.#inherited !== undefined) return output.answer(client, { type: "keptAlive", xid });
     const live = this.#live.get(seqno);
     if (live === undefined) return output.decline(client, xid, "SESSION_EXPIRED", "the session has ended");
     // The `end` may have been appended during the confirmation round. The client must not trust the session any longer.
@@ -557,6 +570,7 @@ export class Serving {
 
   /** Subscribers are refused too, so that none waits at a primary that may have been replaced. */
   #cancelReads(): void {
+    this.#inherited = undefined;
     this.#declineAll(this.#confirmation.cancel());
     this.#declineAll(this.#subscriptions.cancel());
   }

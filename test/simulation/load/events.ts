@@ -12,7 +12,7 @@ import type { SimNode } from "../../../src/simulator/world/node.ts";
 import { sleeper } from "../../../src/simulator/world/sim-client.ts";
 import { NEVER_MS } from "../workloads/load.ts";
 import { appOf, SHOP_CALLS } from "./calls.ts";
-import { type LoadPlan, ROUND_TRIP_MS } from "./plan.ts";
+import { type LoadPlan, ROUND_TRIP_MS, SLOW_PAGES } from "./plan.ts";
 import type { Stretch } from "./stretch.ts";
 
 export const PLAYS: Record<LoadPlan["event"], (stretch: Stretch) => Promise<void>> = {
@@ -27,7 +27,7 @@ export const PLAYS: Record<LoadPlan["event"], (stretch: Stretch) => Promise<void
 async function slowPages(stretch: Stretch): Promise<void> {
   const customer = stretch.client("customer");
   const ms = 2 * stretch.plan.options.suspectMs;
-  for (let page = 0; page < 4; page++) {
+  for (let page = 0; page < SLOW_PAGES; page++) {
     const slow = SHOP_CALLS.reads(customer, { key: `page ${page}`, ms });
     await stretch.awaits(
       "a slow page",

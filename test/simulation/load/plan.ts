@@ -7,6 +7,7 @@ import type { CampaignPlan } from "../plan.ts";
 
 export const LOAD_KINDS = ["commands", "reads", "localReads", "subscriptions"] as const;
 export const EVENTS = ["slow pages", "fail-over", "upgrade", "transfer", "closing"] as const;
+export const SLOW_PAGES = 4;
 
 /** The network's rare delay in both directions, and an event-loop iteration at each end. */
 export const ROUND_TRIP_MS = 25;
@@ -49,8 +50,10 @@ export function loadPlan({ seed, nodes, options: { heartbeatMs, suspectMs }, ses
   const crowd = random.chance(event === "fail-over" ? 0.5 : 0.03) ? random.integer(100, 300) : 0;
   const turnMs = kinds.length === 0 ? 0 : heartbeatMs / 2 + handlerMs;
   const turnsAhead = Math.ceil((lanes * handlerMs) / Math.max(heartbeatMs / 2, handlerMs));
-  // These events change the primary several times: the crowd queues again, and a successor may first have to replay.
-  const hasLongOutages = (event === "upgrade" || event === "slow pages") && (crowd > 0 || kinds.includes("commands"));
+  const migrateMs = random.between(0, 2000);
+  const acceptMs = crowd === 0 ? random.pick([0, 5]) : (random.between(0.1, 0.45) * sessionTtlMs) / crowd;
+  // These events may replace a primary before the last of the crowd has reached it. Those clients then queue again.
+  const furtherQueues = event === "upgrade" ? nodes - 1 : event === "slow pages" ? SLOW_PAGES : 0;
   return {
     event,
     syncMs,
@@ -58,10 +61,10 @@ export function loadPlan({ seed, nodes, options: { heartbeatMs, suspectMs }, ses
     lanes,
     handlerMs,
     turnMs,
-    sessionTtlMs: (hasLongOutages ? 6 : 1) * sessionTtlMs + Math.round(20 * syncMs),
-    migrateMs: random.between(0, 2000),
+    sessionTtlMs: sessionTtlMs + Math.round(20 * syncMs + furtherQueues * crowd * acceptMs),
+    migrateMs,
     crowd,
-    acceptMs: crowd === 0 ? random.pick([0, 5]) : (random.between(0.1, 0.45) * sessionTtlMs) / crowd,
+    acceptMs,
     isWithinLimit: ROUND_TRIP_MS + syncMs + turnMs <= 0.8 * suspectMs,
     boundMs: heartbeatMs + 4 * (ROUND_TRIP_MS + syncMs) + (turnsAhead + 4) * kinds.length * turnMs,
   };

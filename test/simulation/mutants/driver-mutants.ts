@@ -105,7 +105,7 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/primary/serving.ts",
-        within: "#onKeepAlive",
+        within: "#confirmKeepAlive",
         find: "this.#confirmation.add(",
         replace: "this.#answerKeepAlive(",
       },

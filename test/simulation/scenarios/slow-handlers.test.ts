@@ -3,7 +3,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { reasonsToWait } from "../../../src/cli/commands/status.ts";
 import { nodeAnswer, reportOf } from "../../../src/client/admin/cluster-report.ts";
+import { ClientLink } from "../../../src/client/connection/link.ts";
 import { liveQuery } from "../../../src/client/live.ts";
+import { parseSessionId } from "../../../src/protocol/session.ts";
 import { slowStage } from "./slow-stage.ts";
 
 const SEEDS = Number(process.env["VIEWSTAMP_SCENARIO_SEEDS"] ?? 3);
@@ -138,6 +140,36 @@ generated("queries that are too slow only together unseat no primary", [3], asyn
   const calls = Array.from({ length: 16 }, (_, tag) => core.ask("shop", "report", { ms: 220, tag }));
   await stage.within("the answers", Promise.all(calls), 5000);
   assert.equal([seen.runs.length, stage.newest.vid, seen.warnings], [16, 1, []]);
+});
+
+test("a successor that replays for longer than a TTL renews the open sessions, and no others", async () => {
+  const { stage, core, keptSession } = await slowStage(1, 3);
+  const [ended, late] = [stage.visitor().core, stage.visitor().core];
+  const endedId = parseSessionId((await stage.within("a session", ended.openSession())).id);
+  for (let call = 0; call < 200; call++) await stage.within("a reply", core.execute("shop", "add", { ms: 80 }));
+  const { id } = await stage.within("a session", late.openSession());
+  await stage.within("its end", ended.close());
+  stage.kill(stage.ids);
+  stage.restart(stage.ids);
+  await stage.passes(5000);
+
+  const primary = stage.node(stage.newest.primary);
+  const lateId = parseSessionId(id);
+  const sessions = [lateId, endedId, { ...lateId, vid: lateId.vid + 1 }, { ...lateId, seqno: lateId.seqno - 1 }];
+  const answers = [];
+  const options = { url: primary.url, greeting: {}, helloMs: 5000, silenceMs: 5000 };
+  new ClientLink(stage.cluster.network.transport(core.environment), core.environment, options, {
+    welcomed(link) {
+      for (const [at, session] of sessions.entries()) link.send({ type: "keepAlive", xid: at + 1, session });
+    },
+    received: (_, { xid, type }) => xid > 0 && (answers[xid - 1] = type),
+    ended() {},
+  });
+  await stage.passes(6000);
+  assert.is(primary.core.activeVid, undefined, "the replay goes on");
+  assert.equal(answers, ["keptAlive", "declined", "declined", "declined"]);
+  await stage.writableView(stage.ids, { withinMs: 20_000 });
+  assert.equal([keptSession(), late.session?.id], [true, id]);
 });
 
 test("below feature level 5, each node stops a query by its own timings", async () => {

@@ -1,6 +1,6 @@
 /**
- * The part of rule 14 that holds for any machine: a primary sends a session all its outstanding notifications before it
- * answers the session's keep-alive.
+ * The part of rule 14 that holds for any machine: an active primary sends a session all its outstanding notifications
+ * before it answers the session's keep-alive.
  * @module
  */
 import { sessionIdOf } from "../../../protocol/session.ts";
@@ -63,7 +63,7 @@ export function watchNotifications(violated: Violated, hooks?: NotificationHooks
     },
     answeredAll(node, core) {
       for (const [session, connection] of extended) {
-        if (lastConnection.get(session) !== connection) continue;
+        if (core.activeVid === undefined || lastConnection.get(session) !== connection) continue;
         const sent = delivered.get(connection);
         const outstanding = core.state.machine.outstanding(session);
         if (outstanding.some((body) => sent?.has(hashBytes(body)) !== true))

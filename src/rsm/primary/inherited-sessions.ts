@@ -1,0 +1,31 @@
+/**
+ * The sessions that will be open once a new primary has executed the log that its view started with. Only `open` and
+ * `end` entries decide that, so their keep-alives need not wait for a long replay (docs/internals/replication.md).
+ * @module
+ */
+import type { Viewstamp } from "../../protocol/view.ts";
+import type { Uses } from "../components.ts";
+
+type Dependencies = Uses<"log" | "state">;
+
+export class InheritedSessions {
+  readonly #node: Dependencies;
+  /** The seqnos at which the sessions were opened that the rest of the log ends. */
+  readonly #ending: Set<number> = new Set();
+
+  /** Valid until the next entry is appended. */
+  constructor(node: Dependencies) {
+    this.#node = node;
+    for (let seqno = node.state.appliedSeqno + 1; seqno <= node.log.end; seqno++) {
+      const { kind, session } = node.log.entry(seqno);
+      if (kind === "end") this.#ending.add(session.seqno);
+    }
+  }
+
+  has(id: Viewstamp): boolean {
+    const { log, state } = this.#node;
+    if (this.#ending.has(id.seqno)) return false;
+    if (id.seqno <= state.appliedSeqno) return state.sessions.get(id) !== undefined;
+    return log.contains(id) && log.entry(id.seqno).kind === "open";
+  }
+}
