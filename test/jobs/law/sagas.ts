@@ -245,7 +245,11 @@ function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {
   for (const [name, { node, effects, mayBeNamed }] of calls) {
     const own = undos.filter((one) => one.name === name);
     const failsForGood = node.undo.failures >= UNDO_ATTEMPTS || node.undo.writes > 1024;
-    if (own.some((one) => one.isSkipped) || (mayMissUndos && own.length === 0 && effects.length > 0)) {
+    // The first try may have shared the replay of a newer undo, which the later ones lack.
+    const isCutOff =
+      !own.some((one) => one.hasSucceeded) &&
+      reports.some((one) => one.error.message.includes(`did not reach the undo of "${name}"`));
+    if (own.some((one) => one.isSkipped) || (mayMissUndos && (own.length === 0 || isCutOff) && effects.length > 0)) {
       if (!isTold(name)) yield `${name} is still in effect, and is not named`;
       continue;
     }
