@@ -36,6 +36,7 @@ const REGRESSIONS = {
   "a primary that is repaired just before its view is active keeps the lead": 1798452674565178,
   "a lock delay that is over at a correction of the calendar ends with the next tick": 1798578615449737,
   "a learner finishes its dry run while it waits for a snapshot": 1798584673158326,
+  "a backup whose entry queues behind another slow sync stays a member": 1798626847692850,
 };
 
 const IS_QUICK = process.env["VIEWSTAMP_SIM_QUICK"] !== undefined;
