@@ -19,7 +19,8 @@ try {
     book: (seat) => app.machines.shop.book(seat),
     prices: () => app.machines.shop.prices(),
     status: () => app.node.status(),
-    fill: () => Promise.all(Array.from({ length: 50 }, (_, n) => app.kv.put({ key: `${n}`, value: new Uint8Array(100_000) }))),
+    fill: () =>
+      Promise.all(Array.from({ length: 50 }, (_, n) => app.kv.put({ key: `${n}`, value: new Uint8Array(100_000) }))),
   };
   process.once("SIGTERM", () => app.close({ graceMs: 0 }).then(() => process.exit()));
   process.on("message", async ([name, input]) => process.send({ answer: await calls[name](input) }));

@@ -51,7 +51,8 @@ const FINISH_MS_PER_CALL = 50;
 export function generateRegisterPlan(random: Random, plan: CampaignPlan): RegisterPlan {
   const { work, lanes, valueBytes } = plan;
   const minKeys = (plan.clients * lanes) / MAX_CALLS_PER_KEY;
-  const share = work === undefined ? random.pick([1, 0.8, 0.5]) : { calls: 1, locks: 0.2, jobs: 0.2, quota: 0, load: 0 }[work];
+  const share =
+    work === undefined ? random.pick([1, 0.8, 0.5]) : { calls: 1, locks: 0.2, jobs: 0.2, quota: 0, load: 0 }[work];
   return {
     lanes,
     calls: Math.ceil(plan.calls * share),
