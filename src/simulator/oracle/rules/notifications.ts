@@ -1,6 +1,6 @@
 /**
- * The part of rule 14 that holds for any machine: an active primary sends a session all its outstanding notifications
- * before it answers the session's keep-alive.
+ * The part of rule 14 that holds for any machine: a primary sends a session all its outstanding notifications
+ * before it answers the session's keep-alive, unless it still replays its log.
  * @module
  */
 import { sessionIdOf } from "../../../protocol/session.ts";
@@ -62,8 +62,9 @@ export function watchNotifications(violated: Violated, hooks?: NotificationHooks
       if (session !== undefined && type === "keptAlive") extended.push([session, connection]);
     },
     answeredAll(node, core) {
+      const isReplaying = core.activeVid === undefined && core.applied < core.commit;
       for (const [session, connection] of extended) {
-        if (core.activeVid === undefined || lastConnection.get(session) !== connection) continue;
+        if (isReplaying || lastConnection.get(session) !== connection) continue;
         const sent = delivered.get(connection);
         const outstanding = core.state.machine.outstanding(session);
         if (outstanding.some((body) => sent?.has(hashBytes(body)) !== true))
