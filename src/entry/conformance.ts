@@ -16,6 +16,8 @@ import type { ConformanceTest } from "../conformance/suite.ts";
 import { type TransportFixture, transportSuite } from "../conformance/transport.ts";
 import { invalidOption } from "../protocol/option-checks.ts";
 
+export type { ConformanceTest, StorageFixture, TransportFixture };
+
 /**
  * One test for each rule of the `Transport` contract.
  * @throws {ViewstampError} `InvalidOptions`
