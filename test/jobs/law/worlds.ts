@@ -7,7 +7,8 @@ import { viewstampJobs } from "../../../src/jobs/machine/machine.ts";
 import { replicated } from "../../../src/machine/replicated.ts";
 import { decodeCall } from "../../../src/protocol/calls.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
-import { STATE_IS_FULL } from "../../../src/protocol/memory-uses.ts";
+// This file also runs on earlier releases, which lack the name that it uses.
+import * as memoryUses from "../../../src/protocol/memory-uses.ts";
 import { systemEnvironment } from "../../../src/setup/environment.ts";
 import { TestClock } from "../../../src/testing/clock.ts";
 import { TestEngine } from "../../../src/testing/engine.ts";
@@ -164,7 +165,7 @@ export function connect(
       const records = name === "step" ? [input] : (input.records ?? input.outcomes ?? []);
       // Stands for a primary at its quota. test/memory/sagas.test.ts has a real one.
       if (input.queue === world.fullQueue && machine.memory.claimOf(body, this.session?.id) !== "undo")
-        return call.failed(new ViewstampError("QuotaExceeded", `${STATE_IS_FULL} quota`));
+        return call.failed(new ViewstampError("QuotaExceeded", `${memoryUses.STATE_IS_FULL} quota`));
       if (records.length === 0) return super.execute(call, body, session);
       clock.afterIteration(onPoint);
       const answered = call.answered.bind(call);
