@@ -27,9 +27,14 @@ export class NewerFormat extends Error {
   override readonly name: string = "Newer";
 }
 
+/** EDQUOT on Linux, and on macOS and the BSDs. */
+const QUOTA_ERRNOS = [-122, -69];
+
 /** The code of a system error, or "". Avoids `instanceof Error`: under Jest, errors of `node:fs` come from another realm. */
 export function codeIn(error: unknown): string {
-  return typeof error === "object" && error !== null && "code" in error ? String(error.code) : "";
+  const { code = "", errno, message } = Object(error);
+  // Neither Node nor Deno has a name for EDQUOT. Node gives its number, and Deno its text.
+  return QUOTA_ERRNOS.includes(errno) || /quota exceeded \(os error/i.test(message) ? "EDQUOT" : String(code);
 }
 
 export function isGone(error: unknown): boolean {

@@ -1,0 +1,25 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { isFull } from "../../src/storage/exhaustion.ts";
+import { unusable } from "../../src/storage/file/advice.ts";
+
+const systemError = (message, fields = {}) => Object.assign(new Error(message), fields);
+
+test("a disk quota counts as a full disk, however the runtime reports it", () => {
+  for (const error of [
+    systemError("UNKNOWN: unknown error, write", { code: "UNKNOWN", errno: -122 }),
+    systemError("Unknown system error -69, write", { code: "Unknown system error -69", errno: -69 }),
+    systemError("Disk quota exceeded (os error 122)"),
+  ]) {
+    assert.ok(isFull(error), error.message);
+    assert.match(unusable("data", error).message, "raise the quota");
+  }
+});
+
+test("other errors without a name do not", () => {
+  const stale = systemError("UNKNOWN: unknown error, write", { code: "UNKNOWN", errno: -116 });
+  for (const error of [stale, systemError("Stale file handle (os error 116)"), undefined, null])
+    assert.not.ok(isFull(error));
+});
+
+test.run();
