@@ -5,7 +5,7 @@
 import type { AnyMachine, VersionedInput } from "./definition.ts";
 
 type Versioned = Pick<AnyMachine, "version"> &
-  Partial<Pick<AnyMachine, "commands" | "queries" | "previous" | "client">>;
+  Partial<Pick<AnyMachine, "commands" | "queries" | "previous" | "migrate" | "client">>;
 
 export function versionedInput(machine: Versioned, name: string, input: unknown): VersionedInput {
   const { client, version } = machine;
@@ -15,9 +15,23 @@ export function versionedInput(machine: Versioned, name: string, input: unknown)
   return { version: lowest.version, input };
 }
 
-/** Compares objects, because equal source text may close over different values. */
-export function isUnchanged({ commands, queries, previous }: Versioned, name: string): boolean {
+/**
+ * Compares objects, because equal source text may close over different values. A `migrate` that converts the state, say
+ * from euros to cents, may change what any call means.
+ */
+export function isUnchanged({ commands, queries, previous, migrate }: Versioned, name: string): boolean {
   return (
-    previous !== undefined && commands?.[name] === previous.commands[name] && queries?.[name] === previous.queries[name]
+    previous !== undefined &&
+    isIdentity(migrate) &&
+    commands?.[name] === previous.commands[name] &&
+    queries?.[name] === previous.queries[name]
   );
+}
+
+/** `(state) => state` as an arrow, a function or a method, without white space. */
+const IDENTITY = /^(?:[\w$]*\()?([\w$]+)\)?(?:=>\1|(?:=>)?\{return\1;?\})$/;
+
+/** Reads the source, because a client has no state on which to try it. A wrong `false` only refuses calls until the switch. */
+export function isIdentity(migrate: unknown): boolean {
+  return Object(migrate).keepsState ?? IDENTITY.test(String(migrate).replace(/\s/g, ""));
 }

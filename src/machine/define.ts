@@ -4,6 +4,7 @@
  */
 import { ViewstampError } from "../protocol/errors.ts";
 import { withInheritedParts } from "./built-in.ts";
+import { isIdentity } from "./call-version.ts";
 import type {
   AnyCommand,
   AnyMachine,
@@ -152,8 +153,10 @@ function frozenMachine(given: Unchecked): AnyMachine {
   checkDefinition(definition);
   const [commands, queries] = ["commands", "queries"].map((kind) => Object.freeze({ ...(definition[kind] as object) }));
   const machine = { ...definition, kind: "machine", commands, queries } as AnyMachine;
+  if (machine.migrate === undefined) return Object.freeze(machine);
   // Each version has its own copy, so a function that two versions both name is not mistaken for an inherited one.
-  return Object.freeze(Object.assign(machine, machine.migrate && { migrate: machine.migrate.bind(machine) }));
+  const migrate = Object.assign(machine.migrate.bind(machine), { keepsState: isIdentity(machine.migrate) });
+  return Object.freeze(Object.assign(machine, { migrate }));
 }
 
 const optionalFunctions = [

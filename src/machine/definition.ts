@@ -226,7 +226,7 @@ export interface ClientParts {
   /**
    * The lowest machine version that has a call. A new client can then use a cluster that has not upgraded yet, for the
    * calls that the cluster's version has.
-   * @default the lowest version since which the command or query has been the same object
+   * @default the lowest version since which the command or query has been the same object, and no `migrate` has converted the state
    */
   readonly lowestVersion?: (name: string, input: unknown) => VersionedInput;
   /** The error with which a refused call rejects, or `undefined` for the `MachineError` itself. */

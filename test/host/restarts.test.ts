@@ -92,15 +92,17 @@ for (const [kind, call] of Object.entries(firstCalls))
   });
 
 for (const [kind, call] of Object.entries(firstCalls).slice(0, 3))
-  test(`the first ${kind} waits for the upgrade even if it is unchanged`, async () => {
+  test(`the first ${kind} waits for the upgrade even if the old version may execute it`, async () => {
     const previous = tally(1);
-    const spread = defineMachine({ ...previous, version: 2, previous, migrate: ({ sum }) => ({ sum: 100 * sum }) });
+    const client = { lowestVersion: (_, input) => ({ version: 1, input }) };
+    const migrate = ({ sum }) => ({ sum: 100 * sum });
+    const spread = defineMachine({ ...previous, version: 2, previous, migrate, client });
     assert.is(await call(await opened({ data: await usedDirectory(), machines: [spread] })), 100);
   });
 
 test("a copy that is two versions ahead makes its unchanged calls before and after the switch", async () => {
   const v1 = tally(1);
-  const v2 = defineMachine({ ...v1, version: 2, previous: v1, migrate: ({ sum }) => ({ sum: 100 * sum }) });
+  const v2 = defineMachine({ ...v1, version: 2, previous: v1 });
   const commands = { ...v2.commands, addTwice: tally(2).commands.add };
   const v3 = defineMachine({ ...v2, version: 3, previous: v2, commands });
   const [cluster, data] = [await clusterOf("a", "b"), { a: newDirectory(), b: newDirectory() }];
@@ -113,7 +115,7 @@ test("a copy that is two versions ahead makes its unchanged calls before and aft
   const upgraded = await start("b", v3);
   await until("the switch", () => upgraded.events.some(({ event }) => event === "upgraded"));
   await machines.tally.addTwice(1);
-  assert.is(await machines.tally.sum(), 102);
+  assert.is(await machines.tally.sum(), 3);
 });
 
 test("the first call of an added machine waits for it", async () => {

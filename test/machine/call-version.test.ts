@@ -1,4 +1,4 @@
-// Without `lowestVersion`, a cluster accepts a call exactly if the call has not changed since the running version.
+// Without `lowestVersion`, a cluster accepts a call exactly if neither it nor the state was changed since the running version.
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -33,6 +33,7 @@ test("generated chains of spreads lower only unchanged calls, and run each given
         (name === "q" ? queries : commands)[name] = newCall(name);
         expected[name] = machine.version + 1;
       }
+      if (migrates) for (const name of "abq") expected[name] = machine.version + 1;
       if (lowers) expected = { a: 1, b: 1, q: 1 };
       const client = { lowestVersion: (_, input) => ({ version: 1, input }) };
       machine = next(machine, { commands, queries, ...(migrates && { migrate }), ...(lowers && { client }) });
@@ -60,8 +61,20 @@ test("without a spread, migrate is required, and reused parts apply as they are"
   const second = defineMachine({ ...fields, version: 2, previous: first, migrate, client });
   const third = { ...fields, version: 3, previous: second, migrate: second.migrate };
   assert.equal(defineMachine(third).migrate({ migrations: 1 }), { migrations: 2 });
-  assert.equal(versionedInput(defineMachine(third), "a", 7), { version: 1, input: 7 });
+  assert.equal(versionedInput(defineMachine(third), "a", 7), { version: 3, input: 7 });
   assert.is(versionedInput(defineMachine({ ...third, client, commands: { a: newCall("a") } }), "a").version, 1);
+});
+
+test("a shared call is lowered only past a migrate that just returns its argument", () => {
+  const versionWith = (source) => {
+    const { migrate } = new Function(`return { ${source} }`)();
+    return versionedInput(defineMachine({ ...fields, version: 2, previous: first, migrate }), "a").version;
+  };
+  for (const source of ["(state) => state", "$=>$", "(s    ) => {\n return s;\n}", "function keep(s){return s}"])
+    assert.is(versionWith(`migrate: ${source}`), 1, source);
+  assert.is(versionWith("migrate(old) { return old; }"), 1);
+  for (const body of ["({ n: 100 * s.n })", "{ s.n *= 100; return s; }", "(cents(s), s)", "s.s", "ss", "cents(s)"])
+    assert.is(versionWith(`migrate: (s) => ${body}`), 2, body);
 });
 
 test("the refusal names lowestVersion, except for a built-in machine", () => {
