@@ -1,5 +1,8 @@
 // The law of the checks: a machine gives the same results with and without them, and each mistake draws one warning.
 import nodeCrypto, { randomBytes, randomUUID } from "node:crypto";
+import dns, { lookup } from "node:dns";
+import http, { get } from "node:http";
+import https, { request } from "node:https";
 import os, { hostname } from "node:os";
 import timers, { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
@@ -122,9 +125,10 @@ test("every global is restored, also after a throw and before the listener runs"
 });
 
 test("a mock of a built-in module never reaches its named imports", () => {
-  const imports = () => [sleep, hostname, randomUUID];
+  const imports = () => [sleep, hostname, randomUUID, get, request, lookup];
   const before = imports();
-  for (const [key, on] of Object.entries({ setTimeout: timers, hostname: os, randomUUID: nodeCrypto })) {
+  const modules = { setTimeout: timers, hostname: os, randomUUID: nodeCrypto, get: http, request: https, lookup: dns };
+  for (const [key, on] of Object.entries(modules)) {
     const real = on[key];
     on[key] = () => {};
     try {

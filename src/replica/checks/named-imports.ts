@@ -4,7 +4,20 @@
  * @module
  */
 
-const OFTEN_MOCKED = ["timers", "timers/promises", "fs", "fs/promises", "child_process", "os", "crypto"];
+const OFTEN_MOCKED = [
+  "timers",
+  "timers/promises",
+  "fs",
+  "fs/promises",
+  "child_process",
+  "os",
+  "crypto",
+  "http",
+  "https",
+  "net",
+  "dns",
+  "dns/promises",
+];
 
 const originals = /* @__PURE__ */ OFTEN_MOCKED.flatMap((name) => {
   const on = builtIn(name) ?? {};
