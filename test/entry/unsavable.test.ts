@@ -15,6 +15,7 @@ import {
 import { downloadState } from "../../src/client/admin/backup.ts";
 import { systemEnvironment } from "../../src/setup/environment.ts";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
+import { until } from "../harness/until.ts";
 
 type Nested = { inner?: Nested };
 type State = { tree: Nested; count: number };
@@ -65,6 +66,21 @@ test("a state that cannot be encoded stops no replica: the log is kept, status s
   await client.fell();
   await write();
   for (const id of cluster.ids) assert.is((await cluster.status(id)).trouble, "", id);
+});
+
+test("a failed save at a pause is only a warning, and does not postpone the snapshot that the log needs", async () => {
+  let warnings = 0;
+  const observer = (_id: string, event: ReplicaEvent): void => {
+    if (event.event === "warning" && event.text.includes("failed in snapshot")) warnings++;
+  };
+  await using cluster = await startCluster({ nodes: 1, machine: trees, snapshotEveryBytes: 8192, observer });
+  const client = await cluster.connect();
+  await client.grow(200);
+  await client.count(TEXT.repeat(5));
+  await until("the save at the pause", () => warnings > 0);
+  assert.is((await cluster.status("a")).trouble, "");
+  await client.count(TEXT.repeat(5));
+  await until("the problem", async () => (await cluster.status("a")).trouble.includes("cannot take a snapshot"));
 });
 
 test("what a copy of a state in one piece has cost is in the status", async () => {

@@ -10,7 +10,7 @@ import type { StateWork } from "../events.ts";
 import type { ReplicatedLog } from "../log/replicated-log.ts";
 import type { ReplicatedState } from "../state/state.ts";
 import { PauseSaves } from "./pause-saves.ts";
-import { SnapshotPolicy } from "./policy.ts";
+import { type Need, SnapshotPolicy } from "./policy.ts";
 
 interface Dependencies extends Context {
   readonly log: ReplicatedLog;
@@ -61,13 +61,14 @@ export class SnapshotManager {
     if (policy.isDue(at.seqno)) return this.save();
     if (!this.guardsEdits || policy.isSaving) return;
     const isCaughtUp = state.appliedSeqno === log.commit;
-    if (isCaughtUp && this.#pauses.take(state.machine.lastUserCommand ?? 0, at.seqno, now)) this.saveForEdits();
+    if (isCaughtUp && this.#pauses.take(state.machine.lastUserCommand ?? 0, at.seqno, now))
+      this.saveForEdits("optional");
   }
 
   /** Such a snapshot also replaces the log for learners, whose handlers may be edited. */
-  saveForEdits(): void {
+  saveForEdits(need?: Need): void {
     if (this.guardsEdits) this.#savedForEdits = this.#node.state.appliedSeqno;
-    this.save();
+    this.save(need);
   }
 
   #dropDeleted(saved: number): void {
@@ -77,13 +78,13 @@ export class SnapshotManager {
     this.#node.output.push({ type: "dropPrevious" });
   }
 
-  save(): void {
+  save(need?: Need): void {
     const { log, state, output } = this.#node;
     const at = this.#newest?.at ?? ORIGIN;
     this.policy.compacting();
     // Nothing was executed since the newest snapshot, so only view records have grown the log.
     if (state.appliedSeqno === at.seqno) return log.compact(at);
-    this.policy.saving();
+    this.policy.saving(need);
     try {
       output.push({ type: "saveSnapshot", at: state.applied, chunks: state.snapshot() });
     } catch (error) {

@@ -29,6 +29,9 @@ const SHRUNK_FOR_MS = 5000;
 const SAMPLE_MS = 1000;
 const SAMPLE_INTERVALS = 1 / 32;
 
+/** The failure of an optional snapshot neither makes the node unhealthy nor postpones the next required one. */
+export type Need = "required" | "optional";
+
 export class SnapshotPolicy {
   readonly #options: CoreOptions;
   readonly #output: Output;
@@ -50,6 +53,8 @@ export class SnapshotPolicy {
   /** `output.otherRecords` when the last snapshot or compaction began. */
   #otherRecordsBefore = 0;
   #isSaving = false;
+  /** If the snapshot in progress is optional, `#executedBefore` as it was until then. */
+  #beforeOptional: readonly [previous: number, last: number] | undefined;
   #failure = "";
   /** A snapshot that covers this seqno is due, however short the log is. */
   #dueThrough = 0;
@@ -92,7 +97,7 @@ export class SnapshotPolicy {
     return this.#isSaving;
   }
 
-  /** Why the last attempt failed; empty if it did not. */
+  /** Why the last required attempt failed; empty if it did not, or a snapshot was saved since. */
   get failure(): string {
     return this.#failure;
   }
@@ -159,7 +164,8 @@ export class SnapshotPolicy {
     this.#otherRecordsBefore = this.#output.otherRecords;
   }
 
-  saving(): void {
+  saving(need: Need = "required"): void {
+    this.#beforeOptional = need === "optional" ? this.#executedBefore : undefined;
     this.#isSaving = true;
     this.#executedBefore = [this.#executedBefore[1], this.#executedBytes];
     this.#beforeSaving = this.#sinceSnapshot;
@@ -180,6 +186,10 @@ export class SnapshotPolicy {
    */
   failed(reason: string): void {
     this.#isSaving = false;
+    if (this.#beforeOptional !== undefined) {
+      this.#executedBefore = this.#beforeOptional;
+      return;
+    }
     this.#failure = reason;
     this.#sinceSnapshot -= this.#beforeSaving;
     this.#dueThrough = 0;
