@@ -12,6 +12,9 @@ import { until } from "../harness/until.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { CURRENT_CLI, IDS, PHASE_MS, retried, startNodes } from "./processes.ts";
 
+// The sagas run on the newest version, which would otherwise wait a day. Release 0.4.0 ignores the variable.
+process.env["VIEWSTAMP_UPGRADE_AFTER"] = "0";
+
 const SAGAS = Array.from({ length: 2000 }, (_, number) => ({
   number,
   isDeclined: number % 3 === 0,
