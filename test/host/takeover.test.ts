@@ -20,7 +20,7 @@ import { LOCK_TIMES } from "../../src/storage/file/lease.ts";
 import { lockDirectory, ownLock } from "../../src/storage/file/lock.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { webSocket } from "../../transports/websocket.ts";
-import { equipment, LINUX, needing, PATCHABLE_FS, POSIX, ROOT } from "../harness/needs.ts";
+import { condition, LINUX, needing, PATCHABLE_FS, POSIX, ROOT } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
@@ -77,7 +77,7 @@ test("a larger quota gets the node, but not from a handle without shared", async
   assert.is((await opened({ ...options, maxStateBytes: 32 << 20, shared: true })).role, "node");
 });
 
-const HEAP_FLAG = equipment("Node's flag for the heap", thisRuntime().name === "node");
+const HEAP_FLAG = condition("Node's flag for the heap", thisRuntime().name === "node");
 
 needing(test, HEAP_FLAG)("a larger heap gets the node once the owner is short of room, and not before", async () => {
   const options = { data: newDirectory(), shared: true };
