@@ -42,6 +42,7 @@ const AFTER_OUTAGE = {
   runOnce: /sent/,
   "kv.watch(": /the configuration is/,
   "count.live(": /\d/,
+  "results.live(": /tea: 1/,
   "client.borrow": /the ticket is yours/,
 };
 
@@ -66,7 +67,9 @@ async function load(code, scope = {}) {
       : import.meta.resolve(name);
   const key = `recipe${crypto.randomUUID().slice(0, 8)}`;
   globalThis[key] = scope;
-  const body = code.replace(/^declare .*$/gm, "").replace(/from "(.*)";/g, (_, name) => `from "${resolve(name)}";`);
+  const body = code
+    .replace(/^(declare .*|import .* from "\.\/.*)$/gm, "")
+    .replace(/from "(.*)";/g, (_, name) => `from "${resolve(name)}";`);
   writeFileSync(join(folder, `${key}.mts`), `const { ${Object.keys(scope)} } = globalThis.${key};\n${body}`);
   return await import(pathToFileURL(join(folder, `${key}.mts`)).href);
 }
@@ -78,6 +81,8 @@ function start({ place, code, output }, label, url) {
   const scope = {
     console: { log, warn: log, error: log },
     process: { once: () => {}, exit: () => crashes.push(`${run.name} exited`) },
+    document: { body: Object.defineProperty({}, "textContent", { set: log }) },
+    poll,
     fetch: async () => {},
     sendReminders: async () => {},
     refresh: () => sleep(5000, { accessToken: "token" }),
@@ -104,11 +109,12 @@ const deskCode = recipes.find(({ code }) => code.includes("const desk")).code;
 const { desk } = await load(`${deskCode.slice(0, deskCode.indexOf("const app"))}export { desk };`);
 const liveCode = recipes.find(({ code }) => code.includes("count.live(")).code;
 const { stock: liveStock } = await load(`${liveCode.slice(0, liveCode.indexOf("await using"))}export { stock };`);
+const { poll } = await load(recipes.find(({ name }) => name === "page.ts").modules["poll.ts"]);
 const startNode = (url, data) =>
   startReplica({
     id: "a",
     cluster: { a: url },
-    machines: [locks, kv, liveStock, viewstampJobs, desk],
+    machines: [locks, kv, liveStock, viewstampJobs, desk, poll],
     storage: fileStorage(data),
   });
 const startClients = (url, label) => recipes.map((recipe) => start(recipe, label, url));
@@ -139,6 +145,7 @@ test("every client recipe survives an outage", async () => {
   // The watch and the live query that were interrupted yield only when something changes.
   const writer = await connect({ cluster: urls[1], machines: [kv, liveStock] });
   await Promise.all([writer.kv.put({ key: "config/size", value: "2" }), writer.stock.add("bolt")]);
+  for (const cluster of urls) await (await connect({ cluster, machine: poll })).vote("tea");
   const unfinished = () => runs.filter((run) => !(expectedOf(run)?.test(run.lines.join("\n")) ?? run.hasEnded));
   await untilWithoutCrash(
     () => format(unfinished().map(({ name, lines }) => [name, lines])),
