@@ -33,8 +33,6 @@ const PADDING = "x".repeat(500);
 const probe = new URL("heap-probe.mjs", import.meta.url);
 process.env["NODE_OPTIONS"] = `--max-old-space-size=256 --expose-gc --import=${probe}`;
 await using nodes = await startNodes(["node"]);
-// A process that has had to fill the cache of tsx stays about 25 MiB larger.
-await nodes.restart(...IDS);
 const cluster = nodes.urls.join(",");
 await using app = await open({ cluster, onTrouble: () => {} });
 const startWorker = () => new Child("worker", getRuntime("node"), join(root, "test/bench/soak/worker.ts"), [cluster]);
