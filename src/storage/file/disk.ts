@@ -11,6 +11,7 @@ import type { KeptCopy } from "../../protocol/rows.ts";
 import type { Done } from "../../protocol/storage.ts";
 import type { Callback, Disk, DiskFile, FileInfo } from "../disk.ts";
 import { codeIn, Unreadable } from "../errors.ts";
+import { examine } from "../examination.ts";
 import { isFull, isOutOfDescriptors, retrying } from "../exhaustion.ts";
 import { areUntouched, isDispensable, temporaryName } from "../names.ts";
 import { isForbidden, leftByRecovery, unusable } from "./advice.ts";
@@ -66,8 +67,13 @@ class FileDisk implements Disk {
         this.#syncNames(made, (failure) => (failure === undefined ? done(failure) : this.unlock(() => done(failure))));
       };
       const refused = (fault: Error): void => {
-        if (isFull(fault) && removePrevious(this.name)) this.lock(done, lost);
-        else done(fault instanceof ViewstampError ? fault : unusable(this.name, fault));
+        const refusal = fault instanceof ViewstampError ? fault : unusable(this.name, fault);
+        if (!isFull(fault)) return done(refusal);
+        // Corrupt data is rebuilt from the previous files.
+        examine(this, { keepsEntries: false }, (_, finding) => {
+          if (finding?.verdict.type === "sound" && removePrevious(this.name)) this.lock(done, lost);
+          else done(refusal);
+        });
       };
       // Answers wait for renewals, so a node that may block keeps them out of a pool that the application can fill.
       const call = this.#call === onThreadPool ? onThreadPool : onEventLoop;
@@ -135,7 +141,7 @@ class FileDisk implements Disk {
     this.#confirmLock((lost) => {
       if (lost !== undefined) return queueMicrotask(() => done(lost, undefined));
       openFile(this.#path(name), "wx", (error, descriptor) => {
-        if (isFull(error) && removePrevious(this.name)) return this.create(name, done);
+        if (isFull(error) && removePrevious(this.name, name)) return this.create(name, done);
         // Without a lock this is no data directory, and a backup stays with the user that saved it.
         if (descriptor !== undefined && this.#lock !== undefined) giveToUser(this.name, descriptor);
         done(error, descriptor === undefined ? undefined : this.#file(descriptor, 0));

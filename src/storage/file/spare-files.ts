@@ -8,17 +8,21 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import type { KeptCopy } from "../../protocol/rows.ts";
 import type { FileInfo } from "../disk.ts";
-import { COPY_NAME, originalOfPrevious, temporaryName } from "../names.ts";
+import { COPY_NAME, NOTE_NAME, originalOfPrevious, temporaryName } from "../names.ts";
 import { DIRECTORY_MODE, syncDirectory } from "./calls.ts";
 import { giveToUser } from "./user.ts";
 
 /** Spare files must leave this much of the disk free. */
 export const SPARE_RESERVE_BYTES: number = 16 << 20;
 
-/** For a disk that is filling up. Returns whether a file was removed. */
-export function removePrevious(directory: string): boolean {
+/** For a disk that is filling up, perhaps as the file `created` was refused. Returns whether a file was removed. */
+export function removePrevious(directory: string, created: string = ""): boolean {
   try {
-    const names = readdirSync(directory).filter((name) => originalOfPrevious(name) !== undefined);
+    const all = readdirSync(directory);
+    // From the start of a quarantine until the next snapshot, these files may be the only intact copy of the data.
+    const isQuarantining = [created, ...all].some((name) => name.startsWith(`${NOTE_NAME}.`));
+    if (isQuarantining || !all.some((name) => name.startsWith("snapshot-"))) return false;
+    const names = all.filter((name) => originalOfPrevious(name) !== undefined);
     for (const name of names) unlinkSync(join(directory, name));
     return names.length > 0;
   } catch {

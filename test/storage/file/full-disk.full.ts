@@ -18,6 +18,14 @@ const FAULTS = {
   statfs: (_, done) => done(null, { blocks: 9, bfree: 1, bavail: 1, bsize: 4096 }),
 };
 
+async function saveTwice(storage) {
+  await open(storage);
+  const members = viewNumbered(1).members.slice(0, 1);
+  await write(storage, { kind: "view", view: { ...viewNumbered(1), members, acceptors: members } });
+  await write(storage, { kind: "append", entries: entriesFrom(ORIGIN, 1, 2) });
+  for (const seqno of [1, 2]) await save(storage, { vid: 1, seqno }, 1);
+}
+
 for (const [call, fault] of Object.entries(FAULTS))
   test(`a full disk that shows in ${call} costs the previous files, and no write`, async () => {
     const directory = fs.mkdtempSync(join(tmpdir(), "viewstamp-full-"));
@@ -25,11 +33,7 @@ for (const [call, fault] of Object.entries(FAULTS))
     const storage = fileStorage(directory);
     const real = fs[call];
     try {
-      await open(storage);
-      const members = viewNumbered(1).members.slice(0, 1);
-      await write(storage, { kind: "view", view: { ...viewNumbered(1), members, acceptors: members } });
-      await write(storage, { kind: "append", entries: entriesFrom(ORIGIN, 1, 2) });
-      for (const seqno of [1, 2]) await save(storage, { vid: 1, seqno }, 1);
+      await saveTwice(storage);
       assert.ok(hasPrevious());
       fs[call] = (...args) => (hasPrevious() ? fault : real)(...args);
       syncBuiltinESMExports();
@@ -48,5 +52,34 @@ for (const [call, fault] of Object.entries(FAULTS))
       fs.rmSync(directory, { recursive: true });
     }
   });
+
+for (const refused of ["", "set-aside", "log-"])
+  for (const isCorrupt of refused === "" ? [false, true] : [true])
+    test(`a start with no room for ${refused}* ${isCorrupt ? "keeps" : "removes"} the previous files`, async () => {
+      const directory = fs.mkdtempSync(join(tmpdir(), "viewstamp-full-"));
+      const hasPrevious = () => fs.readdirSync(directory).includes("previous-snapshot-00000002");
+      const lacksRoom = (path, flags) => /^w/.test(flags) && path.includes(`${directory}/${refused}`) && hasPrevious();
+      const storage = fileStorage(directory);
+      const real = { open: fs.open, openSync: fs.openSync };
+      try {
+        await saveTwice(storage);
+        await close(storage);
+        if (isCorrupt) fs.truncateSync(join(directory, "snapshot-00000003"), 30);
+        fs.open = (...args) => (lacksRoom(...args) ? fail : real.open)(...args);
+        fs.openSync = (...args) => {
+          if (lacksRoom(...args)) throw full;
+          return real.openSync(...args);
+        };
+        syncBuiltinESMExports();
+        for (let start = 0; start < 2; start++) {
+          const error = await open(storage).then(() => close(storage), String);
+          assert.equal([hasPrevious(), /no space/.test(error)], [isCorrupt, isCorrupt], error);
+        }
+      } finally {
+        Object.assign(fs, real);
+        syncBuiltinESMExports();
+        fs.rmSync(directory, { recursive: true });
+      }
+    });
 
 test.run();
