@@ -39,6 +39,9 @@ interface Limit extends MachineVersion {
 /** A restart repeats the log line only after this long, so that a script does not print it at every run. */
 const REMINDER_MS = 60_000;
 
+/** The key, beside the first starts, of the time since which a node has been outside the view. */
+const ABSENCE = "absence";
+
 export class UpgradeHold {
   readonly #node: Dependencies;
   /** The built-in machines, in the versions of the previous release. */
@@ -50,8 +53,6 @@ export class UpgradeHold {
   readonly #stored: FirstStarts;
   /** Monotonic times, so that setting the wall clock ends no wait. Empty before the first tick. */
   readonly #firstStarts: Map<string, number> = new Map();
-  /** When every other node was last a member. */
-  #completeAt: number = Number.NEGATIVE_INFINITY;
   #limits: readonly Limit[] = [];
   #allowed: readonly SupportedVersions[];
   #servesSince: number | undefined;
@@ -103,8 +104,11 @@ export class UpgradeHold {
     const at = wallClock.monotonic(now);
     const { skewMs } = wallClock;
     if (this.#firstStarts.size === 0 && skewMs !== undefined)
-      for (const key of [this.#releaseKey, this.#buildKey])
+      for (const key of [this.#releaseKey, this.#buildKey, ABSENCE])
         this.#firstStarts.set(key, Math.min(at, (this.#stored[key] ?? Number.POSITIVE_INFINITY) - skewMs));
+    const { acceptors = [], members = [] } = config.view ?? {};
+    if (acceptors.every((one) => includesIdentity(members, one))) this.#firstStarts.delete(ABSENCE);
+    else if (this.#firstStarts.size > 0 && !this.#firstStarts.has(ABSENCE)) this.#firstStarts.set(ABSENCE, at);
     // A learner promises nothing, and must be able to join a cluster that has switched.
     const limits = config.isMember() && !sameVersions(state.versions, this.#newest) ? this.#limitsAt(at) : [];
     if (!sameVersions(limits, this.#limits)) this.#allowed = within(state.machine.supported, limits);
@@ -123,14 +127,10 @@ export class UpgradeHold {
   }
 
   #limitsAt(at: number): Limit[] {
-    const { options, config } = this.#node;
-    const { upgradeAfterMs } = options;
+    const { upgradeAfterMs } = this.#node.options;
     if (upgradeAfterMs === undefined && !this.#suitsPreviousRelease) return [];
-    const { acceptors, members } = config.view!;
-    const isComplete = acceptors.every((one) => includesIdentity(members, one));
-    if (isComplete) this.#completeAt = at;
     // An absent node may have begun its wait just before it left, or may be about to return with the new build.
-    const earliest = isComplete ? Number.NEGATIVE_INFINITY : this.#completeAt;
+    const earliest = this.#firstStarts.get(ABSENCE) ?? Number.NEGATIVE_INFINITY;
     const permitted = upgradeAfterMs === undefined ? this.#previous : this.#binding;
     return this.#newest.flatMap(({ name, version: newest }) => {
       const isBuiltIn = this.#isBuiltIn(name);

@@ -186,6 +186,19 @@ test("the cluster waits for an absent node, but not for ever", () => {
   world.until("the switch", () => level() === NEW);
 });
 
+test("restarts neither end the wait for an absent node nor begin it again", () => {
+  const { deploy, pass, settle, world, level } = cluster("abc");
+  deploy({ level: NEW }, "ab");
+  pass(2 * DAY);
+  deploy({ level: NEW }, "c");
+  world.kill("c");
+  settle();
+  for (const expected of [PREVIOUS, PREVIOUS, NEW]) {
+    pass(9 * HOUR);
+    assert.is(level(), expected);
+  }
+});
+
 test("a wall clock that is corrected neither ends the wait nor makes it endless", () => {
   const { deploy, setClocks, pass, settle, level, world } = cluster("a");
   deploy({ level: NEW });
