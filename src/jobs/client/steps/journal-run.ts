@@ -396,6 +396,8 @@ export class JournalRun extends Run implements StepRun, JournalReader, TryOwner 
       if (call.step === undefined && !this.hasRunningSteps) this.#attempt.restartTimeLimit();
     }
     const result = this.#delivery.settle(call, entry);
+    if ("error" in result && call.own === undefined)
+      this.replay.watchAttempt(this.#attempt.job, this.#attempt.taken.attempt);
     if ("error" in result && call.step !== undefined && !call.promise.isUsed) this.#unheeded.set(call, result.error);
     if (this.#delivery.pending.size > 0 || !isRunning) this.changed();
   }

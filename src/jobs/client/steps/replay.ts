@@ -36,6 +36,8 @@ export class Replay {
   hasRenewed = false;
   /** Whether `job.version` has sent this run down an old branch, whose calls must never count as cleanup. */
   isOnOldBranch = false;
+  /** Whether the handler has read `job.attempt` since it received a replayed failure. */
+  #hasReadAttempt = false;
   /** How many records earlier runs have left. */
   readonly #inherited: number;
   /** The call that the last of them belongs to. */
@@ -185,6 +187,15 @@ export class Replay {
     this.#unpassed.push(entry);
   }
 
+  /** A `catch` may choose its steps by the attempt, which explains why it leaves out those of an earlier one. */
+  watchAttempt(job: object, attempt: number): void {
+    const get = (): number => {
+      this.#hasReadAttempt = true;
+      return attempt;
+    };
+    Reflect.defineProperty(job, "attempt", { get });
+  }
+
   /** The handler has gone on to another step, a wait or a commit. */
   passFailures(): void {
     this.#unpassed = [];
@@ -232,11 +243,14 @@ export class Replay {
     const isRerun = (record: JournalRecord): boolean => record.kind === "history" && seen.has(callOf(record));
     const hasGoneOn = this.failuresIn(chain).some(({ calls }) => calls < seen.size);
     const from = Math.max(this.#rerunIndex, hasGoneOn ? this.#records.findLastIndex(isRerun) : -1);
-    return this.#records.slice(0, this.#inherited).flatMap((record, index) => {
+    const calls = this.#records.slice(0, this.#inherited).flatMap((record, index) => {
       if (seen.has(callOf(record))) return [];
       seen.add(callOf(record));
       return index < from || (record.isNested && !isNote(record)) ? [] : { record, index };
     });
+    // The attempt may only have been logged, so a branch with a wait, a child or an undo still binds the job.
+    const arePlainSteps = calls.every(({ record: { kind } }) => kind === "step" || kind === "history");
+    return this.#hasReadAttempt && arePlainSteps ? [] : calls;
   }
 
   #isAhead(record: JournalRecord, index: number): boolean {
