@@ -2,6 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError, RetryAfter } from "../../src/entry/jobs.ts";
+import { Random } from "../../src/simulator/world/random.ts";
 import { DAY, fail, flaky, hang, rule } from "./journal-support.ts";
 import { gate } from "./support.ts";
 
@@ -20,6 +21,19 @@ for (const [what, [call, named, retried]] of Object.entries({
     true,
     0,
   ],
+  "a step inside one that was declined beside one that is undone": [
+    (job) => {
+      const declined = job.step("b", () => plain(job, "a").then(giveUp), { undo: fail });
+      return job.step("beside", () => declined.catch(nothing), { undo: nothing });
+    },
+    true,
+    0,
+  ],
+  "a step two levels inside one that is undone": [
+    (job) => job.step("c", () => job.step("b", () => plain(job, "a")), { undo: nothing }),
+    false,
+    1,
+  ],
   "the step of a failed child": [(job) => job.child("b", "c", "fails"), false, 0],
   "a step inside one that is undone": [(job) => job.step("b", () => plain(job, "a"), { undo: nothing }), false, 1],
   "a version and a sleep": [(job) => job.version("v", 2).then(() => job.sleep("s", 1)), false, 1],
@@ -34,6 +48,33 @@ for (const [what, [call, named, retried]] of Object.entries({
     assert.is(error, `${named ? 'not undone: "a" (it has no undo); ' : ""}PermanentError: no`);
     assert.is(await app.jobs.retryAll("q", "failed"), retried);
   });
+
+saga("generated nested steps in parallel are named exactly if they stay in effect", async ({ app }) => {
+  const random = new Random(1);
+  const branch = (name) => ({
+    name,
+    depth: random.integer(0, 2),
+    fails: random.chance(0.3),
+    undoes: random.chance(0.8),
+  });
+  const plans = Array.from({ length: 50 }, () => [..."abc"].map(branch));
+  const handler = async (job) => {
+    const nest = async (name, depth) => depth > 0 && job.step(name + depth, () => nest(name, depth - 1));
+    const run = ({ name, depth, fails, undoes }) =>
+      job.step(name, () => nest(name, depth).then(fails ? giveUp : nothing), undoes ? { undo: nothing } : {});
+    await charge(job);
+    await Promise.allSettled(job.data.map(run)).then(giveUp);
+  };
+  app.jobs.work("q", handler, { onError() {} });
+  for (const plan of plans) {
+    const { id } = await app.jobs.add("q", plan);
+    await app.advance(1000);
+    const left = plan.flatMap(({ name, depth, fails, undoes }) =>
+      undoes && !fails ? [] : [name, `${name}1`, `${name}2`].slice(Number(fails), depth + 1),
+    );
+    assert.equal([...((await app.jobs.get("q", id)).error.match(/(?<=")\w+/g) ?? [])].sort(), left);
+  }
+});
 
 saga("a step before the first undo is not named, and only retry repeats it", async ({ app, run }) => {
   const { error } = await run((job) =>
@@ -136,6 +177,37 @@ saga("a failure that fails an instanceof test stays recorded until failedSteps",
     assert.is(card.runs, failedSteps ? 2 : 1);
   }
 });
+
+for (const second of [undefined, "page"])
+  for (const isInStep of [true, false])
+    saga(
+      `a catch that threw ${isInStep ? "in" : "after"} its step may choose ${second} by the attempt`,
+      async ({ run }) => {
+        const [card, mail] = [flaky(1), flaky(1)];
+        const { state } = await run((job) =>
+          job.step("card", card).catch(async (error) => {
+            if (job.attempt === 1) await (isInStep ? job.step("mail", mail) : plain(job, "mail").then(mail));
+            else if (second) await plain(job, second);
+            throw error;
+          }),
+        );
+        assert.equal([state, card.runs], ["done", 2]);
+      },
+    );
+
+for (const logs of [true, false])
+  saga(`instanceof takes one branch if the attempt is logged ${logs ? "in" : "before"} the catch`, async ({ run }) => {
+    const [card, log] = [flaky(1, new RangeError("declined")), [] as number[]];
+    await run((job) => {
+      log.push(job.attempt);
+      return job.step("card", card).catch(async (error) => {
+        if (logs) log.push(job.attempt);
+        if (!(error instanceof RangeError)) throw error;
+        await plain(job, "invoice").then(logs ? () => job.sleep("term", 1000) : flaky(1));
+      });
+    });
+    assert.equal([card.runs, log.at(-1)], [1, 3]);
+  });
 
 const alerting = (job, call) => call.catch((cause) => plain(job, "alert").then(() => fail(new Error("", { cause }))));
 

@@ -17,6 +17,8 @@ export interface Capabilities {
   readonly waitForRoom: boolean;
   /** Report the calls between a catch and its rethrow. */
   readonly cleanup: boolean;
+  /** Say which step a nested one belongs to. */
+  readonly nameOuter: boolean;
 }
 
 export function capabilitiesOf(version: number): Capabilities {
@@ -26,6 +28,7 @@ export function capabilitiesOf(version: number): Capabilities {
     undo: version >= 4,
     waitForRoom: version >= 4,
     cleanup: version >= 5,
+    nameOuter: version >= 5,
   };
 }
 

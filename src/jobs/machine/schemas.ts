@@ -287,6 +287,9 @@ const record4 = v.variant("kind", [
   }),
 ]);
 
+const [, ...others4] = record4.options;
+const record5 = v.variant("kind", [v.strictObject({ ...step3.entries, outer: v.optional(stepName) }), ...others4]);
+
 const recordsOf = (record: v.GenericSchema<RecordInput>): v.GenericSchema<readonly RecordInput[]> =>
   v.pipe(
     batch(record),
@@ -398,7 +401,11 @@ export const SCHEMAS: Readonly<Record<JobsVersion, VersionedSchemas> & { 5: Requ
   2: schemas2,
   3: { ...schemas2, work: workSchema3, journal: journalSchema(v.strictObject(journalFields3)) },
   4: schemas4,
-  5: { ...schemas4, work: withShortcut(workSchema5, isPlainWork) },
+  5: {
+    ...schemas4,
+    work: withShortcut(workSchema5, isPlainWork),
+    journal: journalSchema(v.strictObject({ ...journalFields4, records: recordsOf(record5) })),
+  },
 };
 
 export const namePageSchema: v.GenericSchema<NamePageInput | undefined> = v.optional(

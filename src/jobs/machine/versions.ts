@@ -50,6 +50,7 @@ const NEEDS_VERSION_4: Readonly<Record<string, (input: Fields) => boolean>> = {
 export function lowestVersion(name: string, input: unknown): VersionedInput {
   if (NEW_CALLS.has(name)) return { version: 2, input };
   if (name === "work" && some(Object(input).outcomes, (outcome) => "cleanup" in outcome)) return { version: 5, input };
+  if (name === "journal" && some(Object(input).records, (record) => "outer" in record)) return { version: 5, input };
   if (NEEDS_VERSION_4[name]?.(Object(input))) return { version: 4, input };
   if (name === "journal" || (name === "work" && Object(input).level !== undefined)) return { version: 3, input };
   const fields = NEW_FIELDS[name];

@@ -30,6 +30,7 @@ export interface Call {
 /** The scope of one try of a step or an undo. */
 export interface TryScope extends Scope {
   readonly attempt: AttemptControl;
+  readonly name: string;
   readonly nestedNames: string[];
   /** Set once the try has exceeded its own time limit. */
   timeout?: Error;

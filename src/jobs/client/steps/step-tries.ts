@@ -8,7 +8,7 @@ import { inScope, nextOrder, type Scope } from "../../../client/scopes.ts";
 import { ViewstampError } from "../../../protocol/errors.ts";
 import type { AttemptControl } from "../attempt-control.ts";
 import { PermanentError } from "../failures.ts";
-import { type Call, isNested, type TryResult, type TryScope } from "./delivery.ts";
+import { type Call, isNested, isTry, type TryResult, type TryScope } from "./delivery.ts";
 import type { JournalLink } from "./journal-link.ts";
 import { returnedLate } from "./misuses.ts";
 import type { Replay } from "./replay.ts";
@@ -54,7 +54,7 @@ export class StepTries {
 
   begin(call: Call): void {
     const { name, step } = call;
-    const one = { call, scope: newTryScope(this.#attempt) };
+    const one = { call, scope: newTryScope(this.#attempt, name) };
     this.running.add(one);
     if (step!.undo === undefined || this.#owner.replay.hasStarted(name)) return void this.#run(one, false);
     this.#starting.set(name, one);
@@ -124,7 +124,12 @@ export class StepTries {
     if (isIgnored || !owner.isRecording) return owner.unrecorded(call, result);
     const ms = Math.round(this.#now() - startedAt);
     const record = { name, kind: "step" as const, ms, ...fields };
-    owner.link.write(isNested(call) || call.step!.isOptional ? { ...record, isNested: true } : record, bytes);
+    if (!isNested(call) && !call.step!.isOptional) return owner.link.write(record, bytes);
+    const outer = owner.replay.hasUndo && this.#attempt.can.nameOuter ? call.scopes.find(isTry)?.name : undefined;
+    const total = bytes + 3 * (outer?.length ?? 0);
+    // With a small `maxBodyBytes`, a large result may leave no room for the name.
+    const fits = outer !== undefined && total <= this.#attempt.owner.connection.batchBytes;
+    owner.link.write({ ...record, isNested: true, ...(fits && { outer }) }, total);
   }
 
   #now(): number {
@@ -132,8 +137,8 @@ export class StepTries {
   }
 }
 
-export function newTryScope(attempt: AttemptControl): TryScope {
-  return { order: nextOrder(), isOpen: true, attempt, nestedNames: [] };
+export function newTryScope(attempt: AttemptControl, name: string): TryScope {
+  return { order: nextOrder(), isOpen: true, attempt, name, nestedNames: [] };
 }
 
 /** Resolves when the function has ended, which can be long after `onTimeout`. Never rejects. */

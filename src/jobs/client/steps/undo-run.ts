@@ -210,7 +210,7 @@ export class UndoRun extends Run implements StepRun, JournalReader {
     const startedAt = timers.now();
     const run: Step["run"] = (...context) => undo(value, ...context);
     this.#attempt.restartTimeLimit();
-    const result = await runTry(newTryScope(this.#attempt), [], { name, run, timeLimitMs }, (error) =>
+    const result = await runTry(newTryScope(this.#attempt, name), [], { name, run, timeLimitMs }, (error) =>
       this.#attempt.abandon(error),
     );
     if ("error" in result) throw result.error;

@@ -9,7 +9,8 @@ import type { JournalRecord } from "../workers/reports.ts";
  * What a worker asks to have appended. For a step, `ms` is how long the try took.
  * @internal
  */
-export interface RecordInput extends Pick<JournalRecord, "name" | "kind" | "value" | "buffers" | "isNested" | "fault"> {
+export interface RecordInput
+  extends Pick<JournalRecord, "name" | "kind" | "value" | "buffers" | "isNested" | "outer" | "fault"> {
   readonly ms?: number | undefined;
   /** The text of a step's error. `value` then describes the error. */
   readonly error?: string | undefined;
@@ -41,8 +42,8 @@ export interface JournalInput extends JobRef {
 
 /** For any input but a child or an undo. */
 export function recordOf(input: RecordInput, at: number): JournalRecord {
-  const { name, kind, ms, value, buffers, error, fault, isNested, waitMs } = input;
+  const { name, kind, ms, value, buffers, error, fault, isNested, outer, waitMs } = input;
   const until = waitMs === undefined ? undefined : Math.ceil(at + waitMs);
   const state = kind === "wait" || until !== undefined ? "open" : error === undefined ? "done" : "failed";
-  return { name, kind, state, at, ms, until, value, buffers, error, fault, isNested };
+  return { name, kind, state, at, ms, until, value, buffers, error, fault, isNested, outer };
 }

@@ -242,7 +242,7 @@ export class Journal {
 
 function bytesOf(record: JournalRecord): Uint8Array {
   const { kind, state, name, at, ms, value, until, buffers, error, fault, child, isNested, valueBytes, plan } = record;
-  const rare = [until, buffers, error, fault, child, isNested, valueBytes, plan];
+  const rare = [until, buffers, error, fault, child, isNested, valueBytes, plan, record.outer];
   while (rare.length > 0 && rare.at(-1) === undefined) rare.pop();
   return encodeShortLived([KINDS.indexOf(kind), STATES.indexOf(state), name, at, ms, rare, value]);
 }
@@ -251,6 +251,6 @@ function recordOf(items: unknown): JournalRecord {
   const [kind, state, name, at, ms, rare, value] = items as [0, 0, string, number, number, never[], unknown];
   const record = { kind: KINDS[kind], state: STATES[state], name, at, ms, value };
   if (rare.length === 0) return record;
-  const [until, buffers, error, fault, child, isNested, valueBytes, plan] = rare;
-  return Object.assign(record, defined({ until, buffers, error, fault, child, isNested, valueBytes, plan }));
+  const [until, buffers, error, fault, child, isNested, valueBytes, plan, outer] = rare;
+  return Object.assign(record, defined({ until, buffers, error, fault, child, isNested, valueBytes, plan, outer }));
 }

@@ -29,7 +29,7 @@ function hasLooseChild(journal: Journal): boolean {
 /** The records of the finished calls without an undo, oldest first. */
 export function* stepsLeft(execution: Reading, job: Job, from: "start" | "firstUndo"): Generator<JournalRecord> {
   const journal = new Journal(execution.tables, job);
-  // A nested record does not name its outer step, so it is taken for a part of any that was under way and is undone.
+  // A nested record that does not name its outer step is taken for a part of any that was under way and is undone.
   const outer = new Set<string>();
   let isInRange = from === "start";
   for (let index = 0; index < journal.length; index++, execution.budget--) {
@@ -38,13 +38,18 @@ export function* stepsLeft(execution: Reading, job: Job, from: "start" | "firstU
     const undo = undoOf(journal, name)?.state;
     isInRange ||= undo !== undefined;
     if (record.kind === "undo") {
-      if (record.state === "started" && record.child === undefined && undo !== "void" && undo !== "started")
-        outer.add(name);
+      if (record.state === "started" && record.child === undefined && covers(undo)) outer.add(name);
       else outer.delete(name);
     } else if (isInRange && (undo ?? "void") === "void" && hasFinished(record) && journal.indexOf(name) === index) {
-      if (!record.isNested || (outer.size === 0 && !name.startsWith(VERSION_PREFIX))) yield record;
+      const isCovered = record.outer === undefined ? outer.size > 0 : covers(undoOf(journal, record.outer)?.state);
+      if (!record.isNested || (!isCovered && !name.startsWith(VERSION_PREFIX))) yield record;
     }
   }
+}
+
+/** Whether an undo in this state answers for the steps inside its own. */
+function covers(undo: JournalRecord["state"] = "void"): boolean {
+  return undo !== "void" && undo !== "started";
 }
 
 function hasFinished({ kind, state, fault }: JournalRecord): boolean {

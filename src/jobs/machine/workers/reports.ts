@@ -77,6 +77,8 @@ export interface JournalRecord extends StepValue {
   readonly child?: { readonly queue: string; readonly id: string } | undefined;
   /** A step inside another step. A replay need not ask for it. */
   readonly isNested?: boolean | undefined;
+  /** From version 5, for a nested step in a job with an undo: the outermost step around it. */
+  readonly outer?: string | undefined;
   /** How an undo is tried, and in which attempt of the job its call began. */
   readonly plan?: readonly [attempts: number, backoffMs: number, attempt: number] | undefined;
   /** The size of a value that was left out. */
