@@ -28,6 +28,9 @@ class QueueBalance extends Balance {
 
 const EMPTY: Readonly<Balance> = /* @__PURE__ */ new Balance();
 
+/** A product could be -0. V8 would then store the sums as floats, and compile every function that reads them again. */
+const signed = (change: 1 | -1, bytes: number): number => (change === 1 ? bytes : 0 - bytes);
+
 /** The fields are those of `Account`. */
 export class Ledger extends Balance {
   outsideBytes = 0;
@@ -76,27 +79,27 @@ export class Ledger extends Balance {
     const queue = this.#queue(job.queue);
     const groupBytes = isRetained(job) ? 0 : this.#countGroup(queue, job, change);
     this.#add(job.queue, queue, change * (bytes + groupBytes));
-    this.outsideBytes += change * outside;
+    this.outsideBytes += signed(change, outside);
     if (droppable > 0) {
       this.droppableBytes += change * droppable;
-      this.droppableOutsideBytes += change * Math.min(droppable, outside);
+      this.droppableOutsideBytes += signed(change, Math.min(droppable, outside));
       const isBare = job.state !== "failed" && job.extras.droppedAt !== undefined;
       if (job.state !== "failed" && isRetained(job)) this.#bareSurplus += (isBare ? change : -change) * droppable;
       const index = isBare ? this.#bareRows : this.#droppable[job.state === "failed" ? 2 : isRetained(job) ? 0 : 1]!;
       index.count({ at: 0, order: job.extras.droppedAt ?? job.order }, handle, change);
     }
-    const kept = change * (bytes + groupBytes - droppable);
+    const kept = signed(change, bytes + groupBytes - droppable);
     if (isRetained(job)) {
       this.idBytes += kept;
       if (!hasGeneratedId(job)) return;
       queue.failedBytes += kept;
       this.failedBytes += kept;
     } else {
-      this.#countChild(job, change * begun);
+      this.#countChild(job, signed(change, begun));
       queue.backlogBytes += kept;
       this.backlogBytes += kept;
-      queue.begunBytes += change * begun;
-      this.begunBytes += change * begun;
+      queue.begunBytes += signed(change, begun);
+      this.begunBytes += signed(change, begun);
     }
   }
 
