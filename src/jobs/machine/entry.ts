@@ -23,7 +23,7 @@ export function execute<Result>(
     date: wholeDateOf(ctx),
     seqno: ctx.viewstamp.seqno,
     notify: ctx.notify,
-    wakeUps: rules.wakesAtEnd ? { workers: new Set(), queues: new Set() } : undefined,
+    wakeUps: rules.wakesAtEnd ? { workers: undefined, queues: undefined } : undefined,
     budget: rules.boundsEntries ? ENTRY_BUDGET : Infinity,
   };
   // Earlier entries' work is left to the ticks, or every command would pay for it.

@@ -23,11 +23,12 @@ export interface Execution {
   budget: number;
 }
 
+/** Most entries wake nobody, so each set is made on first use. */
 export interface WakeUps {
   /** By `workerKey`. */
-  readonly workers: Set<string>;
+  workers: Set<string> | undefined;
   /** The queues in which a job may have become ready to start. */
-  readonly queues: Set<string>;
+  queues: Set<string> | undefined;
 }
 
 export function wholeDateOf(ctx: QueryContext): number {

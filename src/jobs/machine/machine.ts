@@ -384,7 +384,7 @@ function tick(execution: Execution): void {
   const { tables, date, notify } = execution;
   if (tables.owesResync) for (const [session] of tables.sessions) notify(session, { type: "resync" });
   // The migration may have removed a queue's only woken worker.
-  if (tables.owesResync) for (const [name] of tables.queues) execution.wakeUps?.queues.add(name);
+  if (tables.owesResync && execution.wakeUps) for (const [name] of tables.queues) wakeForJobs(execution, name);
   tables.owesResync = false;
   tables.recentOutcomes.expire(date, MAX_BATCH);
   if (tables.endedSessions.size > 0) clearSession(execution, ...firstEntry(tables.endedSessions)!);

@@ -158,13 +158,13 @@ function check(journal: Journal, records: readonly RecordInput[]): void {
   const max = journal.undos === undefined ? MAX_RECORDS : 2 * MAX_RECORDS;
   if (journal.length + records.length > max && records.some(({ state }) => state !== "done"))
     throw refusal({ code: "TooManyRecords", max: MAX_RECORDS });
-  const names = new Set<string>();
+  const names = records.length > 1 ? new Set<string>() : undefined;
   for (const { name, kind, value, job } of records) {
     if (kind !== "undo") {
       const last = journal.latest(name);
       const isFree = last === undefined || last.state === "forgotten" || (last.state === "due" && !isNote(last));
-      if (!isFree || names.has(name)) throw refusal({ code: "StepRecorded", name });
-      names.add(name);
+      if (!isFree || names?.has(name)) throw refusal({ code: "StepRecorded", name });
+      names?.add(name);
     }
     checkData(value, MAX_STEP_RESULT_BYTES);
     if (job !== undefined) checkData(job.data);

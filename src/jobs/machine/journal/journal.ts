@@ -53,7 +53,8 @@ export class Journal {
     if (this.#timers !== undefined) this.#waits.timers = encode(this.#timers);
     const waits = this.#waits.open === 0 ? undefined : { ...this.#waits };
     const extras = this.#ref === undefined ? job.extras : { ...job.extras, journal: this.#ref };
-    return { ...job, extras: withExtras(extras, { waits, undos: this.undos }) };
+    const hasOnlyGrown = waits === extras.waits && this.undos === extras.undos;
+    return { ...job, extras: hasOnlyGrown ? extras : withExtras(extras, { waits, undos: this.undos }) };
   }
 
   /** A record without its value. */

@@ -19,24 +19,24 @@ import { nextJob, roomOf } from "./starting.ts";
  */
 export function wakeForJobs(execution: Execution, name: string): void {
   if (execution.wakeUps === undefined) wakeQueue(execution, name);
-  else execution.wakeUps.queues.add(name);
+  else (execution.wakeUps.queues ??= new Set()).add(name);
 }
 
 /** Makes the worker call `work`. */
 export function wake(execution: Execution, worker: Worker): void {
   if (execution.wakeUps === undefined) wakeWorker(execution, worker);
-  else execution.wakeUps.workers.add(workerKey(worker.session, worker.number));
+  else (execution.wakeUps.workers ??= new Set()).add(workerKey(worker.session, worker.number));
 }
 
 /** Waking changes the rows of workers, so it waits until no function of the entry holds one. */
 export function runWakeUps(execution: Execution): void {
   const { tables, wakeUps } = execution;
   if (wakeUps === undefined) return;
-  for (const key of wakeUps.workers) {
+  for (const key of wakeUps.workers ?? []) {
     const worker = tables.workers.get(key);
     if (worker !== undefined) wakeWorker(execution, worker);
   }
-  for (const name of wakeUps.queues) wakeQueue(execution, name);
+  for (const name of wakeUps.queues ?? []) wakeQueue(execution, name);
 }
 
 /** The session has ended the retry of a lost attempt, so its workers of any queue may take the next. */
