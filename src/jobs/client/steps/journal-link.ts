@@ -184,6 +184,7 @@ export class JournalLink {
 
   /** Children travel apart from steps and from those of other queues, so that their refusal affects nothing else. */
   #takeBatch(): Unsent[] {
+    if (this.#unsent.length === 1) return [this.#unsent.pop()!];
     const queue = this.#unsent[0]?.record.job?.queue;
     if (queue !== undefined && this.#children === "singly") return this.#unsent.splice(0, 1);
     let room = this.#attempt.owner.connection.batchBytes;

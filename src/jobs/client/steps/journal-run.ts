@@ -56,7 +56,7 @@ export class JournalRun extends Run implements StepRun, JournalReader, TryOwner 
   readonly #tries: StepTries;
   readonly #usedNames: Set<string> = new Set();
   /** The errors of the steps whose promises the handler had not used when they failed. */
-  readonly #unheeded: Map<Call, unknown> = new Map();
+  #unheeded: Map<Call, unknown> | undefined;
   readonly #startedAt: number;
   #phase: Phase = { type: "running" };
   #commits = 0;
@@ -163,7 +163,7 @@ export class JournalRun extends Run implements StepRun, JournalReader, TryOwner 
   unrecorded(call: Call, result: TryResult): void {
     const { type } = this.#phase;
     if (type === "suspended") return releaseLocks(call.scopes);
-    if ("error" in result && !call.promise.isUsed) this.#unheeded.set(call, result.error);
+    if ("error" in result && !call.promise.isUsed) this.#noteUnheeded(call, result.error);
     if (type === "done") this.#reportUnheeded();
     if ("error" in result && !this.#attempt.isLive && type !== "done") harmless(result.error);
     this.refused(call.name, "error" in result ? result.error : this.#fenced());
@@ -183,11 +183,11 @@ export class JournalRun extends Run implements StepRun, JournalReader, TryOwner 
 
   override succeed(): void {
     if (this.#phase.type !== "running") return;
-    for (const call of this.#tries.cancelStarts()) this.#unheeded.set(call, "the job ended before it could begin");
+    for (const call of this.#tries.cancelStarts()) this.#noteUnheeded(call, "the job ended before it could begin");
     const trying = this.#tries.calls;
     for (const call of this.#delivery.pending.values()) {
       const error = call.own && "error" in call.own ? call.own.error : this.replay.entry(call.name)?.record.error;
-      if (call.step !== undefined && error !== undefined && !trying.has(call)) this.#unheeded.set(call, error);
+      if (call.step !== undefined && error !== undefined && !trying.has(call)) this.#noteUnheeded(call, error);
     }
     this.#end(this.#attempt.isHandlerRunning, "done");
     this.#reportUnheeded();
@@ -273,7 +273,12 @@ export class JournalRun extends Run implements StepRun, JournalReader, TryOwner 
     this.#timer = undefined;
   }
 
+  #noteUnheeded(call: Call, error: unknown): void {
+    (this.#unheeded ??= new Map()).set(call, error);
+  }
+
   #reportUnheeded(): void {
+    if (this.#unheeded === undefined) return;
     for (const [{ name, promise }, error] of this.#unheeded)
       if (!promise.isUsed) this.#attempt.warn(notAwaited(name, error));
     this.#unheeded.clear();
@@ -398,7 +403,7 @@ export class JournalRun extends Run implements StepRun, JournalReader, TryOwner 
     const result = this.#delivery.settle(call, entry);
     if ("error" in result && call.own === undefined)
       this.replay.watchAttempt(this.#attempt.job, this.#attempt.taken.attempt);
-    if ("error" in result && call.step !== undefined && !call.promise.isUsed) this.#unheeded.set(call, result.error);
+    if ("error" in result && call.step !== undefined && !call.promise.isUsed) this.#noteUnheeded(call, result.error);
     if (this.#delivery.pending.size > 0 || !isRunning) this.changed();
   }
 

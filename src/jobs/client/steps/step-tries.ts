@@ -37,7 +37,7 @@ export class StepTries {
   /** In a job with an undo, a try stays here after its time limit, because it may still return. */
   readonly running: Set<Try> = new Set();
   /** The tries that wait for the record of their start, by name. */
-  readonly #starting: Map<string, Try> = new Map();
+  #starting: Map<string, Try> | undefined;
   readonly #attempt: AttemptControl;
   readonly #owner: TryOwner;
 
@@ -57,22 +57,22 @@ export class StepTries {
     const one = { call, scope: newTryScope(this.#attempt, name) };
     this.running.add(one);
     if (step!.undo === undefined || this.#owner.replay.hasStarted(name)) return void this.#run(one, false);
-    this.#starting.set(name, one);
+    (this.#starting ??= new Map()).set(name, one);
     this.#owner.link.write({ name, kind: "undo", state: "started", undo: step!.undo.retries });
   }
 
   startRecorded(name: string): void {
     this.#attempt.owner.connection.scheduler.take(() => {
-      const one = this.#starting.get(name);
+      const one = this.#starting?.get(name);
       if (one === undefined || !this.#attempt.isLive) return;
-      this.#starting.delete(name);
+      this.#starting!.delete(name);
       void this.#run(one, true);
     });
   }
 
   /** Gives up the tries whose functions have not been called yet, and returns their calls. */
   cancelStarts(): Call[] {
-    if (this.#starting.size === 0) return [];
+    if (this.#starting === undefined) return [];
     const tries = [...this.#starting.values()];
     this.#starting.clear();
     for (const one of tries) {
