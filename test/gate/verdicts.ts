@@ -61,7 +61,8 @@ export function openVerdicts(root: string, paths: readonly string[], commit: str
     store(job: Job, { output }: Outcome, { passed, failed }: Verdict): void {
       const [place, skips] = [placeOf(job), skipsIn(output)];
       if (failed > 0 || skips.some(({ kind }) => kind === "missing") || inputsOf(job).some(isEdited)) return;
-      writeFileSync(`${place}.${process.pid}`, JSON.stringify({ passed, skips, at: new Date() }), { flush: true });
+      const verdict = { name: job.name, passed, skips, at: new Date(), output };
+      writeFileSync(`${place}.${process.pid}`, JSON.stringify(verdict), { flush: true });
       renameSync(`${place}.${process.pid}`, place);
     },
   };
