@@ -30,7 +30,9 @@ for (const directory of ["a copied", "an empty"])
     const isNamed = async () =>
       (await viewstamp("status", "--data", data.a)).out.includes('two processes run as node "c"');
     await until("status names the clone", isNamed, 30_000);
-    assert.ok(apps[0].events.some(({ text }) => text?.includes(c) && text.includes(cluster.c)));
+    // Each peer notices the clone by itself, and `status` may have heard it from b.
+    const isLogged = () => apps[0].events.some(({ text }) => text?.includes(c) && text.includes(cluster.c));
+    await until("a's log has both addresses", isLogged, 30_000);
     await clone.close({ graceMs: 0 });
     assert.is((await viewstamp("status", "--wait", "--data", data.a)).code, 0);
   });
