@@ -148,9 +148,11 @@ export function jobCalls(g: Generator) {
     }
   };
 
+  const nesting = () =>
+    (g.versions[JOBS] >= 5 && seldom({ isNested: true, outer: name() })) || { isNested: seldom(true, false) };
   const record = () =>
     pick(
-      { name: name(), kind: "step", ms: 3, isNested: seldom(true, false), value: value(), buffers: seldom("0") },
+      { name: name(), kind: "step", ms: 3, ...nesting(), value: value(), buffers: seldom("0") },
       { kind: "step", ...stepValue(), error: "boom", waitMs: maybe(0, 60), fault: seldom("unstorable") },
       { kind: "sleep", name: name(), waitMs: pick(0, 80, 900) },
       { kind: "wait", name: name(), waitMs: maybe(0, 90) },
