@@ -169,7 +169,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "a client that stands still is robbed when its session is over, not after a second",
-    overrides: { work: "locks", faults: ["client pauses", "client cut off"] },
+    overrides: { work: "locks", nodes: 1, clients: 5, calls: 1200, faults: ["client pauses", "client cut off"] },
   },
   {
     name: "those who wait for a kept lock are forgotten when it goes",
@@ -181,5 +181,6 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
         replace: "",
       },
     ],
+    overrides: { work: "locks", nodes: 1, clients: 3, calls: 1200 },
   },
 ];

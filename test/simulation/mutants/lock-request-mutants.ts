@@ -56,8 +56,8 @@ export const REQUEST_MUTANTS: readonly Mutant[] = [
     name: "what is taken back in the turn of the grant is not given back",
     rules: [14, 15],
     patches: [{ file: REQUEST, find: "    releaseAll(uses);\n    this.failed", replace: "    this.failed" }],
-    why: "a signal has to abort in the very turn of the grant",
-    overrides: { work: "locks" },
+    why: "a client has to hand a cached lock to its own next request, whose signal aborts in that very turn",
+    overrides: { work: "locks", nodes: 1, clients: 1, calls: 2000, faults: [] },
   },
   {
     name: "an observer takes the leader of another election for this one's",

@@ -35,6 +35,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "shared ones stand behind it at another of its locks",
+    overrides: { work: "locks", nodes: 1, clients: 5, faults: [] },
   },
   {
     name: "group: its holder is told when the first grant is heard of",
