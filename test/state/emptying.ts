@@ -21,6 +21,8 @@ export function checkEmptying(g: Generator, replica: Replica): void {
       for (const queue of queues) for (const state of states) count += jobs.run(command, { queue, state });
     }
   };
+  // An ended session may give up its jobs only in later ticks, and `cancelAll` passes over running ones.
+  advance(g, 0);
   repeat("cancelAll", ["blocked", "delayed", "waiting"]);
   // Only jobs that are being undone are left.
   for (const [, index] of [...stateOf(JOBS).queues])
