@@ -29,7 +29,8 @@ function scenario(title, run, clusterOptions = {}) {
       return apps.at(-1);
     };
     try {
-      await within(HANG_MS, title, run(openApp, cluster));
+      // The limit is for a whole scenario, and one of them runs thousands of jobs.
+      await within(6 * HANG_MS, title, run(openApp, cluster));
     } finally {
       await Promise.all(apps.map((app) => app.close({ graceMs: 0 })));
       await cluster.close();
