@@ -181,6 +181,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
         replace: "",
       },
     ],
+    why: "a cached lock has to be withdrawn while requests of the same client wait for it",
     overrides: { work: "locks", nodes: 1, clients: 3, calls: 1200 },
   },
 ];
