@@ -90,3 +90,14 @@ compiles("an undo gets its call's result, and only a step with a time limit gets
     { onError: (_, job) => job?.isLastAttempt },
   );
 });
+
+compiles("onDone gets the queue's result and data", async () => {
+  const jobs = await connectJobs<{ mail: string }, { mail: number }>({ cluster: "a:1" });
+  jobs.work("mail", () => 1, {
+    async onDone(result, { data }) {
+      yes<Same<[typeof result, typeof data], [number, string]>>();
+    },
+  });
+  // @ts-expect-error: the result is a number
+  jobs.work("mail", () => 1, { onDone: (text: string) => text });
+});

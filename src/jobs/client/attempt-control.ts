@@ -42,7 +42,7 @@ export interface AttemptControl {
   abandon(error: Error): void;
   /** The cluster has refused a record, so the handler must not go on. */
   giveUp(error: Error): void;
-  committed(): void;
+  committed(result: unknown): void;
   /** The job was cancelled, or the machine has failed it. */
   stop(failure?: string): void;
   /** Tells `onError` of something that does not fail the attempt. */

@@ -58,6 +58,8 @@ export interface Report {
   readonly job: Job;
   readonly outcome: AttemptOutcome;
   readonly bytes: number;
+  /** What the handler has returned, even if that cannot be stored. */
+  readonly result: unknown;
 }
 
 /** What an attempt needs from its worker. */
@@ -66,6 +68,7 @@ export interface AttemptOwner extends WorkerControl {
   readonly suspended: SuspendedRuns;
   /** Called at most once. Without a report, the cluster learns of the end in another way. */
   attemptEnded(attempt: Attempt, report: Report | undefined): void;
+  done(result: unknown, job: Job): void;
   /** The handler no longer takes a place. It may be called again when an abandoned handler returns. */
   vacate(attempt: Attempt, isAbandoned: boolean): void;
   /** The handler has returned, but its children wait for room. Making that may take its concurrency slot. */
@@ -92,6 +95,7 @@ export class Attempt implements AttemptControl {
   #timeLimit: Timer | undefined;
   #stopLimit: Timer | undefined;
   #span: TracedWork | undefined;
+  #result: unknown;
   /** A `stopping` attempt has been aborted like an `aborted` one, but still records its running steps for their undos. */
   #state: "live" | "stopping" | "aborted" | "ended" = "live";
 
@@ -248,12 +252,13 @@ export class Attempt implements AttemptControl {
     this.abort(reason);
   }
 
-  committed(): void {
+  committed(result: unknown): void {
     this.#span?.end("done");
     this.#warnOfUnasked();
     this.#end(undefined);
     this.#run.succeed();
     this.#run.abort();
+    this.owner.done(result, this.job);
   }
 
   resume(ms: number): void {
@@ -315,6 +320,7 @@ export class Attempt implements AttemptControl {
     if (this.#state === "ended") return;
     this.#span?.end("done");
     this.#warnOfUnasked();
+    this.#result = result;
     if (result === undefined) return this.#report({ ok: true });
     try {
       const maxBytes = Math.min(this.owner.connection.batchBytes, MAX_RESULT_BYTES);
@@ -398,6 +404,7 @@ export class Attempt implements AttemptControl {
     const characters = id.length + error.length + detail.length + (next ? JSON.stringify(next).length : 0);
     return {
       job: this.job,
+      result: this.#result,
       outcome: { id, token, ...fields, ...(forgets.length > 0 && { forgets }), ...(cleanup.length > 0 && { cleanup }) },
       bytes: 64 + 3 * characters + 4 * (forgets.length + cleanup.length) + resultBytes,
     };

@@ -258,18 +258,19 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     handler: (
       job: DurableJob<Queues[Queue], Queues, Returns, ResultOf<Returns, Queue>>,
     ) => ResultOf<Returns, Queue> | PromiseLike<ResultOf<Returns, Queue> | (Committed & EndsHandler<true>)>,
-    options: WorkOptions<Queues[Queue]> = {},
+    options: WorkOptions<Queues[Queue], ResultOf<Returns, Queue>> = {},
   ): JobWorker {
     checkQueue(queue);
     checkOption(typeof handler === "function", "handler", "a function", handler);
-    refuseUnknown(options, ["concurrency", "timeLimitMs", "onError"], "work");
-    const { concurrency = 1, timeLimitMs, onError } = options;
+    refuseUnknown(options, ["concurrency", "timeLimitMs", "onError", "onDone"], "work");
+    const { concurrency = 1, timeLimitMs, onError, onDone } = options;
     if (timeLimitMs !== undefined) checkNumber("timeLimitMs", timeLimitMs, 1, MAX_TIME_LIMIT_MS);
     checkWhole("concurrency", concurrency, 1, MAX_CONCURRENCY);
     checkOption(onError === undefined || typeof onError === "function", "onError", "a function", onError);
+    checkOption(onDone === undefined || typeof onDone === "function", "onDone", "a function", onDone);
     if (this.#isClosing) throw closedError("client");
     const number = ++this.#workerCount;
-    const setup = { queue, number, handler, concurrency, timeLimitMs, onError } as unknown as WorkerSetup;
+    const setup = { queue, number, handler, concurrency, timeLimitMs, onError, onDone } as unknown as WorkerSetup;
     const worker = new Worker(this.#connection, setup);
     this.#workers.set(number, worker);
     void worker.ended.then(() => this.#workers.delete(number));

@@ -153,7 +153,8 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
 export type JobHandler<Data = unknown, Result = unknown> = (job: Job<Data>) => Result | PromiseLike<Result>;
 
 /** Options of `work`. */
-export interface WorkOptions<Data = unknown> {
+// biome-ignore lint/suspicious/noExplicitAny: options that name only their data fit every result, in both directions
+export interface WorkOptions<Data = unknown, Result = any> {
   /** The most handlers that this worker runs at once, up to 1024. Default 1. */
   readonly concurrency?: number | undefined;
   /** The time limit of the jobs that have none of their own. Default: none. */
@@ -167,6 +168,11 @@ export interface WorkOptions<Data = unknown> {
   readonly onError?:
     | ((error: unknown, job?: Job<Data> & { readonly isLastAttempt?: boolean; readonly isUndoing?: boolean }) => void)
     | undefined;
+  /**
+   * Called at most once for a job that this worker has finished, when the cluster has recorded it as done. A crash can skip
+   * the call. The worker does not wait for it, and passes what it throws or rejects with to `onError`.
+   */
+  readonly onDone?: ((result: Result, job: Job<Data>) => unknown) | undefined;
 }
 
 /** A running worker. */

@@ -7,7 +7,7 @@
 import type { Timer } from "../../protocol/environment.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { heldBackText } from "../../protocol/memory-uses.ts";
-import type { WorkInput, WorkReply } from "../machine/calls.ts";
+import type { FollowAnswer, WorkInput, WorkReply } from "../machine/calls.ts";
 import { Attempt, type AttemptOwner, type Report } from "./attempt.ts";
 import { type Capabilities, capabilitiesOf } from "./cluster-version.ts";
 import { afterIteration, backOff, isWorthRetry, type JobsConnection, waitAtMost } from "./connection.ts";
@@ -127,6 +127,11 @@ export class Worker implements AttemptOwner {
     this.#resume?.();
   }
 
+  done(result: unknown, job: Job): void {
+    const { onDone } = this.#setup;
+    if (onDone !== undefined) (async () => onDone(result, job))().catch((error) => this.errors.report(error, job));
+  }
+
   vacate(attempt: Attempt, isAbandoned: boolean): void {
     this.places.delete(attempt);
     if (this.#lenders.size > 0) this.#lenders.delete(attempt);
@@ -222,7 +227,9 @@ export class Worker implements AttemptOwner {
     this.#isWoken = false;
     let reply: WorkReply;
     try {
-      reply = await unchecked.work(input, { session, timeoutMs: Infinity });
+      const call = unchecked.work(input, { session, timeoutMs: Infinity });
+      if (this.#setup.onDone !== undefined) await Promise.all([call, this.#confirmDone(registration, input, call)]);
+      reply = await call;
     } catch (error) {
       registration.mayHaveMissedJobs = true;
       this.#isWoken = true;
@@ -255,6 +262,24 @@ export class Worker implements AttemptOwner {
         new ViewstampError("QuotaExceeded", heldBackText(this.queue), { data: { queue: this.queue } }),
       );
     this.#firing.fireAll(session, reply);
+  }
+
+  /** The reply of `work` does not say whether a cancel has overtaken an outcome, so a `follow` goes right behind it. */
+  async #confirmDone({ session, reports }: Registration, input: WorkInput, call: Promise<WorkReply>): Promise<void> {
+    const { queue, outcomes, maxBytes } = input;
+    const returned = reports.slice(0, outcomes.length).filter(({ outcome }) => outcome.ok);
+    const answers: FollowAnswer[] = [];
+    while (answers.length < returned.length) {
+      const ids = returned.slice(answers.length).map(({ outcome }) => outcome.id);
+      const page = this.connection.unchecked.follow({ queue, ids, maxBytes }, { session, timeoutMs: Infinity });
+      // At the quota, an outcome may be gone or the call refused. What the worker knows of a cancel must then do.
+      answers.push(...(await page.catch(() => ids.map(() => "missing" as const))));
+    }
+    const { stale } = await call;
+    for (const [index, { job, outcome, result }] of returned.entries()) {
+      const isDone = answers[index] === "missing" ? !job.signal.aborted : Object(answers[index]).state === "done";
+      if (isDone && !stale.includes(outcome.token)) this.done(result, job);
+    }
   }
 
   #inputOf(registration: Registration): WorkInput {

@@ -127,7 +127,7 @@ export class JobCalls {
     const findsRoom = async (): Promise<boolean> => {
       try {
         committed = await owner.connection.commit(effects, { timeoutMs: Infinity }, { session, outcome });
-        if (committed.done) this.#attempt.committed();
+        if (committed.done) this.#attempt.committed(result);
         return true;
       } catch (error) {
         const lack = lackOfRoomIn(error);
