@@ -38,6 +38,12 @@ const tiny = { ...coreMemoryDefaults(0), ...driverMemoryDefaults(0) };
 const shareOf = (limit: string, each?: string) => (small[limit] * (each ? memory(each) : 1)) / HEAP_BYTES;
 
 const CLAIMS = {
+  "guides/channels": [
+    says`keeps each message for ${src("channels/messages")("MESSAGE_TTL_MS")}`,
+    says`A name has at most ${src("channels/messages")("MAX_NAME_LENGTH")} characters`,
+    says`${src("channels/outbox")("MAX_WAITING_BYTES")} of messages already wait`,
+    says`at most ${kv("MAX_VALUE_BYTES") / 2} characters of JSON, or ${kv("MAX_VALUE_BYTES")} of bytes`,
+  ],
   "reference/machine-checks": [
     says`checks the first ${src("replica/checks/machine-checks")("CHECKED_RUNS")} runs`,
     says`after ${src("replica/checks/spies")("MAX_DATE_USES")} uses`,

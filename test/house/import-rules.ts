@@ -23,7 +23,8 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
   app: ["protocol", "machine", "client", "commit", "gateway", "locks", "kv", "jobs"],
   testing: ["protocol", "machine", "client", "gateway", "locks", "kv", "jobs", "app"],
   auth: ["protocol"],
-  adapters: ["protocol", "client", "locks", "kv"],
+  channels: ["protocol", "client", "kv"],
+  adapters: ["protocol", "client", "locks", "kv", "channels"],
   replica: ["protocol", "paxos", "config", "rsm", "machine", "storage", "auth"],
   http: ["protocol", "machine", "gateway", "commit", "client", "locks", "kv", "jobs", "auth", "replica"],
   offline: ["protocol", "rsm", "storage"],
@@ -79,6 +80,7 @@ function whyNotPackage(path: string, { specifier }: Import, dependencies: readon
   // The dashboard's page is bundled with its libraries before it is published.
   if (path.startsWith("src/http/dashboard/page/") && /^(preact|uplot)(\/|$)/.test(specifier)) return "";
   if (specifier === "@opentelemetry/api" && path === "src/entry/otel.ts") return "";
+  if (specifier === "socket.io-adapter" && path === "src/adapters/socket.io.ts") return "";
   if (specifier === "@verrou/core" && path === "src/adapters/verrou.ts") return "";
   if (!dependencies.some((name) => specifier === name || specifier.startsWith(`${name}/`)))
     return "not in dependencies";

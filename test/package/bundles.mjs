@@ -28,6 +28,7 @@ const clients = [
   'export * from "viewstamp/locks";',
   'export * from "viewstamp/locks/redlock";',
   'export * from "viewstamp/kv";',
+  'export * from "viewstamp/channels";',
   'export * from "viewstamp/jobs";',
   'export * from "viewstamp/edge";',
   'export { connect, defineMachine, ViewstampError } from "viewstamp";',

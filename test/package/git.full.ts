@@ -11,7 +11,11 @@ test("installing from a git URL gives the library and the program", () => {
   const project = new Project();
   project.write({ "package.json": { private: true } });
   const commit = project.run("git", ["rev-parse", "HEAD"], root).trim();
-  project.install(`git+${pathToFileURL(root).href.replace(/\/$/, "")}#${commit}`, "@opentelemetry/api@1");
+  project.install(
+    `git+${pathToFileURL(root).href.replace(/\/$/, "")}#${commit}`,
+    "@opentelemetry/api@1",
+    "socket.io-adapter@2",
+  );
   assert.match(project.run("npm", ["exec", "--no", "--", "viewstamp", "--version"]), /^\d+\.\d+\.\d+/);
   assert.ok(existsSync(join(project.folder, "node_modules/viewstamp/dist/mod.d.cts")));
   copyFileSync(join(root, "test/package/consumer.mjs"), join(project.folder, "consumer.mjs"));

@@ -19,8 +19,9 @@ execFileSync("tar", ["-xzf", "viewstamp.tgz", "-C", `node_modules/${name}`, "--s
 const { packages } = readJson("package-lock.json");
 const required = Object.keys(packages).filter((path) => path !== "" && packages[path].dev !== true);
 const copy = (from: string, to = from) => cpSync(join(root, from), join(home, to), { recursive: true });
-// `viewstamp/otel` cannot be imported without its optional peer.
-for (const path of [...required, "node_modules/@opentelemetry/api"]) copy(path);
+// `viewstamp/otel` and the Socket.IO adapter cannot be imported without their optional peers.
+const peers = ["@opentelemetry/api", "socket.io-adapter", "debug", "ms"].map((peer) => `node_modules/${peer}`);
+for (const path of [...required, ...peers]) copy(path);
 for (const file of ["consumer.mjs", "program.mjs", "two-builds.mjs", "import-only.mjs", "lazy-loading.mjs"])
   copy(`test/package/${file}`, file);
 copy("test/types", "types");

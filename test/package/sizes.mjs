@@ -13,6 +13,7 @@ const CLIENTS = [
   ["connectLocks", "viewstamp/locks", 58],
   ["connectJobs", "viewstamp/jobs", 85],
   ["open", "viewstamp/app", 111],
+  ["createChannels", "viewstamp/channels", 10],
 ];
 /** Every machine calls the first. The others stand for a machine's state, and for the messages between nodes. */
 const FOR_NODES = ["defineMachine", "VersionedMap", "peerCodecs"];
@@ -33,6 +34,7 @@ assert.deepEqual(nodePartsIn(await bundle("startCluster", "viewstamp")), FOR_NOD
 for (const [name, entry, maxKb] of CLIENTS) {
   const text = await bundle(name, entry);
   assert.deepEqual(nodePartsIn(text), [], `${name} contains code that only nodes need`);
+  assert.equal(text.includes("MESSAGE_TTL_MS"), name === "createChannels", "only their own bundle has channels");
   check(name, gzipSync((await transform(text, { minify: true, format: "esm" })).code).length, maxKb);
 }
 

@@ -11,6 +11,7 @@ const project = new Project();
 const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const TOOLS = [
   "@opentelemetry/api@1",
+  "socket.io-adapter@2",
   "@vercel/nft@1",
   "next@15",
   "react@19",

@@ -1,0 +1,42 @@
+/**
+ * Publish/subscribe on the key-value store (docs/guides/channels.md).
+ * @module
+ */
+import type { KvPut } from "../kv/calls.ts";
+import { ViewstampError } from "../protocol/errors.ts";
+import { checkOption, refuseUnknown } from "../protocol/option-checks.ts";
+import { MAX_NAME_LENGTH, newPublisherId, writeOf } from "./messages.ts";
+import { Outbox } from "./outbox.ts";
+import { subscribe } from "./subscribe.ts";
+import type { ChannelStore, Channels, ChannelsOptions } from "./types.ts";
+
+/** Returns channels on `app.kv`. Call it once in a process, so that its messages share batches. */
+export function createChannels<Messages extends object = Record<string, unknown>>(
+  store: ChannelStore,
+  options: ChannelsOptions = {},
+): Channels<Messages> {
+  checkOption(typeof store?.transact === "function", "the first argument", "a client of kv, such as app.kv", store);
+  refuseUnknown(options, ["prefix"], "createChannels");
+  const { prefix = "channel/" } = options;
+  const isPrefix = typeof prefix === "string" && prefix.length <= MAX_NAME_LENGTH;
+  checkOption(isPrefix, "prefix", `a string of at most ${MAX_NAME_LENGTH} characters`, prefix);
+  const publisherId = newPublisherId();
+  const outbox = new Outbox(store);
+  const closing = new AbortController();
+  // This works after `close` too, because running jobs still commit while their handle closes.
+  const toWrite = (channel: string, message: unknown): KvPut => writeOf(prefix, publisherId, channel, message);
+  const close = async (): Promise<void> => {
+    closing.abort();
+    await outbox.draining;
+  };
+  return {
+    async publish(channel, message) {
+      if (closing.signal.aborted) throw new ViewstampError("Closed", "the channels are closed");
+      await outbox.add(toWrite(channel, message));
+    },
+    toWrite,
+    subscribe: subscribe.bind(undefined, { store, prefix, closed: closing.signal }) as Channels<Messages>["subscribe"],
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}

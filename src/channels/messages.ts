@@ -1,0 +1,92 @@
+/**
+ * Messages as keys. Processes of different releases share channels, so no release may change this format.
+ *
+ * A key is the prefix, the channel's name, `/#` and a stamp, and is written once. A value of bytes is one message. A text
+ * is one or more messages, each a line of JSON.
+ * @module
+ */
+import type { KvPut } from "../kv/calls.ts";
+import type { KvChange } from "../kv/history.ts";
+import { type KvEntry, type KvValue, MAX_VALUE_BYTES } from "../kv/values.ts";
+import { ViewstampError } from "../protocol/errors.ts";
+import { shownValue } from "../protocol/option-checks.ts";
+
+/** Subscribers rely on keys expiring in the order in which they were written, so all must have this TTL. */
+export const MESSAGE_TTL_MS = 30_000;
+export const MAX_NAME_LENGTH = 1024;
+export const NAME_END = "/#";
+
+/** A stamp is a serial number and then the publisher's random id, in hexadecimal. */
+const SERIAL_LENGTH = 12;
+const STAMP_LENGTH = 28;
+const KEY_END = /\/#[\da-f]{28}$/;
+
+/** Shared by the publishers of a process, because one commit may hold messages of several. */
+let nextSerial = 0;
+
+export function newPublisherId(): string {
+  return Array.from(crypto.getRandomValues(new Uint8Array(8)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+export function checkName(name: unknown, what: string, minLength: number): asserts name is string {
+  const fits = typeof name === "string" && name.length >= minLength && name.length <= MAX_NAME_LENGTH;
+  if (fits && !name.includes(NAME_END)) return;
+  const expected = `a string of ${minLength} to ${MAX_NAME_LENGTH} characters without "${NAME_END}"`;
+  throw new ViewstampError("InvalidInput", `${what} must be ${expected}, not ${shownValue(name)}`);
+}
+
+export function writeOf(prefix: string, publisherId: string, channel: string, message: unknown): KvPut {
+  checkName(channel, "a channel's name", 1);
+  const value = encode(message);
+  const [max, unit] = typeof value === "string" ? [MAX_VALUE_BYTES / 2, "characters"] : [MAX_VALUE_BYTES, "bytes"];
+  if (value.length > max) {
+    const text = `the message has ${value.length} ${unit}, and the limit is ${max}; store the data, and publish its id`;
+    throw new ViewstampError("InvalidInput", text);
+  }
+  const stamp = (nextSerial++).toString(16).padStart(SERIAL_LENGTH, "0") + publisherId;
+  return { key: prefix + channel + NAME_END + stamp, value, ttlMs: MESSAGE_TTL_MS };
+}
+
+function encode(message: unknown): KvValue {
+  // Unlike `instanceof`, this also recognises values from another realm.
+  const type = Object.prototype.toString.call(message).slice(8, -1);
+  // The caller may reuse its bytes while the message waits.
+  if (type === "Uint8Array") return new Uint8Array(message as Uint8Array);
+  // JSON would turn a Map, a promise or an ArrayBuffer into `{}`.
+  const isJson = /^(Object|Array|String|Number|Boolean|Null)$/.test(type) || "toJSON" in Object(message);
+  try {
+    const json = isJson ? JSON.stringify(message) : undefined;
+    if (json !== undefined) return json;
+  } catch (cause) {
+    throw new ViewstampError("InvalidInput", `the message cannot be written as JSON: ${cause}`, { cause });
+  }
+  throw new ViewstampError("InvalidInput", `a message must be a JSON value or a Uint8Array, but its type is ${type}`);
+}
+
+/** Joins consecutive texts of one channel, because a key costs the nodes far more than a line. */
+export function joined(writes: readonly KvPut[]): KvPut[] {
+  const result: KvPut[] = [];
+  for (const write of writes) {
+    const last = result.at(-1);
+    const areTexts = typeof last?.value === "string" && typeof write.value === "string";
+    if (!areTexts || pathOf(last) !== pathOf(write)) result.push(write);
+    else result[result.length - 1] = { ...last, value: `${last.value}\n${write.value}` };
+  }
+  return result;
+}
+
+export function messagesIn(value: KvValue): unknown[] {
+  return typeof value === "string" ? value.split("\n").map((line) => JSON.parse(line)) : [value];
+}
+
+/** The prefix and the channel's name. */
+export function pathOf({ key }: { readonly key: string }): string {
+  return key.slice(0, -NAME_END.length - STAMP_LENGTH);
+}
+
+/** The keys that hold messages, oldest first. A snapshot lacks the order within a commit, so the stamps define it. */
+export function inOrder(changes: readonly KvChange[]): KvEntry[] {
+  return changes
+    .filter((change): change is KvEntry => change.value !== undefined && KEY_END.test(change.key))
+    .sort((a, b) => a.version - b.version || (a.key.slice(-STAMP_LENGTH) < b.key.slice(-STAMP_LENGTH) ? -1 : 1));
+}

@@ -1,0 +1,92 @@
+/**
+ * Sends published messages in order, one transaction at a time, so that a burst takes only one of the handle's calls.
+ * @module
+ */
+import type { KvPut } from "../kv/calls.ts";
+import { PAGE_BYTES } from "../kv/pages.ts";
+import { entryBytes } from "../kv/values.ts";
+import { hasCode, ViewstampError } from "../protocol/errors.ts";
+import { joined, pathOf } from "./messages.ts";
+import type { ChannelStore } from "./types.ts";
+
+export const MAX_WAITING_BYTES: number = 32 * 1024 * 1024;
+/** Counts a message's promise, and keeps a batch below the 1000 writes of a transaction. */
+const OVERHEAD_BYTES = 128;
+
+interface Waiting {
+  readonly write: KvPut;
+  readonly bytes: number;
+  resolve(): void;
+  reject(error: unknown): void;
+}
+
+export class Outbox {
+  readonly #store: ChannelStore;
+  /** Oldest first, including the batch that is being sent. */
+  readonly #waiting: Waiting[] = [];
+  #bytes = 0;
+  /** Resolves when nothing waits any more. */
+  draining: Promise<void> | undefined;
+
+  constructor(store: ChannelStore) {
+    this.#store = store;
+  }
+
+  add(write: KvPut): Promise<void> {
+    const bytes = entryBytes(write.key, write.value) + OVERHEAD_BYTES;
+    if (this.#bytes + bytes > MAX_WAITING_BYTES) {
+      const text = `${MAX_WAITING_BYTES >> 20} MiB of messages wait for the cluster; await some before you publish more`;
+      throw new ViewstampError("Overloaded", text);
+    }
+    this.#bytes += bytes;
+    this.draining ??= Promise.resolve().then(() => this.#drain());
+    return new Promise((resolve, reject) => this.#waiting.push({ write, bytes, resolve, reject }));
+  }
+
+  async #drain(): Promise<void> {
+    for (let maxCount = Number.POSITIVE_INFINITY; this.#waiting.length > 0; ) {
+      const writes = this.#nextBatch(maxCount);
+      const behind = this.#waiting.length - writes.length;
+      maxCount *= 2;
+      try {
+        await this.#store.transact({ writes: joined(writes) });
+        for (const { resolve } of this.#take(writes.length)) resolve();
+      } catch (error) {
+        if (mayPassInParts(writes, error)) maxCount = Math.ceil(writes.length / 2);
+        else for (const { reject } of this.#take(writes.length)) reject(error);
+        // These have waited just as long. Otherwise an outage would cost one time limit for each batch.
+        if (hasCode(error, "Timeout")) this.#timeOut(behind, error.cause);
+      }
+    }
+    this.draining = undefined;
+  }
+
+  /** At most one page of a watch, so that a subscriber reads as much in a round trip as a publisher writes. */
+  #nextBatch(maxCount: number): KvPut[] {
+    const writes: KvPut[] = [];
+    let total = 0;
+    for (const { write, bytes } of this.#waiting) {
+      total += bytes;
+      if (writes.length >= maxCount || (writes.length > 0 && total > PAGE_BYTES)) break;
+      writes.push(write);
+    }
+    return writes;
+  }
+
+  #timeOut(count: number, cause: unknown): void {
+    const error = new ViewstampError("Timeout", "the message was not sent, as an earlier one timed out", { cause });
+    for (const { reject } of this.#take(count)) reject(error);
+  }
+
+  #take(count: number): Waiting[] {
+    const taken = this.#waiting.splice(0, count);
+    for (const { bytes } of taken) this.#bytes -= bytes;
+    return taken;
+  }
+}
+
+/** Whether nothing was written, and the cause may be a single channel, or a size above the nodes' `maxBodyBytes`. */
+function mayPassInParts(writes: readonly KvPut[], error: unknown): boolean {
+  if (!hasCode(error, "Forbidden", "InvalidInput") || error.outcomeUnknown) return false;
+  return (error.code === "Forbidden" ? new Set(writes.map(pathOf)).size : writes.length) > 1;
+}

@@ -1,0 +1,94 @@
+/**
+ * A subscription: a watch of the messages' keys. When the watch falls back to a snapshot, the keys that still live
+ * are replayed from it.
+ * @module
+ */
+import { firstOf } from "../client/aborts.ts";
+import type { KvEntry } from "../kv/values.ts";
+import { hasCode, ViewstampError } from "../protocol/errors.ts";
+import { checkOption, checkSignal, refuseUnknown } from "../protocol/option-checks.ts";
+import { checkName, inOrder, messagesIn, NAME_END, pathOf } from "./messages.ts";
+import type { ChannelStore, ChannelSubscription, SubscribeOptions } from "./types.ts";
+
+export async function subscribe(
+  { store, prefix, closed }: { readonly store: ChannelStore; readonly prefix: string; readonly closed: AbortSignal },
+  to: string | { readonly prefix: string },
+  listener: (message: unknown, details: { readonly channel: string }) => unknown,
+  options: SubscribeOptions = {},
+): Promise<ChannelSubscription> {
+  const isOne = typeof to === "string";
+  const name = isOne ? to : to?.prefix;
+  checkName(name, "a channel's name or prefix", isOne ? 1 : 0);
+  if (!isOne) refuseUnknown(to, ["prefix"], "the first argument of subscribe");
+  refuseUnknown(options, ["onGap", "onError", "signal", "timeoutMs"], "subscribe");
+  const label = `viewstamp: the subscription to ${JSON.stringify(to)}`;
+  const log = (error: unknown, { ended }: { readonly ended: boolean }): void =>
+    console.error("%s %s:", label, ended ? "has ended" : "goes on after an error", error);
+  const { onGap = () => console.warn(`${label} may have missed messages`), onError = log, timeoutMs } = options;
+  for (const [option, value] of Object.entries({ listener, onGap, onError }))
+    checkOption(typeof value === "function", option, "a function", value);
+  checkSignal(options.signal);
+
+  const { signal, abort, release } = firstOf([closed, options.signal]);
+  const report = (error: unknown, ended = false): void => void guarded(() => onError(error, { ended }), console.error);
+  const call = (callback: () => unknown): void => void (signal.aborted || guarded(callback, report));
+  const deliver = (entry: KvEntry): void => {
+    const channel = pathOf(entry).slice(prefix.length);
+    // The keys of the channel "a" also lie under the prefix "a/".
+    if (!channel.startsWith(name)) return;
+    for (const message of messagesIn(entry.value)) call(() => listener(message, { channel }));
+  };
+  const keys = prefix + name + (isOne ? NAME_END : "");
+  try {
+    // A scan past the last key checks the right and gives the current version, without the download of old messages.
+    const first = await store.scan.live({ prefix: keys, after: `${keys}\uffff` }, { signal, timeoutMs }).next();
+    options.signal?.throwIfAborted();
+    if (first.done === true) throw new ViewstampError("Closed", "the channels or their client are closed");
+    follow(store, keys, first.value.version, signal, (next) => call(next === "gap" ? onGap : () => deliver(next)))
+      .catch((error) => report(error, true))
+      .finally(release);
+    return { close: abort };
+  } catch (error) {
+    release();
+    throw error;
+  }
+}
+
+/** Runs a user's callback at once, and catches both an exception and a rejection. */
+export async function guarded(callback: () => unknown, onError: (error: unknown) => void): Promise<void> {
+  try {
+    await callback();
+  } catch (error) {
+    onError(error);
+  }
+}
+
+/** Emits the keys that are written after a version, until the signal aborts or the client closes. */
+async function follow(
+  store: ChannelStore,
+  prefix: string,
+  after: number,
+  signal: AbortSignal,
+  emit: (next: KvEntry | "gap") => void,
+): Promise<void> {
+  for (let position = after; ; ) {
+    try {
+      for await (const batch of store.watch({ prefix, after: position, signal, timeoutMs: Number.POSITIVE_INFINITY })) {
+        const entries = inOrder(batch.type === "snapshot" ? batch.entries : batch.changes);
+        const old = entries.filter(({ version }) => version <= position);
+        if (batch.type === "snapshot" && batch.version !== position) {
+          // Keys expire in order, so while an old one lives, the snapshot lacks no later one. Being in the snapshot
+          // is not enough: keys that expire at the same instant are deleted by name, over several log entries.
+          const witness = old.at(-1);
+          if (!(witness && (await store.get(witness.key, { signal }).catch(() => undefined)))) emit("gap");
+        }
+        for (const entry of entries.slice(old.length)) emit(entry);
+        position = batch.version;
+      }
+      return;
+    } catch (error) {
+      // The keys changed faster than their snapshot could be read. That took many round trips, so this does not spin.
+      if (!hasCode(error, "Overloaded")) throw error;
+    }
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * The public types of channels.
+ * @module
+ */
+import type { CallsOf } from "../client/connect.ts";
+import type { KvPut, kv } from "../kv/machine.ts";
+
+/** What channels need of `app.kv`, or of another client of `kv`. */
+export type ChannelStore = Pick<CallsOf<typeof kv>, "get" | "scan" | "transact" | "watch">;
+
+/** The options of `createChannels`. */
+export interface ChannelsOptions {
+  /** Precedes every key. Nothing else may write under it. Default `"channel/"`. */
+  readonly prefix?: string | undefined;
+}
+
+/** Gets each message. A promise that it returns does not delay the next one. */
+export type ChannelListener<Messages, Name extends keyof Messages> = (
+  message: Messages[Name],
+  details: { readonly channel: Name },
+) => unknown;
+
+/** Those of the names that can begin with a prefix. */
+export type ChannelsUnder<Name, Prefix extends string> = Name extends `${Prefix}${string}`
+  ? Name
+  : Prefix extends Name
+    ? Name
+    : never;
+
+/** The options of `subscribe`. */
+export interface SubscribeOptions {
+  /** Called when messages may have been missed, before any later one is delivered. Default: logs a warning. */
+  readonly onGap?: (() => unknown) | undefined;
+  /** Gets what the listener or `onGap` throws, and with `ended` the error that ends the subscription. Default: logs. */
+  readonly onError?: ((error: unknown, details: { readonly ended: boolean }) => unknown) | undefined;
+  /** Closes the subscription. If `subscribe` still waits, it rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+  /** How long `subscribe` itself waits for the cluster. Default: the client's `timeoutMs`. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** A subscription, which lasts through outages. */
+export interface ChannelSubscription {
+  /** Ends the subscription. The listener is not called again. */
+  close(): void;
+}
+
+/** Publishes and subscribes. `Messages` maps each channel's name to the type of its messages. */
+export interface Channels<Messages extends object = Record<string, unknown>> {
+  /**
+   * Sends JSON or bytes, and resolves when the cluster has stored the message. After an error with `outcomeUnknown`,
+   * the message may still arrive, so do not send it again.
+   */
+  publish<Name extends keyof Messages & string>(channel: Name, message: Messages[Name]): Promise<void>;
+  /** A message as one of the `writes` of a commit. Commit it once, and unchanged. */
+  toWrite<Name extends keyof Messages & string>(channel: Name, message: Messages[Name]): KvPut;
+  /** Once this resolves, the listener gets every later message once and in order, or `onGap` is called first. */
+  subscribe<Name extends keyof Messages & string>(
+    channel: Name,
+    listener: ChannelListener<Messages, Name>,
+    options?: SubscribeOptions,
+  ): Promise<ChannelSubscription>;
+  /** Subscribes to all channels whose names begin with a prefix. Their messages come in one order. */
+  subscribe<Prefix extends string>(
+    channels: { readonly prefix: Prefix },
+    listener: ChannelListener<Messages, ChannelsUnder<keyof Messages & string, Prefix>>,
+    options?: SubscribeOptions,
+  ): Promise<ChannelSubscription>;
+  /** Ends all subscriptions, and sends the messages that still wait. The client stays open. */
+  close(): Promise<void>;
+  /** The same as `close`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>;
+}

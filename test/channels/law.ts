@@ -1,0 +1,94 @@
+// Once `subscribe` resolves, it gets every later message once and in the cluster's order, or `onGap` first says that it
+// may have missed some. Meanwhile a bystander on each handle loses no key, and has no call refused as `Overloaded`.
+import assert from "node:assert/strict";
+import { SeededRandom } from "../../src/util/random.ts";
+import { Ledger } from "./ledger.ts";
+import { VirtualCluster } from "./virtual-cluster.ts";
+
+const NAMES = ["a", "a/", "a/b", "ab", "b"];
+const TARGETS = [...NAMES, { prefix: "" }, { prefix: "a" }, { prefix: "a/" }];
+
+/** Runs the seeds, and requires that together they reach each case of the law. */
+export async function checkLaw(first: number, count: number) {
+  const total = {};
+  for (let seed = first; seed < first + count; seed++) {
+    const reached = await runSeed(seed).catch((cause) => {
+      throw new Error(`seed ${seed}: ${cause.stack}`);
+    });
+    for (const [name, times] of Object.entries(reached)) total[name] = (total[name] ?? 0) + times;
+  }
+  for (const [name, times] of Object.entries(total)) assert.ok(times > 0, `no message was ${name}`);
+  return total;
+}
+
+async function runSeed(seed: number) {
+  const random = new SeededRandom(seed);
+  const pick = (items) => items[Math.floor(random.next() * items.length)];
+  await using cluster = await new VirtualCluster({ seed, nodes: seed % 2 ? 3 : 1, maxStateBytes: 1 << 20 }).start();
+  const ledger = new Ledger();
+  const handles = [];
+  for (const to of [{ prefix: "" }, pick(TARGETS), pick(TARGETS)]) {
+    const handle = await cluster.connect({ maxOutstanding: 64 });
+    handles.push({ ...handle, ...ledger.publisher(handle.client) });
+    await cluster.run(ledger.subscribe(handle.client, to));
+  }
+  await cluster.run(handles[0].client.put({ key: "channels", value: "kept" }));
+
+  const pending = [];
+  const bystanders = [];
+  const burst = ({ publish, client }, length, size) => {
+    const names = pick([NAMES, [pick(NAMES)]]);
+    pending.push(...Array.from({ length }, () => publish(pick(names), size)));
+    bystanders.push(client.get("channels", { timeoutMs: Infinity }).then((found) => found?.value, String));
+  };
+  const uses = [
+    (handle) => burst(handle, pick([1, 5, 100]), 0),
+    (handle) => burst(handle, 3, pick([10, 5000])),
+    ({ commit }) => pending.push(commit([pick(NAMES), pick(NAMES), pick(NAMES)])),
+  ];
+  const outage = async (how, ids) => {
+    await cluster.end(how, ids);
+    pick(uses)(pick(handles));
+    await cluster.clock.advance(pick([0, 100, 6000, 6000, 31_000]));
+    await cluster.start();
+  };
+  const events = [
+    ({ client }) => pending.push(ledger.subscribe(client, pick(TARGETS))),
+    async () => outage(pick(["kill", "stop"]), [await cluster.primary()]),
+    () => outage(pick(["kill", "stop"]), cluster.ids),
+    ({ cut }) => cut(true),
+    () => handles.map(({ cut }) => cut(false)),
+    () => cluster.clock.advance(pick([1000, 6000, 15_000, 29_990])),
+  ];
+  for (let step = 0; step < 24; step++) {
+    if (step === seed % 48) burst(pick(handles), 30, 15_000);
+    pick(uses)(pick(handles));
+    await cluster.clock.advance(pick([0, 1, 2, 3, 50, 2000]));
+    await pick(events)(pick(handles));
+  }
+
+  for (const { cut } of handles) cut(false);
+  await cluster.run(Promise.all(pending));
+  assert.deepEqual(new Set(["kept", ...(await cluster.run(Promise.all(bystanders)))]), new Set(["kept"]));
+  await cluster.clock.advance(40_000);
+  const { entries } = await cluster.run(handles[0].client.scan({ prefix: "" }));
+  assert.deepEqual(
+    entries.map(({ key }) => key),
+    ["channels"],
+    "every message has expired",
+  );
+  // No gap excuses these, so every subscription must still be alive.
+  const [last] = await cluster.run(handles[0].commit(NAMES));
+  assert.ifError(last.error);
+  await cluster.clock.advance(1000);
+
+  const errors = ledger.sent.flatMap(({ error }) => error ?? []);
+  for (const { code } of errors) assert.match(code, /^(QuotaExceeded|Timeout|SessionExpired)$/);
+  return {
+    missed: ledger.check(),
+    heard: ledger.subscribers.reduce((sum, { heard }) => sum + heard.length, 0),
+    replayed: ledger.replayed,
+    "over the quota": errors.filter(({ code }) => code === "QuotaExceeded").length,
+    "of unknown outcome": errors.filter(({ outcomeUnknown }) => outcomeUnknown).length,
+  };
+}
