@@ -12,6 +12,7 @@
  */
 
 export type { LiveOptions } from "../client/contract.ts";
+export { entriesOf } from "../kv/client/entries.ts";
 export type {
   KvChange,
   KvChanges,

@@ -209,10 +209,10 @@ export type KvQueries = {
    */
   readonly getMany: Query<KvState, readonly string[], (KvVersioned | undefined)[]>;
   /**
-   * The keys that begin with a prefix, page by page.
+   * One page of the keys that begin with a prefix. `entriesOf` from `viewstamp/kv` reads them all.
    * @example
    * ```ts
-   * const { entries } = await app.kv.list({ prefix: "users/", limit: 100 });
+   * const { entries, next } = await app.kv.list({ prefix: "users/", limit: 100 });
    * ```
    */
   readonly list: Query<KvState, KvList, KvPage, KvWanted>;

@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import { command, defineMachine } from "viewstamp";
 import { type EdgeClient, edgeClient } from "viewstamp/edge";
+import { entriesOf, type KvEntry } from "viewstamp/kv";
 import { compiles, type Same, yes } from "./support.ts";
 
 compiles("a machine is called by its type", async () => {
@@ -26,4 +27,8 @@ compiles("a fake written for 0.3.0 needs none of the later calls", async () => {
   for (const client of clients) await client.jobs.add("mail", 1);
   await jobs.send("mail", "1", "approved");
   await real.commit({});
+});
+
+compiles("entriesOf takes the edge client's keys", async () => {
+  for await (const entry of entriesOf(edgeClient({ cluster: "a:1" }).kv)) yes<Same<typeof entry, KvEntry>>();
 });

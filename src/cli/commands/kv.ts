@@ -3,6 +3,7 @@
  * @module
  */
 import { connect } from "../../entry/client.ts";
+import { entriesOf } from "../../kv/client/entries.ts";
 import { type KvEntry, type KvValue, kv, MAX_VALUE_BYTES } from "../../kv/machine.ts";
 import { MAX_TTL_MS } from "../../kv/values.ts";
 import type { Arguments } from "../arguments.ts";
@@ -13,8 +14,6 @@ import type { OptionSpec } from "../option-spec.ts";
 import type { Terminal } from "../output/terminal.ts";
 
 const localOption: OptionSpec = { type: "boolean", help: "read from any replica; the result may be out of date" };
-
-const PAGE_SIZE = 1000;
 
 export const put: Command = {
   name: "put",
@@ -112,12 +111,8 @@ export const list: Command = {
   run: async (args, terminal) => {
     const [prefix = ""] = args.positionals;
     await using client = await connectFor(args);
-    let after: string | undefined;
-    do {
-      const page = await client.list({ prefix, limit: PAGE_SIZE, after }, readOptionsOf(args));
-      for (const entry of page.entries) terminal.data(args.has("json") ? entryJson(entry) : entry.key);
-      after = page.next;
-    } while (after !== undefined);
+    for await (const entry of entriesOf(client, { prefix }, readOptionsOf(args)))
+      terminal.data(args.has("json") ? entryJson(entry) : entry.key);
     return exitCode.ok;
   },
 };

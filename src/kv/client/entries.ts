@@ -1,0 +1,27 @@
+/**
+ * Reads all pages of `list`.
+ * @module
+ */
+import type { QueryOptions } from "../../client/contract.ts";
+import { refuseUnknown } from "../../protocol/option-checks.ts";
+import { type KvList, type KvPage, MAX_PAGE_ENTRIES } from "../pages.ts";
+import type { KvEntry } from "../values.ts";
+
+/**
+ * Yields the entries under a prefix in the order of their keys, and holds one page at a time. A key that exists throughout
+ * comes exactly once, and any other at most once. `options` apply to the read of each page.
+ * @throws {ViewstampError} from the iteration: `InvalidOptions`, and what `list` throws
+ */
+export async function* entriesOf(
+  client: { list(input: KvList, options?: QueryOptions): Promise<KvPage> },
+  range: Omit<KvList, "limit"> = {},
+  options?: QueryOptions,
+): AsyncGenerator<KvEntry, void, undefined> {
+  refuseUnknown(range, ["prefix", "after"], "entriesOf");
+  let { prefix, after } = range;
+  do {
+    const page = await client.list({ prefix, after, limit: MAX_PAGE_ENTRIES }, options);
+    yield* page.entries;
+    after = page.next;
+  } while (after !== undefined);
+}
