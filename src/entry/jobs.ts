@@ -8,7 +8,7 @@
  * const { jobs } = await open<{ mail: { to: string } }>({ data: "./data" });
  * jobs.work("mail", ({ data }) => console.log("sending to", data.to), { concurrency: 8 });
  * await jobs.add("mail", { to: "ada@example.com" });
- * await jobs.schedule("digest", { queue: "mail", data: { to: "all@example.com" }, cron: "0 9 * * *" });
+ * await jobs.schedule("digest", { queue: "mail", data: { to: "all@example.com" }, cron: "0 9 * * *", timeZone: "UTC" });
  * ```
  * @module
  */

@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { warnOfSeconds } from "../../src/jobs/client/misreadings.ts";
-import { firstSlot, slotsToFire, warnOfTiming } from "../../src/jobs/client/slots.ts";
+import { firstSlot, namesHour, slotsToFire, warnOfTiming } from "../../src/jobs/client/slots.ts";
 
 const HOUR = 3_600_000;
 
@@ -57,6 +57,12 @@ test("input that is easily misread gets one warning, which says how it was read"
   assert.is(warnings.length, 3);
   for (const [index, text] of [/T00:09.*T01:09/, /GMT-05:00/, /1970-01-22.*2030-03-17/].entries())
     assert.match(warnings[index]!, text);
+});
+
+test("an hour is named by a number, a list, a range or a nickname, but not by an interval", () => {
+  const named = ["0 8 * * *", " 0  0 8,20 * * MON ", "*/5 9-17 * * *", "0 1-23/2 * * *", "@daily", "@weekly"];
+  const others = ["8 * * * *", "0 8 * * * *", "0 */2 * * *", "0 0 ? * * *", "@hourly"];
+  assert.equal([...named, ...others].filter(namesHour), named);
 });
 
 test.run();

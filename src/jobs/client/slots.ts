@@ -80,10 +80,26 @@ function isTimeZone(timeZone: unknown): boolean {
   }
 }
 
+/** The hour is the fourth field from the end. Nicknames such as `@daily` mean midnight. */
+export function namesHour(cron: string): boolean {
+  return !/^([*?](\/\d+)?|@hourly)$/i.test(cron.trim().split(/\s+/).at(-4) ?? cron.trim());
+}
+
+/** London is on UTC only in winter, so this also looks half a year ahead. */
+function isHostOnUtc(date: number): boolean {
+  return [0, 183].every((days) => new Date(date + days * 86_400_000).getTimezoneOffset() === 0);
+}
+
 /** `timing` must be valid, and `slot` its next slot. */
 export function warnOfTiming(timing: Timing, slot: number): void {
   const { cron = "", timeZone = "UTC" } = timing;
   const fields = cron.trim().split(/\s+/);
+  if (timing.timeZone === undefined && namesHour(cron) && !isHostOnUtc(slot))
+    warnOnce("timeZone", () => {
+      const host = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+      const remedy = `Set timeZone (--time-zone in the CLI) to "${host}" for this host's time, or to "UTC" to keep it`;
+      return `cron ${JSON.stringify(cron)} has no time zone, so it is read in UTC and next fires at ${iso(slot)}. ${remedy}`;
+    });
   // AWS requires a `?` in one of its two fields for days. Here those are the hour and the month.
   if (fields.length === 6 && (fields[2] === "?" || fields[4] === "?"))
     warnOnce(cron, () => {
