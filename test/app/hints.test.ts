@@ -59,6 +59,32 @@ scenario("awaiting a delayed job's result says to advance the clock", async (app
   assert.is(await result, "done");
 });
 
+scenario("retryAll says how many jobs it has skipped, and is silent if it has skipped none", async (app, warnings) => {
+  const handler = async (job) => {
+    if (job.data === "reads") await job.step("read", () => 1);
+    await job.step("charge", () => 1, { undo() {} });
+    throw new Error("no van");
+  };
+  app.jobs.work("q", handler, { onError() {} });
+  await app.jobs.add("q", "plain");
+  await app.advance(60_000);
+  assert.equal([await app.jobs.retryAll("q", "failed"), warnings], [1, []]);
+  await app.jobs.addMany("q", [{ data: "reads" }, { data: "reads" }]);
+  await app.advance(60_000);
+  assert.equal([await app.jobs.retryAll("q", "failed"), warnings.length], [1, 1]);
+  assert.match(warnings[0], /2 failed jobs remain in queue "q".*"retry"/);
+  app.jobs.counts = () => Promise.reject(new Error("an outage before the second count"));
+  await app.advance(60_000);
+  assert.equal([await app.jobs.retryAll("q", "failed"), warnings[1]], [1, warnings[0]]);
+});
+
+scenario("retryAll does not warn of jobs that another call has retried", async (app, warnings) => {
+  await app.jobs.add("q", 1);
+  await app.jobs.cancelAll("q", "waiting");
+  assert.equal(await Promise.all([1, 2].map(() => app.jobs.retryAll("q", "cancelled"))), [1, 0]);
+  assert.equal(warnings, []);
+});
+
 test("data with a newer built-in machine asks for a later release", () => {
   const refusalOf = (name) => cannotRun([{ name, versions: [1, 2] }], [{ name, version: 3 }], "the data has").message;
   assert.match(refusalOf("viewstampJobs"), `a release of viewstamp later than ${VERSION}`);

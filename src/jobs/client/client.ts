@@ -475,7 +475,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
 
   /**
    * Retries the jobs that are failed, or those that are cancelled, and returns how many. It skips jobs whose data was
-   * dropped, and sagas that would repeat a step which was not undone.
+   * dropped, and sagas that would repeat a step which was not undone, and warns how many remain.
    */
   retryAll(queue: QueueName<Queues>, state: "failed" | "cancelled", options?: CallOptions): Promise<number> {
     return this.#changeAll("retryAll", queue, state, options);
@@ -535,7 +535,21 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
       if (changed === 0) break;
       total += changed;
     }
+    if (command === "retryAll" && total < found) await this.#warnOfSkipped(queue, state, found - total, options);
     return total;
+  }
+
+  /** Counts again, because a job may have been retried with its parent, or by another client. */
+  async #warnOfSkipped(queue: string, state: JobState, atMost: number, options?: CallOptions): Promise<void> {
+    // The retries have happened, so a failed count must not fail the call.
+    const counts = await this.counts(queue as QueueName<Queues>, options).catch(() => undefined);
+    const left = Math.min(atMost, counts?.[state] ?? atMost);
+    if (left === 0) return;
+    console.warn(
+      `viewstamp: ${left} ${state} ${left === 1 ? "job remains" : "jobs remain"} in queue ${JSON.stringify(queue)}. ` +
+        "retryAll skips sagas that could repeat a step which was not undone, children of sagas, and jobs whose data " +
+        'was dropped. Check each job, and use "retry" on it or its parent',
+    );
   }
 
   #onNotice(notice: JobsNotice): void {
