@@ -7,7 +7,7 @@ import { formatRight } from "../../src/auth/rights.ts";
 import { parseArguments } from "../../src/cli/arguments.ts";
 import { commands } from "../../src/cli/command-list.ts";
 import { lock } from "../../src/cli/commands/lock.ts";
-import { flushWarning, serve } from "../../src/cli/commands/serve.ts";
+import { flushWarning, pathWarnings, serve } from "../../src/cli/commands/serve.ts";
 import { flagsOf } from "../../src/cli/option-spec.ts";
 import { credentialOf, secretsOf } from "../../src/cli/security-options.ts";
 import { cleanUp, fileWith, folder, saysOnly, viewstamp, viewstampWith } from "./support.ts";
@@ -79,6 +79,30 @@ test("a config file means the same however an editor saved it", () => {
       ["a", "a=ws://h:1,b=ws://h:2", "https://a.example,localhost", join(folder, "state"), "900"],
     );
   }
+});
+
+test("a path that a shell would have changed keeps its meaning, and gets a warning with the cause", () => {
+  const withData = (data, ...flags) =>
+    parseArguments(["--config", fileWith("literal.json", JSON.stringify({ data })), ...flags], serve, node);
+  for (const [cause, paths] of Object.entries({
+    variables: ["${DATA_DIR}", "$HOME/x", "x/${ID:-a}", "$(pwd)/x", "%APPDATA%/x"],
+    '"~"': ["~", "~/x", "~ada/x"],
+    "outer spaces": [" /var/x", "x ", "x\t", "\u00a0x"],
+  }))
+    for (const path of paths) {
+      const args = withData(path);
+      assert.is(args.text("data"), join(folder, path));
+      assert.match([...pathWarnings(args)].join(), `json is read as "${join(folder, path)}", because ${cause}`);
+    }
+  for (const path of ["x", "my data/x", "PROGRA~1/x", "c$/x", "caf%C3%A9"])
+    assert.equal([...pathWarnings(withData(path))], [], path);
+  assert.equal([...pathWarnings(withData("~/overridden", "--data", "x"))], []);
+  assert.match([...pathWarnings(withData("x", "--data=~/x"))].join(), /^--data is read as/);
+});
+
+test("the warning about a path comes before the error that the path causes", async () => {
+  const config = fileWith("home.json", '{"memory": true, "secret-file": "~/secret"}');
+  saysOnly(await viewstampWith(node, "serve", "--config", config), 2, /"~" is not expanded.*\n.*does not exist/);
 });
 
 test("a wrong config file is refused with its cause", async () => {

@@ -3,6 +3,7 @@
  * @module
  */
 
+import { resolve } from "node:path";
 import { DEFAULT_LIMITS } from "../../../transports/websocket-options.ts";
 import { issueCredential } from "../../auth/credentials.ts";
 import type { Secrets } from "../../auth/secrets.ts";
@@ -100,7 +101,8 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const cluster = namedNodesOf(args);
   const listen = listenAddress(args, id, cluster);
   const isJson = args.has("json");
-  const observer = eventLogger(id, isJson, terminal);
+  const observer = eventLogger(id, isJson, terminal, args.has("data") ? resolve(args.text("data")) : undefined);
+  for (const text of pathWarnings(args)) observer({ event: "warning", text });
   const secret = secretsOf(args, (text) => observer({ event: "warning", text }));
   if (secret === undefined && args.has("allow-anonymous"))
     throw new UsageError(`${args.label("allow-anonymous")} needs a secret; give --secret-file or set VIEWSTAMP_SECRET`);
@@ -151,6 +153,23 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
     stopping.unwatch();
     stopIgnoring();
   }
+}
+
+/** A shell would have changed these parts of a path. A node may have data under such a name, so they stay accepted. */
+const LITERAL_PARTS: readonly (readonly [pattern: RegExp, cause: string])[] = [
+  [/\$[{(a-z_]|%[a-z_]\w{2,}%/i, "variables are not expanded"],
+  [/(^|[\\/])~/, '"~" is not expanded'],
+  [/(^|[\\/])\s|\s$/, "outer spaces are not removed"],
+];
+
+export function* pathWarnings(args: Arguments): Generator<string> {
+  for (const [name, { value }] of Object.entries(options))
+    for (const path of value === "DIR" || value === "FILE" ? args.list(name) : []) {
+      const cause = LITERAL_PARTS.find(([pattern]) => pattern.test(path))?.[1];
+      const remedy = `${value === "DIR" ? "stop the node, move that directory, and " : ""}write the path out`;
+      if (cause !== undefined)
+        yield `${args.label(name)} is read as "${resolve(path)}", because ${cause}. If that is not meant, ${remedy}`;
+    }
 }
 
 /** `undefined` if a flush reaches the drive on this runtime. */

@@ -12,13 +12,19 @@ import type { Style, Terminal } from "./terminal.ts";
 export type EventJson = Readonly<Record<string, unknown>> & { readonly event: string; readonly id: NodeId };
 
 /** An observer that logs every event. A failed start is left out, because the command reports it as its own error. */
-export function eventLogger(id: NodeId, json: boolean, terminal: Terminal): (event: ReplicaEvent) => void {
-  if (json) return (event) => terminal.jsonLog(JSON.stringify(eventJson(id, event)));
+export function eventLogger(
+  id: NodeId,
+  json: boolean,
+  terminal: Terminal,
+  data?: string,
+): (event: ReplicaEvent) => void {
+  if (json) return (event) => terminal.jsonLog(JSON.stringify(eventJson(id, event, data)));
   let hasListened = false;
   return (event) => {
     if (event.event === "listening") hasListened = true;
     const text = hasListened || event.event !== "stopped" ? eventText(event, terminal.messageStyle) : undefined;
     if (text !== undefined) logText(id, text, terminal);
+    if (event.event === "listening" && data !== undefined) logText(id, `data directory "${data}"`, terminal);
   };
 }
 
@@ -27,8 +33,9 @@ export function logText(id: NodeId, text: string, { textLog, messageStyle }: Ter
   textLog(`${messageStyle.dim(new Date().toISOString().slice(11, 23))} ${id} ${text}`);
 }
 
-/** The JSON form of an event. */
-export function eventJson(id: NodeId, event: ReplicaEvent): EventJson {
+/** The JSON form of an event. `data` is the node's directory. */
+export function eventJson(id: NodeId, event: ReplicaEvent, data?: string): EventJson {
+  if (event.event === "listening" && data !== undefined) return { ...event, id, data };
   switch (event.event) {
     case "view": {
       const { vid, members, acceptors, primary, barred } = event.view;

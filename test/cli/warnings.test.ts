@@ -1,0 +1,61 @@
+// What the program says beside its results. The commands get processes of their own, for their time zone and their console.
+import { spawnSync } from "node:child_process";
+import { join, relative } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { eventLogger } from "../../src/cli/output/event-log.ts";
+import { connectJobs } from "../../src/entry/jobs.ts";
+import type { Child } from "../harness/child.ts";
+import { needing, POSIX } from "../harness/needs.ts";
+import { commandFor } from "../harness/program.ts";
+import { PROCESS_START_MS } from "../harness/within.ts";
+import { root, thisRuntime } from "../runtimes.ts";
+import { recordingTerminal } from "./recording-terminal.ts";
+import { cleanUp, folder, piped, serve } from "./support.ts";
+
+const data = join(folder, "data");
+let url: string;
+let node: Child;
+
+test.before(async () => {
+  [url, node] = await serve("--data", relative(".", data));
+});
+test.after(cleanUp);
+
+test("serve logs its absolute directory, as JSON and as text", async () => {
+  const listening = await node.waitFor(({ event }) => event === "listening");
+  assert.is(listening.data, data);
+  const { terminal, messages } = recordingTerminal();
+  eventLogger("a", false, terminal, data)(listening);
+  assert.match(messages[1], `data directory "${data}"`);
+});
+
+needing(test, POSIX)("a schedule with an hour and no zone warns, unless the host is on UTC all year", () => {
+  const [binary, ...program] = commandFor(thisRuntime(), join(root, "src/cli/main.ts"));
+  const warningIn = (TZ: string, ...flags: string[]) => {
+    const args = [...program, "jobs", "schedule", "s", "q", "--cluster", url, "--cron", "0 8 1 1 *", ...flags];
+    const ended = spawnSync(binary, args, { env: { ...process.env, TZ }, encoding: "utf8", timeout: PROCESS_START_MS });
+    assert.match(ended.stdout, "-01-01T08:00:00.000Z");
+    return ended.stderr;
+  };
+  assert.match(warningIn("Europe/London"), /^viewstamp: .* read in UTC .*"Europe\/London".*\n$/);
+  assert.is(warningIn("Europe/Rome", "--time-zone", "UTC"), "");
+  assert.is(warningIn("Atlantic/Reykjavik"), "");
+});
+
+test("retry-all reports skipped jobs on standard error, and succeeds", async () => {
+  await using jobs = await connectJobs({ cluster: url });
+  const handler = async (job) => {
+    await job.step("read", () => 1);
+    await job.step("charge", () => 1, { undo() {} });
+    throw new Error("no van");
+  };
+  jobs.work("orders", handler, { onError() {} });
+  const { id } = await jobs.add("orders", 1, { attempts: 1 });
+  assert.is(await jobs.result("orders", id).catch(({ code }) => code), "JobFailed");
+  const { code, out, err } = piped("", "jobs", "retry-all", "orders", "failed", "--cluster", url);
+  assert.equal([code, String(out)], [0, "0\n"]);
+  assert.match(err, /^viewstamp: 1 failed job remains .*"retry".*\n$/);
+});
+
+test.run();
