@@ -81,11 +81,13 @@ function sourcesIn(disk: DiskReader, { files, note, verdict }: Finding): FileSet
   const isNew = quarantines.length === 0 && note === undefined;
   const counts = verdict.type === "damaged" || (verdict.type === "sound" && isNew) || hasBegun(verdict);
   const setOf = (nameOf: ReadonlyMap<string, string>, quarantine: number | undefined): FileSet => {
-    // A quarantine does not rename the previous files, but covers them by their numbers.
+    // A quarantine does not rename the previous files, but covers them by their numbers. Release 0.7.0 could choose too
+    // low a number, so the newest quarantine also has those that no later data can have written.
     const previous = names.flatMap((name) => {
       const original = originalOfPrevious(name);
       const covering = quarantines.findLast((from) => from > Number(name.split("-").at(-1)));
-      return original !== undefined && covering === quarantine ? [[original, name] as const] : [];
+      const owner = covering ?? (counts ? undefined : quarantines[0]);
+      return original !== undefined && owner === quarantine ? [[original, name] as const] : [];
     });
     const withPrevious = previous.length > 0 && renamedReader(disk, files, new Map([...previous, ...nameOf]));
     return { disk: renamedReader(disk, files, nameOf), quarantine, ...(withPrevious && { withPrevious }) };
@@ -198,14 +200,16 @@ function knowsMore(one: Candidate, other: Candidate): boolean {
   return !isBefore(reach, otherReach) && (one.facts.view?.vid ?? 0) > (other.facts.view?.vid ?? 0);
 }
 
-/** Corrupt data is read again together with the previous snapshot and log, which count only if they reach further. */
+/** Corrupt data is read again together with the previous snapshot and log, which count only if they do better. */
 function readWithPrevious(source: Source, noteSeqno: (seqno: number) => void, done: Callback<Candidate>): void {
   read(source, noteSeqno, (error, own) => {
     const corruption = error instanceof Corruption ? error.message : own?.corruption;
     if (corruption === undefined || source.withPrevious === undefined) return done(error, own);
     read({ ...source, disk: source.withPrevious }, noteSeqno, (fault, found) => {
       if (fault !== undefined && !(fault instanceof Corruption)) return done(fault, undefined);
-      if (found === undefined || (own !== undefined && !knowsMore(found, own))) return done(error, own);
+      if (found === undefined || (own !== undefined && knowsMore(own, found))) return done(error, own);
+      // The later snapshot wins a tie, because the code that wrote the entries before it may be edited or deleted.
+      if (own !== undefined && !knowsMore(found, own) && found.base.seqno <= own.base.seqno) return done(error, own);
       done(undefined, { ...found, corruption, warnings: [...found.warnings, "reading the older files previous-*"] });
     });
   });

@@ -106,8 +106,9 @@ export function quarantineNumberOf(name: string): number | undefined {
 }
 
 /** A number above all that are in use, including quarantine numbers, so that no file is overwritten. */
-export function numberAbove({ segments, snapshots, watermarks, lastQuarantine }: Inventory): number {
-  return Math.max(segments.at(-1) ?? 0, snapshots.at(-1) ?? 0, watermarks.at(-1) ?? 0, lastQuarantine) + 1;
+export function numberAbove({ segments, snapshots, watermarks, lastQuarantine, bytesOf }: Inventory): number {
+  const previous = [...bytesOf.keys()].map((name) => Number(originalOfPrevious(name)?.split("-")[1] ?? 0));
+  return Math.max(segments.at(-1) ?? 0, snapshots.at(-1) ?? 0, watermarks.at(-1) ?? 0, lastQuarantine, ...previous) + 1;
 }
 
 const NAMES: Readonly<Record<Numbered, (number: number) => string>> = {

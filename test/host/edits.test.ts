@@ -1,5 +1,5 @@
 // What a node does when a machine was edited without a new version. edits.full.ts generates such histories.
-import { cpSync, existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -105,6 +105,23 @@ test("a replay that writes other rows is reported once, and the advice brings th
   assert.is(code, 0, err);
   assert.equal(await (await shop(kept, edited)).machines.shop.prices(), [25]);
 });
+
+for (const fault of ["corrupt", "missing"])
+  test(`after a ${fault} snapshot and a failed start, recover does not reprice the rows of the previous one`, async () => {
+    const data = newDirectory();
+    for (const [seat, machine] of [edited, edited, original].entries()) {
+      await using app = await shop(data, machine);
+      await app.machines.shop.book(seat);
+    }
+    const newest = readdirSync(data).find((name) => name.startsWith("snapshot-"));
+    if (fault === "missing") rmSync(join(data, newest));
+    else writeFileSync(join(data, newest), readFileSync(join(data, newest)).fill(1, 70, 80));
+    await rejection(shop(data, original));
+    const { code, err } = await viewstamp("recover", data, "--force", "--machine", join(root, "test/host/priced.ts"));
+    assert.is(code, 0, err);
+    assert.match(err, "needs the code that wrote it");
+    assert.equal(await (await shop(data, original)).machines.shop.prices(), [30, 30, 25]);
+  });
 
 test("a corrupt record of the rows means an unchecked replay", async () => {
   const data = await withReplay(original, (calls) => calls.book(1));

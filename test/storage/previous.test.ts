@@ -11,13 +11,13 @@ import { entriesFrom, viewNumbered } from "./model.ts";
 
 let ids = 0;
 const randomId = () => `${++ids}`.padStart(16, "0");
-const storageOn = (disk) =>
-  logStorage({ disk, randomId, defer: queueMicrotask, segmentBytes: 300, keepsPrevious: true });
+const storageOn = (disk, segmentBytes = 300) =>
+  logStorage({ disk, randomId, defer: queueMicrotask, segmentBytes, keepsPrevious: true });
 const named = (disk, prefix) => [...disk.contents.keys()].filter((name) => name.startsWith(prefix));
 
-async function history(random, nodes) {
+async function history(random, nodes, segmentBytes?) {
   const disk = new CrashDisk();
-  const storage = storageOn(disk);
+  const storage = storageOn(disk, segmentBytes);
   const [self] = viewNumbered(1).members;
   const acceptors = [self, { ...self, id: "z", incarnation: "z1" }].slice(0, nodes);
   await open(storage);
@@ -56,9 +56,22 @@ test("a salvage rebuilds a corrupt snapshot from the previous one, also after a 
     const corrupt = new CrashDisk(files);
     if (seed % 2 === 0) assert.ok((await open(storageOn(corrupt))).setAside);
     const { base, entries } = await got<Salvaged>((done) => salvage(corrupt, () => undefined, done));
-    assert.ok([0, previous.seqno].includes(base.seqno), `seed ${seed}`);
+    assert.is(base.seqno, previous.seqno, `seed ${seed}`);
     assert.equal([entries.length, entries.at(-1)?.seqno], [end.seqno - base.seqno, end.seqno], `seed ${seed}`);
   }
+});
+
+test("a salvage finds the previous snapshot that a quarantine of 0.7.0 did not cover", async () => {
+  const { disk, end, previous } = await history(randomOf(1), 1, 100_000);
+  const files = [...disk.contents].filter(([name]) => !name.startsWith("snapshot-"));
+  const isPrevious = ([name]) => name.startsWith("previous-");
+  // That release chose the quarantine's number without looking at these files.
+  const started = new CrashDisk(new Map(files.filter((file) => !isPrevious(file))));
+  assert.ok((await open(storageOn(started))).setAside);
+  const left = new CrashDisk(new Map([...started.contents, ...files.filter(isPrevious)]));
+  const { base, entries } = await got<Salvaged>((done) => salvage(left, () => undefined, done));
+  assert.ok(previous.seqno > 0);
+  assert.equal([base.seqno, entries.at(-1)?.seqno], [previous.seqno, end.seqno]);
 });
 
 test("a power loss at any step of a snapshot leaves a previous one", async () => {

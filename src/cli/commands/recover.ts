@@ -319,7 +319,8 @@ function filesOf(aside: number | null): string {
 
 function whatMayBeLost(found: Salvaged): string[] {
   const { of, vid, members, isMember, through: last, aside, others } = foundIn(found);
-  const { corruption, warnings } = found;
+  const { corruption, warnings, base, entries } = found;
+  const replayed = `replayed: the log after ${viewstampText(base)}. For machines of your own it needs the code that wrote it; an edited handler would rewrite that data`;
   return [
     `cluster ${of ?? "not known"}: the newest view known here is ${vid}, members ${members.join(" ") || "none"}`,
     ...(aside === null ? [] : [`reading quarantined data: ${filesOf(aside)}`]),
@@ -334,6 +335,7 @@ function whatMayBeLost(found: Salvaged): string[] {
       ? []
       : [`damaged: ${corruption}; the entries after ${viewstampText(last)} in this directory are lost`]),
     ...warnings,
+    ...(entries.length > 0 ? [replayed] : []),
     last.seqno === 0
       ? "kept: only the cluster configuration, because no log entry is readable"
       : `kept: everything through ${viewstampText(last)}, including writes that were never acknowledged`,
