@@ -2,6 +2,8 @@
  * Times the machines' code, and reports what blocks the node for long (docs/internals/slow-handlers.md).
  * @module
  */
+import { isBuiltIn } from "../machine/built-in.ts";
+import type { AnyMachine } from "../machine/definition.ts";
 import type { Environment } from "../protocol/environment.ts";
 import type { MachineWork, Stopwatch } from "../protocol/machine.ts";
 import type { CoreOptions } from "../protocol/options.ts";
@@ -19,6 +21,7 @@ const REMEDIES: Readonly<Record<MachineWork, string>> = {
   restore: IN_SLICES,
   migrate: "keep large state in tables, and convert their rows in later commands",
 };
+const STARVED = "this is viewstamp's own code, so give the node more CPU or memory, or raise suspectMs on all nodes";
 
 const WARN_EVERY_MS = 60_000;
 /** `status` names this many handlers, the latest ones. */
@@ -29,13 +32,20 @@ export class HandlerWatch implements Stopwatch, HandlerTime {
   spentMs = 0;
   readonly #environment: Environment;
   readonly #options: CoreOptions;
+  readonly #machines: readonly AnyMachine[] | undefined;
   readonly #warn: (text: string) => void;
   /** The last long pause of each handler, oldest first. */
   readonly #pauses: Map<string, { readonly text: string; readonly at: number; readonly warnedAt: number }> = new Map();
 
-  constructor(environment: Environment, options: CoreOptions, warn: (text: string) => void) {
+  constructor(
+    environment: Environment,
+    options: CoreOptions,
+    warn: (text: string) => void,
+    all?: readonly AnyMachine[],
+  ) {
     this.#environment = environment;
     this.#options = options;
+    this.#machines = all;
     this.#warn = warn;
   }
 
@@ -68,9 +78,12 @@ export class HandlerWatch implements Stopwatch, HandlerTime {
   }
 
   #report(machine: string, work: MachineWork, name: string | undefined, ms: number): void {
+    const isUsers = this.#machines?.some((one) => one.name === machine && !isBuiltIn(one)) ?? true;
+    // A built-in migration runs once and leaves nothing to mend. The `upgraded` event has its pause.
+    if (!isUsers && work === "migrate") return;
     // The name comes from a client, and need not be that of a handler.
     const what = `${work}${name === undefined ? "" : ` "${name.slice(0, 80).replace(/\p{C}/gu, "?")}"`} of machine "${machine}"`;
-    const text = `${what} blocked this node for ${Math.round(ms)} ms (suspectMs is ${this.#options.suspectMs}): ${REMEDIES[work]}`;
+    const text = `${what} blocked this node for ${Math.round(ms)} ms (suspectMs is ${this.#options.suspectMs}): ${isUsers ? REMEDIES[work] : STARVED}`;
     const at = this.#environment.now();
     const { warnedAt = Number.NEGATIVE_INFINITY } = this.#pauses.get(what) ?? {};
     const isDue = at - warnedAt >= WARN_EVERY_MS;

@@ -68,9 +68,8 @@ export class NodeRun {
     this.#setup = setup;
     this.#listenAt = listenAt;
     this.#owner = owner;
-    const handlers = new HandlerWatch(setup.environment, setup.options, (text) =>
-      owner.emit({ event: "warning", text }),
-    );
+    const warn = (text: string): void => owner.emit({ event: "warning", text });
+    const handlers = new HandlerWatch(setup.environment, setup.options, warn, setup.machines);
     this.monitor = new Monitor(setup.options, handlers);
     this.#machine = setup.machine();
     this.#machine.timeWith?.(handlers);

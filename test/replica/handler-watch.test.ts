@@ -1,6 +1,7 @@
 // Every kind of a machine's work is timed, and named if it blocks for half of `suspectMs`.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { kv } from "../../src/kv/machine.ts";
 import { defineMachine } from "../../src/machine/define.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
@@ -31,9 +32,8 @@ function runEverything(slowPart: string, ms: number) {
   const previous = defineMachine({ ...parts, version: 1 });
   const machine = replicated(defineMachine({ ...parts, version: 2, previous, migrate: () => run("migrate") }));
   const warnings: string[] = [];
-  const watch = new HandlerWatch({ now: () => now, afterIteration: (call) => call() }, CORE_DEFAULTS, (text) =>
-    warnings.push(text),
-  );
+  const environment = { now: () => now, afterIteration: (call) => call() };
+  const watch = new HandlerWatch(environment, CORE_DEFAULTS, (text) => warnings.push(text), [previous]);
   machine.timeWith(watch);
   machine.begin([{ name: "shop", version: 1 }]);
   machine.upgrade([{ name: "shop", version: 2 }]);
@@ -64,5 +64,22 @@ for (const part of [
     assert.equal(runEverything(part, 249), { warnings: [], problem: "" });
   });
 }
+
+test("a pause in built-in code is blamed on the host, and a built-in migration is no problem", () => {
+  const problemOf = (machine, name, work) => {
+    let now = 0;
+    const environment = { now: () => now, afterIteration() {} };
+    const watch = new HandlerWatch(environment, CORE_DEFAULTS, () => {}, [machine]);
+    watch.time(name, work, () => (now += 300));
+    return watch.problem;
+  };
+  for (const name of ["kv", "viewstampJobs", "~system"]) {
+    for (const work of ["command", "query", "tick", "snapshot"]) assert.match(problemOf(kv, name, work), "more CPU");
+    assert.is(problemOf(kv, name, "migrate"), "");
+  }
+  const extended = defineMachine({ ...kv, version: 3, previous: kv });
+  assert.match(problemOf(extended, "kv", "command"), "split the work");
+  assert.match(problemOf(extended, "kv", "migrate"), "convert their rows");
+});
 
 test.run();
