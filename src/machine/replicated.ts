@@ -126,8 +126,9 @@ export class Combination implements ReplicatedMachine {
     return true;
   }
 
+  /** Tests try the built-in migrations, because a copy of a backlog would double a node's memory. */
   *dryRunMigration(): Generator<number, boolean> {
-    for (const runner of this.#router.all.values()) {
+    for (const runner of this.#router.users) {
       const dryRun = this.#router.running.includes(runner) ? runner.dryRun() : runner.dryRunOfInit();
       if (!(yield* dryRun)) return false;
     }

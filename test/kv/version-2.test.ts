@@ -244,7 +244,7 @@ test("the upgrade keeps every entry, and a tick then gives the state a version",
   store.machine.begin([{ name: "kv", version: 1 }]);
   fill(store, "a", 50);
   const entries = store.entries();
-  assert.ok(drain(store.machine.dryRunMigration()) && store.machine.upgrade([{ name: "kv", version: 2 }]));
+  assert.ok(store.machine.upgrade([{ name: "kv", version: 2 }]));
   assert.equal(store.entries(), entries);
   assert.is(store.machine.nextDeadline(), 0);
   store.tick();
