@@ -4,7 +4,6 @@
  */
 import { ViewstampError } from "../protocol/errors.ts";
 import { withInheritedParts } from "./built-in.ts";
-import { isIdentity } from "./call-version.ts";
 import type {
   AnyCommand,
   AnyMachine,
@@ -24,7 +23,7 @@ import type {
 } from "./definition.ts";
 import { isSynchronousSchema } from "./input.ts";
 import { checkName } from "./names.ts";
-import { successorOf } from "./spread.ts";
+import { LINEAGE, successorOf, withLineage } from "./spread.ts";
 import { hasStatefulPattern, isValibot } from "./valibot-inspection.ts";
 
 /**
@@ -141,7 +140,7 @@ function withQueues(definition: Unchecked): Unchecked {
 }
 
 /** Only a definition that spreads a machine has `kind`. */
-function withSpreadResolved(definition: Unchecked): Unchecked {
+function withSpreadResolved({ [LINEAGE]: _, ...definition }: Unchecked & { [LINEAGE]?: unknown }): Unchecked {
   const { kind, ...rest } = definition;
   if (kind !== "machine") return definition;
   const { previous } = rest;
@@ -153,10 +152,7 @@ function frozenMachine(given: Unchecked): AnyMachine {
   checkDefinition(definition);
   const [commands, queries] = ["commands", "queries"].map((kind) => Object.freeze({ ...(definition[kind] as object) }));
   const machine = { ...definition, kind: "machine", commands, queries } as AnyMachine;
-  if (machine.migrate === undefined) return Object.freeze(machine);
-  // Each version has its own copy, so a function that two versions both name is not mistaken for an inherited one.
-  const migrate = Object.assign(machine.migrate.bind(machine), { keepsState: isIdentity(machine.migrate) });
-  return Object.freeze(Object.assign(machine, { migrate }));
+  return Object.freeze(machine.migrate === undefined ? machine : withLineage(machine, given));
 }
 
 const optionalFunctions = [

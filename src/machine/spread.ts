@@ -3,26 +3,45 @@
  * which were written for the step to version 2.
  * @module
  */
-import { isUnchanged, versionedInput } from "./call-version.ts";
+import { isIdentity, isUnchanged, versionedInput } from "./call-version.ts";
 import type { AnyMachine, ClientParts } from "./definition.ts";
 
 /** Marked here, because a tool that measures coverage would change its source. */
 const keepState = /* @__PURE__ */ Object.assign((state: object) => state, { keepsState: true });
 
+/** A spread copies this field too, and so tells which version it was made from. */
+export const LINEAGE: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.lineage");
+
+/** Completes a machine that has `previous` and `migrate`. `given` is its definition as written. */
+export function withLineage(machine: AnyMachine, given: object): AnyMachine {
+  const { name, version, previous } = machine;
+  const source = Reflect.get(given, LINEAGE);
+  // Each version has its own copy, so a function that two versions both name is not mistaken for an inherited one.
+  const marks = { keepsState: isIdentity(machine.migrate), leadsTo: { name, version } };
+  const migrate = Object.assign(machine.migrate!.bind(machine), marks);
+  return Object.assign(machine, { migrate, [LINEAGE]: source?.previous === previous ? source : { previous, version } });
+}
+
+/** Names each version that has inherited its `previous`. That may be meant, so it is not refused. */
+export function spreadWarnings(machine: AnyMachine): string[] {
+  const { name, version, previous } = machine;
+  if (previous === undefined) return [];
+  const source: number = Reflect.get(machine, LINEAGE)?.version ?? version;
+  const text = `version ${version} of machine "${name}" spreads version ${source} and inherits its previous, so data of version ${previous.version} may miss a migrate, and data of version ${source} is refused. Set previous to the version before, or write "previous: undefined, migrate: undefined" to delete the old versions`;
+  return [...spreadWarnings(previous), ...(source < version ? [text] : [])];
+}
+
 /** The definition is not checked yet, except for `previous`. */
 export function successorOf(previous: AnyMachine, definition: AnyMachine): object {
   const { version, migrate, client } = definition;
-  const isInherited = (partOf: (machine: AnyMachine) => unknown, from: AnyMachine | undefined): boolean =>
-    from !== undefined && (partOf(from) === partOf(definition) || isInherited(partOf, from.previous));
-  const keepsState = migrate === undefined || isInherited((one) => one.migrate, previous);
+  const isInherited = (from: AnyMachine | undefined): boolean =>
+    from !== undefined && (from.client?.lowestVersion === client?.lowestVersion || isInherited(from.previous));
+  // The version that a `migrate` leads to may have been deleted from the chain.
+  const { leadsTo } = Object(migrate);
+  const keepsState = migrate === undefined || (leadsTo?.name === previous.name && leadsTo.version <= previous.version);
   const step = { ...definition, migrate: keepsState ? keepState : migrate };
   const lowestVersion: ClientParts["lowestVersion"] = (name, input) =>
     isUnchanged(step, name) ? versionedInput(previous, name, input) : { version, input };
-  const inheritsLowest =
-    client?.lowestVersion !== undefined && isInherited((one) => one.client?.lowestVersion, previous);
-  return {
-    ...definition,
-    ...(keepsState && { migrate: keepState }),
-    ...(inheritsLowest && { client: { ...client, lowestVersion } }),
-  };
+  const inheritsLowest = client?.lowestVersion !== undefined && isInherited(previous);
+  return inheritsLowest ? { ...step, client: { ...client, lowestVersion } } : step;
 }

@@ -3,11 +3,13 @@ import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
+import { builtInMachines } from "../../src/cli/built-in.ts";
 import { outcomeOf } from "../../src/client/session/outcome.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { versionedInput } from "../../src/machine/call-version.ts";
 import { chainOf } from "../../src/machine/chain.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
+import { spreadWarnings } from "../../src/machine/spread.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { Host, throwsCode } from "./support.ts";
 
@@ -45,6 +47,42 @@ test("generated chains of spreads lower only unchanged calls, and run each given
     assert.is(state.migrations, steps.filter(({ migrates }) => migrates).length);
   };
   fc.assert(fc.property(fc.array(step, { maxLength: 5 }), law));
+});
+
+test("however generated spreads delete versions, data misses or repeats no migrate without a warning", () => {
+  const step = fc.record({ migrates: fc.boolean(), link: fc.constantFrom("named", "cut", "inherited", "none") });
+  const law = (steps) => {
+    let machine = first;
+    const written: number[] = [];
+    for (const { migrates, link } of steps) {
+      const version = machine.version + 1;
+      const alone = { previous: undefined, migrate: undefined };
+      const cut = defineMachine({ ...machine, ...alone });
+      const previous = { named: machine, cut, inherited: machine.previous }[link];
+      if (migrates) written.push(version);
+      const own = migrates && { migrate: (ran) => [...ran, version] };
+      machine = next(machine, previous ? { previous, ...own } : alone);
+      const chain = chainOf(machine);
+      const gaps = chain.filter((one, at) => at > 0 && one.version > chain[at - 1].version + 1);
+      assert.is(spreadWarnings(machine).length, gaps.length);
+      for (const [at, stored] of chain.entries()) {
+        const before = written.filter((one) => one <= stored.version);
+        const ran = chain.slice(at + 1).reduce((old, one) => one.migrate(old), before);
+        assert.equal(ran, gaps.length === 0 ? written : [...new Set(ran)]);
+      }
+    }
+  };
+  fc.assert(fc.property(fc.array(step, { maxLength: 6 }), law), { seed: 1, numRuns: 1000 });
+});
+
+test("a gap in the numbers, a built-in machine and its extension draw no warning", () => {
+  const machines = [next(next(first), { version: 9 }), ...builtInMachines, ...builtInMachines.map((one) => next(one))];
+  assert.equal(machines.flatMap(spreadWarnings), []);
+});
+
+test("a migrate that is borrowed from another machine runs", () => {
+  const other = next(defineMachine({ ...first, name: "other" }), { migrate });
+  assert.equal(next(next(first), { migrate: other.migrate }).migrate({ migrations: 0 }), { migrations: 1 });
 });
 
 test("a return to older code neither repeats its migrate nor lowers the restored call", () => {
