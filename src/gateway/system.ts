@@ -17,7 +17,7 @@ import { CARRIERS } from "../machine/participants.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
 import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
-import { PREVIOUS_RELEASE } from "../protocol/release.ts";
+import { ROLLBACK_FLOOR } from "../protocol/release.ts";
 import { Gateway } from "./gateway.ts";
 import { GatewayState, restoration, slicesOf } from "./state.ts";
 
@@ -52,10 +52,10 @@ export function withJobsIfNeeded(machines: readonly AnyMachine[]): readonly AnyM
   throw new ViewstampError("InvalidOptions", text);
 }
 
-/** The system machine, and the jobs machine if it is among these, in the versions of the previous release. */
-export function previousVersionsOf(machines: readonly AnyMachine[]): MachineVersion[] {
-  const jobs = machines.filter(isBuiltInJobs).map(({ name }) => ({ name, version: PREVIOUS_RELEASE.jobsVersion }));
-  return [...jobs, { name: SYSTEM_MACHINE, version: PREVIOUS_RELEASE.featureLevel }];
+/** The system machine, and the jobs machine if it is among these, in the versions of `ROLLBACK_FLOOR`. */
+export function floorVersionsOf(machines: readonly AnyMachine[]): MachineVersion[] {
+  const jobs = machines.filter(isBuiltInJobs).map(({ name }) => ({ name, version: ROLLBACK_FLOOR.jobsVersion }));
+  return [...jobs, { name: SYSTEM_MACHINE, version: ROLLBACK_FLOOR.featureLevel }];
 }
 
 /** A user's extension has the same name, but inherits version 1, which takes no part in commits. */

@@ -15,6 +15,16 @@ export function versionedInput(machine: Versioned, name: string, input: unknown)
   return { version: lowest.version, input };
 }
 
+/** The lowest version that executes any call; 0 if there is no call, or if `lowestVersion` needs the input to tell. */
+export function lowestCallVersion(machine: AnyMachine): number {
+  const names = Object.keys({ ...machine.commands, ...machine.queries });
+  try {
+    return names.length && Math.min(...names.map((name) => versionedInput(machine, name, undefined).version));
+  } catch {
+    return 0;
+  }
+}
+
 /**
  * Compares objects, because equal source text may close over different values. A `migrate` that converts the state, say
  * from euros to cents, may change what any call means.

@@ -398,7 +398,7 @@ export interface NodeStatus {
     | {
         /** The versions that wait. `until` is in milliseconds since 1970, and absent if the wait has no end. */
         readonly machines: readonly { readonly name: string; readonly version: number; readonly until?: number }[];
-        /** The previous release of viewstamp, if it can still open this node's data. */
+        /** The oldest release that a rollback can reach, 0.6.0, if it can still open this node's data. */
         readonly rollbackRelease?: string;
       }
     | undefined;

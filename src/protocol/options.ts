@@ -148,8 +148,10 @@ export interface CoreOptions extends TuningOptions {
   readonly maxOutsideBytes?: number | undefined;
   /** Beyond this size, the log gives up the entries that the newest snapshot covers. It is held in memory. */
   readonly maxLogBytes?: number | undefined;
-  /** The built-in machines in the newest versions of the previous release. Newer ones are held by default. */
-  readonly previousVersions?: readonly MachineVersion[];
+  /** The built-in machines in the versions of `ROLLBACK_FLOOR`. A switch beyond them is held by default. */
+  readonly floorVersions?: readonly MachineVersion[];
+  /** For each machine, the lowest version in which this build's clients send any call. */
+  readonly callVersions?: readonly MachineVersion[];
 }
 
 /** One row of `CORE_OPTIONS`. */

@@ -4,5 +4,5 @@
  */
 export const VERSION = "0.7.0";
 
-/** The release that an upgrade can be rolled back to, and its newest built-in versions. A test compares them with it. */
-export const PREVIOUS_RELEASE = { name: "0.6.0", featureLevel: 5, jobsVersion: 4 } as const;
+/** Older data switches to these versions at once. Never raise them: whoever skips a release would lose the way back. */
+export const ROLLBACK_FLOOR = { name: "0.6.0", featureLevel: 5, jobsVersion: 4 } as const;

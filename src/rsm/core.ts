@@ -220,7 +220,7 @@ export class Core {
     const status = statusOf(this.#node, this.#start, this.role, active, this.#now, writingMs, this.#receiver);
     if (this.#role.kind !== "primary") return status;
     const { leadership, serving, clocks } = this.#role;
-    const notes = leadership.isActive ? clocks.notes(this.#now) : [];
+    const notes = [...(status.notes ?? []), ...(leadership.isActive ? clocks.notes(this.#now) : [])];
     const { slow } = this.config.paces;
     return {
       ...status,

@@ -42,7 +42,7 @@ export function statusOf(
 ): NodeStatus {
   const { config, log, state } = node;
   const { view, self } = config;
-  const hold = node.readiness.hold.status;
+  const { status: hold, outages } = node.readiness.hold;
   const memory = state.machine.memory?.uses();
   const pending = withoutSystem(withoutPassive(state.machine.supported, state.machine.passive)).filter(
     ({ name }) => versionOf(state.versions, name) === 0,
@@ -75,6 +75,7 @@ export function statusOf(
     })),
     ...(pending.length > 0 && { pendingMachines: pending.map(({ name }) => name) }),
     ...(hold && { hold }),
+    ...(outages.length > 0 && { notes: outages }),
     gauges: gaugesOf(node, now, memory ?? []),
     ...(memory && { memory }),
     ...(node.results.divergence && { divergence: node.results.divergence }),

@@ -4,12 +4,14 @@
  */
 import { webSocket } from "../../transports/websocket.ts";
 import { canonicalUrl, normalizeAddress, parseNamedCluster } from "../client/connection/cluster-list.ts";
-import { previousVersionsOf, withJobsIfNeeded, withSystem } from "../gateway/system.ts";
+import { floorVersionsOf, withJobsIfNeeded, withSystem } from "../gateway/system.ts";
 import { viewstampJobs } from "../jobs/machine/machine.ts";
+import { lowestCallVersion } from "../machine/call-version.ts";
 import { checkMachines } from "../machine/combine.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { MachineFault } from "../machine/parts.ts";
 import { replicated } from "../machine/replicated.ts";
+import { spreadWarnings } from "../machine/spread.ts";
 import { withoutSystem } from "../protocol/machine-versions.ts";
 import { checkOption, checkWhole, invalidOption, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
 import type { TuningOptions } from "../protocol/options.ts";
@@ -128,7 +130,11 @@ export function setupOf(
   const core = coreOptionsOf(options, listed.length, heapBytes, memoryBytes);
   const defaults = driverMemoryDefaults(heapBytes);
   const trace = (fault: MachineFault): void => notifyObserver(observer, { event: "warning", text: textOf(fault) });
-  const checks = new MachineChecks(observer ? (text) => notifyObserver(observer, { event: "warning", text }) : warn);
+  const report = observer ? (text: string): void => notifyObserver(observer, { event: "warning", text }) : warn;
+  const checks = new MachineChecks(report);
+  for (const text of all.flatMap(spreadWarnings)) report(text);
+  const held = core.upgradeAfterMs ? all : [];
+  const callVersions = held.map((one) => ({ name: one.name, version: lowestCallVersion(one) }));
   return {
     id: options.id,
     cluster: own === undefined ? [...listed, { id: options.id, url: advertise ?? listen }] : listed,
@@ -143,7 +149,7 @@ export function setupOf(
         maxReplyBytes: core.maxBodyBytes,
       }),
     machines: withoutSystem(all),
-    options: { ...core, previousVersions: previousVersionsOf([...all, ...passive]) },
+    options: { ...core, floorVersions: floorVersionsOf([...all, ...passive]), callVersions },
     wrote: deadBufferCollector(memoryBytes),
     limits: {
       ...DRIVER_LIMITS,

@@ -1,4 +1,4 @@
-// Applications go from the previous release to this one, back, forward again and through the switch, under load.
+// Applications go from each release since the floor to this one, back, forward again and through the switch, under load.
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,26 +8,38 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { NEWEST_FEATURE_LEVEL } from "../../src/gateway/system.ts";
 import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
-import { PREVIOUS_RELEASE } from "../../src/protocol/release.ts";
+import { ROLLBACK_FLOOR } from "../../src/protocol/release.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
-import { buildCheckout, buildRelease, RELEASE_NAMES, RELEASES, type Release } from "./release.ts";
+import {
+  buildCheckout,
+  buildRelease,
+  isAtLeast,
+  RELEASE_NAMES,
+  RELEASES,
+  type Release,
+  type ReleaseName,
+} from "./release.ts";
 
 const STEP_MS = 60_000;
 const DAY_MS = 86_400_000;
-const previousName = RELEASE_NAMES.at(-1)!;
-const previous = await buildRelease(previousName);
 const current = await buildCheckout();
-const hasSwitch =
-  NEWEST_FEATURE_LEVEL > PREVIOUS_RELEASE.featureLevel || viewstampJobs.version > PREVIOUS_RELEASE.jobsVersion;
+const names = RELEASE_NAMES.filter((name) => isAtLeast(name, ROLLBACK_FLOOR.name));
 
-test("the release that is held for is the last one", () => {
-  const system = execFileSync("git", ["show", `${RELEASES[previousName].commit}:src/gateway/system.ts`], { cwd: root });
+async function versionsOf(name: ReleaseName) {
+  const system = execFileSync("git", ["show", `${RELEASES[name].commit}:src/gateway/system.ts`], { cwd: root });
   const featureLevel = Number(/NEWEST_FEATURE_LEVEL = (\d+)/.exec(String(system))![1]);
-  assert.equal(PREVIOUS_RELEASE, { name: previousName, featureLevel, jobsVersion: previous.viewstampJobs.version });
+  return { name, featureLevel, jobsVersion: (await buildRelease(name)).viewstampJobs.version };
+}
+
+const isBehind = ({ featureLevel, jobsVersion }) =>
+  featureLevel < NEWEST_FEATURE_LEVEL || jobsVersion < viewstampJobs.version;
+
+test("the floor has the versions of its release", async () => {
+  assert.equal(ROLLBACK_FLOOR, await versionsOf(ROLLBACK_FLOOR.name));
 });
 
 const cli = (release: Release, ...args: string[]) => String(execFileSync(process.execPath, [release.cli, ...args]));
@@ -51,8 +63,16 @@ function stop(app: Child, signal: NodeJS.Signals) {
 
 const SHAPES = { "one node": ["a"], "a shared directory": ["a", "a"], "three nodes": ["a", "b", "c"] };
 
-for (const [shape, ids] of Object.entries(SHAPES))
-  test(`${shape}: nothing acknowledged is lost from ${previousName} to this release, back, and through the switch`, async () => {
+/** The first release creates the data. A second one begins a hold, which this release finds running. */
+const PATHS = [...names.map((name) => [name]), ...names.slice(1).map((name) => [names[0], name])];
+
+for (const [shape, ids, path] of PATHS.flatMap((path) => Object.entries(SHAPES).map((shape) => [...shape, path])))
+  test(`${shape}: nothing acknowledged is lost from ${path.join(" through ")} to this release, back, and through the switch`, async () => {
+    const [previous, between] = await Promise.all(path.map((name) => buildRelease(name)));
+    const [stored, ofBetween] = await Promise.all(path.map(versionsOf));
+    const hasSwitch = isBehind(stored);
+    const isAtFloor = stored.name === ROLLBACK_FLOOR.name;
+    const sharesHold = between !== undefined && !isBehind(ofBetween);
     const folder = mkdtempSync(join(tmpdir(), "viewstamp-rollback-"));
     const [spare, ...urls] = (await freePorts(4)).map((port) => `ws://127.0.0.1:${port}`);
     const cluster = Object.fromEntries(ids.map((id, at) => [id, urls[at]]));
@@ -103,20 +123,24 @@ for (const [shape, ids] of Object.entries(SHAPES))
     const assertHeld = async (from: number, to: number) => {
       const all = await statuses();
       assert.ok(all.length > 0);
-      for (const { hold } of all) {
-        assert.is(hold?.rollbackRelease, hasSwitch ? previousName : undefined);
+      for (const { hold, machines } of all) {
+        assert.is(machines.find(({ name }) => name === viewstampJobs.name).version, stored.jobsVersion);
+        assert.is(hold !== undefined, hasSwitch);
+        assert.is(hold?.rollbackRelease, isAtFloor ? ROLLBACK_FLOOR.name : undefined);
         for (const { until } of hold?.machines ?? []) assert.ok(from <= until - DAY_MS && until - DAY_MS <= to);
       }
     };
     try {
       await Promise.all(apps.map(works));
       const upgradedAt = Date.now();
+      if (between) await deploy(between, "SIGTERM");
+      const arrivedAt = Date.now();
       await deploy(current, "SIGTERM");
       const restartedAt = Date.now();
       await deploy(current, "SIGKILL");
-      await assertHeld(upgradedAt, restartedAt);
+      await (sharesHold ? assertHeld(upgradedAt, arrivedAt) : assertHeld(arrivedAt, restartedAt));
       const report = cli(current, "status", ...onData);
-      assert.is(report.includes(`also to viewstamp ${previousName}`), hasSwitch, report);
+      assert.is(report.includes(`also to viewstamp ${ROLLBACK_FLOOR.name}`), isAtFloor, report);
 
       const saved = facts("acknowledged");
       const backup = join(folder, "backup");
@@ -130,6 +154,8 @@ for (const [shape, ids] of Object.entries(SHAPES))
         await stop(restored, "SIGTERM");
       }
 
+      if (between) await deploy(between, "SIGKILL");
+      if (sharesHold) await assertHeld(upgradedAt, arrivedAt);
       await deploy(previous, "SIGKILL");
       const returnedAt = Date.now();
       await deploy(current, "SIGKILL");
@@ -140,6 +166,8 @@ for (const [shape, ids] of Object.entries(SHAPES))
       const isNewest = ({ hold, machines }) => !hold && machines.every(({ version, able }) => version === able.at(-1));
       await until("the switch", async () => (await statuses()).every(isNewest), 3 * STEP_MS);
       await deploy(current, "SIGKILL");
+      if (sharesHold) await deploy(between, "SIGTERM");
+      if (!hasSwitch) await deploy(previous, "SIGTERM");
 
       const tokens = facts("acknowledged").flatMap(({ kind, result }) => (kind === "lock" ? result : []));
       assert.is(new Set(tokens).size, tokens.length);

@@ -11,7 +11,7 @@ import { open } from "../../src/entry/app.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
-import { PREVIOUS_RELEASE } from "../../src/protocol/release.ts";
+import { ROLLBACK_FLOOR } from "../../src/protocol/release.ts";
 import { systemEnvironment } from "../../src/setup/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import type { Child } from "../harness/child.ts";
@@ -26,7 +26,7 @@ const currentCli = join(root, "src/cli/main.ts");
 const SESSION_TTL_MS = 60_000;
 
 // Node a starts as the primary. The first order has an old primary lead new backups. The second gives the role to a new
-// node while an old backup remains, because the smallest id takes over. The first stops at the previous release's versions,
+// node while an old backup remains, because the smallest id takes over. The first keeps its versions or stops at the floor,
 // and the second goes on to the newest.
 const ORDERS = [
   [["c", "b", "a"], "SIGTERM", []],
@@ -35,6 +35,7 @@ const ORDERS = [
 
 for (const release of RELEASE_NAMES) {
   const old = await buildRelease(release);
+  const heldJobsVersion = Math.max(ROLLBACK_FLOOR.jobsVersion, old.viewstampJobs?.version ?? 0);
   for (const [order, signal, flags] of ORDERS)
     test(`${release} nodes stopped with ${signal} are upgraded in the order ${order.join(", ")} and no call fails`, async () => {
       const folder = mkdtempSync(join(tmpdir(), "viewstamp-upgrade-"));
@@ -114,8 +115,7 @@ for (const release of RELEASE_NAMES) {
         const keyedIncrement = () => overHttp("machines/kv/increment", { key: "keyed" }, { "Idempotency-Key": "k" });
         const switched = async () => {
           const isNewest = ({ name, version, able }) =>
-            version ===
-            (name === "viewstampJobs" && flags.length === 0 ? PREVIOUS_RELEASE.jobsVersion : Math.max(...able));
+            version === (name === "viewstampJobs" && flags.length === 0 ? heldJobsVersion : Math.max(...able));
           const status = async () => await clusterStatus(options.cluster, systemEnvironment, webSocket(), HANG_MS);
           while (!(await status()).every((node) => node.status?.machines.every(isNewest)));
           let outcome = await createLease();

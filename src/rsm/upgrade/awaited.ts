@@ -22,7 +22,7 @@ export function awaitsUpgrade(
   return [outer, wrapped instanceof Uint8Array ? callIn(wrapped) : undefined].some((call) => {
     if (call === undefined) return false;
     const [from, to] = [versionOf(state.versions, call.machine), versionOf(coming, call.machine)];
-    const isBuiltIn = versionOf(options.previousVersions ?? [], call.machine) > 0;
+    const isBuiltIn = versionOf(options.floorVersions ?? [], call.machine) > 0;
     // A program expects the migrated state once it has opened a single node, also in the calls that it has not changed.
     const needed = config.view?.acceptors.length === 1 && !isBuiltIn ? Math.max(to, call.version) : call.version;
     return from < needed && needed <= to;

@@ -10,7 +10,7 @@ import { holdTexts } from "../../protocol/hold-text.ts";
 import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
 import { newestOfBoth, sameVersions, versionOf } from "../../protocol/machine-versions.ts";
 import { DEFAULT_HOLD_MS } from "../../protocol/options.ts";
-import { PREVIOUS_RELEASE } from "../../protocol/release.ts";
+import { ROLLBACK_FLOOR } from "../../protocol/release.ts";
 import type { RecordedResult } from "../../protocol/results.ts";
 import { includesIdentity } from "../../protocol/view.ts";
 import type { WallClock } from "../calendar/wall-clock.ts";
@@ -44,8 +44,8 @@ const ABSENCE = "absence";
 
 export class UpgradeHold {
   readonly #node: Dependencies;
-  /** The built-in machines, in the versions of the previous release. */
-  readonly #previous: readonly MachineVersion[];
+  /** The built-in machines, in the versions up to which they switch at once by default. */
+  readonly #floor: readonly MachineVersion[];
   readonly #newest: readonly MachineVersion[];
   /** Built-in machines wait from the release's first start, so that frequent deploys cannot put them off for ever. */
   readonly #releaseKey: string;
@@ -61,7 +61,7 @@ export class UpgradeHold {
   constructor(node: Dependencies, recorded: RecordedResult | undefined) {
     const { supported } = node.state.machine;
     this.#node = node;
-    this.#previous = node.options.previousVersions ?? [];
+    this.#floor = node.options.floorVersions ?? [];
     this.#newest = supported.map(({ name, versions }) => ({ name, version: versions.at(-1)! }));
     this.#releaseKey = fingerprintOf(encodeValue(this.#newest.filter(({ name }) => this.#isBuiltIn(name))));
     this.#buildKey = fingerprintOf(encodeValue(this.#newest));
@@ -95,7 +95,16 @@ export class UpgradeHold {
         ...(Number.isFinite(until) && { until: this.#wallTime(until) }),
       }));
     if (machines.length === 0 || this.#firstStarts.size === 0) return undefined;
-    return { machines, ...(this.#suitsPreviousRelease && { rollbackRelease: PREVIOUS_RELEASE.name }) };
+    return { machines, ...(this.#suitsFloor && { rollbackRelease: ROLLBACK_FLOOR.name }) };
+  }
+
+  /** One text for each machine that this build cannot use at all during the wait. */
+  get outages(): string[] {
+    return this.#limits.flatMap(({ name, version }) =>
+      version > 0 && version < versionOf(this.#node.options.callVersions ?? [], name)
+        ? `every call of the new build to machine "${name}" fails with WrongMachine until the switch, because its new version has a migrate or changes every call. If version ${version} may execute them, define client.lowestVersion; otherwise set upgradeAfterMs (--upgrade-after) to 0`
+        : [],
+    );
   }
 
   /** Called at the start, at every tick and for every new view. */
@@ -119,19 +128,19 @@ export class UpgradeHold {
   logOnce(now: number): void {
     if (this.#hasLogged || this.#limits.length === 0) return;
     this.#servesSince ??= now;
-    if (!this.isNew && now - this.#servesSince < REMINDER_MS) return;
+    if (!this.isNew && now - this.#servesSince < REMINDER_MS && this.outages.length === 0) return;
     const { status } = this;
     if (status === undefined) return;
     this.#hasLogged = true;
-    this.#node.output.happened({ event: "warning", text: holdTexts([status]).join(". ") });
+    for (const text of [holdTexts([status]).join(". "), ...this.outages])
+      this.#node.output.happened({ event: "warning", text });
   }
 
   #limitsAt(at: number): Limit[] {
     const { upgradeAfterMs } = this.#node.options;
-    if (upgradeAfterMs === undefined && !this.#suitsPreviousRelease) return [];
     // An absent node may have begun its wait just before it left, or may be about to return with the new build.
     const earliest = this.#firstStarts.get(ABSENCE) ?? Number.NEGATIVE_INFINITY;
-    const permitted = upgradeAfterMs === undefined ? this.#previous : this.#binding;
+    const permitted = upgradeAfterMs === undefined ? newestOfBoth(this.#floor, this.#binding) : this.#binding;
     return this.#newest.flatMap(({ name, version: newest }) => {
       const isBuiltIn = this.#isBuiltIn(name);
       const since = this.#firstStarts.get(isBuiltIn ? this.#releaseKey : this.#buildKey) ?? at;
@@ -147,13 +156,13 @@ export class UpgradeHold {
     return newestOfBoth(versions.after(log.end), machinesRecord.promised);
   }
 
-  get #suitsPreviousRelease(): boolean {
+  get #suitsFloor(): boolean {
     const binding = this.#binding;
-    return this.#previous.every(({ name, version }) => versionOf(binding, name) <= version);
+    return this.#floor.every(({ name, version }) => versionOf(binding, name) <= version);
   }
 
   #isBuiltIn(name: string): boolean {
-    return versionOf(this.#previous, name) > 0;
+    return versionOf(this.#floor, name) > 0;
   }
 
   #wallTime(monotonic: number): number {

@@ -10,7 +10,7 @@ import { replicated } from "../../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../../src/protocol/calls.ts";
 import { holdTexts } from "../../../src/protocol/hold-text.ts";
 import { featureLevel, SYSTEM_MACHINE, versionOf } from "../../../src/protocol/machine-versions.ts";
-import { PREVIOUS_RELEASE } from "../../../src/protocol/release.ts";
+import { ROLLBACK_FLOOR } from "../../../src/protocol/release.ts";
 import { Random } from "../../../src/simulator/world/random.ts";
 import { refusalOf } from "../builds.ts";
 import { CoreCluster, EPOCH } from "../core-cluster.ts";
@@ -39,11 +39,11 @@ interface Build {
   upgradeAfterMs?: number;
 }
 
-function cluster(nodes: string, level = PREVIOUS) {
+function cluster(nodes: string, level = PREVIOUS, floor = PREVIOUS) {
   const ids = [...nodes];
   let next: Build = { level };
   const builds = new Map(ids.map((id) => [id, next]));
-  const world = new CoreCluster(ids, { previousVersions: [{ name: SYSTEM_MACHINE, version: PREVIOUS }] }, 7, {}, () =>
+  const world = new CoreCluster(ids, { floorVersions: [{ name: SYSTEM_MACHINE, version: floor }] }, 7, {}, () =>
     replicated(withSystem([machineAt(next.own ?? 1), ...(next.adds ? [machineAt(1, "added")] : [])], next.level)),
   );
   const running = () => ids.filter((id) => world.node(id).up);
@@ -105,7 +105,7 @@ for (const nodes of ["a", "abc"]) {
     assert.match(refusalOf(() => deploy({ level: PREVIOUS })).message, /^[^"]*feature level 5[^"]*restore a backup/);
   });
 
-  test(`${nodes}: an older release and a user's machine switch at once, but only to the previous release`, () => {
+  test(`${nodes}: an older release and a user's machine switch at once, but only to the floor`, () => {
     const { deploy, level, version } = cluster(nodes, OLDER);
     deploy({ level: NEW, own: 2, adds: true });
     assert.equal([level(), version(), version("added")], [PREVIOUS, 2, 1]);
@@ -130,6 +130,33 @@ for (const nodes of ["a", "abc"]) {
     assert.equal([level(), version(), version("added")], [NEW, 2, 1]);
   });
 }
+
+for (const level of [OLDER, PREVIOUS])
+  test(`data at or above the floor keeps level ${level} for the day`, () => {
+    const nodes = cluster("abc", level, OLDER);
+    nodes.deploy({ level: NEW, own: 2 });
+    nodes.pass(DAY - HOUR);
+    assert.equal([nodes.level(), nodes.version()], [level, 2]);
+    nodes.deploy({ level, own: 2 });
+    nodes.deploy({ level: NEW, own: 2 });
+    nodes.pass(DAY);
+    assert.is(nodes.level(), NEW);
+  });
+
+test("a release with newer versions does not end a running hold, but begins its own day", () => {
+  const { deploy, pass, level } = cluster("abc", OLDER, OLDER);
+  for (const next of [PREVIOUS, NEW]) {
+    deploy({ level: next });
+    pass(DAY - HOUR);
+    assert.is(level(), OLDER);
+  }
+  pass(HOUR);
+  assert.is(level(), NEW);
+});
+
+test("the floor never moves", () => {
+  assert.equal(ROLLBACK_FLOOR, { name: "0.6.0", featureLevel: 5, jobsVersion: 4 });
+});
 
 for (const hasRecord of [true, false])
   test(`the day ends for a script that exits as soon as it serves, ${hasRecord ? "with" : "without"} an old record`, () => {
@@ -223,7 +250,7 @@ test("status and one log line say what waits, until when, and how far back the w
   assert.equal([notes.length, problems], [1, []]);
   const [, when] = /"added" version 1 and "own" version 2 waits until (\S+);/.exec(notes[0])!;
   assert.ok(Math.abs(Date.parse(when) - until) < 1000, when);
-  assert.match(notes[0], `also to viewstamp ${PREVIOUS_RELEASE.name}`);
+  assert.match(notes[0], `also to viewstamp ${ROLLBACK_FLOOR.name}`);
   const warnings = world.node("b").happened.filter(({ event }) => event === "warning");
   assert.equal(warnings, [{ event: "warning", text: notes[0] }]);
   assert.not.match(reportLines(report(), new Proxy({}, { get: () => String })).join("\n"), "failed");
