@@ -20,23 +20,9 @@ export function holdTexts(holds: readonly NonNullable<NodeStatus["hold"]>[]): st
 }
 
 const NEVER = Number.MAX_VALUE;
-const DAY_SECONDS = 86_400;
+/** `Date` ends here, and `upgradeAfterMs` can reach further. */
+const LAST_DATE = 8.64e15;
 
-/** ISO 8601 in UTC. The core may not use `Date`. */
 function dateText(time: number): string {
-  const seconds = Math.floor(Math.min(time, Number.MAX_SAFE_INTEGER) / 1000);
-  let [year, month, day] = [1970, 1, 1 + Math.floor(seconds / DAY_SECONDS)];
-  // The calendar repeats every 400 years, which bounds the loop over months.
-  for (; day > 146_097; day -= 146_097) year += 400;
-  while (day > daysIn(year, month)) {
-    day -= daysIn(year, month);
-    [year, month] = month === 12 ? [year + 1, 1] : [year, month + 1];
-  }
-  const two = (part: number): string => String(Math.floor(part)).padStart(2, "0");
-  return `${year}-${two(month)}-${two(day)}T${two((seconds / 3600) % 24)}:${two((seconds / 60) % 60)}:${two(seconds % 60)}Z`;
-}
-
-function daysIn(year: number, month: number): number {
-  if (month !== 2) return [4, 6, 9, 11].includes(month) ? 30 : 31;
-  return year % (year % 100 === 0 ? 400 : 4) === 0 ? 29 : 28;
+  return new Date(Math.min(time, LAST_DATE)).toISOString().replace(/\.\d+/, "");
 }

@@ -528,7 +528,7 @@ export class Core {
 
   #maybeSaveSnapshot(now: number): void {
     if (this.#receiver.position !== undefined || this.#primary?.leadership.retainsLog(now) === true) return;
-    if (this.#node.results.maySave && this.#node.rows.isSettled) this.#node.snapshots.saveIfDue(now);
+    if (this.#node.rows.maySave) this.#node.snapshots.saveIfDue(now);
   }
 
   #measureState(at: number): void {

@@ -71,9 +71,10 @@ function isContract({ path }: Source, node: ts.Node): boolean {
   return path.startsWith("src/protocol/") && ts.isTypeReferenceNode(node.parent) && node.getText() === "Promise";
 }
 
-/** The codec, the type of a row, and the `at` of `ctx.addJob`. */
+/** The codec, the end of an upgrade's wait, the type of a row, and the `at` of `ctx.addJob`. */
 const carriesDates = [
   "src/protocol/codec/values.ts",
+  "src/protocol/hold-text.ts",
   "src/machine/definition.ts",
   "src/machine/job-outbox.ts",
   "src/machine/table.ts",

@@ -18,7 +18,7 @@ export class LiveSession {
   /** The number of the session's last request in the log, executed or not. */
   lastAppended: number;
   /** The last number that earlier views have executed. */
-  readonly inherited: number;
+  readonly lastOfEarlierViews: number;
   /** The session's `end` entry has been appended, so no further keep-alive is confirmed. */
   ending = false;
   /** The seqno of its last command in this view. */
@@ -32,7 +32,7 @@ export class LiveSession {
     this.session = session;
     this.lastContactAt = now;
     this.lastAppended = session.lastNumber;
-    this.inherited = session.lastNumber;
+    this.lastOfEarlierViews = session.lastNumber;
   }
 }
 

@@ -190,7 +190,7 @@ export class Serving {
     if (live === undefined) return this.#unknownSession(message.session);
     if (live.ending) return SESSION_ENDING;
     this.#live.recordContact(live, client, now);
-    if (message.number <= live.inherited) output.path("executedInEarlierView");
+    if (message.number <= live.lastOfEarlierViews) output.path("executedInEarlierView");
     const { session } = live;
     if (message.number <= session.lastNumber) return this.#replyAgain(client, message, session);
     if (message.number <= live.lastAppended) {

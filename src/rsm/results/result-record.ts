@@ -1,27 +1,22 @@
 /**
- * Decides when the newest served result is stored, so that a replay after a restart can be checked against it.
+ * Stores the newest served result, so that a replay after a restart can be checked against it.
  * @module
  */
 import type { ServedResult } from "../../protocol/results.ts";
 import { ORIGIN, sameViewstamp } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
+import { RecordTiming } from "./record-timing.ts";
 
-type Dependencies = Uses<"log" | "durability" | "results" | "readiness">;
-
-/** Sync at most once in this many times `heartbeatMs`. An unsynced record already survives a killed process. */
-const SYNC_HEARTBEAT_PERIODS = 10;
+type Dependencies = Uses<"log" | "results" | "readiness">;
 
 export class ResultRecord {
   readonly #node: Dependencies;
+  readonly #timing = new RecordTiming();
   #written: ServedResult | undefined;
-  #synced: ServedResult | undefined;
-  #writtenAt = Number.NEGATIVE_INFINITY;
-  #syncedAt = Number.NEGATIVE_INFINITY;
 
   constructor(node: Dependencies) {
     this.#node = node;
     this.#written = node.results.newest;
-    this.#synced = this.#written;
   }
 
   /** When a result that is not yet recorded may be written. */
@@ -29,32 +24,26 @@ export class ResultRecord {
     const { results, options } = this.#node;
     const served = results.newest;
     const isNew = served !== undefined && served.seqno > 0 && !sameViewstamp(served, this.#written ?? ORIGIN);
-    return isNew ? this.#writtenAt + options.heartbeatMs : Number.POSITIVE_INFINITY;
+    return isNew ? this.#timing.writtenAt + options.heartbeatMs : Number.POSITIVE_INFINITY;
   }
 
   /** The start of an upgrade's wait is not stored yet. A script may exit before the next tick, at every run. */
   get isUrgent(): boolean {
-    return this.#writtenAt === Number.NEGATIVE_INFINITY && this.#node.readiness.hold.isNew;
+    return this.#timing.writtenAt === Number.NEGATIVE_INFINITY && this.#node.readiness.hold.isNew;
   }
 
   /** With `isStopping`, the result is written and synced at once, because there may be no later chance. */
   tick(now: number, isStopping: boolean): void {
-    const { results, options, log, durability, config, output } = this.#node;
+    const { results, log, config, readiness, output } = this.#node;
     const served = results.newest;
-    if (served === undefined || (served === this.#synced && !this.isUrgent) || served.seqno === 0) return;
-    const sync = isStopping || now - this.#syncedAt >= SYNC_HEARTBEAT_PERIODS * options.heartbeatMs;
-    if (!sync && (served === this.#written || now - this.#writtenAt < options.heartbeatMs)) return;
-    // The next start takes the log as committed through this entry, so the entry and the view must be on disk.
-    if (served.seqno > Math.min(log.commit, durability.seqno) || durability.write < config.viewWrite) return;
+    if (served === undefined || served.seqno === 0) return;
+    const isNew = served !== this.#written || this.isUrgent;
+    const action = this.#timing.due(this.#node, served.seqno, isNew, now, isStopping);
     const entryVid = log.vidAt(served.seqno);
-    if (entryVid === undefined) return;
-    const { firstStarts } = this.#node.readiness.hold;
-    const record = { served, entryVid, incarnation: config.self.incarnation, firstStarts };
-    output.push({ type: "recordResult", record, sync });
+    if (action === "wait" || entryVid === undefined) return;
+    const record = { served, entryVid, incarnation: config.self.incarnation, firstStarts: readiness.hold.firstStarts };
+    output.push({ type: "recordResult", record, sync: action === "sync" });
     this.#written = served;
-    this.#writtenAt = now;
-    if (!sync) return;
-    this.#synced = served;
-    this.#syncedAt = now;
+    this.#timing.done(action, now);
   }
 }

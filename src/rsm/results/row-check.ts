@@ -6,6 +6,7 @@ import type { RecordedRows } from "../../protocol/rows.ts";
 import type { Context } from "../context.ts";
 import type { ReplicatedLog } from "../log/replicated-log.ts";
 import type { ReplicatedState } from "../state/state.ts";
+import { RecordTiming } from "./record-timing.ts";
 import type { ResultCheck } from "./result-check.ts";
 
 interface Dependencies extends Context {
@@ -20,14 +21,11 @@ type Phase =
   | { readonly kind: "differs"; readonly tables: readonly string[] }
   | { readonly kind: "copying" | "recording" };
 
-const SYNC_HEARTBEAT_PERIODS = 10;
-
 export class RowCheck {
   readonly #node: Dependencies;
+  readonly #timing = new RecordTiming();
   #phase: Phase = { kind: "recording" };
-  #written = { seqno: 0, at: Number.NEGATIVE_INFINITY };
-  #syncedAt = Number.NEGATIVE_INFINITY;
-  #isSynced = true;
+  #writtenSeqno = 0;
 
   /** A record of other data, or one that the snapshot covers, is ignored. */
   constructor(node: Dependencies, recorded: RecordedRows | undefined) {
@@ -39,14 +37,13 @@ export class RowCheck {
     this.#phase = { kind: "replaying", recorded };
   }
 
-  /** Until then, a snapshot would discard what the former handlers need to rebuild the rows. */
-  get isSettled(): boolean {
-    return this.#phase.kind === "recording";
+  /** Whether rows and results are both checked. An earlier snapshot would discard entries that a replay needs. */
+  get maySave(): boolean {
+    return this.#node.results.maySave && this.#phase.kind === "recording";
   }
 
   /** The next entry was executed. */
   executed(): void {
-    if (this.isSettled) return;
     const { state, results, output } = this.#node;
     if (this.#phase.kind === "replaying" && state.appliedSeqno === this.#phase.recorded.at.seqno) {
       const own = new Map(state.machine.tableDigests?.());
@@ -65,19 +62,16 @@ export class RowCheck {
   }
 
   tick(now: number, isStopping: boolean): void {
-    const { state, results, options, log, config, output } = this.#node;
-    if (options.guardsEdits !== true || !this.isSettled || !results.maySave) return;
+    const { state, options, config, output } = this.#node;
+    if (options.guardsEdits !== true || !this.maySave) return;
     const { applied } = state;
-    const sync = isStopping || now - this.#syncedAt >= SYNC_HEARTBEAT_PERIODS * options.heartbeatMs;
-    const owesSync = sync && !this.#isSynced;
-    const isDue = applied.seqno > this.#written.seqno && (sync || now - this.#written.at >= options.heartbeatMs);
-    // The next start takes the log as committed through this entry, so the entry and the view must be on disk.
-    if (!(isDue || owesSync) || applied.seqno > log.durability.seqno || log.durability.write < config.viewWrite) return;
+    const action = this.#timing.due(this.#node, applied.seqno, applied.seqno > this.#writtenSeqno, now, isStopping);
+    if (action === "wait") return;
     const digests = state.machine.tableDigests?.() ?? [];
     if (digests.length === 0) return;
-    output.push({ type: "recordRows", record: { at: applied, incarnation: config.self.incarnation, digests }, sync });
-    this.#written = { seqno: applied.seqno, at: now };
-    this.#isSynced = sync;
-    if (sync) this.#syncedAt = now;
+    const record = { at: applied, incarnation: config.self.incarnation, digests };
+    output.push({ type: "recordRows", record, sync: action === "sync" });
+    this.#writtenSeqno = applied.seqno;
+    this.#timing.done(action, now);
   }
 }

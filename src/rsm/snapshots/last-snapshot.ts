@@ -40,7 +40,7 @@ export class LastSnapshot {
     if (this.#phase === "over" || saved >= through || results.differs) return true;
     if (snapshots.policy.isSaving) return false;
     if (this.#phase === "saving") return snapshots.policy.failure === "" || this.#failed();
-    if (state.appliedSeqno < through || !results.maySave || !rows.isSettled) return isLate;
+    if (state.appliedSeqno < through || !rows.maySave) return isLate;
     this.#phase = "saving";
     snapshots.policy.stopping(state.appliedSeqno);
     snapshots.saveForEdits();

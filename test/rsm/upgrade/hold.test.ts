@@ -269,6 +269,11 @@ test("the end of a wait is written as Date writes it", () => {
   }
 });
 
+test("a wait that ends beyond the range of Date is written as the last date", () => {
+  const [text] = holdTexts([{ machines: [{ name: "own", version: 2, until: Number.MAX_SAFE_INTEGER }] }]);
+  assert.match(text, "until +275760-09-13T00:00:00Z;");
+});
+
 test("generated deploys, rollbacks and restarts switch exactly when every node's wait is over", () => {
   const seen = new Set();
   for (let seed = 0; seed < 30; seed++) {

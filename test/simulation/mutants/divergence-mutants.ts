@@ -24,7 +24,7 @@ export const DIVERGENCE_MUTANTS: readonly Mutant[] = [
   {
     name: "a snapshot is taken of a state that differs",
     rules: [18],
-    patches: [{ file: "src/rsm/core.ts", find: "this.#node.results.maySave && ", replace: "" }],
+    patches: [{ file: "src/rsm/results/row-check.ts", find: "this.#node.results.maySave && ", replace: "" }],
     overrides,
     why,
   },

@@ -1,5 +1,5 @@
 /**
- * Mutants of Paxos and of what an acceptor makes durable (docs/internals/view-change.md).
+ * Mutants of Paxos and of what an acceptor makes durable (docs/internals/paxos.md).
  * @module
  */
 import type { Mutant } from "./mutant.ts";
