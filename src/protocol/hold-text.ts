@@ -10,12 +10,12 @@ export function holdTexts(holds: readonly NonNullable<NodeStatus["hold"]>[]): st
   const all = holds.flatMap(({ machines }) => machines).sort((a, b) => (a.until ?? NEVER) - (b.until ?? NEVER));
   const latest = [...new Map(all.map((one) => [one.name, one])).values()];
   const release = holds.every((one) => one.rollbackRelease !== undefined) && holds[0]?.rollbackRelease;
-  const back = release ? `also to viewstamp ${release}` : "but not to an earlier release of viewstamp";
+  const back = release ? `, also to viewstamp ${release} or later` : " to the build that ran before";
   return [...new Set(latest.map(({ until }) => until))].map((until) => {
     const machines = withoutSystem(latest.filter((one) => one.until === until));
     const what = machines.length > 0 ? versionsText(machines) : "this release's features";
     const when = until === undefined ? "for as long as upgradeAfterMs is Infinity" : `until ${dateText(until)}`;
-    return `the switch to ${what} waits ${when}; meanwhile you can roll back, ${back}. To switch now, set upgradeAfterMs (--upgrade-after) to 0`;
+    return `the switch to ${what} waits ${when}; meanwhile you can roll back${back}. To switch now, set upgradeAfterMs (--upgrade-after) to 0`;
   });
 }
 

@@ -257,7 +257,7 @@ test("status and one log line say what waits, until when, and how far back the w
   pass(DAY);
   assert.equal(report().notes, []);
   deploy({ ...build, own: 3, upgradeAfterMs: Infinity });
-  assert.match(report().notes[0], /"own" version 3 waits for as long as .* not to an earlier release/);
+  assert.match(report().notes[0], /"own" version 3 waits for as long as .* to the build that ran before/);
 });
 
 test("the end of a wait is written as Date writes it", () => {
