@@ -175,3 +175,39 @@ export async function finishSagas(jobs: JobClient, queue: string): Promise<void>
     stuck: ["reserve"],
   });
 }
+
+const nestedSagaWith = (undo: (result: string) => unknown) => async (job) => {
+  if (job.id !== "nested") await job.step("mail", () => "sent");
+  await job.step("book", () => job.step("seat", () => "7"), { undo });
+  if (job.id !== "left") await job.waitFor("answer");
+  throw failure();
+};
+
+/** From 0.7.0 on. Leaves a saga that failed after a step without an undo, and one that waits after a nested step. */
+export async function writeNestedSagas(jobs: JobClient, queue: string): Promise<void> {
+  await using _worker = jobs.work(
+    queue,
+    nestedSagaWith(() => {}),
+    { onError: () => {} },
+  );
+  for (const id of ["left", "nested"]) await jobs.add(queue, null, { id, attempts: 1 });
+  await jobs.result(queue, "left").catch(() => {});
+  while ((await jobs.counts(queue)).delayed === 0);
+}
+
+/** The nested step is undone with its outer step, so `retryAll` may repeat that job, and only that one. */
+export async function finishNestedSagas(jobs: JobClient, queue: string): Promise<void> {
+  const undone = [];
+  const worker = jobs.work(
+    queue,
+    nestedSagaWith((seat) => void undone.push(seat)),
+    { onError: () => {} },
+  );
+  await jobs.send(queue, "nested", "answer", null);
+  await jobs.result(queue, "nested").catch(() => {});
+  await worker.close();
+  assert.equal(undone, ["7"]);
+  assert.is(await jobs.retryAll(queue), 1);
+  assert.is((await jobs.get(queue, "nested")).state, "waiting");
+  assert.match((await jobs.get(queue, "left")).error, '"mail"');
+}

@@ -8,7 +8,7 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } fr
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { freePorts } from "../harness/ports.ts";
-import { readJobs, writeJobs, writeParent, writeSagas, writeSuspendedJobs } from "./fixture-jobs.ts";
+import { readJobs, writeJobs, writeNestedSagas, writeParent, writeSagas, writeSuspendedJobs } from "./fixture-jobs.ts";
 import { writeTables } from "./fixture-tables.ts";
 import {
   buildRelease,
@@ -58,6 +58,7 @@ async function write(prefix: string): Promise<void> {
   if (isAtLeast(release, "0.4.0")) await writeSuspendedJobs(jobs!, `${prefix}/steps`);
   if (isAtLeast(release, "0.5.0")) await writeParent(jobs!, `${prefix}/parents`);
   if (isAtLeast(release, "0.6.0")) await writeSagas(jobs!, `${prefix}/sagas`);
+  if (isAtLeast(release, "0.7.0")) await writeNestedSagas(jobs!, `${prefix}/nested`);
   await store.put({ key: `${prefix}/expiring`, value: "soon", ttlMs: 86_400_000 });
   await store.put({ key: `${prefix}/ephemeral`, value: "mine", ephemeral: true });
   await store.put({ key: `${prefix}/fenced`, value: "guarded", fence: 7n });

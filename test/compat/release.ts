@@ -41,6 +41,11 @@ export const RELEASES = {
     fixture: join(root, "test/compat/fixture-0.6.0"),
     expected: join(root, "test/compat/expected-0.6.0.json"),
   },
+  "0.7.0": {
+    commit: "c089837",
+    fixture: join(root, "test/compat/fixture-0.7.0"),
+    expected: join(root, "test/compat/expected-0.7.0.json"),
+  },
 } as const;
 
 export type ReleaseName = keyof typeof RELEASES;

@@ -22,7 +22,14 @@ import { fileStorage } from "../../src/storage/file.ts";
 import { memory } from "../../transports/memory.ts";
 import { HANG_MS, within } from "../harness/within.ts";
 import { viewstamp } from "../scenarios/program-nodes.ts";
-import { finishJobs, finishParent, finishSagas, finishSuspendedJobs, readJobs } from "./fixture-jobs.ts";
+import {
+  finishJobs,
+  finishNestedSagas,
+  finishParent,
+  finishSagas,
+  finishSuspendedJobs,
+  readJobs,
+} from "./fixture-jobs.ts";
 import { checkTables, ledgerOf } from "./fixture-tables.ts";
 import { isAtLeast, listOf, RELEASE_NAMES, RELEASES, type ReleaseName } from "./release.ts";
 
@@ -201,6 +208,16 @@ function testFixtureOf(release: ReleaseName): void {
       }
     });
   }
+
+  if (isAtLeast(release, "0.7.0"))
+    test(`${release}: stored sagas know their nested steps, and their steps without an undo`, async () => {
+      cpSync(fixture, folder, { recursive: true });
+      await withNodes(ids, async (transport) => {
+        await using jobs = await connectJobs({ cluster, transport });
+        for (const queue of ["snapshot/nested", "tail/nested"])
+          await within(HANG_MS, "the sagas end", finishNestedSagas(jobs, queue));
+      });
+    });
 
   test(`${release}: the fixture has held, shared and cached locks and waiters, before and after its snapshot`, () => {
     const names = (list: { name: string }[]) => [...new Set(list.map(({ name }) => name))].sort();
