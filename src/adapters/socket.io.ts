@@ -10,9 +10,6 @@ import type { ChannelStore } from "../channels/types.ts";
 import { checkNumber, checkOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
 import { assembler, type Part, partsOf } from "./socket.io/parts.ts";
 
-/** The methods that act on the sockets of one server. */
-const local = Adapter.prototype;
-
 /** Options of `createAdapter`. */
 export interface SocketIoAdapterOptions {
   /** Precedes every key. Default `"socket.io/"`. */
@@ -40,27 +37,23 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
   checkNumber("heartbeatTimeout", heartbeatTimeout, heartbeatInterval, Number.POSITIVE_INFINITY);
   const channels = createChannels<Record<string, Part>>(store, { prefix });
   const report = (error: unknown): void => void guarded(() => onError(error), console.error);
+  const local = Adapter.prototype;
 
   return class ViewstampAdapter extends ClusterAdapterWithHeartbeat {
     readonly #channel = encodeURIComponent(this.nsp.name);
     readonly #closing = new AbortController();
-    readonly #started: Promise<void>;
     #lastSent: Promise<void> | undefined;
-    #serial = 0;
 
     constructor(namespace: Adapter["nsp"]) {
       const recovery = namespace.server.opts?.connectionStateRecovery;
       checkOption(!recovery, "connectionStateRecovery", "unset with viewstamp's adapter", recovery);
       super(namespace, { heartbeatInterval, heartbeatTimeout });
-      this.#started = guarded(
-        () => this.#start(),
-        (error) => this.#closing.signal.aborted || report(error),
-      );
+      this.#start().catch((error) => this.#closing.signal.aborted || report(error));
     }
 
     async #start(): Promise<void> {
       const common = { signal: this.#closing.signal, timeoutMs: Number.POSITIVE_INFINITY, onError };
-      const listen = <Message>(channel: string, onMessage: (message: Message) => void, missed: () => void) =>
+      const listen = (channel: string, onMessage: (message: never) => void, missed: () => void) =>
         channels.subscribe(channel, assembler(this.uid, onMessage, missed), { ...common, onGap: missed });
       await Promise.all([
         listen(this.#channel, this.onMessage.bind(this), () => guarded(() => onGap(this.nsp.name), report)),
@@ -71,9 +64,7 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
     }
 
     /** Only some versions of Socket.IO call this, so the constructor starts the adapter. */
-    override init(): Promise<void> {
-      return this.#started;
-    }
+    override init(): void {}
 
     override async close(): Promise<void> {
       super.close();
@@ -118,7 +109,7 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
     async #send(channel: string, message: ClusterMessage | ClusterResponse): Promise<void> {
       if (this.#closing.signal.aborted) return;
       const publish = (part: Part): Promise<void> => channels.publish(channel, part);
-      this.#lastSent = guarded(() => Promise.all(partsOf(message, this.#serial++).map(publish)), report);
+      this.#lastSent = guarded(() => Promise.all(partsOf(message).map(publish)), report);
       await this.#lastSent;
     }
   };

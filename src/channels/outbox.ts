@@ -54,8 +54,10 @@ export class Outbox {
       } catch (error) {
         if (mayPassInParts(writes, error)) maxCount = Math.ceil(writes.length / 2);
         else for (const { reject } of this.#take(writes.length)) reject(error);
+        if (!hasCode(error, "Timeout")) continue;
         // These have waited just as long. Otherwise an outage would cost one time limit for each batch.
-        if (hasCode(error, "Timeout")) this.#timeOut(behind, error.cause);
+        const unsent = new ViewstampError("Timeout", "the message timed out and was not sent", { cause: error.cause });
+        for (const { reject } of this.#take(behind)) reject(unsent);
       }
     }
     this.draining = undefined;
@@ -71,11 +73,6 @@ export class Outbox {
       writes.push(write);
     }
     return writes;
-  }
-
-  #timeOut(count: number, cause: unknown): void {
-    const error = new ViewstampError("Timeout", "the message was not sent, as an earlier one timed out", { cause });
-    for (const { reject } of this.#take(count)) reject(error);
   }
 
   #take(count: number): Waiting[] {

@@ -1,6 +1,5 @@
 /**
- * A subscription: a watch of the messages' keys. When the watch falls back to a snapshot, the keys that still live
- * are replayed from it.
+ * A subscription is a watch of the messages' keys. After a snapshot, the messages that still live are replayed.
  * @module
  */
 import { firstOf } from "../client/aborts.ts";
@@ -39,14 +38,34 @@ export async function subscribe(
     for (const message of messagesIn(entry.value)) call(() => listener(message, { channel }));
   };
   const keys = prefix + name + (isOne ? NAME_END : "");
+  const follow = async (position: number): Promise<void> => {
+    try {
+      for await (const batch of store.watch({ prefix: keys, after: position, signal, timeoutMs: Infinity })) {
+        const entries = inOrder(batch.type === "snapshot" ? batch.entries : batch.changes);
+        const old = entries.filter(({ version }) => version <= position);
+        if (batch.type === "snapshot" && batch.version !== position) {
+          // Keys expire in order, so while an old one lives, the snapshot lacks no later one. Being in the snapshot
+          // is not enough: keys that expire at the same instant are deleted by name, over several log entries.
+          const witness = old.at(-1);
+          if (!(witness && (await store.get(witness.key, { signal }).catch(() => undefined)))) call(onGap);
+        }
+        for (const entry of entries.slice(old.length)) call(() => deliver(entry));
+        position = batch.version;
+      }
+    } catch (error) {
+      // The keys changed faster than their snapshot could be read. That took many round trips, so this does not spin.
+      if (hasCode(error, "Overloaded")) return void follow(position);
+      report(error, true);
+    }
+    release();
+  };
+
   try {
     // A scan past the last key checks the right and gives the current version, without the download of old messages.
     const first = await store.scan.live({ prefix: keys, after: `${keys}\uffff` }, { signal, timeoutMs }).next();
     options.signal?.throwIfAborted();
     if (first.done === true) throw new ViewstampError("Closed", "the channels or their client are closed");
-    follow(store, keys, first.value.version, signal, (next) => call(next === "gap" ? onGap : () => deliver(next)))
-      .catch((error) => report(error, true))
-      .finally(release);
+    void follow(first.value.version);
     return { close: abort };
   } catch (error) {
     release();
@@ -60,35 +79,5 @@ export async function guarded(callback: () => unknown, onError: (error: unknown)
     await callback();
   } catch (error) {
     onError(error);
-  }
-}
-
-/** Emits the keys that are written after a version, until the signal aborts or the client closes. */
-async function follow(
-  store: ChannelStore,
-  prefix: string,
-  after: number,
-  signal: AbortSignal,
-  emit: (next: KvEntry | "gap") => void,
-): Promise<void> {
-  for (let position = after; ; ) {
-    try {
-      for await (const batch of store.watch({ prefix, after: position, signal, timeoutMs: Number.POSITIVE_INFINITY })) {
-        const entries = inOrder(batch.type === "snapshot" ? batch.entries : batch.changes);
-        const old = entries.filter(({ version }) => version <= position);
-        if (batch.type === "snapshot" && batch.version !== position) {
-          // Keys expire in order, so while an old one lives, the snapshot lacks no later one. Being in the snapshot
-          // is not enough: keys that expire at the same instant are deleted by name, over several log entries.
-          const witness = old.at(-1);
-          if (!(witness && (await store.get(witness.key, { signal }).catch(() => undefined)))) emit("gap");
-        }
-        for (const entry of entries.slice(old.length)) emit(entry);
-        position = batch.version;
-      }
-      return;
-    } catch (error) {
-      // The keys changed faster than their snapshot could be read. That took many round trips, so this does not spin.
-      if (!hasCode(error, "Overloaded")) throw error;
-    }
   }
 }

@@ -20,12 +20,8 @@ export type ChannelListener<Messages, Name extends keyof Messages> = (
   details: { readonly channel: Name },
 ) => unknown;
 
-/** Those of the names that can begin with a prefix. */
-export type ChannelsUnder<Name, Prefix extends string> = Name extends `${Prefix}${string}`
-  ? Name
-  : Prefix extends Name
-    ? Name
-    : never;
+/** The names in `Of` that can begin with the prefix `P`. */
+export type ChannelsUnder<Of, P extends string> = Of extends `${P}${string}` ? Of : P extends Of ? Of : never;
 
 /** The options of `subscribe`. */
 export interface SubscribeOptions {
@@ -47,10 +43,7 @@ export interface ChannelSubscription {
 
 /** Publishes and subscribes. `Messages` maps each channel's name to the type of its messages. */
 export interface Channels<Messages extends object = Record<string, unknown>> {
-  /**
-   * Sends JSON or bytes, and resolves when the cluster has stored the message. After an error with `outcomeUnknown`,
-   * the message may still arrive, so do not send it again.
-   */
+  /** Sends JSON or bytes, and resolves once they are stored. Never send again after an error with `outcomeUnknown`. */
   publish<Name extends keyof Messages & string>(channel: Name, message: Messages[Name]): Promise<void>;
   /** A message as one of the `writes` of a commit. Commit it once, and unchanged. */
   toWrite<Name extends keyof Messages & string>(channel: Name, message: Messages[Name]): KvPut;

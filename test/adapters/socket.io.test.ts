@@ -162,7 +162,7 @@ test("parts of different messages never mix, and an unfinished message is given 
     ({ text }) => heard.push(text.at(-1)),
     () => heard.push("gap"),
   );
-  const [x, y, z] = ["x", "y", "z"].map((letter, serial) => partsOf({ uid: "u", text: letter.repeat(40_000) }, serial));
+  const [x, y, z] = ["x", "y", "z"].map((letter) => partsOf({ uid: "u", text: letter.repeat(40_000) }));
   for (const part of [x[0], z[0], y[1], z[1]]) hear(part);
   const { now } = Date;
   Date.now = () => now() + 61_000;

@@ -15,6 +15,7 @@ const outsideCore = [
   /^transports\//,
   /^src\/kv\/client\//,
   /^src\/commit\/client\.ts/,
+  /^src\/channels\//,
   /^src\/(adapters|app|auth|cli|client|conformance|edge|entry|host|http|offline|replica|setup|simulator|storage|testing)\//,
   /^src\/jobs\/client\//,
   /^src\/locks\/(client\/|recipes\/|cluster-locks\.ts$)/,
@@ -22,6 +23,8 @@ const outsideCore = [
 
 /** Where the name of a runtime may be written at all. */
 const hands = [
+  // Socket.IO hands its users Buffers.
+  /^src\/adapters\/socket\.io\/parts/,
   /^transports\/builtin/,
   /^transports\/websocket/,
   /^src\/storage\/file/,

@@ -4,7 +4,7 @@
  */
 import { Buffer } from "node:buffer";
 
-export type Part = readonly [uid: string, serial: number, index: number, count: number, text: string];
+export type Part = readonly [uid: string, id: string, index: number, count: number, text: string];
 
 /** Escaping can double a text. */
 const PART_LENGTH = 32_000;
@@ -12,7 +12,7 @@ const PART_LENGTH = 32_000;
 const MAX_PAUSE_MS = 60_000;
 
 /** JSON honours `toJSON`, as Socket.IO's own parser does. Bytes are marked with the uid, which no client knows. */
-export function partsOf(message: { readonly uid: string }, serial: number): Part[] {
+export function partsOf(message: { readonly uid: string }): Part[] {
   const text = JSON.stringify(message, function (this: Record<string, unknown>, key, value) {
     // For a Buffer, `value` is already the result of its `toJSON`.
     const raw = ArrayBuffer.isView(this[key]) ? this[key] : value;
@@ -20,28 +20,23 @@ export function partsOf(message: { readonly uid: string }, serial: number): Part
     if (!ArrayBuffer.isView(view)) return value;
     return { [message.uid]: Buffer.from(view.buffer, view.byteOffset, view.byteLength).toString("base64") };
   });
+  const id = text.length > PART_LENGTH ? crypto.randomUUID() : "";
   const length = Math.ceil(text.length / PART_LENGTH);
   const textAt = (index: number): string => text.slice(index * PART_LENGTH, (index + 1) * PART_LENGTH);
-  return Array.from({ length }, (_, index) => [message.uid, serial, index, length, textAt(index)]);
+  return Array.from({ length }, (_, index) => [message.uid, id, index, length, textAt(index)]);
 }
 
 /** Returns a listener that puts together the messages of other servers. */
-export function assembler<Message>(
-  ownUid: string,
-  onMessage: (message: Message) => void,
-  onGap: () => void,
-): (part: Part) => void {
+export function assembler(ownUid: string, onMessage: (of: never) => void, onGap: () => void): (part: Part) => void {
   const unfinished = new Map<string, { readonly texts: string[]; readonly heardAt: number }>();
-  return ([uid, serial, index, count, text]) => {
-    for (const [id, { heardAt }] of unfinished)
-      if (Date.now() - heardAt > MAX_PAUSE_MS && unfinished.delete(id)) onGap();
-    const id = `${uid}/${serial}`;
+  return ([uid, id, index, count, text]) => {
+    for (const [old, { heardAt }] of unfinished)
+      if (Date.now() - heardAt > MAX_PAUSE_MS && unfinished.delete(old)) onGap();
     const texts = unfinished.get(id)?.texts ?? [];
     if (uid === ownUid || index !== texts.length) return;
     if (texts.push(text) < count) return void unfinished.set(id, { texts, heardAt: Date.now() });
     unfinished.delete(id);
-    onMessage(
-      JSON.parse(texts.join(""), (_, one) => (one?.[uid] === undefined ? one : Buffer.from(one[uid], "base64"))),
-    );
+    const bytesIn = (one: Record<string, string> | null) => one?.[uid] !== undefined && Buffer.from(one[uid], "base64");
+    onMessage(JSON.parse(texts.join(""), (_, one) => bytesIn(one) || one) as never);
   };
 }
