@@ -214,6 +214,6 @@ export interface Calls {
   readonly job: [input: JobRef, result: JobDetail | null];
   readonly step: [input: StepRef, result: { readonly json?: string | undefined }];
   readonly troubles: [input: object, result: JobTroubles];
-  readonly act: [input: JobAction, result: { readonly isChanged: boolean }];
+  readonly act: [input: JobAction, result: { readonly isChanged: boolean; readonly remaining: number }];
   readonly steal: [input: Steal, result: { readonly isStolen: boolean }];
 }

@@ -145,15 +145,17 @@ export async function readStep(caller: Caller, step: StepRef): Promise<{ readonl
   return { json: previewOf(await caller.query(MACHINE, "stepResult", step, 4), Infinity) };
 }
 
-/** Returns whether anything changed. */
-export async function actOnJobs(caller: Caller, input: JobAction): Promise<boolean> {
+export async function actOnJobs(caller: Caller, input: JobAction): Promise<{ isChanged: boolean; remaining: number }> {
   caller.require(queueRight("write", input.queue));
   const core = await caller.connect(viewstampJobs);
   const client = typedClient(core, viewstampJobs) as MachineClient<JobsMachine>;
   const jobs = new JobClient(core, commit, { timeoutMs: CALL_TIMEOUT_MS });
-  return await perform(input, client, jobs).finally(() => jobs.close());
+  const countLeft = async () => (input.action === "retryAll" ? (await jobs.counts(input.queue))[input.state] : 0);
+  const act = async () => ({ isChanged: await perform(input, client, jobs), remaining: await countLeft() });
+  return await act().finally(() => jobs.close());
 }
 
+/** Returns whether anything changed. */
 async function perform(input: JobAction, client: MachineClient<JobsMachine>, jobs: JobClient): Promise<boolean> {
   const { queue } = input;
   switch (input.action) {

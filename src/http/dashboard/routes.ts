@@ -102,7 +102,7 @@ export function dashboardRoutes(node: HttpNode): Hono {
     v.object({ action: v.picklist(["runSchedule", "unschedule"]), queue, name }),
     v.object({ action: v.literal("setOverlap"), queue, name, overlap: v.picklist(["allow", "skip"]) }),
   ]);
-  call("act", action, async (caller, input) => ({ isChanged: await actOnJobs(caller, input) }));
+  call("act", action, actOnJobs);
   const lockName = v.pipe(name, v.regex(/^(?!-)/));
   call("steal", v.object({ name: lockName, session: v.string() }), async (caller, steal) => ({
     isStolen: await stealLock(caller, steal),

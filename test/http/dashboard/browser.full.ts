@@ -11,7 +11,7 @@ import { shop } from "../../harness/shop.ts";
 import { until } from "../../harness/until.ts";
 import { jobsVersion } from "../../jobs/versions.ts";
 import { Cluster } from "../cluster.ts";
-import { closeAll, closedAfterwards, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
+import { closeAll, closedAfterwards, failOrders, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
 const CALM = { suspectMs: 20_000 };
 let browser: Browser;
@@ -298,6 +298,7 @@ for (const machine of [viewstampJobs, jobsVersion(1)]) {
     await row(page, "0 9 * * * (Europe/Paris)").waitFor();
     await row(page, markup).waitFor();
     await tab(page, "Overview");
+    await row(page, id).getByText(`{"to":"${markup}"}`).waitFor();
     await page.getByRole("region", { name: "Failed jobs" }).getByText(id).click();
     await page.reload();
     await page.getByText(`"to": "${markup}"`).waitFor();
@@ -446,6 +447,36 @@ inBrowser("shows a job's failures, progress and steps, and operates its queue an
   );
 });
 
+inBrowser("says how many jobs remain after a retry of all, and how to retry those", async () => {
+  const cluster = await Cluster.ready(["a"], { ...CALM, machines: [viewstampJobs] });
+  await failOrders(cluster);
+  const page = await open(pageUrl(cluster, "a"), "#jobs?queue=orders&state=failed");
+  await page.getByRole("button", { name: "Retry all…" }).click();
+  await page.locator("dialog .danger").click();
+  assert.match(await page.getByRole("alert").innerText(), /^2 jobs remain\b.*"Retry job"/);
+  await look(page, "jobs-remain");
+  await page.getByRole("button", { name: "Close" }).click();
+  await page.getByRole("link", { name: "read/1" }).click();
+  await change(page, "Retry job…");
+});
+
+inBrowser("lists the fullest limit first, and folds away the unused ones", async () => {
+  const cluster = await Cluster.ready(["a"], { ...CALM, maxSessions: 100, maxClients: 10 });
+  const locks = await locksOf(cluster, "billing");
+  await locks.acquire("leader");
+  const page = await open(pageUrl(cluster, "a"));
+  const limits = page.getByRole("region", { name: "Limits" });
+  const shown = () => limits.locator("dt:visible").allTextContents();
+  await limits.waitFor();
+  assert.equal((await shown()).slice(0, 2), ["Connections", "Sessions"]);
+  assert.not((await shown()).includes("Subscriptions"));
+  await limits.getByText(/^\d+ unused$/).click();
+  await locks.runOnce("report", { ttlMs: 600_000 }, () => {});
+  await limits.locator("> dl").getByText("runOnce claims").waitFor();
+  assert.ok((await shown()).includes("Subscriptions"), "an update leaves the fold open");
+  await look(page, "limits");
+});
+
 inBrowser("browses folders, links to a key, and changes it only when confirmed and unchanged", async () => {
   const cluster = await Cluster.ready(["a"], CALM);
   const kv = await kvOf(cluster);
@@ -508,6 +539,9 @@ inBrowser("lists a machine's tables, pages through rows from a key, and shows th
   await look(page, "tables");
   await page.getByRole("link", { name: "orders" }).click();
   await row(page, "buyer 99").waitFor();
+  assert.equal(await page.locator("th").allTextContents(), ["Key", "buyer", "at", "Size"]);
+  const cells = await row(page, "buyer 99").locator("td").allTextContents();
+  assert.equal(cells.slice(0, 3), ["99", '"buyer 99"', "1970-01-01T00:00:00.099Z"]);
   await page.getByRole("button", { name: "Next" }).click();
   await row(page, "buyer 100").waitFor();
   await page.getByLabel("From key").fill("x");

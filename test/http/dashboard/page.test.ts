@@ -1,10 +1,13 @@
 // The generated page, and the page's arithmetic.
 import { readFileSync } from "node:fs";
+import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { GENERATED, generate } from "../../../scripts/dashboard.mjs";
+import { toJson } from "../../../src/client/http/json.ts";
 import { bytes, duration, formattedJson, hexDump, latency } from "../../../src/http/dashboard/page/format.ts";
 import { timeAxis } from "../../../src/http/dashboard/page/jobs/time-axis.ts";
+import { inColumns } from "../../../src/http/dashboard/page/row-cells.ts";
 import { sampleOf } from "../../../src/http/dashboard/page/samples.ts";
 import { HTML } from "../../../src/http/dashboard/page.generated.ts";
 
@@ -20,6 +23,42 @@ test("formatting JSON changes only white space outside strings, and stays small 
   assert.is(formattedJson(' {"a, \\"[b": 1.0 ,"e":{ }}'), '{\n  "a, \\"[b": 1.0,\n  "e": {}\n}');
   for (const other of ["7", "null", '"text"', "{broken"]) assert.is(formattedJson(other), undefined);
   assert.ok(formattedJson("[".repeat(1000) + "]".repeat(1000))!.length < 100_000);
+});
+
+const columnsOf = (values) =>
+  inColumns(values.map((value, at) => ({ key: `${at}`, bytes: 1, row: JSON.stringify(toJson(value)) })));
+
+test("each field of a generated row is in exactly one cell, whatever the other rows hold", () => {
+  const name = fc.constantFrom(..."abcdefg7é", "", "a b", "__proto__", "constructor", "x\u202e");
+  const json = fc.jsonValue({ maxDepth: 2 }).map((value) => JSON.parse(JSON.stringify(value)));
+  const record = fc.array(fc.tuple(name, json)).map(Object.fromEntries);
+  const sorted = (entries) => entries.map((entry) => JSON.stringify(entry)).sort();
+  const law = fc.property(fc.array(fc.oneof(record, json)), (values) => {
+    const { names, rows } = columnsOf(values);
+    assert.ok(names.length <= 6 && !names.includes("x\u202e"));
+    for (const [at, value] of values.entries()) {
+      const { cells, rest } = rows[at];
+      const shown = names.filter((one) => cells.has(one)).map((one) => [one, JSON.parse(cells.get(one))]);
+      if (shown.length === 0) assert.is(rest, JSON.stringify(value));
+      else assert.equal(sorted([...shown, ...Object.entries(JSON.parse(rest ?? "{}"))]), sorted(Object.entries(value)));
+    }
+  });
+  fc.assert(law, { seed: 1, numRuns: 300 });
+});
+
+test("columns come from all rows of a page, and a tag is no column", () => {
+  const { names, rows } = columnsOf([new Set([1]), { n: 2n ** 64n }, { at: new Date(0), n: "7" }, { n: null }, [1]]);
+  assert.equal(names, ["n", "at"]);
+  assert.equal(
+    rows.map(({ cells, rest }) => [cells.get("n"), cells.get("at"), rest]),
+    [
+      [undefined, undefined, '{"$set":[1]}'],
+      ["18446744073709551616", undefined, undefined],
+      ['"7"', "1970-01-01T00:00:00.000Z", undefined],
+      ["null", undefined, undefined],
+      [undefined, undefined, "[1]"],
+    ],
+  );
 });
 
 function primary(id: string, at: number, commit: number, gauges: Record<string, number> = {}) {

@@ -31,6 +31,22 @@ export async function jobsOf(cluster: Cluster, credential?: string) {
   return closedAfterwards(await connectJobs({ cluster: cluster.urls, credential, sessionTtlMs: 120_000 }));
 }
 
+/** Fails three jobs of the queue "orders". Two are sagas that `retryAll` passes over, since one step has no undo. */
+export async function failOrders(cluster: Cluster) {
+  const jobs = await jobsOf(cluster);
+  const handler = async (job) => {
+    if (job.id !== "undone") await job.step("read", () => 1);
+    await job.step("charge", () => 2, { undo() {} });
+    throw new Error("no van");
+  };
+  const worker = jobs.work("orders", handler, { onError() {} });
+  for (const id of ["read/1", "undone", "read/2"]) {
+    await jobs.add("orders", null, { id, attempts: 1 });
+    await jobs.result("orders", id).catch(() => {});
+  }
+  await worker.close();
+}
+
 export function pageUrl(cluster: Cluster, id: string): string {
   return `${cluster.addresses[id]!.replace("ws:", "http:")}/ui`;
 }

@@ -5,7 +5,7 @@ import { generateSecret, issueCredential } from "../../../mod.ts";
 import { PermanentError, viewstampJobs } from "../../../src/entry/jobs.ts";
 import { until } from "../../harness/until.ts";
 import { Cluster } from "../cluster.ts";
-import { closeAll, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
+import { closeAll, failOrders, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
 test.after.each(closeAll);
 
@@ -359,6 +359,20 @@ test("a search finds a job beyond the machine's first page, and retry-all ends w
   assert.is((await call("troubles", {})).rows[0].id, "job/1099/");
   assert.is((await call("act", { queue: "failing", action: "retryAll", state: "failed" })).isChanged, true);
   assert.is((await call("act", { queue: "failing", action: "retryAll", state: "done" })).status, 400);
+});
+
+test("retry-all counts the jobs that it has passed over", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  await failOrders(cluster);
+  const call = callerOf(cluster, "a");
+  const retryAll = async () => {
+    const { isChanged, remaining } = await call("act", { queue: "orders", action: "retryAll", state: "failed" });
+    return [isChanged, remaining];
+  };
+  assert.equal(await retryAll(), [true, 2]);
+  assert.equal(await retryAll(), [false, 2]);
+  for (const id of ["read/1", "read/2"]) await call("act", { queue: "orders", action: "retry", id });
+  assert.equal(await retryAll(), [false, 0]);
 });
 
 test.run();

@@ -151,8 +151,10 @@ const LIMIT_NAMES: ReadonlyMap<string, string> = new Map([
 ]);
 
 function limitsPanel(status: NodeStatus | undefined): View {
-  const rows = (status?.gauges ?? []).flatMap(({ name, value, limit }) => {
-    if (!limit) return [];
+  const limits = (status?.gauges ?? [])
+    .flatMap(({ name, value, limit }) => (limit ? { name, value, limit } : []))
+    .sort((a, b) => b.value / b.limit - a.value / a.limit);
+  const meter = ({ name, value, limit }: (typeof limits)[number]): View => {
     const format = name.endsWith("_bytes") ? bytes : count;
     const share = Math.min(1, value / limit);
     const fill = elWith(`span.${share === 1 ? "bad" : share >= 0.8 ? "warn" : "accent"}`, {
@@ -163,7 +165,9 @@ function limitsPanel(status: NodeStatus | undefined): View {
       el("dd.meter", fill),
       el("dd.number", format(value), el("span.dim", ` of ${format(limit)}`)),
     ];
-  });
+  };
+  const used = limits.filter(({ value }) => value > 0).map(meter);
+  const unused = limits.slice(used.length).map(meter);
   const fitting = gaugeOf(status, "jobs_that_fit");
   const notes = [
     fitting !== undefined && `About ${count(fitting)} more jobs of the present average size fit.`,
@@ -172,7 +176,8 @@ function limitsPanel(status: NodeStatus | undefined): View {
   return panel(
     "Limits",
     status ? `on ${status.id}` : "",
-    el("dl.limits", rows),
+    el("dl.limits", used),
+    unused.length > 0 && el("details", el("summary.dim", `${unused.length} unused`), el("dl.limits", unused)),
     notes.length > 0 && el("div.body", el("p.dim", notes.join(" "))),
   );
 }

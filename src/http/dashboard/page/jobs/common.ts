@@ -102,7 +102,11 @@ export function useChanges(): Changes {
     h(Confirm, {
       ...open,
       title: `${open.action}?`,
-      change: async () => (await call("act", open.input(), CHANGE_TIMEOUT_MS)).isChanged,
+      change: async () => {
+        const { isChanged, remaining } = await call("act", open.input(), CHANGE_TIMEOUT_MS);
+        const text = `${plural(remaining, "job")} ${remaining === 1 ? "remains" : "remain"}. A job remains if it might repeat a step, has lost its data, or has failed again. Check each, and use "Retry job" on its page.`;
+        return remaining === 0 ? isChanged : Promise.reject(new Error(text));
+      },
       onClose: () => setState({ count: count + 1 }),
     });
   return {

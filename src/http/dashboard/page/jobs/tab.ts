@@ -47,8 +47,9 @@ export function Troubles({ hasControls }: JobsProps): View {
 function failedPanel(data: JobTroubles, hasControls: boolean): View {
   if (data.rows.length === 0) return null;
   const columns: Column<JobRow>[] = [
-    { label: "Job", style: ".mono", width: "25%", cell: jobLink },
-    { label: "Queue", style: ".mono", width: "15%", cell: ({ queue }) => queueLink(queue) },
+    { label: "Job", style: ".mono", width: "18%", cell: jobLink },
+    { label: "Queue", style: ".mono", width: "12%", cell: ({ queue }) => queueLink(queue) },
+    { label: "Data", style: ".mono", cell: ({ data }) => optionalText(data) },
     { label: "Error", cell: ({ error }) => optionalText(error) },
     { label: "Failed", style: ".number", width: "10rem", cell: ({ at }) => clock(at) },
   ];
