@@ -61,7 +61,7 @@ function recipe(heading, claim, run) {
     for (const name of readdirSync(project.folder))
       if (!installed.includes(name)) rmSync(join(project.folder, name), { recursive: true });
     const { files, commands } = sections.get(heading);
-    project.write(files);
+    project.write({ "reopen.mjs": sections.get("Hot reloads").files["reopen.mjs"], ...files });
     output = "";
     try {
       await run(...commands);
