@@ -25,7 +25,7 @@ export function TableRows(names: { readonly machine: string; readonly table: str
     const { names: fields, rows } = inColumns(page);
     const hasRest = rows.some(({ row, rest }) => row === undefined || rest !== undefined);
     const columns: Column<RowCells>[] = [
-      { label: "Key", style: ".mono.name", width: "20%", cell: keyCell },
+      { label: "Key", style: ".mono.name", width: "30%", cell: keyCell },
       ...fields.map((label) => ({
         label,
         style: ".mono",

@@ -104,7 +104,7 @@ export function useChanges(): Changes {
       title: `${open.action}?`,
       change: async () => {
         const { isChanged, remaining } = await call("act", open.input(), CHANGE_TIMEOUT_MS);
-        const text = `${plural(remaining, "job")} ${remaining === 1 ? "remains" : "remain"}. A job remains if it might repeat a step, has lost its data, or has failed again. Check each, and use "Retry job" on its page.`;
+        const text = `${plural(remaining, "job")} ${remaining === 1 ? "remains" : "remain"}. A job remains if it might repeat a step, is a saga's child, has lost its data, or has failed again. Check each, and use "Retry job" on it or its parent.`;
         return remaining === 0 ? isChanged : Promise.reject(new Error(text));
       },
       onClose: () => setState({ count: count + 1 }),
