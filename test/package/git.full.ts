@@ -12,6 +12,7 @@ test("installing from a git URL gives the library and the program", () => {
   project.write({ "package.json": { private: true } });
   const commit = project.run("git", ["rev-parse", "HEAD"], root).trim();
   project.install(
+    "--allow-git=root",
     `git+${pathToFileURL(root).href.replace(/\/$/, "")}#${commit}`,
     "@opentelemetry/api@1",
     "socket.io-adapter@2",
