@@ -8,6 +8,8 @@ import * as assert from "uvu/assert";
 import { Project } from "../package/project.ts";
 import { root } from "../runtimes.ts";
 
+/** These examples would serve until they are stopped. */
+const FLAGS_TO_END = { playground: "--build", "live-page": "--check" };
 const scratch = mkdtempSync(join(tmpdir(), "viewstamp-examples-"));
 const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const tarball = new Project().tarball();
@@ -31,7 +33,7 @@ for (const name of readdirSync(join(root, "examples")).filter((one) => !["deploy
     assert.match(read("README.md"), /```sh\nnpm install\nnpm start /);
     assert.is(JSON.parse(read("package.json")).dependencies.viewstamp, `^${version}`);
     run(`npm install --prefer-offline --no-audit --no-fund ${tarball}`, folder);
-    run(name === "playground" ? "npm start -- --build" : "npm start", folder);
+    run(`npm start -- ${FLAGS_TO_END[name] ?? ""}`, folder);
     if (JSON.parse(read("package.json")).scripts.test) run("npm test", folder);
     if (name === "playground") assert.ok(existsSync(join(folder, "dist/index.html")));
   });

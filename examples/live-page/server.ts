@@ -1,0 +1,103 @@
+/**
+ * One copy of the café: the page, `PUT /orders/DRINK/ID`, and the stream `/events`.
+ * @module
+ */
+import { readFileSync } from "node:fs";
+import { createServer, type ServerResponse } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
+import { open } from "viewstamp";
+import { createChannels } from "viewstamp/channels";
+import { entriesOf } from "viewstamp/kv";
+
+type Order = { id: string; drink: string; placedAt: number; brewedBy?: string };
+
+const { PORT = "8080", HOST = "127.0.0.1", VIEWSTAMP_DATA = "./data", VIEWSTAMP_ID: copy = "a" } = process.env;
+const MAX_UNSENT_BYTES = 1024 * 1024;
+const page = readFileSync(new URL("index.html", import.meta.url));
+
+// The jobs of a dead copy run again when its session has expired.
+const app = await open<{ brew: Order }>({ data: VIEWSTAMP_DATA, sessionTtlMs: 4000 });
+const channels = createChannels<{ orders: Order }>(app.kv);
+
+const storeAndPublish = (order: Order) => [
+  { key: `orders/${order.id}`, value: JSON.stringify(order), ttlMs: 3_600_000 },
+  channels.toWrite("orders", order),
+];
+
+app.jobs.work(
+  "brew",
+  async (job) => {
+    console.log(`brewing ${job.data.drink}`);
+    await sleep(2000, undefined, { signal: job.signal });
+    await job.commit({ writes: storeAndPublish({ ...job.data, brewedBy: copy }) });
+  },
+  { concurrency: 2 },
+);
+
+/** Safe to repeat, on any copy. */
+async function place(order: Order): Promise<void> {
+  await app.commit({
+    checks: [{ key: `orders/${order.id}`, version: 0 }],
+    writes: storeAndPublish(order),
+    jobs: [{ queue: "brew", data: order, attempts: 10 }],
+  });
+}
+
+const browsers = new Set<ServerResponse>();
+
+function send(browser: ServerResponse, json: string): void {
+  if (browser.writableLength > MAX_UNSENT_BYTES) browser.destroy();
+  else browser.write(`data: ${json}\n\n`);
+}
+
+await channels.subscribe(
+  "orders",
+  (order) => {
+    for (const browser of browsers) send(browser, JSON.stringify(order));
+  },
+  {
+    // Each browser reconnects, and gets the stored orders again.
+    onGap() {
+      for (const browser of browsers) browser.destroy();
+    },
+    onError: fail,
+  },
+);
+
+async function stream(browser: ServerResponse): Promise<void> {
+  browser.writeHead(200, { "content-type": "text/event-stream", "cache-control": "no-store" });
+  browser.write(`event: copy\ndata: ${copy}\n\n`);
+  // Listening begins before the read, so that no change falls between the two.
+  browsers.add(browser.on("close", () => browsers.delete(browser)));
+  for await (const { value } of entriesOf(app.kv, { prefix: "orders/" })) send(browser, String(value));
+}
+
+const server = createServer(async ({ method, url = "" }, response) => {
+  const [, drink, id] = /^\/orders\/(espresso|latte|tea)\/([\w-]{1,64})$/.exec(url) ?? [];
+  try {
+    if (url === "/") response.writeHead(200, { "content-type": "text/html; charset=utf-8" }).end(page);
+    else if (url === "/events") await stream(response);
+    else if (method === "PUT" && drink && id) {
+      await place({ id, drink, placedAt: Date.now() });
+      response.writeHead(204).end();
+    } else response.writeHead(404).end();
+  } catch (error) {
+    console.error(`${method} ${url}: ${error}`);
+    if (response.headersSent) response.destroy();
+    else response.writeHead(503).end();
+  }
+}).listen(Number(PORT), HOST, () => console.log(`serving at http://${HOST}:${PORT}/`));
+
+/** Lets the supervisor start this copy again. */
+function fail(error: unknown): never {
+  console.error(error);
+  process.exit(1);
+}
+
+async function stop(): Promise<void> {
+  server.close().closeAllConnections();
+  await channels.close();
+  await app.close();
+}
+process.once("SIGTERM", stop).once("SIGINT", stop);
+void app.node?.stopped.then((error) => error && fail(error));
