@@ -21,7 +21,25 @@ export function rule(name: string, body: (world: Loose) => Promise<void>, option
       await app.advance(ms);
       return app.jobs.get("q", "j");
     };
-    await body({ app, run, errors, reports });
+    // Each run has a new worker, which has only the journal's copies of errors.
+    const runMoving = async (handler) => {
+      const work = () => {
+        const worker = app.jobs.work(
+          "q",
+          (job) => {
+            void worker.close();
+            work();
+            return handler(job);
+          },
+          { onError },
+        );
+      };
+      work();
+      await app.jobs.add("q", 0, { id: "j" });
+      await app.advance(DAY - 1);
+      return app.jobs.get("q", "j");
+    };
+    await body({ app, run, runMoving, errors, reports });
   };
   test(name, () => within(12 * HANG_MS, name, check()));
 }

@@ -6,19 +6,22 @@ import { PermanentError, RetryAfter } from "../../src/entry/jobs.ts";
 import { DAY, fail, flaky, hang, rule } from "./journal-support.ts";
 import { gate, type Loose } from "./support.ts";
 
-rule("a failure that the handler got past is replayed with its name, message, code and cause", async ({ run }) => {
-  const charge = flaky(1, Object.assign(new TypeError("declined", { cause: new Error("402") }), { code: "CARD" }));
-  const { result } = await run(async (job) => {
-    const { name, message, code, cause } = await job.step("charge", charge).catch((error) => error);
-    await job.sleep("later", 1000);
-    if (job.attempt === 1) throw new Error("unrelated");
-    return [name, message, code, cause.message];
-  });
-  assert.equal(result, ["TypeError", "declined", "CARD", "402"]);
-  assert.is(charge.runs, 1);
-});
+rule(
+  "a failure that the handler got past is replayed with its name, message, code and cause",
+  async ({ runMoving: run }) => {
+    const charge = flaky(1, Object.assign(new TypeError("declined", { cause: new Error("402") }), { code: "CARD" }));
+    const { result } = await run(async (job) => {
+      const { name, message, code, cause } = await job.step("charge", charge).catch((error) => error);
+      await job.sleep("later", 1000);
+      if (job.attempt === 1) throw new Error("unrelated");
+      return [name, message, code, cause.message];
+    });
+    assert.equal(result, ["TypeError", "declined", "CARD", "402"]);
+    assert.is(charge.runs, 1);
+  },
+);
 
-rule("a thrown value that is no error is replayed as it was", async ({ run }) => {
+rule("a thrown value that is no error is replayed as it was", async ({ runMoving: run }) => {
   const thrown = ["text", undefined, null, { status: 402 }];
   const { result } = await run(async (job) => {
     const ends = await Promise.allSettled(thrown.map((value, n) => job.step(`s${n}`, () => Promise.reject(value))));
@@ -53,7 +56,7 @@ rule("a failure that only RetryAfter follows is forgotten, and leaves no record 
   assert.is(info.timeline.length, 1);
 });
 
-rule("a replay that fails early does not forget a failure that an earlier run got past", async ({ run }) => {
+rule("a replay that fails early does not forget a failure that an earlier run got past", async ({ runMoving: run }) => {
   const charge = flaky(1);
   let runs = 0;
   await run(async (job) => {

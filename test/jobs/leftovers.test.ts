@@ -157,19 +157,20 @@ for (const join of ["all", "race"])
     assert.equal([(await app.jobs.get("q", "j")).error, refund.runs], [undefined, 1]);
   });
 
-saga("a failure that fails an instanceof test stays recorded until failedSteps", async ({ app, run, errors }) => {
+saga("a failure that only a replay rethrows stays recorded until failedSteps", async ({ app, run, errors }) => {
   const card = flaky(1, new RangeError("declined"));
+  const lookUp = flaky(0);
   const { error } = await run(async (job) => {
     try {
       await job.step("card", card);
     } catch (error) {
-      if (!(error instanceof RangeError)) throw error;
+      if (lookUp() > 1) throw error;
       await plain(job, "invoice").then(() => job.sleep("term", 1000));
     } finally {
       await plain(job, "close");
     }
   });
-  assert.match(error, /^RangeError: declined; .*"card".*instanceof.*"invoice"/);
+  assert.match(error, /^RangeError: declined; .*"card".*"invoice".*does not run again/);
   assert.is(errors.filter(({ code }) => code === "InvalidInput").length, 1);
   for (const failedSteps of [false, true]) {
     await app.jobs.retry("q", "j", { failedSteps });
@@ -196,18 +197,21 @@ for (const second of [undefined, "page"])
     );
 
 for (const logs of [true, false])
-  saga(`instanceof takes one branch if the attempt is logged ${logs ? "in" : "before"} the catch`, async ({ run }) => {
-    const [card, log] = [flaky(1, new RangeError("declined")), [] as number[]];
-    await run((job) => {
-      log.push(job.attempt);
-      return job.step("card", card).catch(async (error) => {
-        if (logs) log.push(job.attempt);
-        if (!(error instanceof RangeError)) throw error;
-        await plain(job, "invoice").then(logs ? () => job.sleep("term", 1000) : flaky(1));
+  saga(
+    `a fickle catch takes one branch if the attempt is logged ${logs ? "in" : "before"} the catch`,
+    async ({ run }) => {
+      const [card, log] = [flaky(1, new RangeError("declined")), [] as number[]];
+      await run((job) => {
+        log.push(job.attempt);
+        return job.step("card", card).catch(async (error) => {
+          if (logs) log.push(job.attempt);
+          if (log.length > (logs ? 2 : 1)) throw error;
+          await plain(job, "invoice").then(logs ? () => job.sleep("term", 1000) : flaky(1));
+        });
       });
-    });
-    assert.equal([card.runs, log.at(-1)], [1, 3]);
-  });
+      assert.equal([card.runs, log.at(-1)], [1, 3]);
+    },
+  );
 
 const alerting = (job, call) => call.catch((cause) => plain(job, "alert").then(() => fail(new Error("", { cause }))));
 

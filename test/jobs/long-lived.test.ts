@@ -153,7 +153,7 @@ rule(
   NO_WAIT,
 );
 
-rule("a replayed error keeps only its short top-level fields", async ({ run }) => {
+rule("a replayed error keeps only its short top-level fields", async ({ runMoving: run }) => {
   const kept = { status: 404, ok: false, value: "x".repeat(100), isPermanent: true };
   const get = flaky(1, Object.assign(new Error("gone"), kept, { long: "x".repeat(101), config: { token: "secret" } }));
   const { result } = await run(async (job) => {

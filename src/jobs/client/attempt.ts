@@ -255,7 +255,7 @@ export class Attempt implements AttemptControl {
   committed(result: unknown): void {
     this.#span?.end("done");
     this.#warnOfUnasked();
-    this.#end(undefined);
+    this.#end(undefined, true);
     this.#run.succeed();
     this.#run.abort();
     this.owner.done(result, this.job);
@@ -410,10 +410,14 @@ export class Attempt implements AttemptControl {
     };
   }
 
-  #end(report: Report | undefined): void {
+  #end(report: Report | undefined, isDone: boolean = report?.outcome.ok === true): void {
     if (this.#state === "ended") return;
     this.#state = "ended";
     this.#stopLimit?.cancel();
+    // Errors that no replay needs must not crowd out the others. That of an undo may need a forgotten one.
+    const { replay } = this.#run;
+    for (const { index, dropOriginal } of replay?.failures.values() ?? [])
+      if (isDone || (!replay!.hasUndo && report?.outcome.forgets?.includes(index))) dropOriginal();
     this.owner.attemptEnded(this, report);
   }
 

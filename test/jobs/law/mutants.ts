@@ -12,6 +12,7 @@ const ROWS = "src/jobs/machine/state/rows.ts";
 const REPLAY = "src/jobs/client/steps/replay.ts";
 const ATTEMPT = "src/jobs/client/attempt.ts";
 const ERRORS = "src/jobs/client/steps/stored-errors.ts";
+const ORIGINALS = "src/jobs/client/steps/original-errors.ts";
 const FAILURES = "src/jobs/client/failures.ts";
 const THROWN = "src/jobs/client/steps/thrown.ts";
 const JOURNAL = "src/jobs/machine/journal/journal.ts";
@@ -56,7 +57,7 @@ export const JOURNAL_MUTANTS = [
   mutant(
     "a short replay forgets a failure",
     REPLAY,
-    "...unpassed].filter((one) => !next.some((call) => follows(call, one)))",
+    "...unpassed].filter(mayRerun)",
     "...this.#unpassed]",
     "fails early",
   ),
@@ -182,12 +183,21 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["a failed child's steps are repeated", UNDOING, 'mark(tables, ended, "hasStepsBelow");', ";", "failed child"],
     ["a placeholder leaves no doubt", COMMAND, "value === IN_DOUBT", "false", "added step"],
     ["a step that was cut short counts as added", UNDO_RUN, "!wasAdded &&", "false &&", "cut short"],
-    ["an early rethrow is forgotten", REPLAY, "follows(call, one)", "false", "instanceof"],
+    ["an early rethrow is forgotten", REPLAY, "follows(call, one)", "false", "only a replay rethrows"],
     ["collected errors have a cleanup", REPLAY, '"errors" in Object(error)', "false", "collected"],
     ["an old branch counts as cleanup", REPLAY, "this.#firstToken ?? Infinity", "0", "rethrew bare"],
     ["a rerun explains no other path", REPLAY, "index < from", "false", "one in each attempt"],
     ["a replayed old branch counts as cleanup", REPLAY, "|| this.isOnOldBranch", "", "rethrew wrapped"],
     ["a replay stops at a failed commit", UNDO_RUN, "hasChecks && wentOn", "false", "commits"],
+  ],
+  "original-errors": [
+    ["a replay gets only copies", DELIVERY, "if (isOwn) owner", "if (false) owner", "on its worker"],
+    ["a rethrown copy stays recorded", REPLAY, "one.isCopy ||", "", "another worker runs"],
+    ["an outdated original is replayed", ORIGINALS, "kept.tries < tries", "false", "failed anew"],
+    ["an edited original is replayed", ORIGINALS, "=== bytes", "!== 0", "edits"],
+    ["needless originals are kept", ATTEMPT, "dropOriginal();", ";", "crowd"],
+    ["a replay that differs idles", UNDO_RUN, "differs &&", "false &&", "frees its slot"],
+    ["a slow branch is never awaited", UNDO_RUN, "hasSlowBranches = true", "hasSlowBranches = false", "slow branch"],
   ],
   "machine-undo": [
     ["a small result fails a job for room", COMMAND, "&& isSmallResult(record)", "&& false"],

@@ -213,7 +213,7 @@ function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {
   const isNamed = (name) => error.includes(`"${name}" (`);
   const counted = new Set<string>();
   const isTold = (name) => isNamed(name) || counted.add(name).size <= Number(/, and (\d+) more/.exec(error)?.[1] ?? 0);
-  if (ledger.shape !== SHAPES.instanceof && error.includes("instanceof")) yield "instanceof is blamed without reason";
+  if (ledger.shape !== SHAPES.instanceof && error.includes("was rethrown")) yield "a rethrow is blamed without reason";
   // A replay that takes another path may not reach an undo. The error must then say so.
   const mayMissUndos = id === "root" && ledger.shape?.hidesUndos;
   const firstUndo = undos[0]?.began ?? Infinity;

@@ -208,6 +208,9 @@ export async function runDurably(program, crashAt = -1) {
     if (points++ !== crashAt) return;
     world.crash(recorded);
     engine.loseSession();
+    // The original errors of steps go with their worker.
+    void worker.close();
+    worker = work();
   });
   const handler = (job) =>
     interpret(job.data.program, job, world, job.data.suffix).catch(async (error) => {
@@ -220,7 +223,8 @@ export async function runDurably(program, crashAt = -1) {
     if (left) return world.reportLeft(job.id, left.split(", "));
     if (error.code !== "SessionExpired" && !(error instanceof PermanentError)) world.effects.push(`onError: ${error}`);
   };
-  jobs.work("q", handler, { concurrency: 100, onError });
+  const work = () => jobs.work("q", handler, { concurrency: 100, onError });
+  let worker = work();
   const result = jobs.add("q", { program }, { id: "root" }).then(() => jobs.result("q", "root"));
   return { outcome: await world.finish(result, engine), points };
 }

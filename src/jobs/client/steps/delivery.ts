@@ -9,7 +9,7 @@ import { TIMEOUTS } from "../timeouts.ts";
 import { revive } from "../values.ts";
 import { WatchedPromise } from "./races.ts";
 import type { Entry, Replay } from "./replay.ts";
-import type { Step } from "./step-records.ts";
+import { maxErrorLength, type Step } from "./step-records.ts";
 import { errorOfRecord } from "./stored-errors.ts";
 
 export type TryResult = { readonly value: unknown } | { readonly error: unknown };
@@ -42,8 +42,10 @@ export class Delivery {
   /** The longest wait for a missing call that has timed out. It is not repeated for later gaps. */
   passedGapMs = 0;
   readonly #replay: Replay;
+  readonly #attempt: AttemptControl;
 
-  constructor(replay: Replay) {
+  constructor(replay: Replay, attempt: AttemptControl) {
+    this.#attempt = attempt;
     this.#replay = replay;
   }
 
@@ -77,8 +79,17 @@ export class Delivery {
       call.resolve(revive(record.value, record.buffers));
       return { value: record.value };
     }
-    const error = own !== undefined && "error" in own && record.fault === undefined ? own.error : errorOfRecord(record);
-    this.#replay.failed(entry, error);
+    const { owner, taken } = this.#attempt;
+    const key = `${taken.idempotencyKey ?? taken.id} ${call.name}`;
+    const { tries = 0 } = this.#replay.historyOf(call.name);
+    const isOwn = own !== undefined && "error" in own && record.fault === undefined;
+    if (isOwn) owner.originals.set(key, tries, own.error);
+    const original = isOwn ? own.error : owner.originals.get(key, tries, record.value, maxErrorLength(owner));
+    const isCopy = !isOwn && original === undefined;
+    const error = isCopy ? errorOfRecord(record) : original;
+    // A rethrow names its step only by the error, so two steps must not replay the same object.
+    this.#replay.failures.get(error)?.dropOriginal();
+    this.#replay.failed({ ...entry, isCopy, dropOriginal: () => owner.originals.delete(key) }, error);
     call.reject(error);
     return { error };
   }

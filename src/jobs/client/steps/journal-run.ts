@@ -74,7 +74,7 @@ export class JournalRun extends Run implements StepRun, JournalReader, TryOwner 
     this.#attempt = attempt;
     this.#startedAt = this.#activeAt = this.#now();
     this.replay = new Replay(steps, journal?.length, attempt.owner.firstToken);
-    this.#delivery = new Delivery(this.replay);
+    this.#delivery = new Delivery(this.replay, attempt);
     this.#tries = new StepTries(attempt, this);
     this.link = new JournalLink(attempt, this);
     if (journal !== undefined) this.link.accept(journal);

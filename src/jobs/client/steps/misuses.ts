@@ -100,8 +100,11 @@ export function onlyReplayed(names: readonly string[]): ViewstampError {
   return invalid(message, { names });
 }
 
-export function rethrownEarly(name: string, next: string): ViewstampError {
-  const message = `the replayed error of ${quoted(name)} was rethrown, perhaps after a test with instanceof, although an earlier run caught it and went on to ${quoted(next)}; that step does not run again, so test the error's name or code`;
+export function rethrownEarly(name: string, next: string, isCopy: boolean): ViewstampError {
+  const advice = isCopy
+    ? "this worker has only a copy, which fails a test with instanceof or of a nested field, and a further attempt would run the step again; catch the error inside the step, or test its name or code"
+    : "that step does not run again, so put whatever the catch depends on in a step";
+  const message = `the replayed error of ${quoted(name)} was rethrown, although an earlier run caught it and went on to ${quoted(next)}; ${advice}`;
   return invalid(message, { name });
 }
 

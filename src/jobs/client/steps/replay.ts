@@ -25,6 +25,9 @@ export interface Entry {
 export interface Failure extends Entry {
   /** How many calls the handler had made by then. */
   readonly calls: number;
+  /** Whether its error was made from the record, which can send the handler down another branch. */
+  readonly isCopy: boolean;
+  dropOriginal(): void;
 }
 
 export class Replay {
@@ -36,6 +39,8 @@ export class Replay {
   hasRenewed = false;
   /** Whether `job.version` has sent this run down an old branch, whose calls must never count as cleanup. */
   isOnOldBranch = false;
+  /** The failures that the handler has received, by their errors. */
+  readonly failures: Map<unknown, Failure> = new Map();
   /** Whether the handler has read `job.attempt` since it received a replayed failure. */
   #hasReadAttempt = false;
   /** How many records earlier runs have left. */
@@ -60,10 +65,8 @@ export class Replay {
   #frontier = 0;
   /** The `cleanup` of the steps that have since succeeded, unless it may have been a branch of older code. */
   #obsolete: Set<string> | undefined;
-  /** The failures that the handler has received, by their errors. */
-  readonly #failures: Map<unknown, Failure> = new Map();
-  /** Those since its last call. */
-  #unpassed: Entry[] = [];
+  /** The failures since the handler's last call. */
+  #unpassed: Omit<Failure, "calls">[] = [];
 
   constructor(checkpoints: readonly StepValue[] = [], inherited: number = 0, firstToken?: bigint) {
     this.#firstToken = firstToken;
@@ -136,7 +139,7 @@ export class Replay {
   /** If this run has done nothing new: the failed steps that the next would only replay again. */
   stuckSteps(forgotten: readonly number[]): string[] {
     if (this.hasNewCalls || forgotten.length > 0 || this.#records.length > this.#inherited) return [];
-    return [...this.#failures.values()].flatMap(({ record }) => (record.fault === undefined ? record.name : []));
+    return [...this.failures.values()].flatMap(({ record }) => (record.fault === undefined ? record.name : []));
   }
 
   get unaskedNames(): string[] {
@@ -150,6 +153,10 @@ export class Replay {
     return this.#entries.get(name);
   }
 
+  historyOf(step: string): Partial<History> {
+    return this.#notes.get(historyNameOf(step))?.value ?? {};
+  }
+
   add(record: JournalRecord): void {
     const { name, kind, state } = record;
     const index = this.#records.push(record) - 1;
@@ -159,7 +166,7 @@ export class Replay {
     if (isNote(record)) return void this.#notes.set(name, record);
     if (state === "forgotten") return void this.#entries.delete(name);
     if (state === "done" && this.#notes.size > 0) {
-      const { renews, cleanup = [], token = 0n } = (this.#notes.get(historyNameOf(name))?.value ?? {}) as History;
+      const { renews, cleanup = [], token = 0n } = this.historyOf(name);
       this.hasRenewed ||= renews === true && index >= this.#inherited;
       if (token >= (this.#firstToken ?? Infinity)) for (const call of cleanup) (this.#obsolete ??= new Set()).add(call);
     }
@@ -182,8 +189,8 @@ export class Replay {
     return this.#ready.shift();
   }
 
-  failed(entry: Entry, error: unknown): void {
-    this.#failures.set(error, { ...entry, calls: this.#asked.size });
+  failed(entry: Omit<Failure, "calls">, error: unknown): void {
+    this.failures.set(error, { ...entry, calls: this.#asked.size });
     this.#unpassed.push(entry);
   }
 
@@ -202,15 +209,15 @@ export class Replay {
   }
 
   failuresIn(chain: ReadonlySet<unknown>): Failure[] {
-    return [...chain].flatMap((error) => this.#failures.get(error) ?? []);
+    return [...chain].flatMap((error) => this.failures.get(error) ?? []);
   }
 
-  /** For a handler that throws `chain`: the misuse, if an earlier run caught a failure in it and made another call. */
-  divergenceIn(chain: ReadonlySet<unknown>): Error | undefined {
+  /** For a handler that throws `chain`: the misuse, if an earlier run caught a failure in it, or a suspect one, and went on. */
+  divergenceIn(chain: ReadonlySet<unknown>, isSuspect: (failure: Failure) => boolean = () => false): Error | undefined {
     const next = this.#callsAhead(chain);
-    for (const failure of this.failuresIn(chain)) {
+    for (const failure of [...this.failuresIn(chain), ...[...this.failures.values()].filter(isSuspect)]) {
       const call = next.find((one) => follows(one, failure));
-      if (call !== undefined) return rethrownEarly(failure.record.name, callOf(call.record));
+      if (call !== undefined) return rethrownEarly(failure.record.name, callOf(call.record), failure.isCopy);
     }
     return undefined;
   }
@@ -219,7 +226,7 @@ export class Replay {
   cleanupBefore(chain: ReadonlySet<unknown>, forgotten: readonly number[]): number[] {
     const [failure, ...others] = this.failuresIn(chain);
     if (failure === undefined || others.length > 0 || failure.index !== forgotten[0] || this.isOnOldBranch) return [];
-    if (!this.#failures.has([...chain].find((error) => this.#failures.has(error) || "errors" in Object(error))))
+    if (!this.failures.has([...chain].find((error) => this.failures.has(error) || "errors" in Object(error))))
       return [];
     const indexes = [...this.#asked].slice(failure.calls).map((name) => this.entry(name)?.index ?? -1);
     return indexes.length > MAX_CLEANUP_CALLS ? [] : indexes.filter((index) => index >= 0);
@@ -232,7 +239,9 @@ export class Replay {
     const undelivered = this.#ready.filter(({ record }) => record.state === "failed");
     const unpassed = [...this.#unpassed, ...undelivered].filter(({ index }) => index > lastUnasked);
     const next = this.#callsAhead(chain);
-    const failures = [...this.failuresIn(chain), ...unpassed].filter((one) => !next.some((call) => follows(call, one)));
+    // A copy would fail the handler's test in every attempt. Only running its step again can take the job further.
+    const mayRerun = (one: Entry & Partial<Failure>): boolean => one.isCopy || !next.some((call) => follows(call, one));
+    const failures = [...this.failuresIn(chain), ...unpassed].filter(mayRerun);
     return [...new Set(failures.map(({ index }) => index))];
   }
 

@@ -5,7 +5,7 @@
 import { ViewstampError } from "../../../protocol/errors.ts";
 import type { RecordInput } from "../../machine/journal/calls.ts";
 import { backoffOf, MAX_ERROR_LENGTH, MAX_STEP_RESULT_BYTES } from "../../machine/limits.ts";
-import type { AttemptControl } from "../attempt-control.ts";
+import type { AttemptControl, WorkerControl } from "../attempt-control.ts";
 import { isPermanent, RetryAfter, textOf } from "../failures.ts";
 import { capture } from "../values.ts";
 import { storedError } from "./stored-errors.ts";
@@ -54,14 +54,17 @@ export function succeededTry(result: unknown, { owner, taken }: AttemptControl):
   }
 }
 
+/** With a small `maxBodyBytes` an error and its causes must still fit into a command. */
+export const maxErrorLength = ({ connection }: WorkerControl): number =>
+  Math.min(MAX_ERROR_LENGTH, connection.batchBytes >> 4);
+
 export function failedTry(
   thrown: unknown,
   { attempts, backoffMs }: Step,
   retries: number,
   { owner }: AttemptControl,
 ): Ending {
-  // With a small `maxBodyBytes` the error and its causes must still fit into a command.
-  const maxLength = Math.min(MAX_ERROR_LENGTH, owner.connection.batchBytes >> 4);
+  const maxLength = maxErrorLength(owner);
   const error = textOf(thrown).slice(0, maxLength);
   const attempt = retries + 1;
   if (attempt < attempts && !isPermanent(thrown)) {

@@ -25,7 +25,7 @@ export function verdictOn(error: unknown, replay: Replay | undefined, { taken, c
   const isFinal = isPermanent(error) || failures.some(isUnstorable);
   const forgets = replay.forgottenBy(chain);
   const verdict = { isFinal, forgets, cleanup: can.cleanup ? replay.cleanupBefore(chain, forgets) : [] };
-  const divergence = replay.divergenceIn(chain);
+  const divergence = replay.divergenceIn(chain, ({ isCopy, index }) => isCopy && forgets.includes(index));
   if (divergence !== undefined) return { ...verdict, hint: divergence.message, warning: ["replay", divergence] };
   if (isFinal) return verdict;
   const stuck = replay.stuckSteps(forgets);

@@ -18,7 +18,7 @@ import { type Call, Delivery, hasLost, isTry, releaseLocks, scopesOf } from "./d
 import { HandlerLocks } from "./handler-locks.ts";
 import { JournalLink, type JournalReader } from "./journal-link.ts";
 import { insideUndo, noResult, notDeclared, passedOver, undoInsideLock, usedTwice } from "./misuses.ts";
-import { Replay } from "./replay.ts";
+import { type Failure, Replay } from "./replay.ts";
 import { Run, type StepRun } from "./run.ts";
 import type { Step, Undo } from "./step-records.ts";
 import { newTryScope, runTry } from "./step-tries.ts";
@@ -50,7 +50,7 @@ export class UndoRun extends Run implements StepRun, JournalReader {
     super();
     this.#attempt = attempt;
     this.#replay = new Replay(attempt.taken.steps, Infinity);
-    this.#delivery = new Delivery(this.#replay);
+    this.#delivery = new Delivery(this.#replay, attempt);
     this.#link = new JournalLink(attempt, this);
     this.#link.accept(attempt.taken.journal!);
   }
@@ -190,8 +190,12 @@ export class UndoRun extends Run implements StepRun, JournalReader {
 
   /** Even if the handler has ended, a slow branch that has lost a race may still be under way. */
   #declarationMs(): number {
-    const { type } = this.#handler;
+    const { type, error } = this.#handler;
     if (type === "running") return TIMEOUTS.stragglerMs;
+    // A `catch` that trips over a copy throws an error of its own.
+    const isLast = ({ calls }: Failure): boolean => calls === this.#declared.size;
+    const differs = error !== undefined && this.#replay.divergenceIn(chainOf(error), isLast);
+    if (differs && !this.#attempt.owner.hasSlowBranches) return 0;
     return type === "ended" && this.#declared.size === 0 ? 0 : TIMEOUTS.longGapMs;
   }
 
@@ -224,6 +228,7 @@ export class UndoRun extends Run implements StepRun, JournalReader {
     if (!this.isReplaying) throw incurable(insideUndo(name));
     if (this.#declared.has(name)) throw usedTwice(name);
     this.#declared.set(name, undo);
+    if (this.#isReplayOver && name === this.#target) this.#attempt.owner.hasSlowBranches = true;
     const { promise } = this.#delivery.open(name, kind, scopesOf(this.#attempt));
     const { state = "open" } = this.#replay.entry(name)?.record ?? {};
     if (state === "open" || state === "due" || this.#isReplayOver) this.#stall();

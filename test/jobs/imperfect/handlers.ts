@@ -1,0 +1,180 @@
+// Generates handlers that break the manual's rules in ordinary ways, and runs one on any release.
+import { Random } from "../../../src/simulator/world/random.ts";
+import type { Loose } from "../support.ts";
+
+const FOR_GOOD = 99;
+const SLEEP_MS = 60_000;
+const RUN_MS = 3_600_000;
+
+class HttpError extends Error {
+  status = 404;
+  response = { status: 404 };
+}
+
+/** How a `catch` decides to go on. */
+const TESTS = {
+  always: () => true,
+  never: () => false,
+  status: (error) => error.status === 404,
+  class: (error) => error instanceof HttpError,
+  otherClass: (error) => !(error instanceof HttpError),
+  nested: (error) => error.response?.status === 404,
+  nestedUnguarded: (error) => error.response.status === 404,
+  messageThenEdit: (error) => error.message === "not found" && (error.message = `order: ${error.message}`),
+  classThenMark: (error) => error instanceof HttpError && Object.assign(error, { isLogged: true }),
+  firstAttempt: (_, { job }) => job.attempt === 1,
+  laterAttempt: (_, { job }) => job.attempt > 1,
+  classOrLastAttempt: (error, { job }) => error instanceof HttpError || job.attempt >= 3,
+  lookupFailsOnce: (_, { count }) => count("lookup") !== 2,
+  lookupChanges: (_, { count }) => count("lookup") === 1,
+};
+
+/** What it throws otherwise. */
+const THROWS = {
+  same: (error) => error,
+  cause: (cause) => new Error("wrapped", { cause }),
+  text: (error) => new Error(`wrapped ${error.message}`),
+  aggregate: (error) => new AggregateError([error]),
+};
+
+/** `risky` is a step that fails at first, and `check` throws unless its error is tolerated. "a#1" and "a#2" have one effect. */
+const SHAPES: Record<string, (tools: Loose) => Promise<unknown>> = {
+  uncaught: ({ risky }) => risky("a"),
+  optional: ({ risky, check }) => risky("a").catch(check),
+  fallback: ({ risky, check, step }) => risky("pay#card").catch((error) => check(error) ?? step("pay#invoice")),
+  riskyFallback: ({ risky, check, step }) => risky("pay#card").catch((error) => check(error) ?? step("pay#bank", 1)),
+  logsFirst: ({ risky, check, step }) => risky("a").catch((error) => step("log").then(() => check(error))),
+  logFails: ({ risky, check, step }) => risky("a").catch((error) => step("log", 1).then(() => check(error))),
+  logsByAttempt: ({ risky, check, step, job }) =>
+    risky("a").catch((error) => step(`log${job.attempt}`).then(() => check(error))),
+  sleepsFirst: ({ risky, check, sleep }) => risky("a").catch((error) => sleep("pause").then(() => check(error))),
+  finally: ({ risky, check, step }) =>
+    risky("a")
+      .catch(check)
+      .finally(() => step("wipe")),
+  nested: ({ risky, check, step, around }) => around(() => step("a").then(() => risky("b"))).catch(check),
+  catchesInside: ({ risky, check, around }) => around(() => risky("a").catch(check)),
+  sleepsInside: ({ risky, sleep, around }) => around(() => risky("a").catch(() => sleep("pause"))),
+  sameName: ({ risky, check }) => risky("a").catch((error) => check(error) ?? risky("a")),
+  all: ({ risky, check, step }) => Promise.all([risky("a").catch(check), step("b"), step("c", 1)]),
+  any: ({ risky, check }) => Promise.any([risky("a"), risky("b")]).catch(({ errors }) => errors.forEach(check)),
+  notAwaited: async ({ risky }) => void risky("a").catch(() => {}),
+  polls: ({ step, check, later }) => step("a", 3).catch((error) => check(error) ?? Promise.reject(later())),
+  version: ({ risky, check, step, version }) =>
+    risky("a")
+      .catch(check)
+      .then(version)
+      .then((n) => step(`price#${n}`)),
+  async loop({ risky, check, sleep }) {
+    for (let n = 0; ; n++)
+      try {
+        return await risky(`a#${n}`);
+      } catch (error) {
+        if (n === 2) throw error;
+        check(error);
+        await sleep(`pause${n}`);
+      }
+  },
+  async settled({ risky, check, step }) {
+    const ends = await Promise.allSettled([risky("a"), step("b"), risky("c")]);
+    await step("report");
+    for (const end of ends) if (end.status === "rejected") check(end.reason);
+  },
+  async rethrowsEarlier({ step, check }) {
+    const first = await step("a", 1).catch((error) => error);
+    await step("b", FOR_GOOD).catch(check);
+    await step("report");
+    if (first) throw first;
+  },
+};
+
+/** What follows a shape. Most of these cause a replay. */
+const SEQUELS: Record<string, (tools: Loose) => unknown> = {
+  nothing() {},
+  sleep: ({ sleep }) => sleep("rest"),
+  flakyStep: ({ step }) => step("mail", 1),
+  retriedStep: ({ step }) => step("mail", 1, { attempts: 2 }),
+  flakyCode: ({ step, count }) => step("mail").then(() => count("query") > 1 || Promise.reject(new Error("busy"))),
+  async saga({ step, sleep, effect }) {
+    await step("charge", 0, { undo: () => effect("refund"), undoAttempts: 2 });
+    await sleep("cool off");
+    await step("ship");
+  },
+};
+
+export function generate(seed: number) {
+  const random = new Random(seed);
+  const nameIn = (table: object) => random.pick(Object.keys(table));
+  const parts = Array.from({ length: random.pick([1, 1, 2, 3]) }, () => ({
+    shape: nameIn(SHAPES),
+    test: nameIn(TESTS),
+    throws: random.chance(0.5) ? "same" : nameIn(THROWS),
+    failures: random.pick([1, 1, 2, FOR_GOOD]),
+    tries: random.pick([1, 1, 1, 2]),
+    sequel: nameIn(SEQUELS),
+  }));
+  return {
+    parts,
+    attempts: random.pick([1, 3, 3, 5]),
+    /** As a mock or a cached promise does. */
+    sharesError: random.chance(0.1),
+    /** The runs of the handler after which a new worker takes over. */
+    changes: random.pick([[], [], [1], [random.integer(2, 4)], [1, 2, 3, 4, 5, 6, 7, 8]]),
+  };
+}
+
+/** Gives the job's state, how often each effect has happened, and what `onError` was told. */
+export async function runOn({ openTest, RetryAfter }: Loose, plan: ReturnType<typeof generate>) {
+  await using app = await openTest({ now: 0, handlerWaitMs: 0 });
+  const [effects, counts]: Record<string, number>[] = [{}, {}];
+  const reports: string[] = [];
+  /** The attempt that first got to each part. */
+  const reachedIn: number[] = [];
+  const shared = plan.sharesError ? new HttpError("not found") : undefined;
+  const toolsOf = (job, { test, throws, failures, tries }, prefix) => {
+    const counter = (table) => (name) => (table[prefix + name] = (table[prefix + name] ?? 0) + 1);
+    const [count, effect] = [counter(counts), counter(effects)];
+    const call = ([name]: string[], failures) => {
+      if (count(name) <= failures) throw shared ?? new HttpError("not found");
+      effect(name);
+    };
+    const step = (name, failures = 0, options = {}) =>
+      job.step(prefix + name, () => call(name.split("#"), failures), options);
+    return {
+      job,
+      count,
+      effect,
+      step,
+      risky: (name) => step(name, failures, { attempts: tries }),
+      around: (run) => job.step(`${prefix}outer`, run),
+      sleep: (name) => job.sleep(prefix + name, SLEEP_MS),
+      version: () => job.version(`${prefix}pricing`, 2),
+      later: () => new RetryAfter(SLEEP_MS),
+      check(error) {
+        if (!TESTS[test](error, { job, count })) throw THROWS[throws](error);
+      },
+    };
+  };
+  let runs = 0;
+  const startWorker = () => {
+    const handler = async (job) => {
+      const { attempt } = job;
+      if (plan.changes.includes(++runs)) {
+        void worker.close();
+        startWorker();
+      }
+      for (const [index, part] of plan.parts.entries()) {
+        reachedIn[index] ??= attempt;
+        const tools = toolsOf(job, part, `${index}/`);
+        await SHAPES[part.shape](tools);
+        await SEQUELS[part.sequel](tools);
+      }
+    };
+    const worker = app.jobs.work("q", handler, { onError: (error) => reports.push(error.message) });
+  };
+  startWorker();
+  await app.jobs.add("q", 0, { id: "j", attempts: plan.attempts });
+  await app.advance(RUN_MS);
+  const { state, error } = await app.jobs.get("q", "j");
+  return { state, error, effects, reports, reachedIn };
+}

@@ -1,0 +1,167 @@
+// Which error a replay gets for a failed step. imperfect-handlers.full.ts compares generated handlers with the releases.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { PermanentError } from "../../src/entry/jobs.ts";
+import { fail, flaky, rule } from "./journal-support.ts";
+import { gate } from "./support.ts";
+
+class HttpError extends Error {
+  response = { status: 404 };
+}
+
+const MINUTE = 60_000;
+const quiet = { onError() {} };
+const saga = (name: string, body) => rule(name, body, { handlerWaitMs: 0 });
+const TESTS = {
+  instanceof: (error) => error instanceof HttpError,
+  "an optional field": (error) => error.response?.status === 404,
+  "a nested field": (error) => error.response.status === 404,
+};
+
+function order(isMissing) {
+  const log: string[] = [];
+  const handler = async (job) => {
+    await job
+      .step("coupon", () => log.push("coupon") && fail(new HttpError("none")))
+      .catch((error) => isMissing(error) || fail(error));
+    await job.step("charge", () => log.push("charge"), { undo: () => log.push("refund"), undoAttempts: 2 });
+    await job.sleep("cool off", MINUTE);
+    await job.step("ship", () => log.push("ship"));
+  };
+  return { log, handler };
+}
+
+/** Leaves the job "j" asleep, without a worker. */
+async function beginElsewhere(app, handler) {
+  const worker = app.jobs.work("q", handler, quiet);
+  await app.jobs.add("q", 0, { id: "j" }).then(() => app.advance(0));
+  await worker.close();
+}
+
+for (const [how, isMissing] of Object.entries(TESTS)) {
+  for (const end of ["ship", "refund"])
+    saga(`an error that is tolerated by ${how} leads to "${end}" on its worker`, async ({ app, run, errors }) => {
+      const { log, handler } = order(isMissing);
+      await run(handler, { attempts: 1 }, 0);
+      if (end === "refund") await app.jobs.cancel("q", "j");
+      await app.advance(MINUTE);
+      assert.equal([log, errors], [["coupon", "charge", end], []]);
+    });
+
+  saga(
+    `an undo's replay that fails a test of ${how} frees its slot at once, and works when mended`,
+    async ({ app }) => {
+      let isMended = false;
+      const { log, handler } = order((error) => (isMended ? error.message === "none" : isMissing(error)));
+      await beginElsewhere(app, handler);
+      await app.jobs.cancel("q", "j");
+      app.jobs.work("q", handler, quiet);
+      await app.advance(1000);
+      assert.match((await app.jobs.get("q", "j")).error, 'not undone: "charge"');
+      isMended = true;
+      await app.jobs.retry("q", "j").then(() => app.advance(0));
+      assert.equal(log, ["coupon", "charge", "refund"]);
+    },
+  );
+}
+
+for (const end of ["ship", "refund"])
+  saga(`another worker runs the step of a rethrown copy again, and gets to "${end}"`, async ({ app, run, errors }) => {
+    const { log, handler } = order(TESTS.instanceof);
+    await beginElsewhere(app, handler);
+    await run(handler, {}, MINUTE - 1);
+    if (end === "refund") await app.jobs.cancel("q", "j");
+    await app.advance(MINUTE);
+    assert.equal(log, ["coupon", "charge", "coupon", end]);
+    assert.match(errors[0].message, /"coupon".*"charge".*only a copy.*inside the step/);
+  });
+
+saga("an original is not replayed once its step has failed anew on another worker", async ({ app }) => {
+  const [seen, busy, tries] = [[] as unknown[], gate(), flaky(0)];
+  const handler = async (job) => {
+    if (job.data === "busy") return busy;
+    await job.step("charge", () => {}, { undo() {} });
+    const error = await job
+      .step("a", () => fail(Object.assign(new Error(), { of: [tries()] })))
+      .catch((error) => error);
+    if (seen.push(error.of?.[0]) === 1) throw error;
+    await job.sleep("rest", MINUTE);
+  };
+  app.jobs.work("q", handler, quiet);
+  await app.jobs.addMany("q", [{ data: 0 }, { data: "busy" }]).then(() => app.advance(0));
+  const other = app.jobs.work("q", handler, quiet);
+  await app.advance(1000).then(() => other.close());
+  busy.open();
+  await app.advance(0);
+  assert.equal(seen, [1, 2, undefined]);
+});
+
+saga("a handler that edits an error gets its class and first message in each replay", async ({ run }) => {
+  const { result } = await run(async (job) => {
+    const text = await job
+      .step("a", flaky(1, new HttpError("declined")))
+      .catch((error) => error instanceof HttpError && (error.message = `order: ${error.message}`));
+    return job.sleep("rest", MINUTE).then(() => text);
+  });
+  assert.is(result, "order: declined");
+});
+
+saga("a rethrow finds its step although another has thrown the same object", async ({ run }) => {
+  const shared = new Error("down");
+  const first = flaky(1, shared);
+  const { state } = await run(async (job) => {
+    const end = await job.step("a", first).catch((error) => error);
+    await job.step("b", () => fail(shared)).catch(() => job.step("report", () => {}));
+    if (end instanceof Error) throw end;
+  });
+  assert.is(state, "done");
+});
+
+for (const [others, count, end, isKept] of [
+  ["sleeping", 999, (job) => job.waitFor("go"), true],
+  ["sleeping", 1000, (job) => job.waitFor("go"), false],
+  ["done", 1000, () => {}, true],
+  ["failed", 1000, fail, true],
+] as const)
+  saga(
+    `${count} errors of ${others} jobs ${isKept ? "do not crowd" : "crowd"} out an original`,
+    async ({ app, run }) => {
+      await run(
+        async (job) => {
+          const steps = Array.from({ length: job.data || 1 }, (_, n) =>
+            job.step(`${n}`, flaky(1, new HttpError())).catch(TESTS.instanceof),
+          );
+          const [isOriginal] = await Promise.all(steps);
+          return job.data ? end(job) : job.sleep("rest", MINUTE).then(() => isOriginal);
+        },
+        {},
+        0,
+      );
+      for (const data of [500, count - 500]) await app.jobs.add("q", data, { attempts: 1 });
+      await app.advance(MINUTE);
+      assert.is(await app.jobs.result("q", "j"), isKept);
+    },
+  );
+
+saga(
+  "a slow branch that began its step just after another's failure is undone at the next try",
+  async ({ app, run }) => {
+    const refund = flaky(0);
+    let slow = gate();
+    const handler = (job) => {
+      slow = gate();
+      const charged = slow.then(() => job.step("charge", () => {}, { undo: refund }));
+      const cleanUp = (error) =>
+        job.isUndoing ? fail(error) : Promise.all([slow.open(), charged]).then(() => fail(error));
+      return Promise.all([job.step("a", () => fail(new PermanentError("no"))).catch(cleanUp), charged]);
+    };
+    await run(handler, {}, 500);
+    for (const runs of [0, 1]) {
+      slow.open();
+      await app.advance(1000);
+      assert.is(refund.runs, runs);
+    }
+  },
+);
+
+test.run();
