@@ -2,8 +2,6 @@
  * Times the machines' code, and reports what blocks the node for long (docs/internals/slow-handlers.md).
  * @module
  */
-import { isBuiltIn } from "../machine/built-in.ts";
-import type { AnyMachine } from "../machine/definition.ts";
 import type { Environment } from "../protocol/environment.ts";
 import type { MachineWork, Stopwatch } from "../protocol/machine.ts";
 import type { CoreOptions } from "../protocol/options.ts";
@@ -32,20 +30,16 @@ export class HandlerWatch implements Stopwatch, HandlerTime {
   spentMs = 0;
   readonly #environment: Environment;
   readonly #options: CoreOptions;
-  readonly #machines: readonly AnyMachine[] | undefined;
+  /** The machines that are not built in. */
+  readonly #users: string[] | undefined;
   readonly #warn: (text: string) => void;
   /** The last long pause of each handler, oldest first. */
   readonly #pauses: Map<string, { readonly text: string; readonly at: number; readonly warnedAt: number }> = new Map();
 
-  constructor(
-    environment: Environment,
-    options: CoreOptions,
-    warn: (text: string) => void,
-    all?: readonly AnyMachine[],
-  ) {
+  constructor(environment: Environment, options: CoreOptions, warn: (text: string) => void, users?: string[]) {
     this.#environment = environment;
     this.#options = options;
-    this.#machines = all;
+    this.#users = users;
     this.#warn = warn;
   }
 
@@ -78,7 +72,7 @@ export class HandlerWatch implements Stopwatch, HandlerTime {
   }
 
   #report(machine: string, work: MachineWork, name: string | undefined, ms: number): void {
-    const isUsers = this.#machines?.some((one) => one.name === machine && !isBuiltIn(one)) ?? true;
+    const isUsers = this.#users?.includes(machine) ?? true;
     // A built-in migration runs once and leaves nothing to mend. The `upgraded` event has its pause.
     if (!isUsers && work === "migrate") return;
     // The name comes from a client, and need not be that of a handler.

@@ -3,6 +3,7 @@
  * @module
  */
 
+import { isBuiltIn } from "../machine/built-in.ts";
 import { webAccessOf } from "../auth/web-access.ts";
 import type { CallAccess } from "../protocol/access.ts";
 import type { AskStatus, NodeStatus, Query, ServerMessage } from "../protocol/client-messages.ts";
@@ -69,7 +70,8 @@ export class NodeRun {
     this.#listenAt = listenAt;
     this.#owner = owner;
     const warn = (text: string): void => owner.emit({ event: "warning", text });
-    const handlers = new HandlerWatch(setup.environment, setup.options, warn, setup.machines);
+    const users = setup.machines?.flatMap((one) => (isBuiltIn(one) ? [] : one.name));
+    const handlers = new HandlerWatch(setup.environment, setup.options, warn, users);
     this.monitor = new Monitor(setup.options, handlers);
     this.#machine = setup.machine();
     this.#machine.timeWith?.(handlers);

@@ -1,4 +1,5 @@
 // Applications go from each release since the floor to this one, back, forward again and through the switch, under load.
+// Argument: a part of the titles to run.
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -61,13 +62,17 @@ function stop(app: Child, signal: NodeJS.Signals) {
   return within(STEP_MS, `${app.name} exits`, app.exited);
 }
 
+function check(title: string, run: () => Promise<void>) {
+  if (title.includes(process.argv[2] ?? "")) test(title, run);
+}
+
 const SHAPES = { "one node": ["a"], "a shared directory": ["a", "a"], "three nodes": ["a", "b", "c"] };
 
 /** The first release creates the data. A second one begins a hold, which this release finds running. */
 const PATHS = [...names.map((name) => [name]), ...names.slice(1).map((name) => [names[0], name])];
 
 for (const [shape, ids, path] of PATHS.flatMap((path) => Object.entries(SHAPES).map((shape) => [...shape, path])))
-  test(`${shape}: nothing acknowledged is lost from ${path.join(" through ")} to this release, back, and through the switch`, async () => {
+  check(`${shape}: nothing acknowledged is lost from ${path.join(" through ")} to this release, back, and through the switch`, async () => {
     const [previous, between] = await Promise.all(path.map((name) => buildRelease(name)));
     const [stored, ofBetween] = await Promise.all(path.map(versionsOf));
     const hasSwitch = isBehind(stored);

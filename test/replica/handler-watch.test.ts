@@ -1,7 +1,6 @@
 // Every kind of a machine's work is timed, and named if it blocks for half of `suspectMs`.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { kv } from "../../src/kv/machine.ts";
 import { defineMachine } from "../../src/machine/define.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
@@ -33,7 +32,7 @@ function runEverything(slowPart: string, ms: number) {
   const machine = replicated(defineMachine({ ...parts, version: 2, previous, migrate: () => run("migrate") }));
   const warnings: string[] = [];
   const environment = { now: () => now, afterIteration: (call) => call() };
-  const watch = new HandlerWatch(environment, CORE_DEFAULTS, (text) => warnings.push(text), [previous]);
+  const watch = new HandlerWatch(environment, CORE_DEFAULTS, (text) => warnings.push(text), ["shop"]);
   machine.timeWith(watch);
   machine.begin([{ name: "shop", version: 1 }]);
   machine.upgrade([{ name: "shop", version: 2 }]);
@@ -66,20 +65,20 @@ for (const part of [
 }
 
 test("a pause in built-in code is blamed on the host, and a built-in migration is no problem", () => {
-  const problemOf = (machine, name, work) => {
+  const problemOf = (own, name, work) => {
     let now = 0;
     const environment = { now: () => now, afterIteration() {} };
-    const watch = new HandlerWatch(environment, CORE_DEFAULTS, () => {}, [machine]);
+    const watch = new HandlerWatch(environment, CORE_DEFAULTS, () => {}, [own]);
     watch.time(name, work, () => (now += 300));
     return watch.problem;
   };
   for (const name of ["kv", "viewstampJobs", "~system"]) {
-    for (const work of ["command", "query", "tick", "snapshot"]) assert.match(problemOf(kv, name, work), "more CPU");
-    assert.is(problemOf(kv, name, "migrate"), "");
+    for (const work of ["command", "query", "tick", "snapshot"]) assert.match(problemOf("shop", name, work), "more CPU");
+    assert.is(problemOf("shop", name, "migrate"), "");
   }
-  const extended = defineMachine({ ...kv, version: 3, previous: kv });
-  assert.match(problemOf(extended, "kv", "command"), "split the work");
-  assert.match(problemOf(extended, "kv", "migrate"), "convert their rows");
+  // A user's extension has the name of the built-in machine.
+  assert.match(problemOf("kv", "kv", "command"), "split the work");
+  assert.match(problemOf("kv", "kv", "migrate"), "convert their rows");
 });
 
 test.run();
