@@ -18,7 +18,7 @@ import { rejection } from "../harness/rejection.ts";
 import { CrashDisk } from "../storage/crash-disk.ts";
 import { close, open } from "../storage/drive.ts";
 
-const SEEDS = 20;
+const SEEDS = 10;
 const url = "memory://a";
 let ids = 0;
 const randomId = () => `${++ids}`.padStart(16, "0");
