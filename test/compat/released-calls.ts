@@ -1,0 +1,39 @@
+// The calls of the built-in machines, as pin-members.ts records them and released-calls.test.ts compares them.
+import { join } from "node:path";
+import { chainOf } from "../../src/machine/chain.ts";
+import { root } from "../runtimes.ts";
+
+export const RELEASED_CALLS = join(root, "test/compat/released-calls.json");
+
+/** The paths of all fields that a valibot schema declares. */
+function fieldsOf(schema, path: string): string[] {
+  // The one lazy schema chooses between a put and a delete.
+  const choices = [{}, { delete: true }].map((input) => schema.getter?.(input));
+  const parts = [choices, schema.wrapped, schema.item, schema.items, schema.options, schema.pipe].flat();
+  return [
+    ...Object.entries(schema.entries ?? {}).flatMap(([name, field]) => [
+      path + name,
+      ...fieldsOf(field, `${path}${name}.`),
+    ]),
+    ...parts.filter((part) => part?.kind === "schema").flatMap((part) => fieldsOf(part, path)),
+  ];
+}
+
+const linesOf = (kind: string, calls = {}) =>
+  Object.entries(calls).map(([name, call]) =>
+    [kind, name, ...new Set(fieldsOf(call.schema ?? call, "").sort())].join(" "),
+  );
+
+/** By machine and version, a line for each call, with the fields of its input. */
+export function callsOf({ builtInMachines, withSystem, gatewaySchemas, commitSchema }): Record<string, string[]> {
+  const versions = builtInMachines
+    .flatMap(chainOf)
+    .map(({ name, version, commands, queries }) => [
+      `${name} ${version}`,
+      [...linesOf("command", commands), ...linesOf("query", queries)].sort(),
+    ]);
+  // The system machine's versions share these schemas, so they describe its newest version only.
+  const { name, version } = withSystem(builtInMachines).at(-1);
+  const system = linesOf("command", { ...gatewaySchemas(), commit: commitSchema }).sort();
+  return { ...Object.fromEntries(versions), [`${name} ${version}`]: system };
+}
