@@ -7,6 +7,7 @@ import type { CoreOptions } from "../../src/protocol/options.ts";
 import { getRuntime, type RuntimeName } from "../runtimes.ts";
 import type { NodeOptions, Trap } from "./control.ts";
 import { NodeProcess, type Standing } from "./node-process.ts";
+import { PATIENT_NODE } from "./patient.ts";
 import { freePorts } from "./ports.ts";
 import { assertViews } from "./view-sequence.ts";
 import { PROCESS_START_MS, STEP_MS, within } from "./within.ts";
@@ -51,7 +52,8 @@ export class Cluster {
 
   private constructor(addresses: Readonly<Record<string, string>>, options: ClusterOptions) {
     this.addresses = addresses;
-    const { runtimes = usualRuntimes, storage = "file", core = {}, viewMs = STEP_MS } = options;
+    const { runtimes = usualRuntimes, storage = "file", viewMs = STEP_MS } = options;
+    const core = { ...PATIENT_NODE, ...options.core };
     this.folder = mkdtempSync(join(options.viewMs === undefined ? quickFolder() : tmpdir(), "viewstamp-cluster-"));
     this.#viewMs = viewMs;
     this.#nodes = new Map(

@@ -1,5 +1,6 @@
 // The lock tester as a load: it runs from before the story begins until after it has ended, all its parts at least once.
 import { runLockTester, TESTER_PARTS, type TesterProgress } from "../../examples/lock-cluster/lock-tester.ts";
+import { PATIENT_CLIENT, scaled } from "../harness/patient.ts";
 import type { Visitors } from "../harness/visitors.ts";
 import { STEP_MS, within } from "../harness/within.ts";
 
@@ -63,7 +64,8 @@ export async function underLoad(
   const watcher = new Watcher();
   const over = new AbortController();
   const tester = runLockTester({
-    connect: () => visitors.strangerWithLocks(),
+    connect: () => visitors.strangerWithLocks(PATIENT_CLIENT),
+    maxWaitMs: scaled(20_000),
     holdMs: 5,
     until: over.signal,
     onProgress: (progress) => watcher.see(progress),
