@@ -71,6 +71,25 @@ test("an edited page or suite repeats only the checks that read it, and anything
   assert.is(await check(), "FAIL a, ok b");
 });
 
+for (const [how, path] of Object.entries({
+  "its path": '"test/deep/worker.cjs"',
+  "its name": 'require("node:path").join("test", "deep", "worker.cjs")',
+  "a computed path": '`test/deep/${"worker"}.cjs`',
+}))
+  test(`an edited helper repeats only the checks that reach it, also through a program started by ${how}`, async () => {
+    const { check, write } = checkout();
+    write("test/a.test.ts", `require("node:child_process").execFileSync(process.execPath, [${path}]);`);
+    write("test/deep/worker.cjs", 'require("../helper.cjs");');
+    write("test/helper.cjs", "");
+    assert.is(await check(), "ok a, ok b");
+    write("test/unused.cjs", "");
+    assert.is(await check(), "reused a, reused b");
+    write("test/helper.cjs", "process.exit(1);");
+    assert.is(await check(), "reused b, FAIL a");
+    write("test/gate/report.ts", "");
+    assert.is(await check(), "FAIL a, ok b");
+  });
+
 test("a pass is not stored for inputs that were edited during the run", async () => {
   const { check, write } = checkout();
   write("docs/page.md", "3");

@@ -7,10 +7,14 @@ import type { Job } from "./queue.ts";
 import { type Report, skipsIn, type Verdict } from "./report.ts";
 import { rowOf } from "./table.ts";
 
-/** Every file is an input of every check, except that these kinds count only for test code that mentions their kind. */
+/** Test code counts only for the checks that reach it. The code that starts and judges them counts for all. */
+const TEST_CODE = /^test\/.*\.[cm]?[jt]s$/;
+const RUNNER =
+  /^test\/(run|runtimes|gate\/(bundles|checks|process|queue|report|verdicts)|harness\/program|package\/install)\.ts$/;
+
+/** Every other file is an input of every check, except that these kinds count only for code that mentions their kind. */
 const KINDS = [
   { path: /\.md$|^docs\//, mention: /\.md\b|\bdocs\b/ },
-  { path: /^test\/.*\.(test|scenario|full)\.ts$/, mention: /\.(test|scenario|full)\\?\.ts/ },
   { path: /\/seeds\.json$/, mention: /seeds\.json/ },
 ];
 
@@ -28,20 +32,35 @@ export function openVerdicts(root: string, paths: readonly string[], commit: str
     .filter((path) => existsSync(join(root, path)))
     .sort()
     .map((path) => ({ path, stamp: stampOf(path), hash: hashOf(read(path)) }));
-  const programs = files.filter(({ path }) => /^test\/.*\.[cm]?[jt]s$/.test(path));
+  const programs = files.filter(({ path }) => TEST_CODE.test(path));
   const code = new Map(programs.map(({ path }) => [path, `${read(path)}`.replace(/^\s*(\/\/|\/\*\*|\* ).*/gm, "")]));
   const isEdited = ({ path, stamp }) => stampOf(path) !== stamp;
   mkdirSync(join(root, ".verdicts"), { recursive: true });
 
+  /** The test code that a file names in a string, so also what it starts as a program. */
+  function namedBy(from: string): string[] {
+    const text = code.get(from)!;
+    const all = [...code.keys()];
+    const named = [...text.matchAll(/(?<=["'` }])[\w./-]+\.[cm]?[jt]s\b/g)].flatMap(([name]) => {
+      const exact = [name, posix.join(from, "..", name)].filter((path) => code.has(path));
+      return exact.length > 0 ? exact : all.filter((path) => path.endsWith(posix.join("/", name)) && name[0] !== ".");
+    });
+    // A folder, or the start of a computed path, stands for everything under it.
+    const starts = [...text.matchAll(/["`](test\/[\w/-]*|\.\.?\/[\w/-]*(?=\$))(?:["`]|\$\{)/g)].map(([, start]) =>
+      start.startsWith(".") ? posix.join(from, "..", start) : start,
+    );
+    return [...named, ...all.filter((path) => starts.some((start) => path.startsWith(start)))];
+  }
+  const names = new Map([...code.keys()].map((path) => [path, namedBy(path)]));
+
   function inputsOf({ file }: Job) {
     if (file === undefined || rowOf(file).reads) return files;
-    // It follows every string that names a program, so also those that are spawned.
     const reached = new Set([file]);
-    for (const from of reached)
-      for (const [name] of code.get(from)!.matchAll(/(?<=["`])[\w./-]+\.[cm]?[jt]s\b/g))
-        for (const path of [name, posix.join(from, "..", name)]) if (code.has(path)) reached.add(path);
+    for (const from of reached) for (const path of names.get(from)!) reached.add(path);
     const unread = KINDS.filter(({ mention }) => ![...reached].some((path) => mention.test(code.get(path)!)));
-    return files.filter(({ path }) => reached.has(path) || !unread.some((kind) => kind.path.test(path)));
+    return files.filter(({ path }) =>
+      code.has(path) ? reached.has(path) || RUNNER.test(path) : !unread.some((kind) => kind.path.test(path)),
+    );
   }
 
   function placeOf(job: Job): string {
@@ -51,6 +70,7 @@ export function openVerdicts(root: string, paths: readonly string[], commit: str
   }
 
   return {
+    inputsOf,
     edited: () => files.filter(isEdited).map(({ path }) => path),
     /** Reports the job's stored verdict, if it has one. */
     reuse(job: Job): boolean {
