@@ -18,28 +18,45 @@ const library = import.meta.resolve("viewstamp");
 const isClone = library.endsWith(".ts");
 
 export const program: string = fileURLToPath(new URL(isClone ? "src/cli/main.ts" : "entry/cli.js", library));
-export const cliCommand: string = isClone ? "node --import tsx src/cli/main.ts" : "npx viewstamp";
 
-/** Node, Bun and Deno. Node takes the place of one that is not on the PATH. */
+/** How each runtime prints an expression, and runs TypeScript. */
+const FLAGS = {
+  node: { print: ["-p"], run: ["--import", "tsx"] },
+  bun: { print: ["-p"], run: [] },
+  deno: { print: ["eval", "-p"], run: ["run", "--no-check", "--allow-all"] },
+};
+type Name = keyof typeof FLAGS;
+
+/** Bun and Deno also report a version of Node. */
+const nameOf = (versions: object): Name => ("bun" in versions ? "bun" : "deno" in versions ? "deno" : "node");
+const ownName = nameOf(process.versions);
+
+export const cliCommand: string = isClone
+  ? [ownName, ...FLAGS[ownName].run, "src/cli/main.ts"].join(" ")
+  : "npx viewstamp";
+
+/** Node, Bun and Deno. The one that runs this program takes the place of any that is not on the PATH. */
 export function runtimes(): Runtime[] {
-  const node = { name: "node", version: process.versions.node, command: [process.execPath, ...process.execArgv] };
-  return [
-    node,
-    find("bun", ["-p"], []) ?? node,
-    find("deno", ["eval", "-p"], ["run", "--no-check", "--allow-all"]) ?? node,
-  ];
+  const own = runtimeAt(process.execPath, process.versions);
+  return (["node", "bun", "deno"] as const).map((name) => (name === ownName ? own : (find(name) ?? own)));
+}
+
+function runtimeAt(binary: string, versions: typeof process.versions): Runtime {
+  const name = nameOf(versions);
+  return { name, version: versions[name]!, command: [binary, ...FLAGS[name].run] };
 }
 
 /** Asks for the real binary, because killing a wrapper from npm would leave the runtime alive. */
-function find(name: string, print: string[], flags: string[]): Runtime | undefined {
-  const code = `JSON.stringify([process.execPath, process.versions.${name}])`;
-  const { status, stdout } = spawnSync(name, [...print, code], {
-    encoding: "utf8",
-    env: { ...process.env, NO_COLOR: "1" },
-  });
-  if (status !== 0) return undefined;
-  const [binary, version] = JSON.parse(stdout) as [string, string];
-  return { name, version, command: [binary, ...flags] };
+function find(name: Name): Runtime | undefined {
+  const { status, stdout } = spawnSync(
+    name,
+    [...FLAGS[name].print, "JSON.stringify([process.execPath, process.versions])"],
+    {
+      encoding: "utf8",
+      env: { ...process.env, NO_COLOR: "1" },
+    },
+  );
+  return status === 0 ? runtimeAt(...(JSON.parse(stdout) as Parameters<typeof runtimeAt>)) : undefined;
 }
 
 /** Below the range of outgoing connections, so that none takes a port while its node is down. */
