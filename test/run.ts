@@ -1,5 +1,5 @@
 // The runner behind `npm test`, `test:full` and `release:check`. It ends with the line `N passed, N failed`.
-import { execFileSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,25 +9,40 @@ import { killAll } from "./gate/process.ts";
 import { runJobs } from "./gate/queue.ts";
 import { Report } from "./gate/report.ts";
 import { openVerdicts, type Verdicts } from "./gate/verdicts.ts";
-import { fetchNode, findRuntime, isNewerNode, type Runtime, type RuntimeName, root, runtimeNames } from "./runtimes.ts";
+import {
+  fetchNode,
+  findRuntime,
+  isNewerNode,
+  presentRuntimes,
+  type Runtime,
+  type RuntimeName,
+  root,
+  runtimeNames,
+  thisRuntime,
+} from "./runtimes.ts";
 
+const SHORT = "types,unit,scenarios,sim";
+/** In the short tier, a time limit only ends a hang. */
+const SHORT_PATIENCE = "20";
 const QUICK = "types,package,consumer,unit,scenarios,sim";
 
-const USAGE = `npm test -- [options]               the quick part of ${QUICK}
+const USAGE = `npm test                            the short tier: types, suites on virtual time, fixed seeds and a few real uses
+npm test -- --all [options]         the quick part of ${QUICK}
 npm run test:full -- [options]      all of those on every runtime, and full (the *.full.ts programs)
 npm run release:check -- [options]  also mutants,seeds,soak; reuses the verdicts in .verdicts
 
-  --only=LIST      run only these of the groups above
-  --match=TEXT     run only the suites whose path contains TEXT
+  --only=LIST      run only these of the groups above; implies --all
+  --match=TEXT     run only the suites whose path contains TEXT; implies --all
   --runtime=LIST   runtimes for unit and consumer: node, bun, deno, lts, current
                    (the last two are the newest LTS and the newest Node, which micromamba or conda downloads)
   --strict         fail if a test is skipped because a program or a right is missing
   --jobs=N         run N processes at once (default 2), and up to three times as many while a core is idle
-  --patience=N     multiply every time limit by N (default VIEWSTAMP_PATIENCE, or 1)
+  --patience=N     multiply every time limit by N (default VIEWSTAMP_PATIENCE, or 1; ${SHORT_PATIENCE} in the short tier)
   --cache=MODE     run lock scenarios with the lock cache on, off or both (default on; both with --full)`;
 
 const { values: options } = parseArgs({
   options: {
+    all: { type: "boolean", default: false },
     full: { type: "boolean", default: false },
     release: { type: "boolean", default: false },
     strict: { type: "boolean", default: false },
@@ -35,7 +50,7 @@ const { values: options } = parseArgs({
     runtime: { type: "string" },
     match: { type: "string", default: "" },
     jobs: { type: "string", default: "2" },
-    patience: { type: "string", default: process.env["VIEWSTAMP_PATIENCE"] ?? "1" },
+    patience: { type: "string" },
     cache: { type: "string" },
     help: { type: "boolean", default: false },
   },
@@ -47,14 +62,20 @@ async function main(): Promise<void> {
   const home = mkdtempSync(join(tmpdir(), "viewstamp-gate-"));
   process.on("exit", () => rmSync(home, { recursive: true, force: true }));
   const { match, release } = options;
-  const [full, atOnce, patience] = [options.full || release, positive("jobs"), positive("patience")];
-  const usualRuntimes = runtimeNames.filter((name) => full || !isNewerNode(name)).join(",");
+  const full = options.full || release;
+  const tier = full ? "full" : options.all || options.only !== undefined || match !== "" ? "all" : "short";
+  options.patience ??= process.env["VIEWSTAMP_PATIENCE"] ?? (tier === "short" ? SHORT_PATIENCE : "1");
+  const [atOnce, patience] = [positive("jobs"), positive("patience")];
+  const usualRuntimes = (full ? runtimeNames : presentRuntimes()).join(",");
   const runtimes = meetRuntimes(report, chosen(options.runtime ?? usualRuntimes, runtimeNames, "runtime"));
+  // The first runtime takes every suite.
+  const own = thisRuntime().name;
+  runtimes.sort((a, b) => Number(b.name === own) - Number(a.name === own));
   if (options.cache !== undefined)
     process.env["VIEWSTAMP_CACHE"] = chosen(options.cache, ["both", "on", "off"], "cache")[0];
-  const verdicts = release ? storedVerdicts(report, patience) : undefined;
-  const groups = groupsOf({ runtimes, report, match, full, home });
-  const usual = release ? Object.keys(groups).join() : full ? `${QUICK},full` : QUICK;
+  const verdicts = release ? storedVerdicts(report) : undefined;
+  const groups = groupsOf({ runtimes, report, match, tier, home });
+  const usual = release ? Object.keys(groups).join() : { short: SHORT, all: QUICK, full: `${QUICK},full` }[tier];
   const names = chosen(options.only ?? usual, Object.keys(groups), "group");
   const all = (await Promise.all(names.map((name) => groups[name]!()))).flat();
   const jobs = all.filter(({ file }) => file?.includes(match) ?? (match === "" || options.only !== undefined));
@@ -65,14 +86,20 @@ async function main(): Promise<void> {
   process.exitCode = report.failed > 0 || report.passed === 0 ? 1 : 0;
 }
 
-function storedVerdicts(report: Report, patience: number): Verdicts {
-  const git = (...args: string[]) => execFileSync("git", args, { cwd: root, encoding: "utf8" });
+function git(...args: string[]): string {
+  const { status, stdout, stderr, error } = spawnSync("git", args, { cwd: root, encoding: "utf8" });
+  if (status === 0) return stdout;
+  throw new Error(`release:check needs git, and a clone with its history: ${error?.message ?? stderr.trim()}`);
+}
+
+/** Patience is no input: no test checks speed, so a pass holds whatever its time limits were. */
+function storedVerdicts(report: Report): Verdicts {
   const paths = git("ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0").filter(Boolean);
   const variables = Object.entries(process.env)
-    .filter(([name]) => /^(VIEWSTAMP_|NODE_OPTIONS$|TZ$)/.test(name))
+    .filter(([name]) => /^(VIEWSTAMP_(?!PATIENCE$)|NODE_OPTIONS$|TZ$)/.test(name))
     .sort();
   const versions = runtimeNames.map((name) => findRuntime(name)?.version);
-  const setting = [process.platform, process.arch, versions, variables, patience];
+  const setting = [process.platform, process.arch, versions, variables];
   return openVerdicts(root, [...paths, "node_modules/.package-lock.json"], git("rev-parse", "HEAD"), setting, report);
 }
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 /** The newest LTS and the newest Node, as conda names them. Raise the first when a new line becomes LTS. */
-const NEWER_NODES = { lts: "nodejs=24", current: "nodejs>=26" };
+const NEWER_NODES = { lts: "nodejs=26", current: "nodejs>=26" };
 type NewerNode = keyof typeof NEWER_NODES;
 
 /** `node` is the installed Node. */
@@ -29,6 +29,7 @@ export const root: string = fileURLToPath(new URL("..", import.meta.url));
 /** Any of these installs packages of conda-forge. */
 const CONDA: readonly string[] = ["micromamba", "mamba", "conda"];
 const cacheFolder = join(root, "node_modules", ".cache", "viewstamp");
+const OWN_NAME = (["bun", "deno"] as const).find((name) => name in process.versions) ?? "node";
 const require = createRequire(import.meta.url);
 
 /**
@@ -36,10 +37,15 @@ const require = createRequire(import.meta.url);
  * The command starts the real binary: killing a wrapper would leave the runtime alive.
  */
 export function findRuntime(name: RuntimeName): Runtime | undefined {
-  const binary = binaries[name]();
+  const binary = name === OWN_NAME ? process.execPath : binaries[name]();
   if (binary === undefined) return undefined;
-  const version = versionOf(binary);
+  const version = name === OWN_NAME ? process.versions[name] : versionOf(binary);
   return version === undefined ? undefined : { name, command: [binary, ...flags[name]()], version };
+}
+
+/** Node, Bun and Deno, as far as they are here. Under Node all count, so that a broken `npm ci` cannot hide two of them. */
+export function presentRuntimes(): RuntimeName[] {
+  return (["node", "bun", "deno"] as const).filter((name) => OWN_NAME === "node" || findRuntime(name));
 }
 
 /** Like {@link findRuntime}, for runtimes that `npm ci` always brings. */
@@ -51,8 +57,7 @@ export function getRuntime(name: RuntimeName): Runtime {
 
 /** The one that runs this program. */
 export function thisRuntime(): Runtime {
-  if (process.versions["bun"] !== undefined) return getRuntime("bun");
-  return getRuntime(process.versions["deno"] !== undefined ? "deno" : "node");
+  return getRuntime(OWN_NAME);
 }
 
 /**
@@ -90,7 +95,7 @@ export function npm(
   timeoutMs: number,
 ): { status: number | null; stdout: string; stderr: string } {
   const script = process.env["npm_execpath"];
-  const [file, before] = script?.endsWith("js") ? [installedNode(), [script]] : ["npm", []];
+  const [file, before] = script?.endsWith("js") ? [getRuntime("node").command[0]!, [script]] : ["npm", []];
   const env = Object.fromEntries(Object.entries(process.env).filter(([key]) => !key.toLowerCase().startsWith("npm_")));
   return spawnSync(file, [...before, ...args], { cwd: root, env, encoding: "utf8", timeout: timeoutMs });
 }
@@ -107,7 +112,7 @@ const flags: Record<RuntimeName, () => string[]> = {
 };
 
 const binaries: Record<RuntimeName, () => string | undefined> = {
-  node: installedNode,
+  node: nodeOnPath,
   lts: () => existing(nodeBinary("lts")),
   current: () => existing(nodeBinary("current")),
   bun: () =>
@@ -128,9 +133,11 @@ function tsxLoader(): string {
   return pathToFileURL(require.resolve("tsx")).href;
 }
 
-function installedNode(): string {
-  const isNode = process.versions["bun"] === undefined && process.versions["deno"] === undefined;
-  return isNode ? process.execPath : "node";
+/** Where there is no Node, Bun and Deno answer to its name. */
+function nodeOnPath(): string | undefined {
+  const code = 'process.versions.bun || process.versions.deno ? "" : process.execPath';
+  const { status, stdout } = spawnSync("node", ["-p", code], { encoding: "utf8" });
+  return (status === 0 && stdout.trim()) || undefined;
 }
 
 function executable(name: string): string {

@@ -39,7 +39,7 @@ jobs:
           cache: npm
       - run: npm install --global npm@11
       - run: npm ci
-      - run: npm test -- --runtime=${{ matrix.runtimes }}
+      - run: npm test -- --all --runtime=${{ matrix.runtimes }}
 
   other-systems:
     runs-on: ${{ matrix.os }}

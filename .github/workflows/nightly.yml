@@ -36,14 +36,14 @@ jobs:
           cache: npm
       # The tests install programs that Ubuntu lacks, such as SeaweedFS, with micromamba. The image has Chrome.
       - if: matrix.name == 'full'
-        uses: mamba-org/setup-micromamba@v2
+        uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - name: Install the programs that the full tests use
         if: matrix.name == 'full'
         run: |
           sudo apt-get update
-          sudo apt-get install --yes haproxy iproute2 nftables nginx postgresql prometheus spin strace wine wine64
+          sudo apt-get install --yes haproxy iproute2 nftables nginx postgresql prometheus redis-server spin strace wine wine64
           echo "VIEWSTAMP_POSTGRES=$(find /usr/lib/postgresql -type d -name bin | sort | tail -n 1)" >> "$GITHUB_ENV"
       - run: npm install --global npm@11
       - run: npm ci

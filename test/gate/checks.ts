@@ -1,27 +1,34 @@
 // The checks, by the groups that `--only` selects.
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { isNode } from "../harness/program.ts";
-import { getRuntime, type Runtime, type RuntimeName, root } from "../runtimes.ts";
+import { getRuntime, type Runtime, type RuntimeName, root, thisRuntime } from "../runtimes.ts";
 import { bundleSuites } from "./bundles.ts";
 import type { Job } from "./queue.ts";
 import { judgeSuite, type Report } from "./report.ts";
+import { batchOf, isIn, isShort, REAL_USES } from "./short.ts";
 import { rowOf } from "./table.ts";
 
 interface Plan {
   readonly runtimes: readonly Runtime[];
   readonly report: Report;
   readonly match: string;
-  readonly full: boolean;
+  readonly tier: "short" | "all" | "full";
   /** An empty folder for the package's consumer. */
   readonly home: string;
 }
 
 const MINUTE = 60_000;
+const FIXED_SEED = 1;
 
-export function groupsOf({ runtimes, report, match, full, home }: Plan): Record<string, () => Job[] | Promise<Job[]>> {
-  const node = getRuntime("node").command;
-  const tool = (path: string, ...args: string[]) => [process.execPath, join(root, "node_modules", path), ...args];
+const withoutLoader = (runtime: Runtime) => (isNode(runtime) ? [runtime.command[0]!] : runtime.command);
+
+export function groupsOf({ runtimes, report, match, tier, home }: Plan): Record<string, () => Job[] | Promise<Job[]>> {
+  const full = tier === "full";
+  const host = thisRuntime();
+  const run = host.command;
+  const tool = (path: string, ...args: string[]) => [...withoutLoader(host), join(root, "node_modules", path), ...args];
   const check = (name: string, command: string[], more = {}): Job => ({
     name,
     command,
@@ -32,7 +39,7 @@ export function groupsOf({ runtimes, report, match, full, home }: Plan): Record<
   const deno = (name: string, ...args: string[]) =>
     full ? [check(`deno ${name}`, [getRuntime("deno").command[0]!, ...name.split(" "), ...args])] : [];
   const tarball = join(home, "viewstamp.tgz");
-  const needs = check("build and pack", [...node, "test/package/install.ts", home, full ? "--scripts" : ""], {
+  const needs = check("build and pack", [...run, "test/package/install.ts", home, full ? "--scripts" : ""], {
     alone: full ? "the scripts of npm pack rewrite package.json" : undefined,
   });
 
@@ -41,7 +48,7 @@ export function groupsOf({ runtimes, report, match, full, home }: Plan): Record<
     const { alone, seconds = 0 } = rowOf(file);
     const env = Object.fromEntries<string>(Object.entries(defaults).filter(([name]) => !(name in process.env)));
     const times = { limitMs: limitMinutes * MINUTE, seconds: Math.max(seconds, leastSeconds) };
-    return { name: file, file, command: [...node, file], env, alone, judge: judgeSuite, ...times };
+    return { name: file, file, command: [...run, file], env, alone, judge: judgeSuite, ...times };
   }
   const on = ({ name, command }: Runtime, job: Job): Job => ({
     ...job,
@@ -49,9 +56,14 @@ export function groupsOf({ runtimes, report, match, full, home }: Plan): Record<
     command: [...command, job.file!],
   });
   const long = (name: string, file: string, ...args: string[]): Job =>
-    check(name, [...node, file, ...args], { file, limitMs: 180 * MINUTE, seconds: 1800, alone: rowOf(file).alone });
+    check(name, [...run, file, ...args], { file, limitMs: 180 * MINUTE, seconds: 1800, alone: rowOf(file).alone });
 
   function selected(ending: string, isQuick: (file: string) => unknown): string[] {
+    if (tier === "short") {
+      const files = suites(ending, match).filter(isQuick);
+      report.leaveOut(files.filter((file) => !isShort(file)));
+      return files.filter(isShort);
+    }
     return suites(ending, match).filter((title) => {
       if (!full && !isQuick(title)) report.skip({ title, reason: "runs only in npm run test:full", kind: "expected" });
       return full || isQuick(title);
@@ -61,7 +73,9 @@ export function groupsOf({ runtimes, report, match, full, home }: Plan): Record<
   return {
     types: () => [
       check("tsc", tool("typescript-7/bin/tsc", "--noEmit"), { seconds: 30 }),
-      check("biome check", tool("@biomejs/biome/bin/biome", "check", "--error-on-warnings"), { seconds: 30 }),
+      ...(tier === "short"
+        ? []
+        : [check("biome check", tool("@biomejs/biome/bin/biome", "check", "--error-on-warnings"), { seconds: 30 })]),
       ...deno("check", "mod.ts", "src", "transports", "examples"),
     ],
     package: () => [
@@ -78,23 +92,40 @@ export function groupsOf({ runtimes, report, match, full, home }: Plan): Record<
       ].map(([name, command]) => check(`consumer ${name}`, command, { needs, cwd: home })),
     async unit() {
       const files = selected(".test.ts", (file) => !rowOf(file).isSlow);
-      const { pathOf, withSourceLines } = await bundleSuites(files.filter((file) => !rowOf(file).unbundled));
-      return runtimes.flatMap((runtime, index) =>
-        files
-          .filter((file) => index === 0 || alsoRunsOn(runtime.name, file, full))
-          .map((file) => {
-            const job = on(runtime, suite(file, 2, 1));
-            if (!isNode(runtime) || rowOf(file).unbundled) return job;
-            return { ...job, command: [runtime.command[0]!, pathOf(file)], explain: withSourceLines };
-          }),
-      );
+      const bundled = runtimes.some(isNode) ? files.filter((file) => !rowOf(file).unbundled) : [];
+      const bundles = bundled.length > 0 ? await bundleSuites(bundled) : undefined;
+      return runtimes.flatMap((runtime, index) => {
+        const isDue = (file) => (tier === "short" ? isIn(REAL_USES, file) : alsoRunsOn(runtime.name, file, full));
+        const isBundled = (file) => isNode(runtime) && bundled.includes(file);
+        const pathOf = (file) => (isBundled(file) ? bundles.pathOf(file) : join(root, file));
+        // A full run keeps the suites apart, so that each has its own verdict and is known to pass by itself.
+        const keyOf = (file) => (!full && batchOf(file)) || file;
+        const due = files.filter((file) => index === 0 || isDue(file));
+        return [...new Set(due.map(keyOf))].map((key) => {
+          const members = due.filter((file) => keyOf(file) === key);
+          const start = members.every(isBundled) ? withoutLoader(runtime) : runtime.command;
+          const job = { ...on(runtime, suite(members[0], 2, members.length)), explain: bundles?.withSourceLines };
+          if (members.length === 1 && tier !== "short") return { ...job, command: [...start, pathOf(job.file)] };
+          // uvu puts "file:///" before each path.
+          const list = members.map((name) => ({ name, file: pathToFileURL(pathOf(name)).pathname.slice(1) }));
+          const env = {
+            VIEWSTAMP_BATCH: JSON.stringify({ suites: list, ...(tier === "short" && { seed: FIXED_SEED }) }),
+          };
+          const name = members.length === 1 ? job.name : `${runtime.name.padEnd(7)} ${key} (${members.length} suites)`;
+          return { ...job, name, env, command: [...start, "test/gate/batch.mjs"], limitMs: 6 * MINUTE };
+        });
+      });
     },
     scenarios: () =>
       selected(".scenario.ts", (file) => rowOf(file).titles).map((file) => {
         const quick = { VIEWSTAMP_CACHE: "on", VIEWSTAMP_SCENARIO: rowOf(file).titles?.join("|") };
-        return suite(file, 10, 60, full ? { VIEWSTAMP_CACHE: "both" } : quick);
+        const job = suite(file, 10, 60, full ? { VIEWSTAMP_CACHE: "both" } : quick);
+        return tier === "short" ? { ...job, alone: undefined, seconds: 20 } : job;
       }),
-    sim: () => [suite("test/simulation/gate.ts", 20, full ? 300 : 30, full ? {} : { VIEWSTAMP_SIM_QUICK: "1" })],
+    sim() {
+      const quick = { VIEWSTAMP_SIM_QUICK: "1", ...(tier === "short" && { VIEWSTAMP_SIM_FRESH: "0" }) };
+      return [suite("test/simulation/gate.ts", 20, full ? 300 : 50, full ? {} : quick)];
+    },
     full: () =>
       suites(".full.ts", match).flatMap((file) => {
         const job = { ...suite(file, 30, 60, { VIEWSTAMP_TARBALL: tarball }), needs };

@@ -1,14 +1,16 @@
 // The gate itself: what it must not believe, and what it must not leave behind.
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
+import { bundleFolder } from "../harness/program.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { bundleSuites } from "./bundles.ts";
 import { alsoRunsOn, suites } from "./checks.ts";
 import { CAN_LIST_PROCESSES, type Outcome, runCommand, survivors } from "./process.ts";
 import { runJobs } from "./queue.ts";
 import { judgeCommand, judgeSuite, Report } from "./report.ts";
+import { APART, BATCHES, REAL_TIME, REAL_USES } from "./short.ts";
 import { TABLE } from "./table.ts";
 
 const gate = suite("the gate");
@@ -146,6 +148,32 @@ gate("selects only suites and scenarios that exist", () => {
     const text = readFileSync(join(root, file), "utf8");
     for (const title of titles) assert.match(text, new RegExp(`["\`]${title}`), `${file} has no scenario ${title}`);
   }
+});
+
+gate("the short tier names only suites that exist", () => {
+  const files = suites(".ts", "");
+  const prefixes = [...Object.values(BATCHES), REAL_TIME, APART, REAL_USES].flat();
+  assert.equal(
+    prefixes.filter((prefix) => !files.some((file) => file.startsWith(`test/${prefix}`))),
+    [],
+  );
+});
+
+gate("a batch fails if one of its suites fails, or never runs its tests", async () => {
+  const verdictOf = async (...bodies: string[]) => {
+    const folder = bundleFolder();
+    const list = bodies.map((body, name) => {
+      const file = join(folder, `${name}.mjs`);
+      writeFileSync(file, `import { test } from "uvu"; ${body}`);
+      return { name, file };
+    });
+    const env = { VIEWSTAMP_BATCH: JSON.stringify({ suites: list }) };
+    return judgeSuite(await runCommand([process.execPath, "test/gate/batch.mjs"], { env, limitMs: 60_000 }));
+  };
+  const sound = 'test("a", () => {}); test.run();';
+  assert.equal(await verdictOf(sound, sound), { passed: 2, failed: 0, reason: "" });
+  assert.is((await verdictOf('test("a", () => { throw 1; }); test.run();', sound)).failed, 1);
+  assert.is((await verdictOf(sound, 'test("a", () => {});')).failed, 1);
 });
 
 gate("runs more on Bun and Deno in a full run", () => {

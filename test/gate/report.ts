@@ -64,6 +64,7 @@ export class Report {
   readonly #failures: string[] = [];
   readonly #times: { readonly name: string; readonly ms: number }[] = [];
   readonly #skips: Skip[] = [];
+  readonly #leftOut: string[] = [];
   readonly #isStrict: boolean;
   readonly #print: (line: string) => void;
 
@@ -108,6 +109,11 @@ export class Report {
     if (this.#isStrict && skip.kind === "missing") this.fail(`${skip.title}: ${skip.reason}`);
   }
 
+  /** Notes suites that run only with `--all`. */
+  leaveOut(files: readonly string[]): void {
+    this.#leftOut.push(...files);
+  }
+
   /** Prints the slowest jobs, the skips, the failures and the counts; the counts are the last line. */
   close(): void {
     if (this.#times.length > SLOWEST_SHOWN) {
@@ -118,6 +124,12 @@ export class Report {
     }
     this.#listSkips("expected", "skipped");
     this.#listSkips("missing", "NOT TESTED, because this machine lacks a program or a right");
+    if (this.#leftOut.length > 0) {
+      const folders = [...new Set(this.#leftOut.map((file) => file.split("/")[1]))].sort();
+      this.#print("-- left out of this short run; npm test -- --all has them");
+      this.#print("the linter, the checks of the package, fresh seeds, and most suites on further runtimes");
+      this.#print(`${this.#leftOut.length} suites in ${folders.join(", ")}\n`);
+    }
     if (this.#reused > 0) this.#print(`${this.#reused} verdicts reused, ${this.#times.length} checks run`);
     for (const failure of this.#failures) this.#print(`failed: ${failure}`);
     this.#print(`${this.passed} passed, ${this.failed} failed`);

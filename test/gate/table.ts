@@ -1,6 +1,6 @@
-// What runs when. A file's name gives the default, and the table has the exceptions.
+// What runs when. A file's name gives the default, and the table has the exceptions. Plain `npm test` is in short.ts.
 //
-//   *.test.ts      `npm test` on the first runtime; `test:full` on Bun and Deno too
+//   *.test.ts      `npm test -- --all` on the first runtime; `test:full` on Bun and Deno too
 //   *.scenario.ts  `test:full`, on Node
 //   *.full.ts      `test:full`, on Node, with the packed tarball
 import type { RuntimeName } from "../runtimes.ts";
@@ -8,11 +8,11 @@ import type { RuntimeName } from "../runtimes.ts";
 interface Row {
   /** Leaves a unit suite to `test:full`. */
   readonly isSlow?: boolean;
-  /** The further runtimes of a unit suite in `npm test` and in `test:full`, and those of a `*.full.ts` program. */
+  /** The further runtimes of a unit suite with `--all` and in `test:full`, and those of a `*.full.ts` program. */
   readonly quickOn?: readonly RuntimeName[];
   readonly fullOn?: readonly RuntimeName[];
   readonly programOn?: readonly RuntimeName[];
-  /** The scenarios that `npm test` runs, by the prefixes of their titles. */
+  /** The scenarios that `--all` runs, by the prefixes of their titles. */
   readonly titles?: readonly string[];
   /** Why nothing may run beside it. */
   readonly alone?: string;
@@ -59,6 +59,7 @@ export const TABLE: Readonly<Record<string, Row>> = {
   "compat/": { ...IO, ...PORTABLE },
   "compat/corrupt-jobs.full": { seconds: 150 },
   "compat/recorded-log.": COMPUTES,
+  "compat/released-calls.": { quickOn: [], fullOn: [] },
   "compat/released-machines.full": { seconds: 600 },
   "compat/rollback.full": { seconds: 400 },
   "compat/rolling-upgrade.full": { seconds: 450 },
@@ -68,6 +69,7 @@ export const TABLE: Readonly<Record<string, Row>> = {
   "edge/locks.": SLOW,
   "entry/": IO,
   "entry/environment.": PORTABLE,
+  "entry/first-use.": PORTABLE,
   "machine/checks.": PORTABLE,
   "gate/": { fullOn: [], reads: "everything" },
   "harness/": IO,
@@ -113,6 +115,7 @@ export const TABLE: Readonly<Record<string, Row>> = {
   "package/git.": { reads: "commit" },
   "package/open.": { programOn: NEWER, seconds: 120 },
   "package/tools.": { seconds: 150 },
+  "package/without-node.": { reads: "everything", alone: "runs a second runner, which uses every core and port" },
   "replica/": IO,
   "rsm/fuzz.": SLOW,
   "rsm/slow-learner.": SLOW,
@@ -124,7 +127,6 @@ export const TABLE: Readonly<Record<string, Row>> = {
   "scenarios/views.": { titles: ["1:", "2:", "3:", "7:"] },
   "simulation/memory.": SLOW,
   "simulation/scenarios/operations.": SLOW,
-  "simulation/scenarios/replication.": SLOW,
   "simulation/simulate-nondeterminism.": SLOW,
   "simulation/simulate-plans.": SLOW,
   "simulation/simulate-upgrade.": SLOW,

@@ -1,15 +1,12 @@
-// A cluster with a replica on each runtime: each of the three is once the primary that is killed.
+// A cluster with a replica on each runtime: each of them is once the primary that is killed.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { oneWay } from "../harness/scenario.ts";
-import type { RuntimeName } from "../runtimes.ts";
+import { presentRuntimes } from "../runtimes.ts";
 import { underLoad } from "./load.ts";
 
-const orders: readonly (readonly RuntimeName[])[] = [
-  ["node", "bun", "deno"],
-  ["bun", "deno", "node"],
-  ["deno", "node", "bun"],
-];
+const present = presentRuntimes();
+const orders = present.map((_, first) => [0, 1, 2].map((node) => present[(first + node) % present.length]!));
 
 for (const runtimes of orders) {
   const title = `the primary on ${runtimes[0]} is killed and comes back, ${runtimes[1]} takes over`;

@@ -1,6 +1,6 @@
 /**
- * The simulator's part of `npm test`: a fixed range of seeds, and fresh ones. The first fresh seed is printed, so that a
- * failure can be replayed.
+ * The simulator's part of `npm test`: a fixed range of seeds, and with `--all` fresh ones. The first fresh seed is
+ * printed, so that a failure can be replayed.
  */
 
 import { test } from "uvu";
@@ -74,7 +74,7 @@ async function run(firstSeed: number, seeds: number, further: number[] = []): Pr
 
 test.before(async () => {
   // Printed first, so that the seeds are known even if this process dies.
-  console.log(`  ${FRESH} fresh seeds from ${firstFresh}`);
+  if (FRESH > 0) console.log(`  ${FRESH} fresh seeds from ${firstFresh}`);
   program = await WorkerProgram.build();
 });
 
@@ -93,7 +93,7 @@ thorough("the rules catch the bugs that they are there for", async () => {
 
 test(`${FIXED} fixed seeds and those of earlier bugs find nothing`, () => run(1, FIXED, Object.values(REGRESSIONS)));
 
-test(`${FRESH} fresh seeds from ${firstFresh} find nothing`, () => run(firstFresh, FRESH));
+if (FRESH > 0) test(`${FRESH} fresh seeds from ${firstFresh} find nothing`, () => run(firstFresh, FRESH));
 
 // Only the total counts: in a single seed the clients may give up before the cluster has bootstrapped.
 thorough("every kind of fault has happened, and calls were answered", () => {

@@ -16,7 +16,7 @@ const FLAGS: Readonly<Record<RuntimeName, readonly string[]>> = {
 };
 
 /** Newer engines first: Deno's needs two thirds of the time that Node 20's does, and is warm sooner. */
-const FASTEST_FIRST: readonly RuntimeName[] = ["deno", "node"];
+const FASTEST_FIRST: readonly RuntimeName[] = ["deno", "node", "bun"];
 
 /**
  * The command that starts a bundled program; append its file and arguments.

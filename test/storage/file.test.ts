@@ -14,7 +14,7 @@ import { fileDisk } from "../../src/storage/file/disk.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
 import { equipment, LINUX, NODE, needing, POSIX } from "../harness/needs.ts";
-import { getRuntime, PREBUNDLED, type RuntimeName } from "../runtimes.ts";
+import { getRuntime, PREBUNDLED, presentRuntimes, type RuntimeName } from "../runtimes.ts";
 import { testStorage } from "./conformance.ts";
 import { close, codeOf, MUTEX, open, write } from "./drive.ts";
 import { entriesFrom } from "./model.ts";
@@ -234,7 +234,7 @@ function hold(runtime: RuntimeName, directory: string, within: readonly string[]
 killed(
   "is refused to others while it lives, and free at once when it is dead, with all that was acknowledged",
   async () => {
-    for (const runtime of PREBUNDLED ? ["node"] : ["node", "bun", "deno"]) {
+    for (const runtime of PREBUNDLED ? ["node"] : presentRuntimes()) {
       const directory = newDirectory();
       const other = hold(runtime, directory);
       await other.busy;
@@ -262,9 +262,9 @@ needing(
   "is refused to another container with the same directory, in which it has the same number, and free when it is dead",
   async () => {
     const directory = newDirectory();
-    const first = hold("node", directory, CONTAINER);
+    const first = hold(presentRuntimes()[0], directory, CONTAINER);
     await first.busy;
-    const second = hold("node", directory, CONTAINER);
+    const second = hold(presentRuntimes()[0], directory, CONTAINER);
     assert.match(await second.gone, "DataInUse");
     const error = await open(fileStorage(directory)).catch((fault: unknown) => fault);
     assert.match((error as Error).message, "in use by process 1 of another container or machine");

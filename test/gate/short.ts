@@ -1,0 +1,63 @@
+// What plain `npm test` runs, and which suites share a process. Slowness alone must never fail a suite that is listed here.
+// The entries are prefixes of paths under test/.
+
+const under = (folder: string, names: string) => names.split(/\s+/).map((name) => `${folder}/${name}.`);
+
+/** Suites on virtual time. Those of one list share a process, which loads and compiles their common code only once. */
+export const BATCHES: Readonly<Record<string, readonly string[]>> = {
+  consensus: ["config/", "paxos/", "protocol/", "replica/", "rsm/", "util/"],
+  "locks and clients": [
+    "client/",
+    "locks/client/",
+    "locks/machine/",
+    "locks/lock-tester.",
+    ...under("locks/recipes", "election redlock"),
+  ],
+  "machines and storage": [
+    "commit/executor.",
+    "compat/released-calls.",
+    "gateway/",
+    "jobs/machine",
+    "machine/",
+    "storage/log-",
+    ...under("jobs", "combinations held-back-parents packed schedules store"),
+    ...under("kv", "history machine shortcuts version-2"),
+    ...under("offline", "backup new-cluster remnants verification"),
+    ...under("storage", "corruption-fuzz disk-failures exhaustion lazy-entry memory padding previous watermark"),
+  ],
+  simulation: ["simulation/"],
+};
+
+/** Exceptions from the batches, which depend on real time or replace globals. */
+export const REAL_TIME: readonly string[] = [
+  ...under("client", "cluster-list connect live outages relay"),
+  ...under("machine", "calendar checks combine schemas"),
+  "simulation/mutants/",
+];
+
+/** These need a process of their own. */
+export const APART: readonly string[] = [
+  // It expects a warning that a process gives only once.
+  "locks/client/errors.",
+  // It turns stack traces off.
+  "jobs/law.",
+];
+
+/** Real files, sockets and processes, on each runtime. */
+export const REAL_USES: readonly string[] = [
+  "entry/first-use.",
+  "scenarios/mixed.",
+  "storage/file.",
+  "transports/websocket.",
+];
+
+export const isIn = (prefixes: readonly string[], file: string) =>
+  prefixes.some((one) => file.startsWith(`test/${one}`));
+
+export function batchOf(file: string): string | undefined {
+  return isIn([...REAL_TIME, ...APART], file)
+    ? undefined
+    : Object.keys(BATCHES).find((name) => isIn(BATCHES[name]!, file));
+}
+
+export const isShort = (file: string) => batchOf(file) !== undefined || isIn([...APART, ...REAL_USES], file);
