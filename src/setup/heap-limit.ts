@@ -7,7 +7,7 @@ import { hasEveryPermission } from "./runtime.ts";
 
 const MIB = 1024 * 1024;
 
-/** Assumed where the runtime reports no limit: Bun has none, and Node before 20.16 cannot be asked without an import. */
+/** For an unknown limit: Bun has none, workerd reports 0, and Node before 20.16 cannot be asked without an import. */
 const ASSUMED_BYTES = 2048 * MIB;
 
 /** V8's `heap_size_limit` includes the young generation, which takes up to this much, and up to this share of memory. */
@@ -45,5 +45,5 @@ function engineLimitBytes(youngBytes: number): number | undefined {
   const flags = process.versions["deno"] === undefined ? [process.env["NODE_OPTIONS"], ...process.execArgv] : [];
   const given = [...flags.join(" ").matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
   if (given !== undefined && Number(given) > 0) return Number(given) * MIB;
-  return reported === undefined ? undefined : Math.max(reported / 4, reported - youngBytes);
+  return reported ? Math.max(reported / 4, reported - youngBytes) : undefined;
 }

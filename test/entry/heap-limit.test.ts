@@ -34,6 +34,11 @@ test("a small container is not charged for the young generation of a large machi
   assert.is(limitOf(0, 4288), 4096);
 });
 
+test("a reported limit of 0 counts as unknown", () => {
+  assert.is(limitOf(0, 0), 2048);
+  assert.is(limitOf(512, 0), 256);
+});
+
 test("the flag applies, up to half of the memory", () => {
   assert.is(limitOf(512, 256, ["--max-old-space-size=64"]), 64);
   assert.is(limitOf(512, 4288, ["--max-old-space-size=4096"]), 256);
