@@ -17,14 +17,20 @@ const OFTEN_MOCKED = [
   "net",
   "dns",
   "dns/promises",
+  "process",
 ];
 
+/** Not all of `process`: common packages replace `cwd` and `reallyExit` for good, and a look at `stdin` may open it. */
+const OF_PROCESS = ["hrtime", "uptime", "nextTick", "exit", "kill", "memoryUsage"];
+
+/** A function with `mock` or `clock` is a mock or a fake timer that was installed before this module was loaded. */
 const originals = /* @__PURE__ */ OFTEN_MOCKED.flatMap((name) => {
   const on = builtIn(name) ?? {};
   // graceful-fs, which many packages load, replaces `close` and `closeSync` for good.
-  return Object.entries(Object.getOwnPropertyDescriptors(on))
-    .filter(([key, { value }]) => typeof value === "function" && !key.startsWith("close"))
-    .map(([key, { value }]) => ({ on, key, value: Object(value).mock ? undefined : value }));
+  return (name === "process" ? OF_PROCESS : Object.getOwnPropertyNames(on))
+    .map((key) => ({ key, value: Object.getOwnPropertyDescriptor(on, key)?.value }))
+    .filter(({ key, value }) => typeof value === "function" && !key.startsWith("close"))
+    .map(({ key, value }) => ({ on, key, value: value.mock || value.clock ? undefined : value }));
 });
 
 /** The function that updates named imports, unless something is mocked. */
