@@ -118,7 +118,7 @@ export interface MachineMemory {
   /** The current figures of the machines that count their own memory. */
   counted(): Counted;
   /** Measures the other machines in steps; entries may be executed meanwhile. */
-  measure(): Iterator<Measured>;
+  measure(): IterableIterator<Measured>;
   /** The size of all machines, as counted or as last measured. */
   bytes(): number;
   /** `undefined` if no running machine has the command. */

@@ -32,7 +32,10 @@ export class SnapshotManager {
   constructor(node: Dependencies, newest: SnapshotInfo | undefined, restorePauseMs: number) {
     const machineBytes = (): number => node.state.machine.memory?.bytes() ?? 0;
     this.policy = new SnapshotPolicy(node.options, node.output, machineBytes);
-    this.#pauses = new PauseSaves(() => machineBytes() + node.state.sessions.replyBytes);
+    this.#pauses = new PauseSaves(
+      () => machineBytes() + node.state.sessions.replyBytes,
+      () => node.state.machine.memory?.measure() ?? [],
+    );
     this.longestPauseMs = { copy: 0, restore: restorePauseMs };
     this.#node = node;
     this.#newest = newest;

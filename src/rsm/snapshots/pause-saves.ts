@@ -3,6 +3,7 @@
  * edited then has none of them to replay (docs/internals/edits.md).
  * @module
  */
+import type { Measured } from "../../protocol/machine-memory.ts";
 
 const PAUSE_MS = 250;
 const MAX_STATE_BYTES = 4 << 20;
@@ -14,27 +15,36 @@ const MIN_COST_BYTES = 256 << 10;
 
 export class PauseSaves {
   readonly #stateBytes: () => number;
+  /** Brings `#stateBytes` up to date, if it runs to its end. */
+  readonly #measure: () => Iterable<Measured>;
   #lastCommand = 0;
   #dueAt = Number.POSITIVE_INFINITY;
+  #affordableAt = Number.NEGATIVE_INFINITY;
   /** When the bucket is full again. */
   #refilledAt = Number.NEGATIVE_INFINITY;
 
-  constructor(stateBytes: () => number) {
+  constructor(stateBytes: () => number, measure: () => Iterable<Measured>) {
     this.#stateBytes = stateBytes;
+    this.#measure = measure;
   }
 
   /** Whether to save now. The arguments are the log indexes of the last such command and of the newest snapshot. */
   take(lastCommand: number, saved: number, now: number): boolean {
     if (lastCommand !== this.#lastCommand) this.#dueAt = now + PAUSE_MS;
     this.#lastCommand = lastCommand;
-    if (now < this.#dueAt || lastCommand <= saved) return false;
+    if (now < this.#dueAt || now < this.#affordableAt || lastCommand <= saved) return false;
+    // The last measurement may be out of date. If it is large, a later one may be small; otherwise take a new one.
+    this.#dueAt = now + PAUSE_MS;
+    if (this.#stateBytes() > MAX_STATE_BYTES) return false;
     this.#dueAt = Number.POSITIVE_INFINITY;
+    let measured = 0;
+    for (const step of this.#measure()) if ((measured += step.bytes) > MAX_STATE_BYTES) return false;
     const bytes = Math.max(this.#stateBytes(), MIN_COST_BYTES);
     if (bytes > MAX_STATE_BYTES) return false;
     const refilledAt = Math.max(this.#refilledAt, now) + bytes / BYTES_PER_MS;
-    const affordableAt = refilledAt - BURST_BYTES / BYTES_PER_MS;
-    if (now < affordableAt) this.#dueAt = affordableAt;
+    this.#affordableAt = refilledAt - BURST_BYTES / BYTES_PER_MS;
+    if (now < this.#affordableAt) this.#dueAt = now;
     else this.#refilledAt = refilledAt;
-    return now >= affordableAt;
+    return now >= this.#affordableAt;
   }
 }
