@@ -6,13 +6,16 @@ import type { DurableState, SnapshotWriter, Storage, StorageRecord } from "../pr
 import type { ClusterId, Viewstamp } from "../protocol/view.ts";
 import { type Change, chunkOf } from "./storage-model.ts";
 
+/** Breaks the contract even where a call is meant to fail. */
+export class BrokenCallback extends Error {}
+
 export function promised(run: (done: (error: Error | undefined) => void) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     let isInside = true;
     run((error) => {
-      if (isInside) reject(new Error("called back from inside the call"));
+      if (isInside) reject(new BrokenCallback("a callback must not run inside its call"));
       else if (error === undefined) resolve();
-      else reject(error);
+      else reject(error ?? new BrokenCallback("a callback must get undefined for success, not null"));
     });
     isInside = false;
   });

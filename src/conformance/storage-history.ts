@@ -1,10 +1,12 @@
 /**
- * Generated histories of a storage, in which every change fits the earlier ones, as a node's do.
+ * Written and generated histories of a storage, in which every change fits the earlier ones, as a node's do.
  * @module
  */
+import { makeEntry } from "../protocol/codec/entry-codec.ts";
 import type { DurableState } from "../protocol/storage.ts";
+import { ORIGIN } from "../protocol/view.ts";
 import { SeededRandom } from "../util/random.ts";
-import { after, type Change, EMPTY, endOf, entriesFrom, viewNumbered } from "./storage-model.ts";
+import { after, type Change, EMPTY, endOf, entriesFrom, entryAt, viewNumbered } from "./storage-model.ts";
 
 export const KINDS = [
   "machines",
@@ -27,11 +29,47 @@ interface Choice {
   readonly size: number;
 }
 
+/** By the rule that each one tests. Their sizes pass a database's usual pages and columns, in few calls. */
+export function writtenHistories(): Record<string, Change[]> {
+  const append = (seqno: number, vid: number, count: number): Change => ({
+    kind: "append",
+    entries: entriesFrom({ vid, seqno }, vid, count),
+  });
+  const saved = (vid: number, seqno: number): Change => ({ kind: "saved", at: { vid, seqno }, chunks: 1 });
+  const base = (vid: number, seqno: number): Change => ({ kind: "base", at: { vid, seqno } });
+  const promise = (round: number, node: string, instance = 1): Change => ({
+    kind: "promised",
+    instance,
+    ballot: { round, node },
+  });
+  const view = (vid: number): Change => ({ kind: "view", view: viewNumbered(vid) });
+  const level = (vid: number, through = ORIGIN): Change => ({ kind: "level", vid, through });
+  const accepted = { ballot: { round: 5, node: "a" }, value: viewNumbered(2) };
+  const accept: Change = { kind: "accepted", instance: 2, accepted };
+  const far = 2 ** 32;
+  const large = makeEntry({ ...entryAt({ vid: 1, seqno: far + 1 }, 256 << 10), time: 1_800_000_000_001 });
+  return {
+    "gives back what was acknowledged": [view(3), append(0, 3, 5), promise(7, "b", 4), level(3, { vid: 3, seqno: 5 })],
+    "drops an instance's promises with the view that ends it": [view(1), accept, promise(4, "a", 2), level(1), view(2)],
+    "drops a log that a snapshot replaces, without its base record": [append(0, 1, 9), saved(4, 99), append(99, 4, 2)],
+    "keeps thousands of entries in order": [append(0, 1, 2600), append(2600, 2, 2600)],
+    "drops thousands of entries at truncate": [append(0, 1, 2600), { kind: "truncate", seqno: 99 }, append(99, 2, 5)],
+    "drops thousands of entries at base": [append(0, 1, 2600), saved(1, 2500), base(1, 2500)],
+    "keeps large entries, and numbers above 32 bits": [saved(1, far), { kind: "append", entries: [large] }],
+    "drops a log that has the snapshot's seqno with another vid": [append(0, 1, 9), saved(2, 5), base(2, 5)],
+    "keeps the entries after a repeated base": [append(0, 1, 9), saved(1, 5), base(1, 5), base(1, 5)],
+    "compares ballots by round, then by node": [promise(9, "b"), promise(9, "c"), promise(9, "a"), promise(10, "a")],
+    "keeps level until a higher view": [level(9), view(9), view(10)],
+  };
+}
+
 export function seededHistory(seed: number): Change[] {
   const random = new SeededRandom(seed);
   const below = (limit: number): number => Math.floor(random.next() * limit);
   const choose = (): Choice => ({ what: KINDS[below(KINDS.length)]!, number: below(21), size: below(61) });
-  return historyOf(Array.from({ length: below(41) }, choose));
+  const changes = historyOf(Array.from({ length: below(41) }, choose));
+  // The contract does not ask for snapshots without a chunk.
+  return changes.map((what) => (what.kind === "saved" ? { ...what, chunks: what.chunks || 1 } : what));
 }
 
 export function historyOf(choices: readonly Choice[]): Change[] {

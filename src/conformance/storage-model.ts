@@ -2,6 +2,7 @@
  * A plain model of the storage contract, and records for it.
  * @module
  */
+import { type Ballot, compareBallots } from "../protocol/ballot.ts";
 import { makeEntry } from "../protocol/codec/entry-codec.ts";
 import type { Entry } from "../protocol/entry.ts";
 import type { DurableState, StorageRecord } from "../protocol/storage.ts";
@@ -25,7 +26,8 @@ export const EMPTY: DurableState = {
 
 /** Only the promises of the next instance matter, so the model forgets others at once. */
 export function after(state: DurableState, what: Change): DurableState {
-  const { entries, base } = state;
+  const { entries, base, promised } = state;
+  const raised = (ballot: Ballot): Ballot => (promised && compareBallots(promised, ballot) > 0 ? promised : ballot);
   switch (what.kind) {
     case "identity":
       return { ...state, identity: { incarnation: what.incarnation, clusterId: what.clusterId } };
@@ -39,9 +41,9 @@ export function after(state: DurableState, what: Change): DurableState {
       return { ...state, view: what.view, promised: undefined, accepted: undefined, level: kept };
     }
     case "promised":
-      return { ...state, promised: what.ballot };
+      return { ...state, promised: raised(what.ballot) };
     case "accepted":
-      return { ...state, promised: what.accepted.ballot, accepted: what.accepted };
+      return { ...state, promised: raised(what.accepted.ballot), accepted: what.accepted };
     case "level":
       return { ...state, level: { vid: what.vid, through: what.through } };
     case "append":

@@ -5,9 +5,11 @@
 import assert from "node:assert/strict";
 import type { Entry } from "../protocol/entry.ts";
 import type { ErrorCode } from "../protocol/errors.ts";
+import { MAX_CHUNK_BYTES } from "../protocol/machine.ts";
 import type { DurableState, Storage } from "../protocol/storage.ts";
-import { ORIGIN } from "../protocol/view.ts";
+import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
 import {
+  BrokenCallback,
   close,
   commit,
   open,
@@ -19,7 +21,7 @@ import {
   write,
   writeChunk,
 } from "./storage-calls.ts";
-import { seededHistory } from "./storage-history.ts";
+import { seededHistory, writtenHistories } from "./storage-history.ts";
 import { after, type Change, chunkOf, EMPTY, entriesFrom, viewNumbered } from "./storage-model.ts";
 import { assertSameBytes, bounded, type ConformanceTest, type Strictness } from "./suite.ts";
 
@@ -41,6 +43,19 @@ type AssertFails = (call: Promise<unknown>, builtInCode: ErrorCode) => Promise<v
 const IDENTITY = { kind: "identity", incarnation: "i1", clusterId: "c1" } as const;
 const HISTORIES = 12;
 
+/** The rule behind each field that `open` gives. */
+const RULES = {
+  identity: "identity is the newest identity record",
+  machines: "machines is the newest machines record, with every field",
+  setAside: "setAside is reported from a quarantine until the node has entries or a snapshot, or is a member",
+  view: "view is the newest view, with every field",
+  promised: "promised is the highest ballot, by round and then by node, promised or accepted since the newest view",
+  accepted: "accepted is the newest value accepted since the newest view",
+  level: "level is the newest level record, unless a view with a higher vid followed",
+  snapshot: "snapshot is the last one committed",
+  base: "base is that of the newest base record, or the snapshot's position if the log does not contain that",
+} as const;
+
 export function storageSuite(fixture: StorageFixture, strictness: Strictness): ConformanceTest[] {
   const tests: ConformanceTest[] = [];
   const test: AddTest = (name, body) => {
@@ -60,12 +75,16 @@ export function storageSuite(fixture: StorageFixture, strictness: Strictness): C
     };
     tests.push({ name, run });
   };
-  const fails: AssertFails = (call, code) => assert.rejects(call, strictness === "builtIn" ? { code } : () => true);
+  const fails: AssertFails = (call, code) =>
+    assert.rejects(call, strictness === "builtIn" ? { code } : (error) => !(error instanceof BrokenCallback));
+  const crash = fixture.crash?.bind(fixture);
   testRecords(test);
-  testSnapshots(test, fails);
+  for (const [rule, changes] of Object.entries(writtenHistories()))
+    test(rule, (start) => checkHistory(start, [IDENTITY, ...changes], 1));
+  testSnapshots(test, fails, crash);
   testLifecycle(test, fails);
   for (let seed = 1; seed <= HISTORIES; seed++) {
-    const stop = seed % 2 === 0 ? fixture.crash?.bind(fixture) : undefined;
+    const stop = seed % 2 === 0 ? crash : undefined;
     test(`matches the model in generated history ${seed}, across ${stop ? "crashes" : "restarts"}`, (start) =>
       checkHistory(start, seededHistory(seed), seed, stop));
   }
@@ -77,7 +96,7 @@ export async function checkHistory(
   start: () => Storage,
   changes: readonly Change[],
   changesPerStart: number,
-  stop: (storage: Storage) => void | Promise<void> = close,
+  stop: StorageFixture["crash"] = close,
 ): Promise<void> {
   let storage = start();
   let expected = EMPTY;
@@ -89,26 +108,52 @@ export async function checkHistory(
     storage = start();
     expected = some.reduce(after, expected);
     assertState(await open(storage), expected);
+    const { at, chunks } = expected.snapshot ?? { at: ORIGIN, chunks: 0 };
+    await assertChunks(
+      storage,
+      at,
+      Array.from({ length: chunks }, (_, index) => chunkOf(at, index)),
+    );
   }
   await close(storage);
 }
 
 function assertState(actual: DurableState, expected: DurableState): void {
-  const [got, wanted] = [actual, expected].map((state) => ({ ...state, entries: state.entries.map(plainEntry) }));
-  assertSame(got, wanted);
+  for (const field of Object.keys(RULES) as (keyof typeof RULES)[])
+    assertSame(actual[field], expected[field], RULES[field]);
+  assertSame(
+    actual.entries.length,
+    expected.entries.length,
+    "the log has every entry that no truncate or base dropped",
+  );
+  for (const [index, entry] of expected.entries.entries()) {
+    const got = actual.entries[index]!;
+    assertSame(plainEntry(got), plainEntry(entry), "entries come back in order, with every field");
+    for (const field of ["body", "bytes"] as const)
+      assertSameBytes(got[field], entry[field], `an entry keeps its ${field}`);
+  }
+}
+
+async function assertChunks(storage: Storage, at: Viewstamp, chunks: readonly Uint8Array[]): Promise<void> {
+  for (const [index, chunk] of [...chunks.entries()].reverse()) {
+    const got = await readChunk(storage, at, index);
+    assert.ok(ArrayBuffer.isView(got), "a chunk must be a byte array");
+    assertSameBytes(got, chunk, `chunk ${index} of the last committed snapshot comes back as written`);
+  }
 }
 
 /** An entry's fields may be getters, and its bytes a `Buffer`. */
 function plainEntry({ kind, vid, seqno, time, session, number, acknowledgedThrough, body, bytes }: Entry): object {
   assert.ok(ArrayBuffer.isView(body) && ArrayBuffer.isView(bytes), "an entry's body and bytes must be byte arrays");
-  return { kind, vid, seqno, time, session, number, acknowledgedThrough, body: body.join(), bytes: bytes.join() };
+  return { kind, vid, seqno, time, session, number, acknowledgedThrough };
 }
 
 /** A node sees no prototypes, and no difference between an absent field and an undefined one. */
-function assertSame(actual: unknown, expected: unknown, message?: string): void {
+function assertSame(actual: unknown, expected: unknown, rule?: string): void {
   const plain = (value: unknown): unknown =>
     JSON.parse(JSON.stringify({ value }, (_, one) => (one === null ? "null" : one))).value;
-  assert.deepEqual(plain(actual), plain(expected), ...(message === undefined ? [] : [message]));
+  const difference = `got ${JSON.stringify(actual)} instead of ${JSON.stringify(expected)}`;
+  assert.deepEqual(plain(actual), plain(expected), rule === undefined ? difference : `${rule}: ${difference}`);
 }
 
 function testRecords(test: AddTest): void {
@@ -116,23 +161,6 @@ function testRecords(test: AddTest): void {
     const storage = start();
     assertSame(await open(storage), EMPTY);
     await close(storage);
-  });
-
-  test("gives back what was acknowledged", async (start) => {
-    const changes: Change[] = [
-      IDENTITY,
-      { kind: "view", view: viewNumbered(3) },
-      { kind: "append", entries: entriesFrom(ORIGIN, 3, 5) },
-      { kind: "promised", instance: 4, ballot: { round: 7, node: "b" } },
-      { kind: "level", vid: 3, through: { vid: 3, seqno: 5 } },
-    ];
-    const first = start();
-    await open(first);
-    await perform(first, changes);
-    await close(first);
-    const second = start();
-    assertState(await open(second), changes.reduce(after, EMPTY));
-    await close(second);
   });
 
   test("gives back the newest result whole, if it has recordResult", async (start) => {
@@ -157,54 +185,52 @@ function testRecords(test: AddTest): void {
     const storage = start();
     await open(storage);
     const order: number[] = [];
-    const writes = Array.from({ length: 20 }, async (_, index) => {
-      await write(storage, { kind: "append", entries: entriesFrom({ vid: 1, seqno: index }, 1, 1) });
-      order.push(index);
+    const writes = Array.from({ length: 20 }, (_, index) => {
+      const entries = entriesFrom({ vid: 1, seqno: index }, 1, 1, index % 2 === 0 ? 20_000 : 8);
+      return promised((done) =>
+        storage.write([{ kind: "append", entries }], (error) => {
+          order.push(index);
+          done(error);
+        }),
+      );
     });
     await Promise.all([...writes, write(storage)]);
+    await close(storage);
     assertSame(
       order,
       Array.from({ length: 20 }, (_, index) => index),
     );
+  });
+
+  test("applies the records of one write in order", async (start) => {
+    const records = [
+      { kind: "append", entries: entriesFrom(ORIGIN, 1, 9) },
+      { kind: "truncate", seqno: 4 },
+      { kind: "append", entries: entriesFrom({ vid: 1, seqno: 4 }, 2, 2) },
+    ] as const;
+    const storage = start();
+    await open(storage);
+    await write(storage, ...records);
     await close(storage);
+    const again = start();
+    assertState(await open(again), records.reduce(after, EMPTY));
+    await close(again);
   });
 
   test("waits at close for writes under way", async (start) => {
     const storage = start();
     await open(storage);
     const writing = write(storage, IDENTITY, { kind: "append", entries: entriesFrom(ORIGIN, 1, 100, 5000) });
-    await Promise.all([writing, close(storage)]);
-    const again = start();
-    assert.equal((await open(again)).entries.length, 100);
-    await close(again);
-  });
-
-  test("drops the promises of an instance with the view that ends it, and the level promise with a newer one", async (start) => {
-    const storage = start();
-    await open(storage);
-    const accepted = { ballot: { round: 5, node: "a" }, value: viewNumbered(2) };
-    await write(
-      storage,
-      { kind: "view", view: viewNumbered(1) },
-      { kind: "accepted", instance: 2, accepted },
-      { kind: "promised", instance: 2, ballot: { round: 4, node: "a" } },
-      { kind: "level", vid: 1, through: ORIGIN },
-    );
-    await close(storage);
-    const second = start();
-    const before = await open(second);
-    assertSame(before.accepted, accepted);
-    assertSame(before.promised, { round: 5, node: "a" }, "an accepted value implies a promise");
-    await write(second, { kind: "view", view: viewNumbered(2) });
-    await close(second);
-    const third = start();
-    const { promised, accepted: dropped, level } = await open(third);
-    assertSame([promised, dropped, level], [undefined, undefined, undefined]);
-    await close(third);
+    const reopening = close(storage).then(async () => {
+      const again = start();
+      assert.equal((await open(again)).entries.length, 100);
+      await close(again);
+    });
+    await Promise.all([writing, reopening]);
   });
 }
 
-function testSnapshots(test: AddTest, fails: AssertFails): void {
+function testSnapshots(test: AddTest, fails: AssertFails, stop: StorageFixture["crash"] = close): void {
   test("keeps the newest snapshot, chunk by chunk", async (start) => {
     const storage = start();
     await open(storage);
@@ -226,9 +252,7 @@ function testSnapshots(test: AddTest, fails: AssertFails): void {
       state.entries.map(({ seqno }) => seqno),
       [8, 9],
     );
-    for (let index = 0; index < 3; index++) {
-      assertSameBytes(await readChunk(again, newer, index), chunkOf(newer, index), "the chunk");
-    }
+    await assertChunks(again, newer, [chunkOf(newer, 0), chunkOf(newer, 1), chunkOf(newer, 2)]);
     await close(again);
   });
 
@@ -250,22 +274,32 @@ function testSnapshots(test: AddTest, fails: AssertFails): void {
     await close(again);
   });
 
-  test("drops a log that an installed snapshot replaces, also without its base record", async (start) => {
-    const at = { vid: 4, seqno: 100 };
+  test(`keeps a dozen chunks until the next commit, and none of an unfinished snapshot, across ${stop === close ? "restarts" : "crashes"}`, async (start) => {
+    const [at, next] = [
+      { vid: 1, seqno: 9 },
+      { vid: 1, seqno: 10 },
+    ];
+    const chunks = Array.from({ length: 12 }, (_, index) =>
+      new Uint8Array(index === 1 ? MAX_CHUNK_BYTES : 9).fill(~index),
+    );
     const storage = start();
     await open(storage);
-    await write(storage, { kind: "append", entries: entriesFrom(ORIGIN, 1, 9) });
-    await save(storage, at, 1);
-    await close(storage);
-    const second = start();
-    const { base, entries, snapshot } = await open(second);
-    assertSame([base, entries.length, snapshot?.at], [at, 0, at]);
-    await write(second, { kind: "append", entries: entriesFrom(at, 4, 2) });
-    await close(second);
-    const third = start();
-    const later = await open(third);
-    assertSame([later.base, later.entries.length], [at, 2]);
-    await close(third);
+    await write(storage, IDENTITY, { kind: "append", entries: entriesFrom(ORIGIN, 1, 10) });
+    const writer = storage.writeSnapshot(at);
+    for (const chunk of chunks) await writeChunk(writer, chunk);
+    await commit(writer);
+    storage.writeSnapshot(next).abort();
+    const unfinished = storage.writeSnapshot(next);
+    for (const chunk of chunks.slice(-3)) await writeChunk(unfinished, chunk);
+    await assertChunks(storage, at, chunks);
+    await stop(storage);
+    const again = start();
+    assertSame((await open(again)).snapshot, { at, chunks: 12 }, RULES.snapshot);
+    await assertChunks(again, at, chunks);
+    await save(again, next, 1);
+    await assertChunks(again, next, [chunkOf(next, 0)]);
+    await fails(readChunk(again, next, 1), "StorageFailed");
+    await close(again);
   });
 }
 
@@ -296,6 +330,23 @@ function testLifecycle(test: AddTest, fails: AssertFails): void {
     await refused();
     await close(storage);
   });
+
+  for (const [when, change] of [
+    ["has a snapshot", { kind: "saved", at: { vid: 1, seqno: 5 }, chunks: 1 }],
+    ["is a member of its newest view", { kind: "view", view: viewNumbered(4, IDENTITY.incarnation) }],
+  ] as const)
+    test(`no longer reports setAside once the node ${when}`, async (start) => {
+      const storage = start();
+      await open(storage);
+      await setAside(storage, "test", "c1");
+      const second = start();
+      await open(second);
+      await perform(second, [IDENTITY, change]);
+      await close(second);
+      const third = start();
+      assertSame((await open(third)).setAside, undefined, RULES.setAside);
+      await close(third);
+    });
 
   test("reports setAside after a quarantine, until the log has entries again", async (start) => {
     const storage = start();
@@ -328,7 +379,8 @@ function testLifecycle(test: AddTest, fails: AssertFails): void {
 
     const fourth = start();
     const { identity, setAside: over } = await open(fourth);
-    assertSame([identity, over], [{ incarnation: "i2", clusterId: "c1" }, undefined]);
+    assertSame(identity, { incarnation: "i2", clusterId: "c1" }, RULES.identity);
+    assertSame(over, undefined, RULES.setAside);
     await setAside(fourth, "once more", undefined);
 
     const fifth = start();

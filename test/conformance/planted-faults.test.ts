@@ -67,7 +67,10 @@ test("a storage that forgets one field fails", async () => {
   assert.match(await firstFailure(storageThat(({ outcomes: _, ...record }) => record)), "generated history");
   const timeless = (record) =>
     record.entries ? { ...record, entries: record.entries.map((entry) => ({ ...entry, time: 0 })) } : record;
-  assert.match(await firstFailure(storageThat(timeless)), "what was acknowledged");
+  assert.match(
+    await firstFailure(storageThat(timeless).filter(({ name }) => /acknowledged/.test(name))),
+    "what was acknowledged",
+  );
 });
 
 test("a storage may lack recordResult, but not a field of its record", async () => {
