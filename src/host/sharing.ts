@@ -41,6 +41,8 @@ const HAND_OVER_MS = 15_000;
 /** The waits before a process asks again, as for a port that was busy. They are few, because each stops a healthy node. */
 const ASK_AGAIN_MS = [2000, 15_000, 60_000, 300_000];
 const ROOM_POLL_MS = 1000;
+const OUTGROWING =
+  "The smaller process may then be unable to hold the data, or to start. Give all the same heap or maxStateBytes";
 
 export type Role =
   | { readonly kind: "owner"; readonly share: NodeShare }
@@ -70,6 +72,7 @@ export class Sharing {
   #predatesGuard: boolean;
   #endPresence: (() => void) | undefined;
   readonly #saidNeeds: Set<string> = new Set();
+  #hasWarnedOfMove = false;
   #isLeaving = false;
   #search: Promise<void> | undefined;
 
@@ -241,6 +244,10 @@ export class Sharing {
     const node = { ...about, guard: this.#guard };
     const { needs, obstacle = mayAsk ? undefined : "this process cannot run it" } = compare(offer, node);
     if (obstacle === undefined) {
+      if (about.isShortOfRoom && !offer.isLimit && needs.includes("larger quota") && !this.#hasWarnedOfMove) {
+        this.#hasWarnedOfMove = true;
+        warn(`the node of ${directory} is short of room, and moves to this process's larger heap. ${OUTGROWING}`);
+      }
       this.#handOver = "asked";
       this.#eligibleAt = 0;
       return contact.askForNode();

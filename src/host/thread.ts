@@ -207,9 +207,10 @@ class NodeThread {
 
   #failed(reason: string, cause?: unknown): void {
     if (this.#phase === "ended") return;
-    const error = new ViewstampError("Internal", `the node's thread failed: ${reason}`, { cause });
     const unusable = `the thread could not load its code: ${reason}`;
     const isOutOfMemory = (cause as NodeJS.ErrnoException | undefined)?.code === "ERR_WORKER_OUT_OF_MEMORY";
+    const advice = isOutOfMemory ? ". If the data has outgrown this process's heap, raise --max-old-space-size" : "";
+    const error = new ViewstampError("Internal", `the node's thread failed: ${reason}${advice}`, { cause });
     const { replace } = this.#start;
     if (replace !== undefined && this.#phase !== "stopping" && !isOutOfMemory) {
       const wasRunning = this.#phase === "running";

@@ -1,11 +1,12 @@
 // Law: a takeover never admits strangers by accident, and a hand-over loses nothing and is never undone.
 
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import fs, { chownSync, existsSync, lstatSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { pathToFileURL } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret } from "../../mod.ts";
@@ -27,6 +28,7 @@ import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { closeAll, clusterOf, newDirectory, opened as openedAnywhere } from "./support.ts";
+import { swelling } from "./swelling-machine.ts";
 
 const opened = (options) => openedAnywhere({ transport: webSocket(), ...options });
 const [secret, other] = [generateSecret(), generateSecret()];
@@ -82,7 +84,10 @@ const HEAP_FLAG = condition("Node's flag for the heap", thisRuntime().name === "
 needing(test, HEAP_FLAG)("a larger heap gets the node once the owner is short of room, and not before", async () => {
   const options = { data: newDirectory(), shared: true };
   const worker = await startMember(options, ["--max-old-space-size=96"]);
-  const server = await opened(options);
+  const warnings = [];
+  const server = await opened({ ...options, observer: ({ text }) => warnings.push(text) });
+  const warningsOfMove = () => warnings.filter((text) => /unable to hold the data.*maxStateBytes/.test(text)).length;
+  assert.is(warningsOfMove(), 0);
   assert.is(server.role, "client");
   const put = (app, key) => app.kv.put({ key: `${key}`, value: "x".repeat(60_000) });
   const isShort = async () => {
@@ -95,11 +100,27 @@ needing(test, HEAP_FLAG)("a larger heap gets the node once the owner is short of
     await Promise.all(Array.from({ length: 10 }, () => put(server, keys++)));
   assert.ok(keys >= 100, `${keys} keys`);
   await until("the node has moved", () => server.role === "node", PROCESS_START_MS);
+  assert.is(warningsOfMove(), 1);
   await server.close();
   assert.is((await worker()).role, "node");
   const restarted = await opened(options);
   assert.is(restarted.role, "node");
   await put(restarted, "more");
+});
+
+needing(test, HEAP_FLAG)("a process whose heap cannot hold the data says how to raise it", async () => {
+  const options = {
+    data: newDirectory(),
+    machinesUrl: pathToFileURL(join(root, "test/host/swelling-machine.ts")).href,
+  };
+  const script = await opened({ ...options, machines: [swelling] });
+  await script.machines.swelling.grow(2000);
+  await script.close();
+  // Not bundled, so that the node has its own thread.
+  const args = ["--max-old-space-size=96", "--import=tsx", "test/host/member.ts", JSON.stringify(options)];
+  const { status, stderr } = spawnSync(process.execPath, args, { cwd: root, timeout: 2 * PROCESS_START_MS });
+  assert.match(`${stderr}`, "raise --max-old-space-size");
+  assert.is(status, 1);
 });
 
 test("a waiter without shared opens its port only with a secret, which may be a new one", async () => {
