@@ -1,5 +1,12 @@
 /**
- * An adapter for Socket.IO, so that a broadcast reaches the sockets of every server: `io.adapter(createAdapter(app.kv))`.
+ * An adapter for Socket.IO, so that a broadcast reaches the sockets of every server.
+ * ```ts
+ * import { Server } from "socket.io";
+ * import { open } from "viewstamp";
+ * import { createAdapter } from "viewstamp/adapters/socket.io";
+ * const app = await open({ data: "./data" });
+ * new Server(3000, { adapter: createAdapter(app.kv) });
+ * ```
  * @module
  */
 import type { BroadcastOptions, ClusterMessage, ClusterResponse } from "socket.io-adapter";

@@ -8,12 +8,12 @@ import { checkOption, refuseUnknown } from "../protocol/option-checks.ts";
 import { MAX_NAME_LENGTH, newPublisherId, writeOf } from "./messages.ts";
 import { Outbox } from "./outbox.ts";
 import { subscribe } from "./subscribe.ts";
-import type { ChannelStore, Channels, ChannelsOptions } from "./types.ts";
+import type { ChannelStore, Channels } from "./types.ts";
 
-/** Returns channels on `app.kv`. Call it once in a process, so that its messages share batches. */
+/** Returns channels on `app.kv`. Their keys begin with `prefix`, by default `"channel/"`, where nothing else may write. */
 export function createChannels<Messages extends object = Record<string, unknown>>(
   store: ChannelStore,
-  options: ChannelsOptions = {},
+  options: { readonly prefix?: string | undefined } = {},
 ): Channels<Messages> {
   checkOption(typeof store?.transact === "function", "the first argument", "a client of kv, such as app.kv", store);
   refuseUnknown(options, ["prefix"], "createChannels");
@@ -25,10 +25,6 @@ export function createChannels<Messages extends object = Record<string, unknown>
   const closing = new AbortController();
   // This works after `close` too, because running jobs still commit while their handle closes.
   const toWrite = (channel: string, message: unknown): KvPut => writeOf(prefix, publisherId, channel, message);
-  const close = async (): Promise<void> => {
-    closing.abort();
-    await outbox.draining;
-  };
   return {
     async publish(channel, message) {
       if (closing.signal.aborted) throw new ViewstampError("Closed", "the channels are closed");
@@ -36,7 +32,9 @@ export function createChannels<Messages extends object = Record<string, unknown>
     },
     toWrite,
     subscribe: subscribe.bind(undefined, { store, prefix, closed: closing.signal }) as Channels<Messages>["subscribe"],
-    close,
-    [Symbol.asyncDispose]: close,
+    async close() {
+      closing.abort();
+      await outbox.draining;
+    },
   };
 }

@@ -8,12 +8,6 @@ import type { KvPut, kv } from "../kv/machine.ts";
 /** What channels need of `app.kv`, or of another client of `kv`. */
 export type ChannelStore = Pick<CallsOf<typeof kv>, "get" | "scan" | "transact" | "watch">;
 
-/** The options of `createChannels`. */
-export interface ChannelsOptions {
-  /** Precedes every key. Nothing else may write under it. Default `"channel/"`. */
-  readonly prefix?: string | undefined;
-}
-
 /** Gets each message. A promise that it returns does not delay the next one. */
 export type ChannelListener<Messages, Name extends keyof Messages> = (
   message: Messages[Name],
@@ -61,6 +55,4 @@ export interface Channels<Messages extends object = Record<string, unknown>> {
   ): Promise<ChannelSubscription>;
   /** Ends all subscriptions, and sends the messages that still wait. The client stays open. */
   close(): Promise<void>;
-  /** The same as `close`, for `await using`. */
-  [Symbol.asyncDispose](): Promise<void>;
 }

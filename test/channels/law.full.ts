@@ -54,7 +54,10 @@ test("on nodes of 0.7.0, which are killed one by one and then together", async (
   const urls = Object.fromEntries((await freePorts(3)).map((port, index) => ["abc"[index], `ws://127.0.0.1:${port}`]));
   const folder = newDirectory();
   const nodes = {};
-  const kill = (ids) => Promise.all([...ids].map((id) => nodes[id]?.kill()));
+  const kill = (ids) => {
+    for (const id of ids) nodes[id]?.signal("SIGKILL");
+    return Promise.all([...ids].map((id) => nodes[id]?.exited));
+  };
   const restart = async (ids) => {
     await kill(ids);
     await Promise.all([...ids].map((id) => serving((nodes[id] = serve(cli, id, urls, folder)))));

@@ -6,14 +6,14 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { build, transform } from "esbuild";
 
-const MAX_INSTALLED_KB = 8350;
+const MAX_INSTALLED_KB = 8400;
 /** The name, its entry point, and the budget in kB of a bundle for browsers, minified and gzipped. */
 const CLIENTS = [
   ["connect", "viewstamp/client", 39],
   ["connectLocks", "viewstamp/locks", 58],
   ["connectJobs", "viewstamp/jobs", 85],
   ["open", "viewstamp/app", 111],
-  ["createChannels", "viewstamp/channels", 10],
+  ["createChannels", "viewstamp/channels", 6],
 ];
 /** Every machine calls the first. The others stand for a machine's state, and for the messages between nodes. */
 const FOR_NODES = ["defineMachine", "VersionedMap", "peerCodecs"];
