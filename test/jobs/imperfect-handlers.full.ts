@@ -25,7 +25,10 @@ const EXCEPTIONS: Record<string, (facts: Loose) => boolean> = {
   "a name that is used twice, or a sleep inside a step, fails the job at once": ({ release, here }) =>
     release === "0.6.0" && /is used twice|cannot suspend the job/.test(here.error),
   "a catch that changes its mind about an original error does not run the step again": ({ release, plan, here }) =>
-    release === "0.6.0" && here.state === "failed" && hasTest(plan, UNSTEADY) && wasTold(here, /does not run again/),
+    release === "0.6.0" &&
+    here.state === "failed" &&
+    hasTest(plan, UNSTEADY) &&
+    wasTold(here, /does not run again|only replayed/),
   "a catch that tests job.attempt sees a lower one, since no attempt is lost to a copy": ({
     release,
     plan,
@@ -34,6 +37,22 @@ const EXCEPTIONS: Record<string, (facts: Loose) => boolean> = {
   }) =>
     ONLY_COPIES.includes(release) &&
     plan.parts.some(({ test }, index) => test.endsWith("Attempt") && here.reachedIn[index] < there.reachedIn[index]),
+  "a tolerated step does not run again, so its success does not renew the job's attempts": ({
+    release,
+    plan,
+    here,
+    there,
+  }) =>
+    ONLY_COPIES.includes(release) &&
+    here.state === "failed" &&
+    !wasTold(here, /was rethrown|only replayed/) &&
+    Object.keys(there.effects).some((name) => {
+      const index = Number.parseInt(name, 10);
+      const wasPassed = index + 1 < here.reachedIn.length;
+      return (
+        wasPassed && /^(class|nested)/.test(plan.parts[index].test) && there.effects[name] > (here.effects[name] ?? 0)
+      );
+    }),
   "after a change of worker, the step of a rethrown copy runs again": ({ release, plan, here }) =>
     ONLY_COPIES.includes(release) &&
     plan.changes.length > 0 &&
