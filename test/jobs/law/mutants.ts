@@ -51,7 +51,7 @@ export const JOURNAL_MUTANTS = [
     "",
     "got past is replayed",
   ),
-  mutant("the failure that ends an attempt is kept", REPLAY, "...this.failuresIn(chain),", "", "attempt itself"),
+  mutant("the failure that ends an attempt is kept", REPLAY, "= [...this.failuresIn(chain),", "= [", "attempt itself"),
   mutant("the cause that ends an attempt is kept", FAILURES, "chain.size < MAX_CHAIN", "false", "as a cause"),
   mutant("a failure before RetryAfter is kept", REPLAY, "this.#unpassed.push(entry);", "", "only RetryAfter"),
   mutant(
