@@ -4,6 +4,7 @@
  * @module
  */
 import { isIdentity, isUnchanged, versionedInput } from "./call-version.ts";
+import { chainOf } from "./chain.ts";
 import type { AnyMachine, ClientParts } from "./definition.ts";
 
 /** Marked here, because a tool that measures coverage would change its source. */
@@ -17,7 +18,8 @@ export function withLineage(machine: AnyMachine, given: object): AnyMachine {
   const { name, version, previous } = machine;
   const source = Reflect.get(given, LINEAGE);
   // Each version has its own copy, so a function that two versions both name is not mistaken for an inherited one.
-  const marks = { keepsState: isIdentity(machine.migrate), leadsTo: { name, version } };
+  const { origin = machine.migrate } = Object(machine.migrate);
+  const marks = { keepsState: isIdentity(machine.migrate), leadsTo: { name, version }, origin };
   const migrate = Object.assign(machine.migrate!.bind(machine), marks);
   return Object.assign(machine, { migrate, [LINEAGE]: source?.previous === previous ? source : { previous, version } });
 }
@@ -27,8 +29,16 @@ export function spreadWarnings(machine: AnyMachine): string[] {
   const { name, version, previous } = machine;
   if (previous === undefined) return [];
   const source: number = Reflect.get(machine, LINEAGE)?.version ?? version;
-  const text = `version ${version} of machine "${name}" spreads version ${source} and inherits its previous, so data of version ${previous.version} may miss a migrate, and data of version ${source} is refused. Set previous to the version before, or write "previous: undefined, migrate: undefined" to delete the old versions`;
+  const text = `version ${version} of machine "${name}" spreads version ${source} and inherits its previous, so data of version ${previous.version} may miss a migrate, and data of version ${source} is refused. Set previous to the version before, or write "previous: undefined, migrate: undefined" to delete the old versions. If you mean to skip a version, write the definition without a spread`;
   return [...spreadWarnings(previous), ...(source < version ? [text] : [])];
+}
+
+/** The version that a `migrate` leads to may have been deleted from the chain, or have left its number to another. */
+function hasRun(migrate: unknown, previous: AnyMachine): boolean {
+  const { leadsTo, origin } = Object(migrate);
+  if (leadsTo?.name !== previous.name || leadsTo.version > previous.version) return false;
+  const step = chainOf(previous).find(({ version }) => version === leadsTo.version);
+  return (Object(step?.migrate).origin ?? origin) === origin;
 }
 
 /** The definition is not checked yet, except for `previous`. */
@@ -36,10 +46,7 @@ export function successorOf(previous: AnyMachine, definition: AnyMachine): objec
   const { version, migrate, client } = definition;
   const isInherited = (from: AnyMachine | undefined): boolean =>
     from !== undefined && (from.client?.lowestVersion === client?.lowestVersion || isInherited(from.previous));
-  // The version that a `migrate` leads to may have been deleted from the chain.
-  const { leadsTo } = Object(migrate);
-  const keepsState = migrate === undefined || (leadsTo?.name === previous.name && leadsTo.version <= previous.version);
-  const step = { ...definition, migrate: keepsState ? keepState : migrate };
+  const step = { ...definition, migrate: migrate === undefined || hasRun(migrate, previous) ? keepState : migrate };
   const lowestVersion: ClientParts["lowestVersion"] = (name, input) =>
     isUnchanged(step, name) ? versionedInput(previous, name, input) : { version, input };
   const inheritsLowest = client?.lowestVersion !== undefined && isInherited(previous);

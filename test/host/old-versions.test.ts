@@ -61,6 +61,17 @@ test("a shortened chain does not repeat a migrate", async () => {
   assert.is((await run(data, defineMachine({ ...inCents, version: 3, previous }))).count, 500);
 });
 
+test("a migrate runs once although a hotfix has taken its version's number", async () => {
+  for (const [migrate, cents] of [
+    [undefined, 500],
+    [({ count }) => ({ count: count + 1 }), 600],
+  ]) {
+    const previous = defineMachine({ ...v1, version: 2, previous: v1, migrate });
+    const v3 = defineMachine({ ...inCents, version: 3, previous });
+    assert.is((await run(await fiveEuros(), defineMachine({ ...v3, version: 4, previous: v3 }))).count, cents);
+  }
+});
+
 test("an inherited previous works, and draws one warning at each start", async () => {
   const data = await fiveEuros();
   for (let start = 0; start < 2; start++) {
