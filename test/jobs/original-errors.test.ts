@@ -106,6 +106,19 @@ saga("a handler that edits an error gets its class and first message in each rep
   assert.is(result, "order: declined");
 });
 
+for (const end of ["ship", "refund"])
+  saga(`a catch that uses its error up gets a copy in the replay, and goes on to "${end}"`, async ({ app, run }) => {
+    const { log, handler } = order(({ response }) => {
+      // Like the body of a fetch response, this can be read once.
+      if (response) Object.freeze(Object.assign(response, { isRead: true }));
+      return true;
+    });
+    await run(handler, { attempts: 1 }, 0);
+    if (end === "refund") await app.jobs.cancel("q", "j");
+    await app.advance(MINUTE);
+    assert.equal(log, ["coupon", "charge", end]);
+  });
+
 saga("a rethrow finds its step although another has thrown the same object", async ({ run }) => {
   const shared = new Error("down");
   const first = flaky(1, shared);
@@ -122,6 +135,7 @@ for (const [others, count, end, isKept] of [
   ["sleeping", 1000, (job) => job.waitFor("go"), false],
   ["done", 1000, () => {}, true],
   ["failed", 1000, fail, true],
+  ["undone", 1000, (job) => job.step("charge", () => {}, { undo() {} }).then(() => fail()), true],
 ] as const)
   saga(
     `${count} errors of ${others} jobs ${isKept ? "do not crowd" : "crowd"} out an original`,

@@ -20,6 +20,9 @@ const TESTS = {
   otherClass: (error) => !(error instanceof HttpError),
   nested: (error) => error.response?.status === 404,
   nestedUnguarded: (error) => error.response.status === 404,
+  // Like the body of a fetch response, this can be read once.
+  statusThenBody: ({ status, response = {} }) =>
+    status === 404 && Object.freeze(Object.assign(response, { isRead: true })),
   messageThenEdit: (error) => error.message === "not found" && (error.message = `order: ${error.message}`),
   classThenMark: (error) => error instanceof HttpError && Object.assign(error, { isLogged: true }),
   firstAttempt: (_, { job }) => job.attempt === 1,

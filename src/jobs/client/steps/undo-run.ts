@@ -126,6 +126,7 @@ export class UndoRun extends Run implements StepRun, JournalReader {
       if (undo === undefined || !this.#attempt.isLive) return;
       await this.#undo(name, undo, value);
     }
+    for (const { dropOriginal } of this.#replay.failures.values()) dropOriginal();
   }
 
   async #watch(handler: () => unknown): Promise<void> {
@@ -160,6 +161,7 @@ export class UndoRun extends Run implements StepRun, JournalReader {
 
   #notDeclared(name: string): Error {
     const { error } = this.#handler;
+    this.#replay.dropsSpent(error);
     const unrecorded = [...this.#declared.keys()].find((call) => !this.has(call));
     return this.#replay.divergenceIn(chainOf(error)) ?? notDeclared(name, error, unrecorded);
   }
