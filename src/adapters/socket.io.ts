@@ -114,9 +114,12 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
 
     /** Reports its errors, because the base class would swallow them. */
     async #send(channel: string, message: ClusterMessage | ClusterResponse): Promise<void> {
-      if (this.#closing.signal.aborted) return;
+      // Jobs and `disconnect` handlers still emit after `close`. The others must then forget this server again.
+      const farewell = { uid: this.uid, nsp: this.nsp.name, type: MessageType.ADAPTER_CLOSE };
+      if (this.#closing.signal.aborted && message.type === MessageType.HEARTBEAT) return;
+      const messages = this.#closing.signal.aborted ? [message, farewell] : [message];
       const publish = (part: Part): Promise<void> => channels.publish(channel, part);
-      this.#lastSent = guarded(() => Promise.all(partsOf(message).map(publish)), report);
+      this.#lastSent = guarded(() => Promise.all(messages.flatMap(partsOf).map(publish)), report);
       await this.#lastSent;
     }
   };

@@ -3,7 +3,6 @@
  * @module
  */
 import type { KvPut } from "../kv/calls.ts";
-import { ViewstampError } from "../protocol/errors.ts";
 import { checkOption, refuseUnknown } from "../protocol/option-checks.ts";
 import { MAX_NAME_LENGTH, newPublisherId, writeOf } from "./messages.ts";
 import { Outbox } from "./outbox.ts";
@@ -23,11 +22,10 @@ export function createChannels<Messages extends object = Record<string, unknown>
   const publisherId = newPublisherId();
   const outbox = new Outbox(store);
   const closing = new AbortController();
-  // This works after `close` too, because running jobs still commit while their handle closes.
+  // This and `publish` work after `close` too, because jobs still run while their handle closes.
   const toWrite = (channel: string, message: unknown): KvPut => writeOf(prefix, publisherId, channel, message);
   return {
     async publish(channel, message) {
-      if (closing.signal.aborted) throw new ViewstampError("Closed", "the channels are closed");
       await outbox.add(toWrite(channel, message));
     },
     toWrite,

@@ -70,6 +70,15 @@ test("broadcasts, joins, leaves and disconnects reach the right sockets in order
   assert.equal([c.socket.connected, all.errors], [true, []]);
 });
 
+test("a broadcast after the adapter's close arrives, and the others do not wait for its server", async () => {
+  await using all = await start({ heartbeatInterval: 600_000 });
+  await all.a.nsp.adapter.close();
+  all.a.nsp.emit("say", "left");
+  assert.equal(await all.heard(), [["left"], ["left"], ["left"]]);
+  await counted(all.b.nsp, 2);
+  assert.equal(all.errors, []);
+});
+
 test("remote sockets get what local ones do: toJSON, bytes and large messages", async () => {
   await using all = await start();
   const values = [

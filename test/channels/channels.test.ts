@@ -124,11 +124,13 @@ test("closing stops a listener at once, and sends what still waits", async () =>
   assert.is(sent, 1000);
   await app.drain();
   assert.equal([first, ...lists], [[0], [], [], range(1000)]);
-  await rejection(channels.publish("a", 1), "Closed");
+  // Jobs still run while their handle closes.
+  await channels.publish("a", 1000).then(() => app.drain());
   assert.is(await rejection(listen(other, "a", { signal: stop.signal })), "stopped");
   await app.close();
   await rejection(listen(other, "a"), "Closed");
-  assert.is(lists[2].length, 1000, "closing the handle is no error");
+  await rejection(channels.publish("a", 1), "Closed");
+  assert.is(lists[2].length, 1001, "closing the handle is no error");
 });
 
 test("a forbidden or oversized message fails alone", async () => {
