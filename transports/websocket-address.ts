@@ -2,6 +2,7 @@
  * The addresses of the WebSocket transport, and the origins of web pages.
  * @module
  */
+import { unlessThrown } from "../src/util/unless-thrown.ts";
 
 export interface Address {
   /** Whether it is a `wss://` address. */
@@ -46,11 +47,7 @@ export function isOrigin(text: unknown): boolean {
 
 /** `URL.canParse` is missing in Safari 16 and in older versions of workerd. */
 function urlOf(text: string): URL | undefined {
-  try {
-    return new URL(text);
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => new URL(text));
 }
 
 const localOrigin = /^https?:\/\/(?:(?:[a-z\d-]+\.)*localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d{1,5})?$/;

@@ -7,6 +7,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from "node:http
 import type { Duplex } from "node:stream";
 import { DOT_SEGMENT, HAS_DOT_SEGMENT } from "../src/protocol/http-paths.ts";
 import type { ListenOptions } from "../src/protocol/transport.ts";
+import { unlessThrown } from "../src/util/unless-thrown.ts";
 import { SOCKET_BYTES, type SocketLimits } from "./websocket-limits.ts";
 
 export interface HttpOptions {
@@ -119,12 +120,9 @@ class Exchange {
     pairs.push(["host", host]);
     const body = method === "GET" || method === "HEAD" ? null : this.#body();
     const init = { method, headers: pairs, body, duplex: "half", signal: this.#disconnected.signal };
-    try {
-      // The URL parser would turn a backslash into a slash and cut at "#", and so address another key.
-      return new Request(`${this.#options.scheme}://${host}${target.replace(/[\\#]/g, encodeURIComponent)}`, init);
-    } catch {
-      return undefined;
-    }
+    // The URL parser would turn a backslash into a slash and cut at "#", and so address another key.
+    const address = `${this.#options.scheme}://${host}${target.replace(/[\\#]/g, encodeURIComponent)}`;
+    return unlessThrown(() => new Request(address, init));
   }
 
   /** Reads nothing until the handler does. Each chunk restarts the idle deadline. */

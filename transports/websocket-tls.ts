@@ -8,6 +8,7 @@ import type { Socket } from "node:net";
 import type { SecureContext } from "node:tls";
 import { invalidOption } from "../src/protocol/option-checks.ts";
 import type { CertificateStatus } from "../src/protocol/transport.ts";
+import { unlessThrown } from "../src/util/unless-thrown.ts";
 import { builtin } from "./builtin.ts";
 import { certificateStatus, certificatesIn, firstToExpire, type Validity } from "./websocket-certificate.ts";
 import type { Settings, TlsOptions } from "./websocket-options.ts";
@@ -29,13 +30,7 @@ export async function serverTls(
   const tls = await builtin("tls");
   const { X509Certificate, createPrivateKey } = await builtin("crypto");
   // The runtime's TLS decides whether a bundle is usable. A part that cannot be parsed only has no known expiry.
-  const parsed = (pem: string): X509Certificate[] => {
-    try {
-      return [new X509Certificate(pem)];
-    } catch {
-      return [];
-    }
-  };
+  const parsed = (pem: string): X509Certificate[] => unlessThrown(() => [new X509Certificate(pem)]) ?? [];
   const load = ({ cert, key, ca = "" }: TlsOptions): { secureContext: SecureContext; validity: Validity } => {
     if (cert === undefined || key === undefined)
       throw invalidOption(

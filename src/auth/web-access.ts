@@ -3,6 +3,7 @@
  * @module
  */
 import type { Transport } from "../protocol/transport.ts";
+import { unlessThrown } from "../util/unless-thrown.ts";
 import type { Security } from "./security.ts";
 
 export interface WebAccess {
@@ -44,9 +45,5 @@ export function webAccessOf({ cluster, listen, advertise, transport, security }:
 }
 
 function urlOf(text: string): URL | undefined {
-  try {
-    return new URL(text);
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => new URL(text));
 }

@@ -4,17 +4,10 @@
  */
 import { parseArgs } from "node:util";
 import type { Reached } from "../host/reach.ts";
+import { variableOf } from "../protocol/option-checks.ts";
 import { nearest } from "../util/spelling.ts";
 import { UsageError } from "./exit-codes.ts";
-import {
-  flagsOf,
-  type OptionSpecs,
-  type Setting,
-  type Settings,
-  specOf,
-  type Variables,
-  variableOf,
-} from "./option-spec.ts";
+import { flagsOf, type OptionSpecs, type Setting, type Settings, specOf, type Variables } from "./option-spec.ts";
 import { combineSettings } from "./settings.ts";
 
 export interface Shape {

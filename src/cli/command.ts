@@ -2,8 +2,10 @@
  * The interface of a CLI command, and its help text.
  * @module
  */
+
+import { variableOf } from "../protocol/option-checks.ts";
 import type { Arguments, Shape } from "./arguments.ts";
-import { flagsOf, type OptionSpec, variableOf } from "./option-spec.ts";
+import { flagsOf, type OptionSpec } from "./option-spec.ts";
 import { columns } from "./output/table.ts";
 import type { Terminal } from "./output/terminal.ts";
 

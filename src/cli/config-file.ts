@@ -3,10 +3,11 @@
  * @module
  */
 import { dirname, resolve } from "node:path";
+import { variableOf } from "../protocol/option-checks.ts";
 import { kebab, nearest } from "../util/spelling.ts";
 import { UsageError } from "./exit-codes.ts";
 import { lineOfSyntaxError } from "./json-syntax.ts";
-import { type OptionSpec, type OptionSpecs, type Setting, type Settings, specOf, variableOf } from "./option-spec.ts";
+import { type OptionSpec, type OptionSpecs, type Setting, type Settings, specOf } from "./option-spec.ts";
 import { readTextFile } from "./text-file.ts";
 
 /** @throws {UsageError} */

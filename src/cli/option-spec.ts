@@ -32,10 +32,6 @@ export type Settings = ReadonlyMap<string, Setting>;
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
-export function variableOf(option: string): string {
-  return `VIEWSTAMP_${option.toUpperCase().replaceAll("-", "_")}`;
-}
-
 export function specOf(specs: OptionSpecs, name: string): OptionSpec | undefined {
   return Object.hasOwn(specs, name) ? specs[name] : undefined;
 }

@@ -2,9 +2,11 @@
  * Combines the sources of options. A flag wins over an environment variable, which wins over the config file.
  * @module
  */
+
+import { variableOf } from "../protocol/option-checks.ts";
 import { readConfigFile } from "./config-file.ts";
 import { UsageError } from "./exit-codes.ts";
-import { type OptionSpecs, type Setting, type Settings, type Variables, variableOf } from "./option-spec.ts";
+import type { OptionSpecs, Setting, Settings, Variables } from "./option-spec.ts";
 
 /** @throws {UsageError} */
 export function combineSettings(flags: Settings, specs: OptionSpecs, variables: Variables): Settings {

@@ -10,6 +10,7 @@ import type { App, AppHooks } from "../app/app.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { VERSION } from "../protocol/release.ts";
 import type { ReplicaEvent } from "../replica/contract.ts";
+import { unlessThrown } from "../util/unless-thrown.ts";
 
 type Observer = (event: ReplicaEvent) => void;
 type Topic = "thread" | "workers" | "machines";
@@ -88,11 +89,7 @@ export function watchReloads(opening: Opening): ReloadWatch {
 
 /** `undefined` for a module that is no readable file. */
 function modifiedAt(url: string): number | undefined {
-  try {
-    return statSync(fileURLToPath(url)).mtimeMs;
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => statSync(fileURLToPath(url)).mtimeMs);
 }
 
 function sayOnce(topic: Topic, observer: Observer, text: string): void {

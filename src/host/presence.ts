@@ -12,6 +12,7 @@ import { LOCK_TIMES } from "../storage/file/lease.ts";
 import { ownerIn, placeOf, thisProcess, type Verdict, verdictOn } from "../storage/file/owner.ts";
 import { createSmallFile } from "../storage/file/user.ts";
 import { errorOf } from "../storage/steps.ts";
+import { unlessThrown } from "../util/unless-thrown.ts";
 
 const NAME = /^sharer-[\da-f-]{36}$/;
 const POLL_MS = 100;
@@ -69,11 +70,7 @@ function sharersOf(directory: string): Sharer[] {
 }
 
 function verdictAt(path: string): Verdict {
-  try {
-    return verdictOn(path, ownerIn(readFileSync(path, "utf8")));
-  } catch {
-    return "unknown";
-  }
+  return unlessThrown(() => verdictOn(path, ownerIn(readFileSync(path, "utf8")))) ?? "unknown";
 }
 
 function remove(path: string): void {

@@ -12,6 +12,7 @@ import { leftByRecovery } from "../storage/file/advice.ts";
 import { currentLock } from "../storage/file/lock.ts";
 import { nameOf } from "../storage/file/owner.ts";
 import { areUntouched } from "../storage/names.ts";
+import { unlessThrown } from "../util/unless-thrown.ts";
 import type { Guard, NodeAddress, NodeSettings } from "./contract.ts";
 import { dialDirectory } from "./local-socket.ts";
 import type { Offer } from "./offer.ts";
@@ -113,11 +114,7 @@ export async function reachNode(directory: string, network: Transport): Promise<
 
 /** `undefined` also if the directory cannot be read. A dial or the storage then says why. */
 export function lockOf(directory: string): ReturnType<typeof currentLock> {
-  try {
-    return currentLock(directory);
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => currentLock(directory));
 }
 
 export function mayHoldData(directory: string): boolean {

@@ -2,6 +2,8 @@
  * The machine version in which a client sends a call. A cluster accepts the call once it runs that version.
  * @module
  */
+
+import { unlessThrown } from "../util/unless-thrown.ts";
 import type { AnyMachine, VersionedInput } from "./definition.ts";
 
 type Versioned = Pick<AnyMachine, "version"> &
@@ -18,11 +20,8 @@ export function versionedInput(machine: Versioned, name: string, input: unknown)
 /** The lowest version that executes any call; 0 if there is no call, or if `lowestVersion` needs the input to tell. */
 export function lowestCallVersion(machine: AnyMachine): number {
   const names = Object.keys({ ...machine.commands, ...machine.queries });
-  try {
-    return names.length && Math.min(...names.map((name) => versionedInput(machine, name, undefined).version));
-  } catch {
-    return 0;
-  }
+  const versions = unlessThrown(() => names.map((name) => versionedInput(machine, name, undefined).version)) ?? [];
+  return versions.length === 0 ? 0 : Math.min(...versions);
 }
 
 /**

@@ -7,6 +7,7 @@ import { type BaseIssue, type GenericSchema, safeParse } from "valibot";
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { suggestion } from "../util/spelling.ts";
+import { unlessThrown } from "../util/unless-thrown.ts";
 import type { Schema } from "./definition.ts";
 import { isThenable } from "./parts.ts";
 import type { Signature } from "./signature.ts";
@@ -103,13 +104,9 @@ export function parseNewInput(schema: Schema, input: unknown): ParsedInput {
 /** The issue if the schema turns out to be asynchronous for this input. Never throws. */
 export function asynchronousIssue(schema: Schema, input: unknown): InputIssue | undefined {
   if (isValibot(schema)) return reachesPromise(schema, input) ? ASYNCHRONOUS : undefined;
-  try {
-    const parsed = parseStandard(schema, input);
-    return "issue" in parsed && parsed.issue === ASYNCHRONOUS ? ASYNCHRONOUS : undefined;
-  } catch {
-    // Execution throws the same error, and reports it.
-    return undefined;
-  }
+  // If the schema throws, execution throws the same error, and reports it.
+  const parsed = unlessThrown(() => parseStandard(schema, input));
+  return parsed !== undefined && "issue" in parsed && parsed.issue === ASYNCHRONOUS ? ASYNCHRONOUS : undefined;
 }
 
 /** The full error message. It contains the library's own text, so it must not enter a replicated reply. */
@@ -157,11 +154,7 @@ export function checkInput(machine: Signature, kind: "command" | "query", name: 
 
 /** A Map, Date or byte array from another realm fails `instanceof` here, but the replicas see a decoded copy. */
 function isValidOnceSent(schema: Schema, input: unknown): boolean {
-  try {
-    return "value" in parseNewInput(schema, decodeValue(encodeValue(input)));
-  } catch {
-    return false;
-  }
+  return unlessThrown(() => "value" in parseNewInput(schema, decodeValue(encodeValue(input)))) ?? false;
 }
 
 /** Whether this is a Standard Schema that is not known to be asynchronous. Only valibot declares that in advance. */

@@ -48,6 +48,7 @@ export function isIntercepting(machine: AnyMachine): machine is InterceptingMach
   return "intercept" in machine;
 }
 
+/** `undefined` if the bytes are not a valid call. The log contains whatever clients sent. */
 export function tryDecodeCall(bytes: Uint8Array): Call | undefined {
   try {
     return decodeCall(bytes);

@@ -5,6 +5,7 @@
 import { badMessage } from "../protocol/codec/bytes.ts";
 import { decodeValue, encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";
 import { ViewstampError } from "../protocol/errors.ts";
+import { unlessThrown } from "../util/unless-thrown.ts";
 import type { StateRestoration } from "./definition.ts";
 import { isThenable, type Parts } from "./parts.ts";
 import { hasTables, TABLES_FORMAT, TableRestoration, TableState, tableNames } from "./table-state.ts";
@@ -46,12 +47,8 @@ export function migratedState(parts: Parts, previous: object): object {
 }
 
 function declaredTables(parts: Parts): readonly string[] {
-  try {
-    return parts.snapshot === undefined ? tableNames(parts.init()) : [];
-  } catch {
-    // A version that clusters only pass through needs no working `init`.
-    return [];
-  }
+  // A version that clusters only pass through needs no working `init`.
+  return unlessThrown(() => (parts.snapshot === undefined ? tableNames(parts.init()) : [])) ?? [];
 }
 
 function tableState(parts: Parts, state: object): TableState {

@@ -73,3 +73,8 @@ export function kindOf(value: unknown): string {
   if (Array.isArray(value)) return "a list";
   return value === null ? "null" : typeof value;
 }
+
+/** The environment variable that sets an option, for the CLI and for `open`. */
+export function variableOf(option: string): string {
+  return `VIEWSTAMP_${option.toUpperCase().replaceAll("-", "_")}`;
+}

@@ -3,6 +3,7 @@
  * @module
  */
 import type { RefusalCode } from "../protocol/client-messages.ts";
+import { REFUSAL_CODES } from "../protocol/codec/wire-client.ts";
 import type { ErrorCode } from "../protocol/errors.ts";
 import type { CoreEvent, Effect } from "../rsm/events.ts";
 
@@ -55,17 +56,6 @@ interface Appended {
   readonly entries: number;
   readonly at: number;
 }
-
-const REFUSAL_CODES: readonly RefusalCode[] = [
-  "BUSY",
-  "NOTPRIMARY",
-  "SESSION_EXPIRED",
-  "OVERLOADED",
-  "INVALID",
-  "UNAUTHORIZED",
-  "FORBIDDEN",
-  "QUOTA_EXCEEDED",
-];
 
 export class Metrics {
   /** On the primary: from appending an entry to committing it. */

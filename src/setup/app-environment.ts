@@ -7,7 +7,7 @@ import { builtin } from "../../transports/builtin.ts";
 import type { TlsOptions } from "../../transports/websocket.ts";
 import { parseSecrets, type Secrets } from "../auth/secrets.ts";
 import type { ClientCredential } from "../client/options.ts";
-import { invalidOption } from "../protocol/option-checks.ts";
+import { invalidOption, variableOf } from "../protocol/option-checks.ts";
 import type { AppOptions } from "./app-client.ts";
 import { systemClock } from "./clock.ts";
 
@@ -18,13 +18,9 @@ interface DenoGlobal {
   readonly permissions?: { querySync?(what: { name: "env"; variable: string }): { readonly state: string } };
 }
 
-function nameOf(option: string): string {
-  return `VIEWSTAMP_${option.toUpperCase().replaceAll("-", "_")}`;
-}
-
 /** The variable of a CLI option, such as `secret-file`. An empty one counts as unset, as does one that Deno may not read. */
 export function variable(option: string): string | undefined {
-  const name = nameOf(option);
+  const name = variableOf(option);
   const permission = (globalThis as { Deno?: DenoGlobal }).Deno?.permissions?.querySync?.({
     name: "env",
     variable: name,
@@ -57,7 +53,7 @@ export async function withEnvironment<Options extends Pick<AppOptions, "cluster"
 export async function tlsFromEnvironment(): Promise<(() => TlsOptions) | undefined> {
   const [cert, key, ca] = await Promise.all(["tls-cert", "tls-key", "tls-ca"].map(fileOf));
   if ((cert === undefined) !== (key === undefined))
-    throw invalidOption("transport", `${nameOf("tls-cert")} and ${nameOf("tls-key")} must be set together`);
+    throw invalidOption("transport", `${variableOf("tls-cert")} and ${variableOf("tls-key")} must be set together`);
   if (cert === undefined && ca === undefined) return undefined;
   return () => ({ ...(cert && key && { cert: cert(), key: key() }), ...(ca && { ca: ca() }) });
 }
@@ -84,9 +80,10 @@ async function textOrFile(option: string): Promise<{ readonly name: string; read
   const fileOption = `${option}-file`;
   const text = variable(option);
   const read = await fileOf(fileOption);
-  if (text === undefined) return read && { name: nameOf(fileOption), read };
-  if (read !== undefined) throw invalidOption(option, `set only one of ${nameOf(option)} and ${nameOf(fileOption)}`);
-  return { name: nameOf(option), read: () => text };
+  if (text === undefined) return read && { name: variableOf(fileOption), read };
+  if (read !== undefined)
+    throw invalidOption(option, `set only one of ${variableOf(option)} and ${variableOf(fileOption)}`);
+  return { name: variableOf(option), read: () => text };
 }
 
 /** Returns a function that gives the current text of the file that a variable names. */
@@ -105,7 +102,8 @@ async function fileOf(option: string): Promise<(() => string) | undefined> {
       text = bytes.toString(bytes[0] === 0xff ? "utf16le" : "utf8").trimStart() || (text ?? "");
     } catch (error) {
       const { code = "unknown error" } = error as { readonly code?: string };
-      if (text === undefined) throw invalidOption(option, `cannot read the file that ${nameOf(option)} names: ${code}`);
+      if (text === undefined)
+        throw invalidOption(option, `cannot read the file that ${variableOf(option)} names: ${code}`);
     }
     return text;
   };

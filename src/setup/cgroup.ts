@@ -3,18 +3,14 @@
  * systemd a slice.
  * @module
  */
+import { unlessThrown } from "../util/unless-thrown.ts";
 
 const ROOT = "/sys/fs/cgroup";
 
 /** Infinite if no limit is visible. `readFile` throws for a file that cannot be read. */
 export function cgroupLimitBytes(readFile: (path: string) => string): number {
-  const find = (pattern: RegExp, path: string): string | undefined => {
-    try {
-      return pattern.exec(readFile(path))?.[1];
-    } catch {
-      return undefined;
-    }
-  };
+  const find = (pattern: RegExp, path: string): string | undefined =>
+    unlessThrown(() => pattern.exec(readFile(path))?.[1]);
   const version1 = find(/^\d+:[^:]*\bmemory\b[^:]*:(.*)/m, "/proc/self/cgroup");
   const names = (version1 ?? find(/^0::(.*)/m, "/proc/self/cgroup"))?.split("/") ?? [];
   const limits = names.map((_, depth) => {

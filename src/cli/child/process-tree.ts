@@ -5,6 +5,7 @@
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
+import { unlessThrown } from "../../util/unless-thrown.ts";
 
 interface Row {
   readonly pid: number;
@@ -36,14 +37,10 @@ export function isAnyRunning(tree: readonly number[]): boolean | undefined {
   return rows.length === 0 ? undefined : rows.some(({ pid, group }) => tree.includes(pid) || tree.includes(-group));
 }
 
+/** Also `false` if the process has exited or belongs to another user, or this is not Linux. */
 function hasMarker(pid: number, marker: string): boolean {
-  try {
-    const isHere = statOf(pid)[SESSION] === statOf(process.pid)[SESSION];
-    return isHere && readFileSync(`/proc/${pid}/environ`, "latin1").includes(marker);
-  } catch {
-    // The process has exited or belongs to another user, or this is not Linux.
-    return false;
-  }
+  const isHere = (): boolean => statOf(pid)[SESSION] === statOf(process.pid)[SESSION];
+  return unlessThrown(() => isHere() && readFileSync(`/proc/${pid}/environ`, "latin1").includes(marker)) ?? false;
 }
 
 /** Whether a signal from the keyboard reached this process. A script's background jobs ignore such signals. */
@@ -70,11 +67,7 @@ export function otherGroupsAtTerminal(pids: readonly number[]): ReadonlyMap<numb
 
 /** Whether the process has its own session; `false` if the system does not reveal that. */
 function hasOwnSession(pid: number): boolean {
-  try {
-    return statOf(pid)[SESSION] !== statOf(process.pid)[SESSION];
-  } catch {
-    return false;
-  }
+  return unlessThrown(() => statOf(pid)[SESSION] !== statOf(process.pid)[SESSION]) ?? false;
 }
 
 /** Indexes into the result of `statOf`. */
@@ -99,20 +92,12 @@ function running(): readonly Row[] {
 
 /** Reads /proc directly, because small containers have no `ps`. */
 function fromProc(): string | undefined {
-  try {
-    const pids = readdirSync("/proc").filter((name) => /^\d+$/.test(name));
-    return pids.length === 0 ? undefined : pids.map(lineOf).join("\n");
-  } catch {
-    return undefined;
-  }
+  const pids = unlessThrown(() => readdirSync("/proc"))?.filter((name) => /^\d+$/.test(name)) ?? [];
+  return pids.length === 0 ? undefined : pids.map(lineOf).join("\n");
 }
 
+/** Empty if the process has just exited. */
 function lineOf(pid: string): string {
-  try {
-    const [, state, parent, group] = statOf(pid);
-    return `${pid} ${parent} ${group} ${state}`;
-  } catch {
-    // The process has just exited.
-    return "";
-  }
+  const [, state, parent, group] = unlessThrown(() => statOf(pid)) ?? [];
+  return state === undefined ? "" : `${pid} ${parent} ${group} ${state}`;
 }

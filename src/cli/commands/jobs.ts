@@ -18,7 +18,7 @@ import { exitCode, UsageError } from "../exit-codes.ts";
 import type { OptionSpecs } from "../option-spec.ts";
 import { jobReport } from "../output/job-report.ts";
 import { columns } from "../output/table.ts";
-import type { Terminal } from "../output/terminal.ts";
+import { noSuch, type Terminal } from "../output/terminal.ts";
 import {
   ADD_FLAGS,
   addOptionsOf,
@@ -281,7 +281,7 @@ async function schedule({ client, args, terminal }: Context, name: string, queue
 
 async function runSchedule({ client, args, terminal }: Context, name: string): Promise<number> {
   const result = await client.runSchedule(name);
-  if (result === undefined) return noSuchSchedule(terminal, name);
+  if (result === undefined) return noSuch(terminal, "schedule", name);
   terminal.data(args.has("json") ? jsonOf(result) : result.id);
   if (!result.added) terminal.message("viewstamp: this job of the schedule is unfinished, so nothing was added");
   return result.added ? exitCode.ok : exitCode.failed;
@@ -303,12 +303,7 @@ async function schedules(context: Context): Promise<undefined> {
 async function unschedule({ client, args, terminal }: Context, name: string): Promise<number> {
   const changed = await client.unschedule(name);
   if (args.has("json")) terminal.data(jsonOf({ name, changed }));
-  return changed ? exitCode.ok : noSuchSchedule(terminal, name);
-}
-
-function noSuchSchedule(terminal: Terminal, name: string): number {
-  terminal.message(`viewstamp: there is no schedule ${JSON.stringify(name)}`);
-  return exitCode.notFound;
+  return changed ? exitCode.ok : noSuch(terminal, "schedule", name);
 }
 
 function print<Row>(

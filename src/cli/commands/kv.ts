@@ -6,12 +6,13 @@ import { connect } from "../../entry/client.ts";
 import { entriesOf } from "../../kv/client/entries.ts";
 import { type KvEntry, type KvValue, kv, MAX_VALUE_BYTES } from "../../kv/machine.ts";
 import { MAX_TTL_MS } from "../../kv/values.ts";
+import { unlessThrown } from "../../util/unless-thrown.ts";
 import type { Arguments } from "../arguments.ts";
 import { type Command, jsonOption } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
 import type { OptionSpec } from "../option-spec.ts";
-import type { Terminal } from "../output/terminal.ts";
+import { noSuch, type Terminal } from "../output/terminal.ts";
 
 const localOption: OptionSpec = { type: "boolean", help: "read from any replica; the result may be out of date" };
 
@@ -65,7 +66,7 @@ export const get: Command = {
     const [key = ""] = args.positionals;
     await using client = await connectFor(args);
     const found = await client.get(key, readOptionsOf(args));
-    if (found === undefined) return noSuchKey(key, terminal);
+    if (found === undefined) return noSuch(terminal, "key", key);
     if (args.has("json")) terminal.data(entryJson({ key, ...found }));
     else terminal.value(found.value);
     return exitCode.ok;
@@ -91,7 +92,7 @@ export const remove: Command = {
     await using client = await connectFor(args);
     const deleted = await client.delete(key, { timeoutMs: timeoutOf(args) });
     if (args.has("json")) terminal.data(JSON.stringify({ key, deleted }));
-    return deleted ? exitCode.ok : noSuchKey(key, terminal);
+    return deleted ? exitCode.ok : noSuch(terminal, "key", key);
   },
 };
 
@@ -144,11 +145,6 @@ function readOptionsOf(args: Arguments): { timeoutMs: number; consistency: "loca
   return { timeoutMs: timeoutOf(args), consistency: args.has("local") ? "local" : "linearizable" };
 }
 
-function noSuchKey(key: string, terminal: Terminal): number {
-  terminal.message(`viewstamp: there is no key ${JSON.stringify(key)}`);
-  return exitCode.notFound;
-}
-
 function entryJson({ key, value, version }: KvEntry): string {
   const shown = typeof value === "string" ? value : { base64: Buffer.from(value).toString("base64") };
   return JSON.stringify({ key, value: shown, version });
@@ -170,9 +166,5 @@ async function standardInput(): Promise<Uint8Array> {
 
 function textIfValid(input: KvValue): KvValue {
   if (typeof input === "string") return input;
-  try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(input);
-  } catch {
-    return input;
-  }
+  return unlessThrown(() => new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(input)) ?? input;
 }

@@ -10,6 +10,7 @@ import { NO_ADDRESS, SINGLE_ID } from "../../host/placement.ts";
 import { mayHoldData } from "../../host/reach.ts";
 import { viewstampJobs } from "../../jobs/machine/machine.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
+import { tryDecodeCall } from "../../machine/interceptor.ts";
 import { replicated } from "../../machine/replicated.ts";
 import { clusterFromSalvage, machinesKnown, type NewCluster, withCalledSystem } from "../../offline/new-cluster.ts";
 import { type Salvaged, salvage } from "../../offline/salvage.ts";
@@ -34,7 +35,6 @@ import { exitCode, UsageError } from "../exit-codes.ts";
 import { interruptible } from "../interruption.ts";
 import { machineOption, machinesOf } from "../machine-option.ts";
 import { checkSkip, newClusterId, newIncarnation, replaceData, skipSince } from "../new-data.ts";
-import { callIn } from "../output/log-dump.ts";
 import { viewstampText } from "../output/log-report.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { got } from "../promisify.ts";
@@ -217,7 +217,7 @@ async function createCluster(
 function machinesForReplay(machines: readonly AnyMachine[], found: Salvaged): readonly AnyMachine[] {
   if (machinesKnown(found) !== undefined || found.snapshot !== undefined) return machines;
   const called = new Set(
-    found.entries.map(({ kind, body }) => (kind === "command" ? callIn(body)?.machine : undefined)),
+    found.entries.map(({ kind, body }) => (kind === "command" ? tryDecodeCall(body)?.machine : undefined)),
   );
   return called.has(viewstampJobs.name) || called.has(SYSTEM_MACHINE)
     ? machines
@@ -245,7 +245,7 @@ const WHAT_NEXT =
 function isNamesake({ name, commands }: AnyMachine, entries: readonly Entry[]): boolean {
   const asked = new Set<string>();
   for (const { kind, body } of entries) {
-    const call = kind === "command" ? callIn(body) : undefined;
+    const call = kind === "command" ? tryDecodeCall(body) : undefined;
     if (call?.machine === name) asked.add(call.name);
   }
   return asked.size > 0 && ![...asked].some((command) => Object.hasOwn(commands, command));

@@ -3,9 +3,9 @@
  * @module
  */
 import { inspect } from "node:util";
+import { tryDecodeCall } from "../../machine/interceptor.ts";
 import type { Piece } from "../../offline/survey.ts";
 import type { Ballot } from "../../protocol/ballot.ts";
-import { type Call, decodeCall } from "../../protocol/calls.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
 import type { View } from "../../protocol/view.ts";
@@ -103,7 +103,7 @@ function textOfBallot({ round, node }: Ballot): string {
 function textOfEntry({ kind, vid, seqno, time, session, number, body }: Entry): string {
   const whose = session.seqno > 0 ? ` of session ${viewstampText(session)}` : "";
   const which = number > 0 ? ` number ${number}` : "";
-  const call = kind === "command" ? callIn(body) : undefined;
+  const call = kind === "command" ? tryDecodeCall(body) : undefined;
   const what = call && `: ${call.machine}.${call.name} ${inspect(call.input, SHORT)}`;
   return `entry ${vid}.${seqno}: ${kind}${whose}${which}, time ${time}, ${body.length} bytes${what ?? ""}`;
 }
@@ -116,15 +116,6 @@ const SHORT = {
   maxArrayLength: 8,
   maxStringLength: 80,
 };
-
-/** `undefined` if the bytes are not a valid call. The log contains whatever clients sent. */
-export function callIn(body: Uint8Array): Call | undefined {
-  try {
-    return decodeCall(body);
-  } catch {
-    return undefined;
-  }
-}
 
 /** Plain data for each record. */
 export function dumpObjects(file: string, { offset, bytes, content }: Piece): unknown[] {
@@ -148,7 +139,7 @@ export function dumpObjects(file: string, { offset, bytes, content }: Piece): un
 function objectsOf(record: LogRecord): object[] {
   if (record.kind !== "append") return [record];
   return record.entries.map(({ bytes: _, body, kind, ...entry }) => {
-    const call = kind === "command" ? callIn(body) : undefined;
+    const call = kind === "command" ? tryDecodeCall(body) : undefined;
     const known = call && { machine: call.machine, command: call.name, input: inspect(call.input, SHORT) };
     return { kind: "entry", what: kind, ...entry, ...known, body: Buffer.from(body).toString("base64") };
   });

@@ -4,7 +4,7 @@
  * @module
  */
 import { randomUUID } from "node:crypto";
-import { UsageError } from "../exit-codes.ts";
+import { exitCode, UsageError } from "../exit-codes.ts";
 import type { Variables } from "../option-spec.ts";
 import { printable } from "./printable.ts";
 import { type Delivery, writeAll } from "./write-all.ts";
@@ -36,7 +36,6 @@ export interface Style {
   red(text: string): string;
   green(text: string): string;
   yellow(text: string): string;
-  cyan(text: string): string;
 }
 
 /** The streams behind a terminal. */
@@ -62,7 +61,6 @@ export function makeStyle(color: boolean, introducer = "\x1b"): Style {
     red: paint(31, 39),
     green: paint(32, 39),
     yellow: paint(33, 39),
-    cyan: paint(36, 39),
   };
 }
 
@@ -97,4 +95,9 @@ export function makeTerminal(streams: Streams, environment: Variables): Terminal
 export function processTerminal(): Terminal {
   const isTerminal = (descriptor: 1 | 2): boolean => process[descriptor === 1 ? "stdout" : "stderr"].isTTY === true;
   return makeTerminal({ write: writeAll, isTerminal }, process.env);
+}
+
+export function noSuch(terminal: Terminal, kind: "key" | "schedule", name: string): number {
+  terminal.message(`viewstamp: there is no ${kind} ${JSON.stringify(name)}`);
+  return exitCode.notFound;
 }

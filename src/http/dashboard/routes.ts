@@ -10,6 +10,7 @@ import { keySchema, MAX_KEY_LENGTH } from "../../kv/values.ts";
 import { MAX_NAME_LENGTH } from "../../locks/machine/messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
+import { invalidInput } from "../errors.ts";
 import { type Calls, PAGE_ROWS } from "./api.ts";
 import { Caller } from "./caller.ts";
 import { actOnJobs, listJobs, listQueues, listSchedules, listTroubles, readJob, readQueue, readStep } from "./jobs.ts";
@@ -35,7 +36,7 @@ export function dashboardRoutes(node: HttpNode): Hono {
   const limit = bodyLimit({
     maxSize: MAX_BODY_BYTES,
     onError: () => {
-      throw invalid(`the body is larger than ${MAX_BODY_BYTES} bytes`);
+      throw invalidInput(`the body is larger than ${MAX_BODY_BYTES} bytes`);
     },
   });
   let running = 0;
@@ -112,12 +113,9 @@ export function dashboardRoutes(node: HttpNode): Hono {
 
 async function inputOf<Input>(request: Request, schema: v.GenericSchema<Input>): Promise<Input> {
   // A page of another origin cannot send this type without a preflight, so this backs up the origin check.
-  if (request.headers.get("Content-Type") !== "application/json") throw invalid("the body must be application/json");
+  if (request.headers.get("Content-Type") !== "application/json")
+    throw invalidInput("the body must be application/json");
   const { success, output, issues } = v.safeParse(schema, await request.json().catch(() => undefined));
   if (success) return output;
-  throw invalid(`the request has an invalid ${v.getDotPath(issues[0]) ?? "body"}`);
-}
-
-function invalid(text: string): ViewstampError {
-  return new ViewstampError("InvalidInput", text);
+  throw invalidInput(`the request has an invalid ${v.getDotPath(issues[0]) ?? "body"}`);
 }

@@ -4,6 +4,7 @@
  */
 import { Cron } from "croner";
 import { checkOption, invalidOption } from "../../protocol/option-checks.ts";
+import { unlessThrown } from "../../util/unless-thrown.ts";
 import type { DueSchedule, Timing } from "../machine/calls.ts";
 import { iso, warnOnce } from "./misreadings.ts";
 
@@ -73,11 +74,7 @@ function parse({ cron, timeZone = "UTC" }: Timing): Cron {
 }
 
 function isTimeZone(timeZone: unknown): boolean {
-  try {
-    return typeof timeZone === "string" && new Intl.DateTimeFormat("en", { timeZone }) !== undefined;
-  } catch {
-    return false;
-  }
+  return typeof timeZone === "string" && unlessThrown(() => new Intl.DateTimeFormat("en", { timeZone })) !== undefined;
 }
 
 /** The hour is the fourth field from the end. Nicknames such as `@daily` mean midnight. */

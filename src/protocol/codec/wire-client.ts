@@ -37,7 +37,7 @@ import {
   viewstamp,
 } from "./wire-schemas.ts";
 
-const REFUSAL_CODES: readonly RefusalCode[] = [
+export const REFUSAL_CODES: readonly RefusalCode[] = [
   "BUSY",
   "NOTPRIMARY",
   "SESSION_EXPIRED",

@@ -3,6 +3,7 @@
  * at once. That would also copy a test's mocks into them, where they would stay after the test has removed them.
  * @module
  */
+import { unlessThrown } from "../../util/unless-thrown.ts";
 
 const OFTEN_MOCKED = [
   "timers",
@@ -40,14 +41,5 @@ export function namedImportsUpdater(): (() => void) | undefined {
 }
 
 export function builtIn(name: string): Record<string, () => void> | undefined {
-  return attempt(() => globalThis.process.getBuiltinModule(`node:${name}`) as Record<string, () => void>);
-}
-
-/** Where a runtime or a sandbox lacks something, a check may miss a call, but must never fail the handler. */
-export function attempt<Result>(part: (() => Result) | undefined): Result | undefined {
-  try {
-    return part?.();
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => globalThis.process.getBuiltinModule(`node:${name}`) as Record<string, () => void>);
 }

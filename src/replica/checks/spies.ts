@@ -1,9 +1,12 @@
 /**
  * Observes calls of clocks and randomness. Each call reaches the real function, and returns its result.
+ * Where a runtime or a sandbox lacks something, a check may miss a call, but must never fail the handler.
  * @module
  */
+
+import { unlessThrown } from "../../util/unless-thrown.ts";
 import { callSiteOf, clockReadAt } from "./call-sites.ts";
-import { attempt, builtIn, namedImportsUpdater } from "./named-imports.ts";
+import { builtIn, namedImportsUpdater } from "./named-imports.ts";
 import { globalSources, type Impurity, redefine, replace, sourcesOn } from "./sources.ts";
 
 interface ImpureCall {
@@ -29,7 +32,7 @@ export function spyOn(kinds: readonly Impurity[], handler: object): () => Readon
     if (!isActive || calls.has(kind)) return;
     // Taking a stack trace can run a library for source maps, which sorts with random pivots.
     isActive = false;
-    const call = attempt(describe);
+    const call = unlessThrown(describe);
     if (call !== undefined) calls.set(kind, call);
     isActive = true;
   };
@@ -44,18 +47,18 @@ export function spyOn(kinds: readonly Impurity[], handler: object): () => Readon
     const real: unknown = Reflect.get(on, key);
     if (!kinds.includes(kind) || typeof real !== "function") return [];
     const apply = (_: unknown, self: unknown, given: unknown[]): unknown => {
-      note(kind, () => ({ name, site: attempt(() => callSiteOf(apply)) }));
+      note(kind, () => ({ name, site: unlessThrown(() => callSiteOf(apply)) }));
       return Reflect.apply(real, self, given);
     };
     return replace(on, key, new Proxy(real, { apply }));
   });
   if (isFull && kinds.includes("clock")) undo.push(spyOnDate(spent, (describe) => note("clock", describe)));
-  attempt(updateImports);
+  if (updateImports !== undefined) unlessThrown(updateImports);
   isActive = true;
   return () => {
     isActive = false;
     for (const one of undo.reverse()) one();
-    attempt(updateImports);
+    if (updateImports !== undefined) unlessThrown(updateImports);
     return calls;
   };
 }

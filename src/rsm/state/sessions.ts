@@ -88,6 +88,7 @@ export interface FrozenSession {
   readonly ttlMs: number;
   readonly lastNumber: number;
   readonly acknowledgedThrough: number;
+  /** The replies after `acknowledgedThrough`, in order. */
   readonly replies: readonly Uint8Array[];
 }
 

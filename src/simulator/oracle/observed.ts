@@ -6,22 +6,14 @@ import type { Ballot } from "../../protocol/ballot.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
 import type { View, Viewstamp } from "../../protocol/view.ts";
-
-export interface ObservedSession {
-  readonly opened: Viewstamp;
-  readonly ttlMs: number;
-  readonly lastNumber: number;
-  readonly acknowledgedThrough: number;
-  /** The replies after `acknowledgedThrough`, in order. */
-  readonly replies: readonly Uint8Array[];
-}
+import type { FrozenSession } from "../../rsm/state/sessions.ts";
 
 export interface ObservedState {
   readonly hash: number;
   /** Replicated time. */
   readonly time: number;
   readonly calendarOffset?: number | undefined;
-  readonly sessions: Iterable<ObservedSession> & { readonly size: number };
+  readonly sessions: Iterable<FrozenSession> & { readonly size: number };
   query(body: Uint8Array): Uint8Array;
   readonly machine: {
     readonly versions: readonly MachineVersion[];

@@ -17,6 +17,7 @@ import { decodeValue, encodeValue } from "../../protocol/codec/values.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
+import { unlessThrown } from "../../util/unless-thrown.ts";
 
 /** How a call ended. A `failed` call did not execute. An `unknown` call may or may not have executed. */
 export type SimulatedOutcome<Reply> =
@@ -146,11 +147,7 @@ export class CallLog {
 
 /** The caller may change the value later, so it is copied. A value that cannot be encoded is kept as it is. */
 function copyOf(value: unknown): unknown {
-  try {
-    return decodeValue(encodeValue(value));
-  } catch {
-    return value;
-  }
+  return unlessThrown(() => decodeValue(encodeValue(value))) ?? value;
 }
 
 function endOf(error: unknown): Pick<RecordedCall, "outcome" | "error"> {

@@ -5,6 +5,7 @@
  */
 import { decodeHello } from "../../protocol/codec/hello-codec.ts";
 import type { Closed, Connection, ConnectionHandler } from "../../protocol/transport.ts";
+import { unlessThrown } from "../../util/unless-thrown.ts";
 import type { FrameFaults, Link } from "./link.ts";
 import type { Host, SimProcess } from "./process.ts";
 import type { Random } from "./random.ts";
@@ -211,7 +212,8 @@ export class SimConnection {
   carry(from: End, whole: Uint8Array): void {
     const { network } = this;
     const { pipe } = from;
-    if (from === this.dialer && pipe.frames === 0 && network.isNode(pipe.from)) this.#isRelay = isClientHello(whole);
+    if (from === this.dialer && pipe.frames === 0 && network.isNode(pipe.from))
+      this.#isRelay = unlessThrown(() => decodeHello(whole))?.role === "client";
     if (this.#isRelay) {
       if (++pipe.frames === 2 && from === this.dialer) network.world.trace.count("client relayed");
       network.world.trace.foldBytes(whole);
@@ -353,14 +355,6 @@ export class SimConnection {
 
   #forget(): void {
     this.network.track(this, false);
-  }
-}
-
-function isClientHello(frame: Uint8Array): boolean {
-  try {
-    return decodeHello(frame).role === "client";
-  } catch {
-    return false;
   }
 }
 

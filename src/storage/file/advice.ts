@@ -5,6 +5,7 @@
 import { existsSync, readdirSync, readlinkSync, realpathSync } from "node:fs";
 import { basename, dirname, resolve } from "node:path";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { unlessThrown } from "../../util/unless-thrown.ts";
 import { codeIn, messageOf } from "../errors.ts";
 import { areUntouched, beforeRecoveryPath, newBeside } from "../names.ts";
 
@@ -56,20 +57,15 @@ function linkedFrom(path: string): string {
 
 /** Assumes true if the parent directory cannot be listed. */
 function mayHaveNewBeside(target: string): boolean {
-  try {
-    return readdirSync(dirname(target)).some((name) => name.startsWith(newBeside(basename(target))));
-  } catch {
-    return true;
-  }
+  return (
+    unlessThrown(() => readdirSync(dirname(target)).some((name) => name.startsWith(newBeside(basename(target))))) ??
+    true
+  );
 }
 
 /** False if the directory cannot be listed; the caller's own access reports that error. */
 function isWithoutData(directory: string): boolean {
-  try {
-    return areUntouched(readdirSync(directory));
-  } catch {
-    return false;
-  }
+  return unlessThrown(() => areUntouched(readdirSync(directory))) ?? false;
 }
 
 /** A process that may not open a directory cannot have created anything in it, so it has nothing to sync there. */

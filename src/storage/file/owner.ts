@@ -10,6 +10,7 @@ import { hostname } from "node:os";
 import { dirname, resolve } from "node:path";
 import process from "node:process";
 import { threadId } from "node:worker_threads";
+import { unlessThrown } from "../../util/unless-thrown.ts";
 import { codeIn } from "../errors.ts";
 
 export interface Owner {
@@ -60,7 +61,7 @@ export function placeOf(path: string): Place | undefined {
 }
 
 export function identityOf(path: string): string | undefined {
-  const stats = attempt(() => statSync(path, { bigint: true }));
+  const stats = unlessThrown(() => statSync(path, { bigint: true }));
   return stats && `${stats.dev}:${stats.ino}`;
 }
 
@@ -98,7 +99,7 @@ function verdictOnProcess(owner: Partial<Owner>): Verdict {
   if (isProcessGone(owner)) return "dead";
   if (began === undefined || startTimeOf(pid) === undefined) return "unknown";
   // A process can outlive the owner: Bun's and Deno's `--watch` restart a program within one process.
-  const tasks = typeof task === "number" ? attempt(() => readdirSync(`/proc/${pid}/task`)) : undefined;
+  const tasks = typeof task === "number" ? unlessThrown(() => readdirSync(`/proc/${pid}/task`)) : undefined;
   const isOwn = pid === process.pid;
   if (tasks === undefined) return isOwn && run !== performance.timeOrigin ? "unknown" : "alive";
   if (tasks.includes(`${task}`)) return "alive";
@@ -108,7 +109,7 @@ function verdictOnProcess(owner: Partial<Owner>): Verdict {
 
 /** `undefined` also if `/proc` belongs to another pid namespace. */
 function ownTask(): number | undefined {
-  const [pid, , task] = attempt(() => readlinkSync("/proc/thread-self").split("/").map(Number)) ?? [];
+  const [pid, , task] = unlessThrown(() => readlinkSync("/proc/thread-self").split("/").map(Number)) ?? [];
   return pid === process.pid ? task : undefined;
 }
 
@@ -120,7 +121,7 @@ export function nameOf({ pid, home }: Partial<Owner>): string {
 
 /** A file that is still being written gives an empty owner. */
 export function ownerIn(text: string): Partial<Owner> & { readonly id?: unknown } {
-  const owner: unknown = attempt(() => JSON.parse(text));
+  const owner: unknown = unlessThrown(() => JSON.parse(text));
   return typeof owner === "object" && owner !== null ? owner : {};
 }
 
@@ -128,7 +129,7 @@ export function ownerIn(text: string): Partial<Owner> & { readonly id?: unknown 
 export function ownSocketScope(): string {
   if (process.platform !== "linux") return process.platform;
   const isPadded = Number.parseInt(process.versions.node, 10) < 22 && Number(process.versions.uv.split(".")[1]) < 48;
-  return `${attempt(() => readlinkSync("/proc/self/ns/net")) ?? attempt(hostname)}${isPadded ? " padded" : ""}`;
+  return `${unlessThrown(() => readlinkSync("/proc/self/ns/net")) ?? unlessThrown(hostname)}${isPadded ? " padded" : ""}`;
 }
 
 let cachedPidScope: { readonly scope: string | undefined } | undefined;
@@ -140,7 +141,7 @@ function isOwnScope(home: string | undefined): boolean {
 /** Containers can share a host name, so on Linux nothing stands in for a pid namespace that cannot be read. */
 function ownPidScope(): string | undefined {
   const onLinux = (kernel: string | undefined): string | undefined =>
-    kernel && attempt(() => `${kernel} ${readlinkSync("/proc/self/ns/pid")}`);
+    kernel && unlessThrown(() => `${kernel} ${readlinkSync("/proc/self/ns/pid")}`);
   cachedPidScope ??= { scope: process.platform === "linux" ? onLinux(ownKernel()) : ownKernel() };
   return cachedPidScope.scope;
 }
@@ -148,7 +149,7 @@ function ownPidScope(): string | undefined {
 /** On Linux the boot id, which all containers of a host share. Otherwise the host's name. */
 export function ownKernel(): string | undefined {
   return (
-    attempt(() =>
+    unlessThrown(() =>
       process.platform === "linux" ? readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim() : hostname(),
     ) || undefined
   );
@@ -177,16 +178,8 @@ function startTimeOf(pid: number): string | undefined {
 
 /** The fields from the third on. The second is the command name, which may contain spaces and parentheses. */
 function statOf(pid: number): readonly string[] | undefined {
-  return attempt(() => {
+  return unlessThrown(() => {
     const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
     return stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   });
-}
-
-function attempt<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { encodeShortLived } from "../../../protocol/codec/values.ts";
+import { unlessThrown } from "../../../util/unless-thrown.ts";
 import { storedError } from "./stored-errors.ts";
 
 /** An error can hold a whole request and its response. */
@@ -35,11 +36,7 @@ export class OriginalErrors {
 }
 
 function cloneOf(error: unknown): unknown {
-  try {
-    if (error instanceof Error)
-      return Object.create(Object.getPrototypeOf(error), Object.getOwnPropertyDescriptors(error));
-  } catch {
-    // A proxy has thrown.
-  }
-  return error;
+  const clone = (): unknown => Object.create(Object.getPrototypeOf(error), Object.getOwnPropertyDescriptors(error));
+  // A proxy may throw, even at `instanceof`.
+  return unlessThrown(() => (error instanceof Error ? clone() : error)) ?? error;
 }

@@ -4,8 +4,9 @@
  */
 import { encodeCall } from "../../../protocol/calls.ts";
 import { sessionIdOf } from "../../../protocol/session.ts";
+import type { FrozenSession } from "../../../rsm/state/sessions.ts";
 import { digestOf, hashBytes } from "../hashes.ts";
-import type { ObservedSession, ObservedState } from "../observed.ts";
+import type { ObservedState } from "../observed.ts";
 
 /** Lists the first page of the lock table. Without a lock machine, every replica gives the same error. */
 const LOCKS = encodeCall("locks", "list", { name: "", index: 0 });
@@ -26,7 +27,7 @@ export function snapshotDigest(state: ObservedState): number {
   return digestOf(state.snapshot());
 }
 
-function mixedSession(before: number, session: ObservedSession): number {
+function mixedSession(before: number, session: FrozenSession): number {
   const { opened, ttlMs, lastNumber, acknowledgedThrough, replies } = session;
   let digest = before;
   for (const number of [opened.vid, opened.seqno, ttlMs, lastNumber, acknowledgedThrough])

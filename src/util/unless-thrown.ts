@@ -1,0 +1,13 @@
+/**
+ * For a call whose failure only means that there is no answer.
+ * @module
+ */
+
+/** The result of the synchronous `call`, or `undefined` if it throws. */
+export function unlessThrown<Result>(call: () => Result): Result | undefined {
+  try {
+    return call();
+  } catch {
+    return undefined;
+  }
+}
