@@ -17,6 +17,8 @@ import type { ChannelStore } from "../channels/types.ts";
 import { checkNumber, checkOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
 import { assembler, type Part, partsOf } from "./socket.io/parts.ts";
 
+const CLOSE_WAIT_MS = 3000;
+
 /** Options of `createAdapter`. */
 export interface SocketIoAdapterOptions {
   /** Precedes every key. Default `"socket.io/"`. */
@@ -76,7 +78,9 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
     override async close(): Promise<void> {
       super.close();
       this.#closing.abort();
-      await this.#lastSent;
+      // Without a majority, the farewell would hold up the shutdown for a whole time limit.
+      const limit = AbortSignal.timeout(CLOSE_WAIT_MS);
+      await Promise.race([this.#lastSent, new Promise((end) => limit.addEventListener("abort", end))]);
     }
 
     // The base class runs these four locally only after the publish, which would delay and reorder them.

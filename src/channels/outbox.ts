@@ -52,6 +52,8 @@ export class Outbox {
         await this.#store.transact({ writes: joined(writes) });
         for (const { resolve } of this.#take(writes.length)) resolve();
       } catch (error) {
+        // The batch had no effect. The next call waits for a new session, or times out.
+        if (hasCode(error, "SessionExpired") && !error.outcomeUnknown) continue;
         if (mayPassInParts(writes, error)) maxCount = Math.ceil(writes.length / 2);
         else for (const { reject } of this.#take(writes.length)) reject(error);
         if (!hasCode(error, "Timeout")) continue;

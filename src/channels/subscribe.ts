@@ -55,6 +55,8 @@ export async function subscribe(
     } catch (error) {
       // The keys changed faster than their snapshot could be read. That took many round trips, so this does not spin.
       if (hasCode(error, "Overloaded")) return void follow(position);
+      // The credential function has thrown, so no right is lost. The next watch waits for its next try.
+      if (hasCode(error, "Unauthorized") && error.cause !== undefined) return void follow(position);
       report(error, true);
     }
     release();

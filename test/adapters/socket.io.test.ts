@@ -10,6 +10,7 @@ import { assembler, partsOf } from "../../src/adapters/socket.io/parts.ts";
 import { createAdapter } from "../../src/adapters/socket.io.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { until } from "../harness/until.ts";
+import { within } from "../harness/within.ts";
 
 const counted = (nsp, count) => until(`${count} servers`, async () => (await nsp.adapter.serverCount()) === count);
 
@@ -77,6 +78,14 @@ test("a broadcast after the adapter's close arrives, and the others do not wait 
   assert.equal(await all.heard(), [["left"], ["left"], ["left"]]);
   await counted(all.b.nsp, 2);
   assert.equal(all.errors, []);
+});
+
+test("io.close() ends although the cluster does not answer", async () => {
+  let isDown = false;
+  const wrap = (store) => ({ ...store, transact: (input) => (isDown ? new Promise(() => {}) : store.transact(input)) });
+  await using all = await start({ wrap });
+  isDown = true;
+  await within(30_000, "the close", all.a.io.close());
 });
 
 test("remote sockets get what local ones do: toJSON, bytes and large messages", async () => {

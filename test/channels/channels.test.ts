@@ -234,6 +234,35 @@ test("another cluster at the same address, as after a restore, ends a subscripti
   assert.equal(heard, [{ error: "WrongCluster", ended: true }]);
 });
 
+test("a message that waits while its session expires is sent in the next session", async () => {
+  await using cluster = await new VirtualCluster().start();
+  const { client, cut } = await cluster.connect();
+  const channels = createChannels(client);
+  await cluster.run(channels.publish("a", 0));
+  const heard = await cluster.run(listen(channels, "a"));
+  cut(true);
+  await cluster.clock.advance(5000);
+  const outcome = outcomeOf(channels.publish("a", 1));
+  await cluster.clock.advance(12_000);
+  cut(false);
+  await cluster.clock.advance(10_000);
+  assert.equal([await outcome, heard], ["sent", [1]]);
+});
+
+test("a subscription outlasts a credential function that throws for a while", async () => {
+  const secret = generateSecret();
+  await using cluster = await startCluster({ nodes: 1, machine: kv, secret });
+  const issue = () => issueCredential({ secret, subject: "s", rights: ["kv:write:channel/*"], ttlMs: 2000 });
+  let credential = issue;
+  const client = await cluster.connect({ credential: () => credential() });
+  const heard = await listen(createChannels(client), "a");
+  credential = () => Promise.reject(new Error("down"));
+  await until("the expiry", async () => (await outcomeOf(client.get("channel/a"))) === "Unauthorized");
+  credential = issue;
+  await createChannels(client).publish("a", 1);
+  assert.is(await until("the message", () => heard[0]), 1);
+});
+
 test("lost rights end a subscription", async () => {
   const secret = generateSecret();
   await using cluster = await startCluster({ nodes: 1, machine: kv, secret });
