@@ -18,11 +18,11 @@ const TESTS = {
   "a nested field": (error) => error.response.status === 404,
 };
 
-function order(isMissing) {
+function order(isMissing, Thrown = HttpError) {
   const log: string[] = [];
   const handler = async (job) => {
     await job
-      .step("coupon", () => log.push("coupon") && fail(new HttpError("none")))
+      .step("coupon", () => log.push("coupon") && fail(new Thrown("none")))
       .catch((error) => isMissing(error) || fail(error));
     await job.step("charge", () => log.push("charge"), { undo: () => log.push("refund"), undoAttempts: 2 });
     await job.sleep("cool off", MINUTE);
@@ -106,18 +106,29 @@ saga("a handler that edits an error gets its class and first message in each rep
   assert.is(result, "order: declined");
 });
 
-for (const end of ["ship", "refund"])
-  saga(`a catch that uses its error up gets a copy in the replay, and goes on to "${end}"`, async ({ app, run }) => {
-    const { log, handler } = order(({ response }) => {
-      // Like the body of a fetch response, this can be read once.
-      if (response) Object.freeze(Object.assign(response, { isRead: true }));
-      return true;
+class FetchError extends Error {
+  #id = 7;
+  response = new Response("none");
+  issues = [{ field: "code" }];
+  get id() {
+    return this.#id;
+  }
+}
+
+for (const [how, use] of Object.entries({
+  "reads the response's body": (error) => error.response?.text(),
+  "deletes a field": (error) => error.response.status && delete error.response,
+  "empties a list": (error) => error.issues?.pop().field,
+  "adds a private field to the message": (error) => (error.message += error.id),
+}))
+  for (const end of ["ship", "refund"])
+    rule(`a catch that ${how} goes on to "${end}"`, async ({ app, run, errors }) => {
+      const { log, handler } = order(async (error) => use(error), FetchError);
+      await run(handler, { attempts: 1 }, 0);
+      if (end === "refund") await app.jobs.cancel("q", "j");
+      await app.advance(MINUTE);
+      assert.equal([log, errors], [["coupon", "charge", end], []]);
     });
-    await run(handler, { attempts: 1 }, 0);
-    if (end === "refund") await app.jobs.cancel("q", "j");
-    await app.advance(MINUTE);
-    assert.equal(log, ["coupon", "charge", end]);
-  });
 
 saga("a rethrow finds its step although another has thrown the same object", async ({ run }) => {
   const shared = new Error("down");

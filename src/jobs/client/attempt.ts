@@ -334,10 +334,6 @@ export class Attempt implements AttemptControl {
   }
 
   #threw(error: unknown): void {
-    if (this.#run.replay?.dropsSpent(error)) {
-      this.#span?.end("aborted");
-      return this.#report({ ok: false, next: { type: "handBack" } });
-    }
     const chain = chainOf(error);
     const refusal = this.#calls?.refusal;
     const { isFinal, hint, warning, ...journalFields } = verdictOn(error, this.#run.replay, this);

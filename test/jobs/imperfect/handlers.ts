@@ -22,7 +22,7 @@ const TESTS = {
   nestedUnguarded: (error) => error.response.status === 404,
   // Like the body of a fetch response, this can be read once.
   statusThenBody: ({ status, response = {} }) =>
-    status === 404 && Object.freeze(Object.assign(response, { isRead: true })),
+    status === 404 && Object.freeze(Object.assign(response, { bodyUsed: true })),
   messageThenEdit: (error) => error.message === "not found" && (error.message = `order: ${error.message}`),
   classThenMark: (error) => error instanceof HttpError && Object.assign(error, { isLogged: true }),
   firstAttempt: (_, { job }) => job.attempt === 1,

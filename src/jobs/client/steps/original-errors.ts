@@ -12,11 +12,11 @@ const MAX_ORIGINAL_ERRORS = 1000;
 
 export class OriginalErrors {
   /** By job and step, oldest first. `tries` is that of the step's `History` when it threw. */
-  readonly #errors: Map<string, { error: unknown; unedited: unknown; tries: number }> = new Map();
+  readonly #errors: Map<string, { error: unknown; unedited: unknown; shape: string; tries: number }> = new Map();
 
   set(key: string, tries: number, error: unknown): void {
     this.delete(key);
-    this.#errors.set(key, { error, unedited: cloneOf(error), tries });
+    this.#errors.set(key, { error, unedited: cloneOf(error, error), shape: shapeOf(error), tries });
     if (this.#errors.size > MAX_ORIGINAL_ERRORS) this.delete(this.#errors.keys().next().value!);
   }
 
@@ -25,7 +25,7 @@ export class OriginalErrors {
     const kept = this.#errors.get(key);
     if (kept === undefined || kept.tries < tries) return undefined;
     // The handler may have edited the error, for example to prefix its message.
-    const errors = [kept.error, cloneOf(kept.unedited)];
+    const errors = [kept.error, cloneOf(kept.unedited, kept.error)].filter((one) => shapeOf(one) === kept.shape);
     const bytes = encodeShortLived(stored).join();
     return errors.find((error) => encodeShortLived(storedError(error, maxLength)).join() === bytes);
   }
@@ -35,8 +35,22 @@ export class OriginalErrors {
   }
 }
 
-function cloneOf(error: unknown): unknown {
-  const clone = (): unknown => Object.create(Object.getPrototypeOf(error), Object.getOwnPropertyDescriptors(error));
-  // A proxy may throw, even at `instanceof`.
-  return unlessThrown(() => (error instanceof Error ? clone() : error)) ?? error;
+/** Changes when a handler uses an error up: it deletes a field, empties a list, or reads the body of a response. */
+function shapeOf(error: unknown): string {
+  try {
+    const fields = Object.entries(Object.getOwnPropertyDescriptors(typeof error === "object" && error));
+    return fields.map(([name, { value }]) => [name, value?.length, value?.bodyUsed]).join();
+  } catch {
+    return "unreadable";
+  }
+}
+
+/** Getters run on the original, which alone has the private fields. */
+function cloneOf(error: unknown, original: unknown): unknown {
+  try {
+    const clone = Object.create(Object.getPrototypeOf(error), Object.getOwnPropertyDescriptors(error));
+    return error instanceof Error ? new Proxy(clone, { get: (_, key) => Reflect.get(clone, key, original) }) : error;
+  } catch {
+    return error;
+  }
 }

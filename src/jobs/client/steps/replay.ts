@@ -208,15 +208,6 @@ export class Replay {
     this.#unpassed = [];
   }
 
-  /** An earlier `catch` may have used an original up, as by reading its response. The next replay then gets a copy. */
-  dropsSpent(error: unknown): boolean {
-    const spent = [...this.failures.values()].filter(({ isCopy, calls }) => !isCopy && calls === this.#asked.size);
-    if (!(error instanceof TypeError) || this.failures.has(error)) return false;
-    if (!this.divergenceIn(new Set(), (one) => spent.includes(one))) return false;
-    for (const { dropOriginal } of spent) dropOriginal();
-    return true;
-  }
-
   failuresIn(chain: ReadonlySet<unknown>): Failure[] {
     return [...chain].flatMap((error) => this.failures.get(error) ?? []);
   }

@@ -161,7 +161,6 @@ export class UndoRun extends Run implements StepRun, JournalReader {
 
   #notDeclared(name: string): Error {
     const { error } = this.#handler;
-    this.#replay.dropsSpent(error);
     const unrecorded = [...this.#declared.keys()].find((call) => !this.has(call));
     return this.#replay.divergenceIn(chainOf(error)) ?? notDeclared(name, error, unrecorded);
   }
