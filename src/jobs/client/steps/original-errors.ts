@@ -12,7 +12,7 @@ const MAX_ORIGINAL_ERRORS = 1000;
 
 export class OriginalErrors {
   /** By job and step, oldest first. `tries` is that of the step's `History` when it threw. */
-  readonly #errors: Map<string, { error: unknown; unedited: unknown; shape: string; tries: number }> = new Map();
+  readonly #errors: Map<string, { error: unknown; unedited: unknown; shape: unknown; tries: number }> = new Map();
 
   set(key: string, tries: number, error: unknown): void {
     this.delete(key);
@@ -36,21 +36,17 @@ export class OriginalErrors {
 }
 
 /** Changes when a handler uses an error up: it deletes a field, empties a list, or reads the body of a response. */
-function shapeOf(error: unknown): string {
-  try {
-    const fields = Object.entries(Object.getOwnPropertyDescriptors(typeof error === "object" && error));
+function shapeOf(error: unknown): string | undefined {
+  return unlessThrown(() => {
+    const fields = typeof error === "object" ? Object.entries(Object.getOwnPropertyDescriptors(error)) : [];
     return fields.map(([name, { value }]) => [name, value?.length, value?.bodyUsed]).join();
-  } catch {
-    return "unreadable";
-  }
+  });
 }
 
 /** Getters run on the original, which alone has the private fields. */
 function cloneOf(error: unknown, original: unknown): unknown {
-  try {
-    const clone = Object.create(Object.getPrototypeOf(error), Object.getOwnPropertyDescriptors(error));
-    return error instanceof Error ? new Proxy(clone, { get: (_, key) => Reflect.get(clone, key, original) }) : error;
-  } catch {
-    return error;
-  }
+  const get = (target: object, key: PropertyKey): unknown => Reflect.get(target, key, original);
+  const clone = (): object => Object.create(Object.getPrototypeOf(error), Object.getOwnPropertyDescriptors(error));
+  // A proxy may throw, even at `instanceof`.
+  return unlessThrown(() => (error instanceof Error ? new Proxy(clone(), { get }) : error)) ?? error;
 }
