@@ -1,6 +1,7 @@
 // Makes docs/images/dashboard.png from three nodes that work on a shop's orders. It needs Chromium on PATH.
 //
 //   node --import tsx scripts/dashboard-picture.ts
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -47,6 +48,8 @@ try {
   for (const end = Date.now() + LOAD_MS; Date.now() < end; await sleep(100)) await app.jobs.add("orders", "bolts");
   await page.locator(".health", { hasText: "Healthy" }).waitFor();
   await page.screenshot({ path: PICTURE, fullPage: true, caret: "initial" });
+  // The picture is part of the package, and a palette makes it a third of the size.
+  execFileSync("pngquant", ["--strip", "--nofs", "--force", "--output", PICTURE, PICTURE]);
 } finally {
   await Promise.all([browser.close(), ...nodes.map((node) => node.stop())]);
   rmSync(folder, { recursive: true });
