@@ -1,4 +1,4 @@
-// Makes docs/images/dashboard.png from three nodes that work on a shop's orders. It needs Chromium on PATH.
+// Makes docs/images/dashboard.png from three nodes that work on a shop's orders. It needs Chromium and pngquant.
 //
 //   node --import tsx scripts/dashboard-picture.ts
 import { execFileSync } from "node:child_process";

@@ -3,8 +3,8 @@
  * @module
  */
 
-import { isBuiltIn } from "../machine/built-in.ts";
 import { webAccessOf } from "../auth/web-access.ts";
+import { isBuiltIn } from "../machine/built-in.ts";
 import type { CallAccess } from "../protocol/access.ts";
 import type { AskStatus, NodeStatus, Query, ServerMessage } from "../protocol/client-messages.ts";
 import type { Timer } from "../protocol/environment.ts";

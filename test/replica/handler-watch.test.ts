@@ -73,7 +73,8 @@ test("a pause in built-in code is blamed on the host, and a built-in migration i
     return watch.problem;
   };
   for (const name of ["kv", "viewstampJobs", "~system"]) {
-    for (const work of ["command", "query", "tick", "snapshot"]) assert.match(problemOf("shop", name, work), "more CPU");
+    for (const work of ["command", "query", "tick", "snapshot"])
+      assert.match(problemOf("shop", name, work), "more CPU");
     assert.is(problemOf("shop", name, "migrate"), "");
   }
   // A user's extension has the name of the built-in machine.
