@@ -76,7 +76,7 @@ for (const end of ["ship", "refund"])
     assert.match(errors[0].message, /"coupon".*"charge".*only a copy.*inside the step/);
   });
 
-saga("an original is not replayed once its step has failed anew on another worker", async ({ app }) => {
+saga("an original is not replayed once its step has failed again on another worker", async ({ app }) => {
   const [seen, busy, tries] = [[] as unknown[], gate(), flaky(0)];
   const handler = async (job) => {
     if (job.data === "busy") return busy;

@@ -193,7 +193,7 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
   "original-errors": [
     ["a replay gets only copies", DELIVERY, "if (isOwn) owner", "if (false) owner", "on its worker"],
     ["a rethrown copy stays recorded", REPLAY, "one.isCopy ||", "", "another worker runs"],
-    ["an outdated original is replayed", ORIGINALS, "kept.tries < tries", "false", "failed anew"],
+    ["an outdated original is replayed", ORIGINALS, "kept.tries < tries", "false", "failed again"],
     ["an edited original is replayed", ORIGINALS, "=== bytes", "!== 0", "edits"],
     ["needless originals are kept", ATTEMPT, "dropOriginal();", ";", "crowd"],
     ["a replay that differs idles", UNDO_RUN, "differs &&", "false &&", "frees its slot"],
