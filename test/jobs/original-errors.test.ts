@@ -106,6 +106,16 @@ saga("a handler that edits an error gets its class and first message in each rep
   assert.is(result, "order: declined");
 });
 
+saga("a handler that edits a number in an error gets its first value in each replay", async ({ run }) => {
+  const { result } = await run(async (job) => {
+    const count = await job
+      .step("a", flaky(1, Object.assign(new HttpError(), { count: 0 })))
+      .catch((error) => ++error.count);
+    return job.sleep("rest", MINUTE).then(() => count);
+  });
+  assert.is(result, 1);
+});
+
 class FetchError extends Error {
   #id = 7;
   response = new Response("none");

@@ -195,6 +195,7 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["a rethrown copy stays recorded", REPLAY, "one.isCopy ||", "", "another worker runs"],
     ["an outdated original is replayed", ORIGINALS, "kept.tries < tries", "false", "failed again"],
     ["an edited original is replayed", ORIGINALS, "=== bytes", "!== 0", "edits"],
+    ["a used-up original is replayed", ORIGINALS, "=== kept.shape", "!== 0", "reads the response"],
     ["needless originals are kept", ATTEMPT, "dropOriginal();", ";", "crowd"],
     ["a replay that differs idles", UNDO_RUN, "differs &&", "false &&", "frees its slot"],
     ["a slow branch is never awaited", UNDO_RUN, "hasSlowBranches = true", "hasSlowBranches = false", "slow branch"],
