@@ -207,7 +207,7 @@ export async function finishNestedSagas(jobs: JobClient, queue: string): Promise
   await jobs.result(queue, "nested").catch(() => {});
   await worker.close();
   assert.equal(undone, ["7"]);
-  assert.is(await jobs.retryAll(queue), 1);
+  assert.is(await jobs.retryAll(queue, "failed"), 1);
   assert.is((await jobs.get(queue, "nested")).state, "waiting");
   assert.match((await jobs.get(queue, "left")).error, '"mail"');
 }
