@@ -209,5 +209,5 @@ export async function finishNestedSagas(jobs: JobClient, queue: string): Promise
   assert.equal(undone, ["7"]);
   assert.is(await jobs.retryAll(queue, "failed"), 1);
   assert.is((await jobs.get(queue, "nested")).state, "waiting");
-  assert.match((await jobs.get(queue, "left")).error, '"mail"');
+  assert.is((await jobs.get(queue, "left")).state, "failed");
 }

@@ -4,7 +4,7 @@ import dns, { lookup } from "node:dns";
 import http, { get } from "node:http";
 import https, { request } from "node:https";
 import os, { hostname } from "node:os";
-import process, { hrtime, uptime as importedUptime, nextTick } from "node:process";
+import process, * as named from "node:process";
 import timers, { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
 import { test } from "uvu";
@@ -126,7 +126,7 @@ test("every global is restored, also after a throw and before the listener runs"
 });
 
 test("a mock of a built-in module never reaches its named imports", () => {
-  const imports = () => [sleep, hostname, randomUUID, get, request, lookup, hrtime, importedUptime, nextTick];
+  const imports = () => [sleep, hostname, randomUUID, get, request, lookup, named.hrtime, named.uptime, named.nextTick];
   const before = imports();
   const modules = { setTimeout: timers, hostname: os, randomUUID: nodeCrypto, get: http, request: https, lookup: dns };
   for (const [key, on] of Object.entries({ ...modules, hrtime: process, uptime: process, nextTick: process })) {
