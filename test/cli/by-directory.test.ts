@@ -217,6 +217,7 @@ test("ui serves the dashboard to the first user of its link, and to no other cal
   await app.kv.get("k");
   assert.equal(await call("act", { action: "add", queue: "mail", json: '"é"', options: { id: "j" } }), {
     isChanged: true,
+    remaining: 0,
   });
   assert.is((await app.jobs.get("mail", "j")).data, "é");
   ui.signal("SIGINT");
