@@ -21,7 +21,7 @@ import { LOCK_TIMES } from "../../src/storage/file/lease.ts";
 import { lockDirectory, ownLock } from "../../src/storage/file/lock.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { webSocket } from "../../transports/websocket.ts";
-import { condition, LINUX, needing, PATCHABLE_FS, POSIX, ROOT } from "../harness/needs.ts";
+import { condition, LINUX, needing, PATCHABLE_FS, POSIX, ROOT, SOURCES } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
@@ -108,7 +108,11 @@ needing(test, HEAP_FLAG)("a larger heap gets the node once the owner is short of
   await put(restarted, "more");
 });
 
-needing(test, HEAP_FLAG)("a process whose heap cannot hold the data says how to raise it", async () => {
+needing(
+  test,
+  HEAP_FLAG,
+  SOURCES,
+)("a process whose heap cannot hold the data says how to raise it", async () => {
   const options = {
     data: newDirectory(),
     machinesUrl: pathToFileURL(join(root, "test/host/swelling-machine.ts")).href,
