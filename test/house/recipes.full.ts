@@ -1,5 +1,5 @@
 // Runs the manual's client recipes, as printed, through an outage. Only their imports are rewritten, and their
-// `data` or address becomes the address of the test's node.
+// `data` or address becomes the address of the test's node. A server listens on any free port.
 //
 // Each recipe runs twice at once: against a node that starts late, and against one that stops under it. The outage lasts 95 s,
 // because the run-once recipe makes its first call after 60 s and that call fails 30 s later. The whole run takes two minutes.
@@ -92,7 +92,8 @@ function start({ place, code, output }, label, url) {
     },
   };
   const access = `cluster: "${url}", onTrouble() {}${isSingleCall(run) ? ", timeoutMs: 600_000" : ""}`;
-  load(code.replace(/"ws:\/\/[^"]*"/g, `"${url}"`).replace(/data: "\.\/[\w-]*data"/, access), scope).then(
+  const placed = code.replace(/"ws:\/\/[^"]*"/g, `"${url}"`).replace(/data: "\.\/[\w-]*data"/, access);
+  load(placed.replace("Server(3000", "Server(0"), scope).then(
     () => (run.hasEnded = true),
     (error) => crashes.push(`${run.name}: ${error.stack}`),
   );
