@@ -115,7 +115,9 @@ rule("a wait that lost a race does not suspend the code after the race", async (
   const after = flaky(0);
   const { result } = await run(async (job) => {
     await Promise.race([job.waitFor("never").then(() => "message"), job.sleep("timeout", 1000)]);
-    return pause(10).then(after);
+    // Counts turns of the event loop, because on a busy host one longer pause can end within a single turn.
+    for (let turn = 0; turn < 10; turn++) await pause(1);
+    return after();
   });
   assert.is(result, 1);
 });
