@@ -256,7 +256,8 @@ function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {
       if (!isTold(name)) yield `${name} is still in effect, and is not named`;
       continue;
     }
-    // A crash can lose the record of a try. The next worker lacks the original error, so it can only name the step.
+    // A crash can lose the record of a try. The next worker lacks the original error, so it cannot
+    // reach the undo again, and reports the step as not undone.
     if (ledger.shape === SHAPES.instanceof && ledger.crashes && isNamed(name) && own.length > 0)
       if (reports.some((one) => one.error.message.includes(`on to "${name}"; this worker has only a copy`))) continue;
     if (own.length === 0) {
