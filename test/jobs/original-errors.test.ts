@@ -1,4 +1,6 @@
 // Which error a replay gets for a failed step. imperfect-handlers.full.ts compares generated handlers with the releases.
+import { EventEmitter } from "node:events";
+import { PassThrough } from "node:stream";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError } from "../../src/entry/jobs.ts";
@@ -134,6 +136,69 @@ for (const [how, use] of Object.entries({
   for (const end of ["ship", "refund"])
     rule(`a catch that ${how} goes on to "${end}"`, async ({ app, run, errors }) => {
       const { log, handler } = order(async (error) => use(error), FetchError);
+      await run(handler, { attempts: 1 }, 0);
+      if (end === "refund") await app.jobs.cancel("q", "j");
+      await app.advance(MINUTE);
+      assert.equal([log, errors], [["coupon", "charge", end], []]);
+    });
+
+const body = () => new Response("{}");
+
+function revoked() {
+  const { proxy, revoke } = Proxy.revocable({}, {});
+  revoke();
+  return proxy;
+}
+
+// The first group finishes with a copy, as on 0.7.0. The second needs the original.
+for (const [how, [fields, use]] of Object.entries({
+  "reads its cause's response": [() => ({ cause: new FetchError() }), ({ cause }) => cause.response?.text()],
+  "reads a response in a list": [() => ({ errors: [new FetchError()] }), ({ errors }) => errors?.[0].response.text()],
+  "reads a nested body": [() => ({ response: { body: body() } }), ({ response }) => response?.body.json()],
+  "takes a stream's reader": [() => ({ body: body().body }), ({ body }) => body?.getReader()],
+  "reads a Node stream": [
+    () => ({ response: { data: new PassThrough().end("{}") } }),
+    ({ response }) => response?.data.read().length,
+  ],
+  "shortens a long nested list": [
+    () => ({ data: { lines: Array(500).fill("a") } }),
+    ({ data }) => data?.lines.splice(499)[0].length,
+  ],
+  "parses a nested field in place": [
+    () => ({ response: { data: "{}" } }),
+    ({ response }) => response && (response.data = JSON.parse(response.data)),
+  ],
+  "clears a nested field": [
+    () => ({ response: { data: { id: 1 } } }),
+    ({ response }) => response?.data.id && (response.data = null),
+  ],
+  "empties a map": [
+    () => ({ issues: new Map([["a", "b"]]) }),
+    ({ issues }) => issues?.get("a").length && issues.clear(),
+  ],
+
+  "adds to an order that the error holds": [
+    () => ({ order: { state: "new", notes: [], paidAt: null } }),
+    ({ order }) => Object.assign(order, { state: "waiting", isLate: true, paidAt: 1 }).notes.push("late"),
+  ],
+  "closes a connection that the error holds": [
+    () => ({ request: new EventEmitter().on("close", () => {}) }),
+    ({ request }) => request.removeAllListeners("close"),
+  ],
+  "gets an error with a cycle and a revoked proxy": [
+    (error) => ({ context: { error, draft: revoked() } }),
+    (error) => error instanceof HttpError || fail(error),
+  ],
+}))
+  for (const end of ["ship", "refund"])
+    rule(`a catch that ${how} goes on to "${end}"`, async ({ app, run, errors }) => {
+      class Thrown extends HttpError {
+        constructor(message) {
+          super(message);
+          Object.assign(this, fields(this));
+        }
+      }
+      const { log, handler } = order(async (error) => use(error), Thrown);
       await run(handler, { attempts: 1 }, 0);
       if (end === "refund") await app.jobs.cancel("q", "j");
       await app.advance(MINUTE);

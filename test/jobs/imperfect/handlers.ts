@@ -8,7 +8,7 @@ const RUN_MS = 3_600_000;
 
 class HttpError extends Error {
   status = 404;
-  response = { status: 404 };
+  response = { status: 404, data: { issues: ["unknown"] } };
 }
 
 /** How a `catch` decides to go on. */
@@ -23,6 +23,9 @@ const TESTS = {
   // Like the body of a fetch response, this can be read once.
   statusThenBody: ({ status, response = {} }) =>
     status === 404 && Object.freeze(Object.assign(response, { bodyUsed: true })),
+  statusThenFreeze: ({ status, response = {} }) =>
+    status === 404 && Object.freeze(Object.assign(response, { isRead: true })),
+  statusThenList: ({ status, response }) => status === 404 && (!response || response.data.issues.pop().length > 0),
   messageThenEdit: (error) => error.message === "not found" && (error.message = `order: ${error.message}`),
   classThenMark: (error) => error instanceof HttpError && Object.assign(error, { isLogged: true }),
   firstAttempt: (_, { job }) => job.attempt === 1,

@@ -5,25 +5,36 @@
  */
 import { encodeShortLived } from "../../../protocol/codec/values.ts";
 import { unlessThrown } from "../../../util/unless-thrown.ts";
+import { watchParts } from "./error-parts.ts";
 import { storedError } from "./stored-errors.ts";
 
 /** An error can hold a whole request and its response. */
 const MAX_ORIGINAL_ERRORS = 1000;
 
+interface Original {
+  readonly error: unknown;
+  readonly unedited: unknown;
+  readonly shape: string | undefined;
+  readonly isWhole: () => boolean;
+  /** That of the step's `History` when it threw. */
+  readonly tries: number;
+}
+
 export class OriginalErrors {
-  /** By job and step, oldest first. `tries` is that of the step's `History` when it threw. */
-  readonly #errors: Map<string, { error: unknown; unedited: unknown; shape: unknown; tries: number }> = new Map();
+  /** By job and step, oldest first. */
+  readonly #errors: Map<string, Original> = new Map();
 
   set(key: string, tries: number, error: unknown): void {
     this.delete(key);
-    this.#errors.set(key, { error, unedited: cloneOf(error, error), shape: shapeOf(error), tries });
+    const unedited = cloneOf(error, error);
+    this.#errors.set(key, { error, unedited, shape: shapeOf(error), isWhole: watchParts(error), tries });
     if (this.#errors.size > MAX_ORIGINAL_ERRORS) this.delete(this.#errors.keys().next().value!);
   }
 
   /** Gives nothing if the step has since failed on another worker. What it gives has the fields that are `stored`. */
   get(key: string, tries: number, stored: unknown, maxLength: number): unknown {
     const kept = this.#errors.get(key);
-    if (kept === undefined || kept.tries < tries) return undefined;
+    if (kept === undefined || kept.tries < tries || !kept.isWhole()) return undefined;
     // The handler may have edited the error, for example to prefix its message.
     const errors = [kept.error, cloneOf(kept.unedited, kept.error)].filter((one) => shapeOf(one) === kept.shape);
     const bytes = encodeShortLived(stored).join();
@@ -35,11 +46,11 @@ export class OriginalErrors {
   }
 }
 
-/** Changes when a handler uses an error up: it deletes a field, empties a list, or reads the body of a response. */
+/** Changes when a handler adds or deletes one of the error's own fields, or changes its length. */
 function shapeOf(error: unknown): string | undefined {
   return unlessThrown(() => {
     const fields = typeof error === "object" ? Object.entries(Object.getOwnPropertyDescriptors(error)) : [];
-    return fields.map(([name, { value }]) => [name, value?.length, value?.bodyUsed]).join();
+    return fields.map(([name, { value }]) => [name, value?.length]).join();
   });
 }
 
