@@ -205,6 +205,31 @@ for (const [how, [fields, use]] of Object.entries({
       assert.equal([log, errors], [["coupon", "charge", end], []]);
     });
 
+saga("steps that have thrown the same object all replay its class", async ({ run }) => {
+  const shared = new HttpError("none");
+  const log: string[] = [];
+  const { state } = await run(async (job) => {
+    for (const name of ["a", "b", "c"]) {
+      await job
+        .step(name, () => log.push(name) && fail(shared))
+        .catch((error) => error instanceof HttpError || fail(error));
+      await job.sleep(`after ${name}`, 1000);
+    }
+  });
+  assert.equal([state, log], ["done", ["a", "b", "c"]]);
+});
+
+rule("a step runs again if only the very object that it shares with another is tolerated", async ({ run }) => {
+  const shared = new Error("none");
+  const steps = { a: flaky(1, shared), b: flaky(1, shared) };
+  const { state } = await run(async (job) => {
+    for (const [name, step] of Object.entries(steps))
+      await job.step(name, step).catch((error) => error === shared || fail(error));
+    await job.sleep("rest", 1000);
+  });
+  assert.is(state, "done");
+});
+
 saga("a rethrow finds its step although another has thrown the same object", async ({ run }) => {
   const shared = new Error("down");
   const first = flaky(1, shared);

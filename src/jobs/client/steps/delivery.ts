@@ -80,15 +80,19 @@ export class Delivery {
       return { value: record.value };
     }
     const { owner, taken } = this.#attempt;
-    const key = `${taken.idempotencyKey ?? taken.id} ${call.name}`;
+    const keyOf = (name: string): string => `${taken.idempotencyKey ?? taken.id} ${name}`;
+    const key = keyOf(call.name);
     const { tries = 0 } = this.#replay.historyOf(call.name);
     const isOwn = own !== undefined && "error" in own && record.fault === undefined;
     if (isOwn) owner.originals.set(key, tries, own.error);
     const original = isOwn ? own.error : owner.originals.get(key, tries, record.value, maxErrorLength(owner));
-    const isCopy = !isOwn && original === undefined;
-    const error = isCopy ? errorOfRecord(record) : original;
+    const isLost = !isOwn && original === undefined;
+    const error = isLost ? errorOfRecord(record) : original;
+    // A shared error is often tested by identity, which its clone lacks.
+    const isCopy = isLost || owner.originals.isShared(key);
     // A rethrow names its step only by the error, so two steps must not replay the same object.
-    this.#replay.failures.get(error)?.dropOriginal();
+    const earlier = this.#replay.failures.get(error);
+    if (earlier !== undefined) owner.originals.markShared(keyOf(earlier.record.name));
     this.#replay.failed({ ...entry, isCopy, dropOriginal: () => owner.originals.delete(key) }, error);
     call.reject(error);
     return { error };

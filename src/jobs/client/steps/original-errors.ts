@@ -18,6 +18,7 @@ interface Original {
   readonly isWhole: () => boolean;
   /** That of the step's `History` when it threw. */
   readonly tries: number;
+  isShared?: true;
 }
 
 export class OriginalErrors {
@@ -36,9 +37,21 @@ export class OriginalErrors {
     const kept = this.#errors.get(key);
     if (kept === undefined || kept.tries < tries || !kept.isWhole()) return undefined;
     // The handler may have edited the error, for example to prefix its message.
-    const errors = [kept.error, cloneOf(kept.unedited, kept.error)].filter((one) => shapeOf(one) === kept.shape);
+    const errors = [kept.error, cloneOf(kept.unedited, kept.error)].filter(
+      (one) => shapeOf(one) === kept.shape && !(kept.isShared && one === kept.error),
+    );
     const bytes = encodeShortLived(stored).join();
     return errors.find((error) => encodeShortLived(storedError(error, maxLength)).join() === bytes);
+  }
+
+  /** Another step of the job has thrown the same object, so this one gets only clones from now on. */
+  markShared(key: string): void {
+    const kept = this.#errors.get(key);
+    if (kept !== undefined) kept.isShared = true;
+  }
+
+  isShared(key: string): boolean {
+    return this.#errors.get(key)?.isShared === true;
   }
 
   delete(key: string): void {
