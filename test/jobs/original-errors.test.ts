@@ -1,5 +1,5 @@
 // Which error a replay gets for a failed step. imperfect-handlers.full.ts compares generated handlers with the releases.
-import { EventEmitter } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { PassThrough } from "node:stream";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -144,6 +144,13 @@ for (const [how, use] of Object.entries({
 
 const body = () => new Response("{}");
 
+class Reply {
+  #body = "{}";
+  parse() {
+    this.#body = JSON.parse(this.#body);
+  }
+}
+
 function revoked() {
   const { proxy, revoke } = Proxy.revocable({}, {});
   revoke();
@@ -159,6 +166,10 @@ for (const [how, [fields, use]] of Object.entries({
   "reads a Node stream": [
     () => ({ response: { data: new PassThrough().end("{}") } }),
     ({ response }) => response?.data.read().length,
+  ],
+  "waits for the end of its cause's stream": [
+    () => ({ cause: Object.assign(new Error(), { response: { data: new PassThrough().end("{}") } }) }),
+    ({ cause: { response } }) => response && once(response.data.resume(), "end"),
   ],
   "shortens a long nested list": [
     () => ({ data: { lines: Array(500).fill("a") } }),
@@ -176,7 +187,10 @@ for (const [how, [fields, use]] of Object.entries({
     () => ({ issues: new Map([["a", "b"]]) }),
     ({ issues }) => issues?.get("a").length && issues.clear(),
   ],
+  "parses a field that is private": [() => ({ response: new Reply() }), ({ response }) => response?.parse()],
 
+  "redacts a request": [() => ({ config: { data: "secret" } }), ({ config }) => delete config.data],
+  "takes from an order that the error holds": [() => ({ order: { todo: [1, 2] } }), ({ order }) => order.todo.shift()],
   "adds to an order that the error holds": [
     () => ({ order: { state: "new", notes: [], paidAt: null } }),
     ({ order }) => Object.assign(order, { state: "waiting", isLate: true, paidAt: 1 }).notes.push("late"),
@@ -204,6 +218,24 @@ for (const [how, [fields, use]] of Object.entries({
       await app.advance(MINUTE);
       assert.equal([log, errors], [["coupon", "charge", end], []]);
     });
+
+saga("a crash in code that no run has got past leaves the original for the undo", async ({ run }) => {
+  const { log, handler } = order(TESTS["a nested field"]);
+  const { state } = await run(async (job) => {
+    await handler(job);
+    // A replay asks for neither of the inner steps.
+    const inner = flaky(1);
+    await job.step("outer", () => job.step("first", () => {}).then(() => job.step("second", inner, { attempts: 2 })));
+    throw new TypeError("a bug");
+  });
+  assert.equal([state, log], ["failed", ["coupon", "charge", "ship", "refund"]]);
+});
+
+saga("a replay that crashes with the copy too uses its attempts", async ({ run }) => {
+  const runs = flaky(0);
+  const { handler } = order(() => runs() === 1 || fail(new TypeError("a bug")));
+  assert.is((await run(handler, { attempts: 2 })).state, "failed");
+});
 
 saga("steps that have thrown the same object all replay its class", async ({ run }) => {
   const shared = new HttpError("none");

@@ -334,6 +334,10 @@ export class Attempt implements AttemptControl {
   }
 
   #threw(error: unknown): void {
+    if (this.isLive && this.#run.replay?.dropUsedUpOriginal(error)) {
+      this.#span?.end("aborted");
+      return this.#report({ ok: false, next: { type: "handBack" } });
+    }
     const chain = chainOf(error);
     const refusal = this.#calls?.refusal;
     const { isFinal, hint, warning, ...journalFields } = verdictOn(error, this.#run.replay, this);

@@ -196,7 +196,7 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["an outdated original is replayed", ORIGINALS, "kept.tries < tries", "false", "failed again"],
     ["an edited original is replayed", ORIGINALS, "=== bytes", "!== 0", "edits"],
     ["an original that lacks a field is replayed", ORIGINALS, "=== kept.shape", "!== 0", "deletes a field"],
-    ["a used-up original is replayed", ORIGINALS, "!kept.isWhole()", "false", "reads the response"],
+    ["a used-up original is replayed", REPLAY, "passed.reverse()", "[]", "parses a nested field"],
     ["needless originals are kept", ATTEMPT, "dropOriginal();", ";", "crowd"],
     ["a replay that differs idles", UNDO_RUN, "differs &&", "false &&", "frees its slot"],
     ["a slow branch is never awaited", UNDO_RUN, "hasSlowBranches = true", "hasSlowBranches = false", "slow branch"],

@@ -5,17 +5,17 @@
  */
 import { encodeShortLived } from "../../../protocol/codec/values.ts";
 import { unlessThrown } from "../../../util/unless-thrown.ts";
-import { watchParts } from "./error-parts.ts";
 import { storedError } from "./stored-errors.ts";
 
 /** An error can hold a whole request and its response. */
 const MAX_ORIGINAL_ERRORS = 1000;
+/** The fields through which HTTP clients' errors lead to a response's body. */
+const PATH_TO_BODY = ["cause", "response", "data", "body"];
 
 interface Original {
   readonly error: unknown;
   readonly unedited: unknown;
   readonly shape: string | undefined;
-  readonly isWhole: () => boolean;
   /** That of the step's `History` when it threw. */
   readonly tries: number;
   isShared?: true;
@@ -27,15 +27,14 @@ export class OriginalErrors {
 
   set(key: string, tries: number, error: unknown): void {
     this.delete(key);
-    const unedited = cloneOf(error, error);
-    this.#errors.set(key, { error, unedited, shape: shapeOf(error), isWhole: watchParts(error), tries });
+    this.#errors.set(key, { error, unedited: cloneOf(error, error), shape: shapeOf(error), tries });
     if (this.#errors.size > MAX_ORIGINAL_ERRORS) this.delete(this.#errors.keys().next().value!);
   }
 
   /** Gives nothing if the step has since failed on another worker. What it gives has the fields that are `stored`. */
   get(key: string, tries: number, stored: unknown, maxLength: number): unknown {
     const kept = this.#errors.get(key);
-    if (kept === undefined || kept.tries < tries || !kept.isWhole()) return undefined;
+    if (kept === undefined || kept.tries < tries) return undefined;
     // The handler may have edited the error, for example to prefix its message.
     const errors = [kept.error, cloneOf(kept.unedited, kept.error)].filter(
       (one) => shapeOf(one) === kept.shape && !(kept.isShared && one === kept.error),
@@ -54,17 +53,24 @@ export class OriginalErrors {
     return this.#errors.get(key)?.isShared === true;
   }
 
-  delete(key: string): void {
-    this.#errors.delete(key);
+  delete(key: string): boolean {
+    return this.#errors.delete(key);
   }
 }
 
-/** Changes when a handler adds or deletes one of the error's own fields, or changes its length. */
+/** Changes when a handler uses an error up: it deletes a field, empties a list, or reads the body of a response. */
 function shapeOf(error: unknown): string | undefined {
   return unlessThrown(() => {
     const fields = typeof error === "object" ? Object.entries(Object.getOwnPropertyDescriptors(error)) : [];
-    return fields.map(([name, { value }]) => [name, value?.length]).join();
+    return fields.map(([name, { value }]) => [name, value?.length, value?.bodyUsed, hasReadStream(value)]).join();
   });
+}
+
+/** A second read of a Node stream would hang, where that of other bodies throws. */
+function hasReadStream(value: unknown, depth: number = 0): boolean {
+  if (typeof value !== "object" || value === null || depth > PATH_TO_BODY.length) return false;
+  if ("readableDidRead" in value) return value.readableDidRead === true;
+  return PATH_TO_BODY.some((name) => hasReadStream(Object.getOwnPropertyDescriptor(value, name)?.value, depth + 1));
 }
 
 /** Getters run on the original, which alone has the private fields. */

@@ -2,6 +2,7 @@
  * A run's copy of the journal. It says which call settles next, and which failures the end of the attempt forgets.
  * @module
  */
+import { unlessThrown } from "../../../util/unless-thrown.ts";
 import { callOf, type History, historyNameOf, isNote, undoNameOf } from "../../machine/journal/notes.ts";
 import { MAX_CLEANUP_CALLS } from "../../machine/limits.ts";
 import type { JournalRecord, StepValue } from "../../machine/workers/reports.ts";
@@ -27,7 +28,8 @@ export interface Failure extends Entry {
   readonly calls: number;
   /** Whether its error was made from the record, which can send the handler down another branch. */
   readonly isCopy: boolean;
-  dropOriginal(): void;
+  /** Gives whether the worker still had it. */
+  dropOriginal(): boolean;
 }
 
 export class Replay {
@@ -208,6 +210,20 @@ export class Replay {
     this.#unpassed = [];
   }
 
+  /**
+   * If the handler has crashed where an earlier run went on, that run may have used an original error up. Drops the
+   * latest one, so that the next replay gets its copy, and gives whether there was one.
+   */
+  dropUsedUpOriginal(thrown: unknown): boolean {
+    if (this.failures.has(thrown) || !unlessThrown(() => isCrash(thrown as Error))) return false;
+    // No replay asks for a step inside another step. Notes are marked as nested too, whatever their step is.
+    const nested = new Set(this.#records.filter((record) => record.isNested && !isNote(record)).map(callOf));
+    const isAhead = (record: JournalRecord): boolean => !nested.has(callOf(record)) && !this.#asked.has(callOf(record));
+    const last = this.#records.slice(0, this.#inherited).findLastIndex(isAhead);
+    const passed = [...this.failures.values()].filter(({ index }) => index < last);
+    return passed.reverse().some(({ dropOriginal }) => dropOriginal());
+  }
+
   failuresIn(chain: ReadonlySet<unknown>): Failure[] {
     return [...chain].flatMap((error) => this.failures.get(error) ?? []);
   }
@@ -281,4 +297,9 @@ export class Replay {
 /** Whether a call began after a step had thrown. One that was under way belongs to another branch. */
 function follows({ index, record: { at, ms = 0 } }: Pick<Entry, "record" | "index">, failure: Entry): boolean {
   return failure.record.fault === undefined && index > failure.index && at - ms + ROUNDING_MS >= failure.record.at;
+}
+
+/** Whether code has tripped over a value. A failed `fetch` is a `TypeError` too, but has a cause. */
+function isCrash({ name, cause }: Error): boolean {
+  return /^(Type|Syntax|Assertion)Error$/.test(name) && cause === undefined;
 }

@@ -114,6 +114,10 @@ export class UndoRun extends Run implements StepRun, JournalReader {
     void this.#watch(handler);
     try {
       await this.#replayUntilDeclared(this.#target);
+    } catch (error) {
+      // The next run replays with the copy, and the undo keeps its tries.
+      if (this.#replay.dropUsedUpOriginal(this.#handler.error)) return;
+      throw error;
     } finally {
       this.#isReplayOver = true;
       for (const { scopes } of this.#delivery.pending.values()) releaseLocks(scopes);
