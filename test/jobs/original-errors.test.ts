@@ -231,6 +231,20 @@ saga("a crash in code that no run has got past leaves the original for the undo"
   assert.equal([state, log], ["failed", ["coupon", "charge", "ship", "refund"]]);
 });
 
+for (const [runtime, fields] of Object.entries({
+  "Node and Deno": { cause: new Error() },
+  Bun: { code: "ECONNRESET" },
+}))
+  saga(`a fetch that fails in a replay, as on ${runtime}, leaves the original`, async ({ run }) => {
+    const runs = flaky(0);
+    const { log, handler } = order((error) => {
+      if (runs() === 2) throw Object.assign(new TypeError("fetch failed"), fields);
+      return error instanceof HttpError;
+    });
+    await run(handler);
+    assert.equal(log, ["coupon", "charge", "ship"]);
+  });
+
 saga("a replay that crashes with the copy too uses its attempts", async ({ run }) => {
   const runs = flaky(0);
   const { handler } = order(() => runs() === 1 || fail(new TypeError("a bug")));

@@ -16,7 +16,7 @@ interface Original {
   readonly error: unknown;
   readonly unedited: unknown;
   readonly shape: string | undefined;
-  /** That of the step's `History` when it threw. */
+  /** `History.tries` of the step when it threw. */
   readonly tries: number;
   isShared?: true;
 }

@@ -26,7 +26,7 @@ export interface Entry {
 export interface Failure extends Entry {
   /** How many calls the handler had made by then. */
   readonly calls: number;
-  /** Whether its error was made from the record, which can send the handler down another branch. */
+  /** Whether its error is the record's copy, or the clone of a shared one. Either can send the handler down another branch. */
   readonly isCopy: boolean;
   /** Gives whether the worker still had it. */
   dropOriginal(): boolean;
@@ -299,7 +299,10 @@ function follows({ index, record: { at, ms = 0 } }: Pick<Entry, "record" | "inde
   return failure.record.fault === undefined && index > failure.index && at - ms + ROUNDING_MS >= failure.record.at;
 }
 
-/** Whether code has tripped over a value. A failed `fetch` is a `TypeError` too, but has a cause. */
-function isCrash({ name, cause }: Error): boolean {
-  return /^(Type|Syntax|Assertion)Error$/.test(name) && cause === undefined;
+/**
+ * Whether code has misused a value. A failed `fetch` is a `TypeError` too, but it has a cause or, on Bun, a code such as
+ * `ECONNRESET`. The runtimes' codes for a misuse begin with `ERR_`.
+ */
+function isCrash({ name, cause, code = "ERR_" }: Error & { code?: string }): boolean {
+  return /^(Type|Syntax|Assertion)Error$/.test(name) && cause === undefined && code.startsWith("ERR_");
 }
