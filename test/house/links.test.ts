@@ -6,6 +6,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { root } from "../runtimes.ts";
 import { markdownPages, sourcePaths } from "./pages.ts";
+import { RELEASED_LINKS } from "./released-links.ts";
 import { readFile } from "./source.ts";
 
 function withoutCode(text: string): string {
@@ -57,6 +58,25 @@ test("every link resolves", () => {
 test("a missing file and a missing heading are found", () => {
   const text = "[a](glossary.md#glossary) [b](gone.md) [c](glossary.md#gone) `[d](code.md)` [e](https://example.com)";
   assert.equal(brokenLinks("docs/a.md", text), ["docs/a.md: docs/gone.md", "docs/a.md: docs/glossary.md#gone"]);
+});
+
+test("every link in a released message leads to its answer", () => {
+  for (const [link, answers] of Object.entries(RELEASED_LINKS)) {
+    assert.equal(brokenLinks("README.md", `[a](${link})`), []);
+    const text = readFile(link.split("#")[0]);
+    for (const answer of answers) assert.ok(text.includes(answer), `${link} no longer says "${answer}"`);
+  }
+});
+
+test("every link in the source's messages and the alert rules is recorded", () => {
+  const files = sourcePaths.filter((path) => /^(src|transports)\/.*(?<!generated)\.ts$|alerts\.yml$/.test(path));
+  const code = files.map((path) => readFile(path).replaceAll(/^\s*(\/\/|\/?\*).*/gm, "")).join("\n");
+  const links = code.match(/docs\/[\w/-]+\.md(?!#\$)(#[\w-]+)?/g) ?? [];
+  assert.ok(links.length > 0);
+  assert.equal(
+    links.filter((link) => !(link in RELEASED_LINKS)),
+    [],
+  );
 });
 
 test("every source path in the map and the internals exists", () => {
