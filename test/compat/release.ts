@@ -46,6 +46,11 @@ export const RELEASES = {
     fixture: join(root, "test/compat/fixture-0.7.0"),
     expected: join(root, "test/compat/expected-0.7.0.json"),
   },
+  "0.8.0": {
+    commit: "5247664",
+    fixture: join(root, "test/compat/fixture-0.8.0"),
+    expected: join(root, "test/compat/expected-0.8.0.json"),
+  },
 } as const;
 
 export type ReleaseName = keyof typeof RELEASES;
