@@ -2,6 +2,7 @@ import {
   connectJobs,
   type DurableJob,
   type Job,
+  type JobClient,
   type JobHandler,
   type JobRun,
   type JobWorker,
@@ -31,6 +32,19 @@ compiles("each queue has its own data and result", async () => {
   jobs.work("mail", () => "sent");
   // @ts-expect-error: this queue's jobs need data
   await jobs.schedule("digest", { queue: "mail", everyMs: 1000 });
+});
+
+compiles("setSchedules checks each entry against its queue", async () => {
+  const jobs = await connectJobs<{ mail: { to: string }; sweep: undefined }>({ cluster: "a:1" });
+  const deleted = await jobs.setSchedules("sweep", { nightly: { cron: "0 3 * * *", overlap: "skip" } });
+  yes<Same<typeof deleted, string[]>>();
+  await jobs.setSchedules("mail", { digest: { everyMs: 1000, data: { to: "ann" } } }, { timeoutMs: 1 });
+  // @ts-expect-error: this queue's jobs need data
+  await jobs.setSchedules("mail", { digest: { everyMs: 1000 } });
+  // @ts-expect-error: the first argument names the queue
+  await jobs.setSchedules("sweep", { nightly: { everyMs: 1000, queue: "sweep" } });
+  const untyped: JobClient = await connectJobs({ cluster: "a:1" });
+  await untyped.setSchedules("any", { one: { everyMs: 1000 }, other: { everyMs: 1000, data: 1 } });
 });
 
 compiles("without declared queues, any name and data are accepted", async () => {
