@@ -79,6 +79,8 @@ export interface OwnNode {
 export interface AppHooks extends Pick<JobClientSetup, "onWork"> {
   /** Called when the handle begins to close. */
   readonly onClose?: () => void;
+  /** Called when the handle and its node have closed. */
+  readonly onClosed?: () => void;
 }
 
 export interface AppSetup extends AppHooks {
@@ -141,7 +143,7 @@ export function appOn(core: ClientCore, setup: AppSetup): App {
     if (typeof options !== "string") refuseUnknown(options, ["graceMs"], "close");
     const { graceMs = defaultGraceMs } = options;
     checkNumber("graceMs", graceMs, 0, MAX_TIMEOUT_MS);
-    closed ??= shutDown(graceMs);
+    closed ??= shutDown(graceMs).finally(setup.onClosed);
     await closed;
   };
 

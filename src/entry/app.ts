@@ -37,6 +37,8 @@ export async function open<
 >(options: AppOptions<Machines> = {}): Promise<App<Queues, Returns, Machines>> {
   if ("data" in Object(options))
     throw invalidOption("data", '"viewstamp/app" cannot run a node; to use data, import open from "viewstamp"');
+  for (const name of ["exitOnStop", "replace"])
+    if (name in Object(options)) throw invalidOption(name, `${name} needs a process, and the open of "viewstamp"`);
   refuseUnknown(options, APP_OPTION_NAMES, "open");
   const tls = options.transport === undefined ? await tlsFromEnvironment() : undefined;
   const app = startApp({ ...(await withEnvironment(options)), ...(tls && { transport: webSocketDialer({ tls }) }) });

@@ -1,6 +1,6 @@
 /**
  * Warnings about the tools around a process: a bundler that costs the node its thread, and a hot reload that leaves old
- * code running. A reload may load this module again too, so its state is global.
+ * code running.
  * @module
  */
 import { statSync } from "node:fs";
@@ -8,9 +8,9 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import type { App, AppHooks } from "../app/app.ts";
 import type { AnyMachine } from "../machine/definition.ts";
-import { VERSION } from "../protocol/release.ts";
 import type { ReplicaEvent } from "../replica/contract.ts";
 import { unlessThrown } from "../util/unless-thrown.ts";
+import { processWide } from "./process-wide.ts";
 
 type Observer = (event: ReplicaEvent) => void;
 type Topic = "thread" | "workers" | "machines";
@@ -36,6 +36,8 @@ interface ProcessState {
 }
 
 export const BUNDLED = "viewstamp is bundled";
+const RELOAD_REMEDY =
+  "Pass replace: true to open, which closes the old handle first. With Next.js, follow its recipe instead";
 
 export function announceMainThread(reason: string, observer: Observer): void {
   const remedy =
@@ -65,7 +67,7 @@ export function watchReloads(opening: Opening): ReloadWatch {
       if (role === "node" && (machines.some(isCopy) || first.modifiedAt !== handle.modifiedAt)) {
         const text =
           `your machines were loaded again, but the node in ${target} still runs the code that it started with, and ` +
-          "ignores edits. Close the old handle before calling open again, or restart the process";
+          `ignores edits. ${RELOAD_REMEDY}`;
         sayOnce("machines", observer, text);
       }
       handles.add(handle);
@@ -77,7 +79,7 @@ export function watchReloads(opening: Opening): ReloadWatch {
       if (onTarget().some(hasOldWorker)) {
         const text =
           `an earlier worker in this process still takes jobs of ${JSON.stringify(queue)}. After a hot reload, it runs ` +
-          "the old code: close the old handle before calling open again";
+          `the old code. ${RELOAD_REMEDY}`;
         sayOnce("workers", observer, text);
       }
       handle.workers.add(added);
@@ -100,8 +102,5 @@ function sayOnce(topic: Topic, observer: Observer, text: string): void {
 }
 
 function processState(): ProcessState {
-  const globals = globalThis as unknown as Record<symbol, ProcessState | undefined>;
-  const key = Symbol.for(`viewstamp ${VERSION} advice`);
-  globals[key] ??= { said: new Set(), handles: new Set() };
-  return globals[key];
+  return processWide("advice", () => ({ said: new Set(), handles: new Set() }));
 }

@@ -12,9 +12,11 @@ import { APP_OPTION_NAMES, type AppOptions, startApp } from "../setup/app-client
 import type { OpenOptions } from "../setup/open-options.ts";
 import { watchReloads } from "./advice.ts";
 import type { NodeSettings, Takeover } from "./contract.ts";
+import { exitOnStop } from "./exit-on-stop.ts";
 import { type Handle, openAlone, openShared } from "./handles.ts";
 import { startOwnNode } from "./own-node.ts";
 import { mayHoldData, requireData } from "./reach.ts";
+import { replaceHandle } from "./replace.ts";
 import { reporterOf } from "./reporter.ts";
 import { completed, nodeSettingsOf, picked, SOCKET_NAMES } from "./settings.ts";
 import { type NodeShare, shareNode } from "./shared-nodes.ts";
@@ -32,8 +34,12 @@ export async function openApp(given: OpenOptions, threads: Threads): Promise<Han
   const settings = data === undefined ? undefined : nodeSettingsOf(options);
   const target = settings?.data ?? inspect(cluster);
   const watch = watchReloads({ target, machines, modules: settings?.modules ?? [], observer: reporterOf(observer) });
-  const opened = await openCompleted(options, threads, watch);
+  let onClosed!: () => void;
+  const closed = new Promise<void>((resolve) => (onClosed = resolve));
+  const start = (): Promise<Handle> => openCompleted(options, threads, { ...watch, onClosed });
+  const opened = await (options.replace ? replaceHandle(target, start, closed) : start());
   watch.opened(opened.role);
+  if (options.exitOnStop) exitOnStop(opened, options, closed);
   return opened;
 }
 

@@ -6,6 +6,7 @@ import { existsSync, realpathSync } from "node:fs";
 import { hostname } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
+import { isMainThread } from "node:worker_threads";
 import { addressesOf, type GivenAddress, normalizeAddress } from "../client/connection/cluster-list.ts";
 import {
   checkNumber,
@@ -30,7 +31,7 @@ const NODE_HEAP_SHARE = 1 / 2;
 const TEXT_NAMES = ["data", "id", "listen", "advertise"] as const;
 const NUMBER_NAMES = [...CORE_NAMES, "maxClients", "idleTimeoutMs", "dataWaitMs"] as const;
 export const SOCKET_NAMES = ["tls", "origins", "server", "idleTimeoutMs"] as const;
-const OTHER_NAMES = ["machinesUrl", "allowAnonymous", "observer", "shared", "create"];
+const OTHER_NAMES = ["machinesUrl", "allowAnonymous", "observer", "shared", "create", "replace", "exitOnStop"];
 
 /** @throws {ViewstampError} `InvalidOptions` */
 export async function completed(given: OpenOptions): Promise<OpenOptions> {
@@ -52,7 +53,7 @@ export async function completed(given: OpenOptions): Promise<OpenOptions> {
     tls: given.tls ?? (await tlsFromEnvironment()),
     ...picked(given, names),
   });
-  const { data, cluster, observer, create, shared = false } = options;
+  const { data, cluster, observer, create, shared = false, replace = false, exitOnStop = false } = options;
   if (data === undefined && cluster === undefined)
     throw invalidOption(
       "data",
@@ -62,6 +63,14 @@ export async function completed(given: OpenOptions): Promise<OpenOptions> {
   checkOption(observer === undefined || typeof observer === "function", "observer", "a function", observer);
   checkOption(typeof shared === "boolean", "shared", "true or false", shared);
   checkOption(typeof create === "boolean", "create", "true or false", create);
+  checkOption(typeof replace === "boolean", "replace", "true or false", replace);
+  const isExitOnStop = typeof exitOnStop === "boolean" || typeof exitOnStop === "function";
+  checkOption(isExitOnStop, "exitOnStop", "true, false or a function", exitOnStop);
+  if (exitOnStop && !isMainThread)
+    throw invalidOption(
+      "exitOnStop",
+      "exitOnStop needs the main thread, where signals arrive: call app.close() instead",
+    );
   return options;
 }
 

@@ -1,12 +1,11 @@
 /**
- * The nodes of this process, by directory. A development server reloads modules, these included, without closing what
- * they opened, so the table is global. A node stops when its last handle closes.
+ * The nodes of this process, by directory. A node stops when its last handle closes.
  * @module
  */
 import { isDeepStrictEqual } from "node:util";
 import { ViewstampError } from "../protocol/errors.ts";
-import { VERSION } from "../protocol/release.ts";
 import type { NodeSettings, RunningNode } from "./contract.ts";
+import { processWide } from "./process-wide.ts";
 
 interface Shared {
   readonly settings: NodeSettings;
@@ -59,8 +58,5 @@ function add(settings: NodeSettings, started: Shared["started"]): Shared {
 }
 
 function table(): Map<string, Shared> {
-  const globals = globalThis as unknown as Record<symbol, Map<string, Shared> | undefined>;
-  const key = Symbol.for(`viewstamp ${VERSION} nodes`);
-  globals[key] ??= new Map();
-  return globals[key];
+  return processWide("nodes", () => new Map());
 }

@@ -28,6 +28,18 @@ export interface OpenOptions<Machines extends readonly AnyMachine[] = readonly A
    * @default false
    */
   readonly shared?: boolean | undefined;
+  /**
+   * On SIGTERM or SIGINT, lets running jobs finish, closes the handle and exits. A function is awaited first, for at most
+   * 4 s: stop your server in it. If the node fails and is not `shared`, the same happens with exit code 1.
+   * @default false
+   */
+  readonly exitOnStop?: boolean | (() => unknown) | undefined;
+  /**
+   * For hot reloads: first closes, without grace, this process's earlier handle that was opened with `replace` on the same
+   * `data` or `cluster`.
+   * @default false
+   */
+  readonly replace?: boolean | undefined;
   /** This process's id in `cluster`. Default: the id stored in `data`, then the host's name. */
   readonly id?: string | undefined;
   /**

@@ -12,3 +12,13 @@ export async function machinesAndTheNodeAreTyped(): Promise<string | undefined> 
   await open({ lazy: true });
   return (await app.node?.status())?.thread;
 }
+
+export async function theFunctionOfExitOnStopMayUseTheHandle(): Promise<void> {
+  const app = await open({ data: "data", replace: true, exitOnStop: stopServing });
+  async function stopServing() {
+    await app.kv.delete("k");
+  }
+  await open({ exitOnStop: true });
+  // @ts-expect-error the function was called instead of passed
+  await open({ exitOnStop: stopServing() });
+}

@@ -1,0 +1,117 @@
+import { once } from "node:events";
+import { readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { Worker } from "node:worker_threads";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { open as openClient } from "../../src/entry/app.ts";
+import { Child } from "../harness/child.ts";
+import { needing, POSIX } from "../harness/needs.ts";
+import { commandFor } from "../harness/program.ts";
+import { rejection } from "../harness/rejection.ts";
+import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { root, thisRuntime } from "../runtimes.ts";
+import { closeAll, newDirectory, opened } from "./support.ts";
+
+const PROGRAM = join(root, "test/host/exiting.ts");
+const withSignals = needing(test, POSIX);
+const children = [];
+
+test.after.each(async () => {
+  for (const child of children.splice(0)) child.signal("SIGKILL");
+  await closeAll();
+});
+
+async function started(mode) {
+  const data = newDirectory();
+  const child = new Child("the service", thisRuntime(), PROGRAM, [data, mode]);
+  children.push(child);
+  const wait = (what, promise) => within(PROCESS_START_MS, () => `${what}\n${child.complaints}`, promise);
+  const told = (event) =>
+    wait(
+      event,
+      child.waitFor((fact) => fact.event === event),
+    );
+  await told("working");
+  const lockFiles = () => readdirSync(data).filter((name) => name.startsWith("lock-"));
+  return {
+    child,
+    told,
+    events: () => child.facts.map(({ event }) => event),
+    exitCode: async () => (await wait("the exit", child.exited)).code,
+    failNode: () => lockFiles().map((name) => rmSync(join(data, name))),
+    async assertClosedWithJobDone() {
+      assert.is(await this.exitCode(), 0, child.complaints);
+      assert.equal(lockFiles(), []);
+      assert.is((await (await opened({ data })).jobs.get("q", "j")).state, "done");
+    },
+  };
+}
+
+for (const signal of ["SIGTERM", "SIGINT"])
+  withSignals(`${signal} lets the running job finish, closes the handle and exits with 0`, async () => {
+    const service = await started("true");
+    service.child.signal(signal);
+    await service.assertClosedWithJobDone();
+  });
+
+withSignals("a function that throws is logged, and closing goes on", async () => {
+  const service = await started("throws");
+  service.child.signal("SIGTERM");
+  await service.assertClosedWithJobDone();
+  assert.match(service.child.complaints, /exitOnStop has failed.*the server is not running/s);
+});
+
+withSignals("a function that hangs is left behind, and further signals do not call it again", async () => {
+  const service = await started("hangs");
+  service.child.signal("SIGTERM");
+  await service.told("stopping");
+  for (const signal of ["SIGTERM", "SIGINT"]) service.child.signal(signal);
+  await service.assertClosedWithJobDone();
+  assert.equal(service.events(), ["working", "stopping"]);
+  assert.match(service.child.complaints, "still runs after 4000 ms");
+});
+
+withSignals("no handle closes before the function has ended, and the exit waits for all handles", async () => {
+  const service = await started("two handles");
+  service.child.signal("SIGTERM");
+  await service.assertClosedWithJobDone();
+  assert.equal(service.events(), ["working", "stopping", "used the other handle"]);
+});
+
+withSignals("a node that fails calls the function, and ends the process with 1", async () => {
+  const service = await started("plain");
+  service.failNode();
+  assert.is(await service.exitCode(), 1);
+  assert.equal(service.events(), ["working", "stopping"]);
+});
+
+withSignals("a shared node that fails starts again, and the process goes on", async () => {
+  const service = await started("shared");
+  service.failNode();
+  assert.is((await service.told("serving again")).value, 1);
+  assert.not(service.events().includes("stopping"));
+  service.child.signal("SIGTERM");
+  assert.is(await service.exitCode(), 0);
+});
+
+withSignals("a worker thread is refused the option", async () => {
+  const worker = new Worker(commandFor(thisRuntime(), PROGRAM).at(-1), { workerData: newDirectory() });
+  const [{ code, message }] = await within(PROCESS_START_MS, "the refusal", once(worker, "message"));
+  await worker.terminate();
+  assert.is(code, "InvalidOptions");
+  assert.match(message, "needs the main thread");
+});
+
+test("other values are refused, and so are both options in the entry point for browsers", async () => {
+  for (const option of ["exitOnStop", "replace"]) {
+    for (const value of ["yes", 1, null, Promise.resolve()])
+      assert.is(
+        (await rejection(opened({ data: newDirectory(), [option]: value }), "InvalidOptions")).data.option,
+        option,
+      );
+    assert.match((await rejection(openClient({ cluster: "a:1", [option]: true }))).message, 'the open of "viewstamp"');
+  }
+});
+
+test.run();
