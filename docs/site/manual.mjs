@@ -5,6 +5,8 @@ import { extname, join, posix } from "node:path";
 import { homePage } from "./home.mjs";
 import { pages, read, root, writePage } from "./paths.mjs";
 
+/** The index begins with this many paths, which the navigation shows open. */
+const PATHS = 3;
 const LANGUAGES = { ".ts": "ts", ".json": "json", ".yaml": "yaml", ".yml": "yaml", ".service": "ini" };
 
 function filesUnder(folder) {
@@ -66,7 +68,7 @@ export function manualSidebar() {
   const [, ...sections] = withSiteLinks("docs/README.md", read("docs/README.md")).split(/^## /m);
   return sections.map((section, at) => ({
     text: section.slice(0, section.indexOf("\n")),
-    collapsed: at > 0,
+    collapsed: at >= PATHS,
     items: [...section.matchAll(/^- \[(.*?)\]\((.*?)\)/gm)].map(([, text, link]) => ({
       text: text.replaceAll("`", ""),
       link,
