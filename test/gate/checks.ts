@@ -106,8 +106,7 @@ export function groupsOf({ runtimes, report, match, tier, home }: Plan): Record<
           const start = members.every(isBundled) ? withoutLoader(runtime) : runtime.command;
           const job = { ...on(runtime, suite(members[0], 2, members.length)), explain: bundles?.withSourceLines };
           if (members.length === 1 && tier !== "short") return { ...job, command: [...start, pathOf(job.file)] };
-          // uvu puts "file:///" before each path.
-          const list = members.map((name) => ({ name, file: pathToFileURL(pathOf(name)).pathname.slice(1) }));
+          const list = members.map((name) => ({ name, url: pathToFileURL(pathOf(name)).href }));
           const env = {
             VIEWSTAMP_BATCH: JSON.stringify({ suites: list, ...(tier === "short" && { seed: FIXED_SEED }) }),
           };

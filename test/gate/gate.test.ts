@@ -1,8 +1,10 @@
 // The gate itself: what it must not believe, and what it must not leave behind.
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
+import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
 import { bundleFolder } from "../harness/program.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { bundleSuites } from "./bundles.ts";
@@ -98,6 +100,15 @@ gate("makes its programs as patient as itself", async () => {
   assert.equal(await queued([job("a", "process.env.VIEWSTAMP_PATIENCE")], { patience: 3 }), ["a 3"]);
 });
 
+gate("nodes keep their default options up to patience 3, and are patient in the short tier", async () => {
+  const script = 'import { PATIENT_NODE } from "./test/harness/patient.ts"; console.log(JSON.stringify(PATIENT_NODE));';
+  const command = [...getRuntime("node").command, "--input-type=module", "-e", script];
+  const optionsAt = async (patience: string) =>
+    JSON.parse((await runCommand(command, { env: { VIEWSTAMP_PATIENCE: patience }, limitMs: 60_000 })).output);
+  assert.equal(await optionsAt("3"), {});
+  assert.equal(await optionsAt("20"), { suspectMs: 20 * CORE_DEFAULTS.suspectMs, slowNodeMs: 0 });
+});
+
 gate("runs what others need once and first, and then the longest", async () => {
   const needs = job("build");
   const jobs = [60, 80, 70].map((seconds) => job(`${seconds}`, '""', { seconds, needs }));
@@ -159,13 +170,13 @@ gate("the short tier names only suites that exist", () => {
   );
 });
 
-gate("a batch fails if one of its suites fails, or never runs its tests", async () => {
+gate("a batch fails if one of its suites fails, has no test, or never runs its tests", async () => {
   const verdictOf = async (...bodies: string[]) => {
     const folder = bundleFolder();
     const list = bodies.map((body, name) => {
       const file = join(folder, `${name}.mjs`);
       writeFileSync(file, `import { test } from "uvu"; ${body}`);
-      return { name, file };
+      return { name, url: pathToFileURL(file).href };
     });
     const env = { VIEWSTAMP_BATCH: JSON.stringify({ suites: list }) };
     return judgeSuite(await runCommand([process.execPath, "test/gate/batch.mjs"], { env, limitMs: 60_000 }));
@@ -174,6 +185,9 @@ gate("a batch fails if one of its suites fails, or never runs its tests", async 
   assert.equal(await verdictOf(sound, sound), { passed: 2, failed: 0, reason: "" });
   assert.is((await verdictOf('test("a", () => { throw 1; }); test.run();', sound)).failed, 1);
   assert.is((await verdictOf(sound, 'test("a", () => {});')).failed, 1);
+  assert.is((await verdictOf(sound, "test.run();")).failed, 1);
+  assert.is((await verdictOf("test.run();", sound)).failed, 1);
+  assert.is((await verdictOf(sound, 'test.skip("a"); test.run();')).failed, 0);
 });
 
 gate("runs more on Bun and Deno in a full run", () => {
