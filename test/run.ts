@@ -92,7 +92,7 @@ function git(...args: string[]): string {
   throw new Error(`release:check needs git, and a clone with its history: ${error?.message ?? stderr.trim()}`);
 }
 
-/** Patience is no input: no test checks speed, so a pass holds whatever its time limits were. */
+/** Patience is not part of the setting, because a pass also holds at any higher patience. */
 function storedVerdicts(report: Report): Verdicts {
   const paths = git("ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0").filter(Boolean);
   const variables = Object.entries(process.env)

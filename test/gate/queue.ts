@@ -39,7 +39,7 @@ export async function runJobs(
   jobs: readonly Job[],
   { report, atOnce, patience, verdicts }: QueueOptions,
 ): Promise<void> {
-  const due = jobs.filter((job) => !verdicts?.reuse(job));
+  const due = jobs.filter((job) => !verdicts?.reuse(job, patience));
   const needed = new Set(due.flatMap(({ needs }) => needs ?? []));
   const waiting = [...needed, ...due.sort((a, b) => Number(!!a.alone) - Number(!!b.alone) || b.seconds - a.seconds)];
   const lanes: ({ job: Job; ended: Promise<void> } | undefined)[] = Array(Math.ceil(3 * atOnce)).fill(undefined);
@@ -52,7 +52,7 @@ export async function runJobs(
     const outcome = await runCommand(job.command, { ...job, env, limitMs: job.limitMs * patience });
     const verdict = (job.judge ?? judgeCommand)(outcome);
     const explained = verdict.failed > 0 ? job.explain?.(outcome.output) : undefined;
-    verdicts?.store(job, outcome, verdict);
+    verdicts?.store(job, patience, outcome, verdict);
     report.add(job.name, { ...outcome, output: explained ?? outcome.output }, verdict);
     passed.set(job, verdict.failed === 0);
   }

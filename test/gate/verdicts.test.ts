@@ -16,6 +16,9 @@ const FILES = {
   "test/b.test.ts": 'process.exitCode = require("./pages.cjs") - 2;',
 };
 
+/** The code of a check that passes only if a file is empty. */
+const expectEmpty = (path) => `process.exitCode = require("node:fs").readFileSync(${path}).length;`;
+
 function checkout() {
   const [cwd, paths] = [bundleFolder(), new Set<string>()];
   const write = (path, text) => {
@@ -24,7 +27,7 @@ function checkout() {
     paths.add(path);
   };
   for (const [path, text] of Object.entries(FILES)) write(path, text);
-  async function check({ setting = "", printed = (_line) => {} } = {}) {
+  async function check({ setting = "", patience = 1, printed = (_line) => {} } = {}) {
     const lines = [];
     const report = new Report(false, (line) => lines.push(line) && printed(line));
     const jobs = ["a", "b"].map((name) => {
@@ -34,7 +37,7 @@ function checkout() {
       return { name, file, cwd, command, limitMs: 60_000, seconds: 1, alone: "for a fixed order" };
     });
     const verdicts = openVerdicts(cwd, [...paths], "", setting, report);
-    await runJobs(jobs, { report, atOnce: 1, patience: 1, verdicts });
+    await runJobs(jobs, { report, atOnce: 1, patience, verdicts });
     return lines.flatMap((line) => /^(\w+) +(\w) /.exec(line)?.slice(1).join(" ") ?? []).join(", ");
   }
   return { write, check, remove: (path) => rmSync(join(cwd, path)) };
@@ -89,6 +92,52 @@ for (const [how, path] of Object.entries({
     write("test/gate/report.ts", "");
     assert.is(await check(), "FAIL a, ok b");
   });
+
+test("an edited workflow repeats only the checks that name it", async () => {
+  const { check, write } = checkout();
+  write("test/a.test.ts", expectEmpty('".github/workflows/ci.yml"'));
+  write(".github/workflows/ci.yml", "");
+  assert.is(await check(), "ok a, ok b");
+  write(".github/workflows/ci.yml", "x");
+  assert.is(await check(), "reused b, FAIL a");
+});
+
+for (const [how, code] of Object.entries({
+  "runs that example": 'require("../examples/shop/main.cjs");',
+  "computes the example's path": 'require(`../examples/${"shop"}/main.cjs`);',
+  "joins the example's path": 'require(require("node:path").resolve("examples", "shop", "main.cjs"));',
+  "runs an example that uses it": 'require("../examples/mall/main.cjs");',
+}))
+  test(`an example's edited style sheet repeats a check that ${how}, and none that runs another`, async () => {
+    const { check, write } = checkout();
+    write("examples/shop/main.cjs", expectEmpty('__dirname + "/style.css"'));
+    write("examples/shop/style.css", "");
+    write("examples/mall/main.cjs", 'require("../shop/main.cjs");');
+    write("examples/other/main.cjs", "");
+    write("test/a.test.ts", code);
+    write("test/b.test.ts", 'require("../examples/other/main.cjs");');
+    assert.is(await check(), "ok a, ok b");
+    write("examples/shop/style.css", "x");
+    assert.is(await check(), "reused b, FAIL a");
+  });
+
+test("an edited example repeats the checks that use the tarball, which contains it", async () => {
+  const { check, write } = checkout();
+  write("test/a.test.ts", "process.env.VIEWSTAMP_TARBALL;");
+  await check();
+  write("examples/shop/style.css", "");
+  assert.is(await check(), "reused b, ok a");
+});
+
+test("a pass is reused only at the same or a higher patience", async () => {
+  const { check, write } = checkout();
+  write("test/a.test.ts", "process.exitCode = Number(process.env.VIEWSTAMP_PATIENCE < 3);");
+  assert.is(await check({ patience: 3 }), "ok a, ok b");
+  assert.is(await check({ patience: 1 }), "FAIL a, ok b");
+  assert.is(await check({ patience: 2 }), "reused b, FAIL a");
+  assert.is(await check({ patience: 3 }), "reused a, reused b");
+  assert.is(await check({ patience: 20 }), "reused a, reused b");
+});
 
 test("a pass is not stored for inputs that were edited during the run", async () => {
   const { check, write } = checkout();
