@@ -1,4 +1,5 @@
-// Law: a fail-over ends no session if each node can accept all clients once in under half of the session's TTL.
+// Law: a fail-over ends no session if each node can accept all clients once within `maxQueueMs`. This is tested for
+// TTLs from 5 s to 2 minutes, and elections of up to 600 ms.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Connection } from "../../src/protocol/transport.ts";
@@ -7,6 +8,14 @@ import { DEFAULT_LIMITS } from "../../transports/websocket-options.ts";
 import { cluster, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
 const CLIENTS = 20;
+const TTLS_MS = [5000, 10_000, 20_000, 30_000, 60_000, 120_000];
+const ROUNDS = Number(process.env["VIEWSTAMP_CROWD_ROUNDS"] ?? 1);
+
+/**
+ * A killed primary closes its connections, so all clients queue at once, and keep their places for 30 s. A silent one is
+ * noticed at each client's next keep-alive, so the last clients also queue behind the repeated dials of the first.
+ */
+const maxQueueMs = (fault, ttlMs) => (fault === "kill" ? Math.min(ttlMs / 2, 25_000) : Math.min(ttlMs / 3, 10_000));
 
 /** A transport with the WebSocket's deadline, whose dials open after `waitMs(url)`. */
 function delayed({ clock, transport }, waitMs) {
@@ -63,16 +72,18 @@ async function lostSessions({ seed, size, fault, electionMs, queueMs, sessionTtl
   return clients.filter(({ session }) => session === undefined).length;
 }
 
-test("a crowd that queues at the other nodes keeps its sessions", async () => {
-  const random = new SeededRandom(1);
-  for (let seed = 0; seed < 24; seed++) {
-    const [size, fault] = [seed % 3 === 0 ? 5 : 3, seed < 16 ? "kill" : "pause"];
-    const sessionTtlMs = seed < 4 ? 30_000 : 10_000;
-    const [electionMs, queueMs] = [600 * random.next(), sessionTtlMs * (0.3 + 0.19 * random.next())];
-    const plan = { seed, size, fault, electionMs, queueMs, sessionTtlMs };
-    assert.is(await lostSessions(plan), 0, JSON.stringify(plan));
-  }
-});
+for (const fault of ["kill", "pause"])
+  test(`after a ${fault} of the primary, a crowd that queues at the other nodes keeps its sessions`, async () => {
+    const random = new SeededRandom(1);
+    for (let seed = 0; seed < ROUNDS * 3 * TTLS_MS.length; seed++) {
+      const [size, sessionTtlMs] = [seed % 3 === 0 ? 5 : 3, TTLS_MS[Math.floor(seed / 3) % TTLS_MS.length]];
+      // One plan in three, always with three nodes, lies below the bound. The others are exactly at it.
+      const share = seed % 3 === 2 ? 0.5 + 0.5 * random.next() : 1;
+      const [electionMs, queueMs] = [600 * random.next(), share * maxQueueMs(fault, sessionTtlMs)];
+      const plan = { seed, size, fault, electionMs, queueMs, sessionTtlMs };
+      assert.is(await lostSessions(plan), 0, JSON.stringify(plan));
+    }
+  });
 
 test("an address that never answers delays a client by half a second", async () => {
   const { world, c } = cluster(2);
