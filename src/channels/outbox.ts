@@ -55,7 +55,7 @@ export class Outbox {
         // The batch had no effect. The next call waits for a new session, or times out.
         if (hasCode(error, "SessionExpired") && !error.outcomeUnknown) continue;
         if (mayPassInParts(writes, error)) maxCount = Math.ceil(writes.length / 2);
-        else for (const { reject } of this.#take(writes.length)) reject(error);
+        else for (const { reject } of this.#take(writes.length)) reject(withAdvice(error));
         if (!hasCode(error, "Timeout")) continue;
         // These have waited just as long. Otherwise an outage would cost one time limit for each batch.
         const unsent = new ViewstampError("Timeout", "the message timed out and was not sent", { cause: error.cause });
@@ -82,6 +82,13 @@ export class Outbox {
     for (const { bytes } of taken) this.#bytes -= bytes;
     return taken;
   }
+}
+
+function withAdvice(error: unknown): unknown {
+  if (!hasCode(error, "Closed")) return error;
+  const remedy = "await channels.close(), or io.close() with Socket.IO, before app.close()";
+  const details = { cause: error, outcomeUnknown: error.outcomeUnknown };
+  return new ViewstampError("Closed", `the client is closed, so the message may be lost; ${remedy}`, details);
 }
 
 /** Whether nothing was written, and the cause may be a single channel, or a size above the nodes' `maxBodyBytes`. */

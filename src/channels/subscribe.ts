@@ -3,10 +3,11 @@
  * @module
  */
 import { firstOf } from "../client/aborts.ts";
+import { CATCH_UP_MS } from "../kv/client/catch-up.ts";
 import type { KvEntry } from "../kv/values.ts";
 import { hasCode, ViewstampError } from "../protocol/errors.ts";
-import { checkOption, checkSignal, refuseUnknown } from "../protocol/option-checks.ts";
-import { checkName, inOrder, messagesIn, NAME_END, pathOf } from "./messages.ts";
+import { checkOption, checkSignal, invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
+import { checkName, inOrder, MESSAGE_TTL_MS, messagesIn, NAME_END, pathOf } from "./messages.ts";
 import type { ChannelStore, ChannelSubscription, SubscribeOptions } from "./types.ts";
 
 export async function subscribe(
@@ -15,6 +16,10 @@ export async function subscribe(
   listener: (message: unknown, details: { readonly channel: string }) => unknown,
   options: SubscribeOptions = {},
 ): Promise<ChannelSubscription> {
+  if (typeof store.scan?.live !== "function") {
+    const remedy = "an edge client can only publish, so subscribe with the kv of open() or connect()";
+    throw invalidOption("store", `subscribe needs a client that can watch; ${remedy}`);
+  }
   const isOne = typeof to === "string";
   const name = isOne ? to : to?.prefix;
   checkName(name, "a channel's name or prefix", isOne ? 1 : 0);
@@ -38,9 +43,11 @@ export async function subscribe(
     for (const message of messagesIn(entry.value)) call(() => listener(message, { channel }));
   };
   const keys = prefix + name + (isOne ? NAME_END : "");
+  // A subscriber that has been behind for as long as messages live has a gap anyway.
+  const watching = { prefix: keys, signal, timeoutMs: Infinity, [CATCH_UP_MS]: MESSAGE_TTL_MS };
   const follow = async (position: number): Promise<void> => {
     try {
-      for await (const batch of store.watch({ prefix: keys, after: position, signal, timeoutMs: Infinity })) {
+      for await (const batch of store.watch({ ...watching, after: position })) {
         const entries = inOrder(batch.type === "snapshot" ? batch.entries : batch.changes);
         const old = entries.filter(({ version }) => version <= position);
         if (batch.type === "snapshot" && batch.version !== position) {

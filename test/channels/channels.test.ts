@@ -2,6 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential, startCluster, ViewstampError } from "../../mod.ts";
 import { createChannels } from "../../src/entry/channels.ts";
+import { edgeClient } from "../../src/entry/edge.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { rejection } from "../harness/rejection.ts";
@@ -133,6 +134,30 @@ test("closing stops a listener at once, and sends what still waits", async () =>
   assert.is(lists[2].length, 1001, "closing the handle is no error");
 });
 
+test("messages that wait when the handle closes fail with the remedy", async () => {
+  await using cluster = await new VirtualCluster().start();
+  const { client, delay } = await cluster.connect();
+  const channels = createChannels(client);
+  await cluster.run(channels.publish("a", 0));
+  delay(100);
+  const sent = rejection(channels.publish("a", 1), "Closed");
+  await cluster.clock.advance(10);
+  const unsent = rejection(channels.publish("a", 2), "Closed");
+  await cluster.run(client.close());
+  const errors = await Promise.all([sent, unsent]);
+  for (const { message } of errors) assert.match(message, /await channels\.close\(\).* before app\.close\(\)/);
+  assert.equal(
+    errors.map(({ outcomeUnknown }) => outcomeUnknown),
+    [true, false],
+  );
+});
+
+test("an edge client cannot subscribe, and is told which client can", async () => {
+  const edge = edgeClient({ cluster: "http://127.0.0.1:1", fetch: () => assert.unreachable("a request") });
+  const { message } = await rejection(listen(createChannels(edge.kv), "a"), "InvalidOptions");
+  assert.match(message, /edge client can only publish.*open\(\)/);
+});
+
 test("a forbidden or oversized message fails alone", async () => {
   const secret = generateSecret();
   await using cluster = await startCluster({ nodes: 1, machine: kv, secret, maxBodyBytes: 16_384 });
@@ -206,6 +231,32 @@ for (const [awayMs, expected] of [
     reader.cut(false);
     await cluster.clock.advance(10_000);
     assert.equal(heard, expected);
+  });
+}
+
+for (const [delayMs, title, expected] of [
+  [100, "within 30 s loses nothing, each time", [0, ...range(150), 0, ...range(150)]],
+  [300, "for 30 s goes on from the present after a gap", [0, "gap", 0, "gap"]],
+]) {
+  test(`a subscriber that reads a snapshot ${title}`, async () => {
+    await using cluster = await new VirtualCluster({ snapshotEveryBytes: 1 << 26 }).start();
+    const [reader, { client }] = [await cluster.connect(), await cluster.connect()];
+    const channels = createChannels(client);
+    const heard = await cluster.run(listen(createChannels(reader.client), "a"));
+    reader.delay(delayMs);
+    for (const _ of range(2)) {
+      await cluster.run(channels.publish("a", 0));
+      await cluster.clock.advance(1000);
+      reader.cut(true);
+      // Each fills a page, and together they exceed the history.
+      await cluster.run(Promise.all(range(150).map((n) => channels.publish("a", new Uint8Array(60_000).fill(n)))));
+      reader.cut(false);
+      await cluster.clock.advance(60_000);
+    }
+    assert.equal(
+      heard.map((one) => (one instanceof Uint8Array ? one[0] : one)),
+      expected,
+    );
   });
 }
 

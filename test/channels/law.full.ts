@@ -8,7 +8,7 @@ import { buildRelease, serve, serving } from "../compat/release.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
 import { closeAll, newDirectory, opened } from "../host/support.ts";
-import { checkLaw } from "./law.ts";
+import { checkLaw, runHeavySeed } from "./law.ts";
 import { Ledger } from "./ledger.ts";
 
 test.after.each(closeAll);
@@ -37,6 +37,10 @@ async function checkThrough(client, faults) {
 
 test("in generated runs", async () => {
   console.log(await checkLaw(100, 60));
+});
+
+test("in generated runs with heavy traffic and slow links", async () => {
+  console.log(await checkLaw(100, 16, runHeavySeed));
 });
 
 test("through takeovers of a shared directory", async () => {

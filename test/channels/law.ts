@@ -1,18 +1,19 @@
 // Once `subscribe` resolves, it gets every later message once and in the cluster's order, or `onGap` first says that it
-// may have missed some. Meanwhile a bystander on each handle loses no key, and has no call refused as `Overloaded`.
+// may have missed some. Once faults end, a subscriber that can keep up hears new messages again. Meanwhile a bystander on
+// each handle loses no key, and has no call refused as `Overloaded`.
 import assert from "node:assert/strict";
 import { SeededRandom } from "../../src/util/random.ts";
-import { Ledger } from "./ledger.ts";
+import { idOf, Ledger } from "./ledger.ts";
 import { VirtualCluster } from "./virtual-cluster.ts";
 
 const NAMES = ["a", "a/", "a/b", "ab", "b"];
 const TARGETS = [...NAMES, { prefix: "" }, { prefix: "a" }, { prefix: "a/" }];
 
 /** Runs the seeds, and requires that together they reach each case of the law. */
-export async function checkLaw(first: number, count: number) {
+export async function checkLaw(first: number, count: number, run: (seed: number) => Promise<object> = runSeed) {
   const total = {};
   for (let seed = first; seed < first + count; seed++) {
-    const reached = await runSeed(seed).catch((cause) => {
+    const reached = await run(seed).catch((cause) => {
       throw new Error(`seed ${seed}: ${cause.stack}`);
     });
     for (const [name, times] of Object.entries(reached)) total[name] = (total[name] ?? 0) + times;
@@ -57,6 +58,7 @@ async function runSeed(seed: number) {
     async () => outage(pick(["kill", "stop"]), [await cluster.primary()]),
     () => outage(pick(["kill", "stop"]), cluster.ids),
     ({ cut }) => cut(true),
+    ({ delay }) => delay(pick([1, 30, 300])),
     () => handles.map(({ cut }) => cut(false)),
     () => cluster.clock.advance(pick([1000, 6000, 15_000, 29_990])),
   ];
@@ -68,6 +70,7 @@ async function runSeed(seed: number) {
   }
 
   for (const { cut } of handles) cut(false);
+  for (const { delay } of handles) delay(1);
   await cluster.run(Promise.all(pending));
   assert.deepEqual(new Set(["kept", ...(await cluster.run(Promise.all(bystanders)))]), new Set(["kept"]));
   await cluster.clock.advance(40_000);
@@ -91,4 +94,61 @@ async function runSeed(seed: number) {
     "over the quota": errors.filter(({ code }) => code === "QuotaExceeded").length,
     "of unknown outcome": errors.filter(({ outcomeUnknown }) => outcomeUnknown).length,
   };
+}
+
+/** Traffic never pauses, and the live messages outgrow the history. Each link is slow, but faster than the traffic. */
+export async function runHeavySeed(seed: number) {
+  const random = new SeededRandom(seed);
+  const pick = (items) => items[Math.floor(random.next() * items.length)];
+  const options = { seed, nodes: seed % 4 ? 1 : 3, maxStateBytes: 1 << 28, snapshotEveryBytes: 1 << 26 };
+  await using cluster = await new VirtualCluster(options).start();
+  const ledger = new Ledger();
+  const { publish } = ledger.publisher((await cluster.connect()).client);
+  // A message fills a page, so a subscriber reads one in each round trip.
+  const everyMs = pick([40, 60, 100]);
+  const readers = [];
+  for (const speed of [pick([1.2, 1.5]), pick([2, 3, 10])]) {
+    const reader = { ...(await cluster.connect()), usualMs: Math.floor(everyMs / speed) - 1 };
+    reader.delay(reader.usualMs);
+    readers.push(reader);
+    await cluster.run(ledger.subscribe(reader.client, pick(["a", { prefix: "" }])));
+  }
+
+  const pending = [];
+  const send = () => {
+    pending.push(publish("a", 10_000));
+    next = cluster.clock.at(cluster.clock.now() + everyMs, send);
+  };
+  let next = cluster.clock.at(0, send);
+  const faults = [
+    ({ cut }) => cut(true),
+    ({ delay }) => delay(pick([10 * everyMs, 10_000])),
+    async () => {
+      await cluster.end("kill", [await cluster.primary()]);
+      await cluster.start();
+    },
+  ];
+  await cluster.clock.advance(pick([5000, 30_000]));
+  for (let round = pick([1, 2]); round > 0; round--) {
+    for (const reader of readers) await pick(faults)(reader);
+    await cluster.clock.advance(pick([4000, 15_000, 35_000]));
+    for (const { cut } of readers) cut(false);
+    for (const { delay, usualMs } of readers) delay(usualMs);
+    await cluster.clock.advance(pick([1000, 10_000]));
+  }
+
+  // A subscriber may spend a message's lifetime on snapshots, and then has to work off up to a whole history.
+  const isCurrent = ({ heard }) => idOf(heard.at(-1).message) >= ledger.sent.length - 1000 / everyMs;
+  for (let waitedMs = 0; !ledger.subscribers.every(isCurrent); waitedMs += 1000) {
+    assert.ok(waitedMs < 120_000, "a subscriber that can keep up hears no new messages");
+    await cluster.clock.advance(1000);
+  }
+  const gaps = () => ledger.subscribers.map(({ sentAtGap }) => sentAtGap);
+  const earlier = gaps();
+  await cluster.clock.advance(5000);
+  next.cancel();
+  await cluster.run(Promise.all(pending));
+  await cluster.clock.advance(2000);
+  assert.deepEqual(gaps(), earlier, "a subscriber has a gap without a fault");
+  return { missed: ledger.check(), replayed: ledger.replayed };
 }

@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { createChannels } from "../../src/entry/channels.ts";
 
+export const idOf = (message) => (Array.isArray(message) ? message : JSON.parse(new TextDecoder().decode(message)))[0];
+
 export class Ledger {
   /** `version` is the place in the cluster's order, once the message is acknowledged. */
   sent = [];
@@ -77,7 +79,7 @@ export class Ledger {
       };
       const seen = new Set();
       for (const { message, channel, sentAtGap: excused } of heard) {
-        const [id] = Array.isArray(message) ? message : JSON.parse(new TextDecoder().decode(message));
+        const id = idOf(message);
         const record = this.sent[id];
         assert.deepEqual([message, channel], [record.message, record.channel]);
         assert.ok(matches(record) && !seen.has(id), `message ${id} came twice, or from another channel`);

@@ -53,13 +53,13 @@ export class VirtualCluster {
     return (await this.run(first?.status()))?.primary ?? "a";
   }
 
-  /** `cut(true)` takes the client off the network. */
+  /** `cut(true)` takes the client off the network, and `delay(ms)` sets how long each frame takes to reach it. */
   async connect(options = {}) {
     const transport = this.#transport();
     const common = { cluster: this.#urls, machine: kv, environment: this.clock, silenceMs: 4000 };
     const client = await this.run(connectClient({ ...common, transport, ...options }));
     this.#clients.push(client);
-    return { client, cut: transport.cut };
+    return { client, cut: transport.cut, delay: transport.delay };
   }
 
   async [Symbol.asyncDispose]() {
@@ -67,14 +67,16 @@ export class VirtualCluster {
     await this.end("kill");
   }
 
-  /** Every event takes a millisecond. */
+  /** Every event takes a millisecond, unless it is delayed. */
   #transport() {
     const later = (event) => this.clock.at(this.clock.now() + 1, event);
     const closers = new Set();
     let isCut = false;
+    let delayMs = 1;
     const dial = (url, dialer) => {
       const listener = this.#listeners.get(url);
       const handlers = [dialer];
+      let arrival = 0;
       const close = () => {
         closers.delete(close);
         listener?.closers.delete(close);
@@ -83,9 +85,13 @@ export class VirtualCluster {
       const endTo = (side) => ({
         queuedBytes: 0,
         close,
-        send(frame) {
+        send: (frame) => {
           const copy = frame.slice();
-          later(() => handlers[side]?.received(copy));
+          const receive = () => handlers[side]?.received(copy);
+          if (side === 1) return later(receive);
+          // Frames keep their order when the delay shrinks.
+          arrival = Math.max(arrival, this.clock.now() + delayMs);
+          this.clock.at(arrival, receive);
         },
       });
       closers.add(close);
@@ -105,6 +111,6 @@ export class VirtualCluster {
       this.#listeners.set(url, { accept, closers });
       return { url, close: async () => void (this.#listeners.delete(url) && cut(true)) };
     };
-    return { dial, listen, cut };
+    return { dial, listen, cut, delay: (ms) => void (delayMs = ms) };
   }
 }

@@ -13,6 +13,7 @@ import { checkOption, refuseUnknown } from "../../protocol/option-checks.ts";
 import type { KvScanned } from "../calls.ts";
 import type { KvChange, KvChanges } from "../history.ts";
 import { type KvEntry, MAX_KEY_LENGTH } from "../values.ts";
+import { CATCH_UP_MS, type CatchUpOptions } from "./catch-up.ts";
 
 /** The options of `watch`. */
 export interface KvWatchOptions extends LiveOptions {
@@ -65,7 +66,7 @@ const MAX_SNAPSHOT_ATTEMPTS = 10;
 
 export function watch(
   core: ClientCore,
-  options: KvWatchOptions = {},
+  options: KvWatchOptions & CatchUpOptions = {},
   callOptions?: CallOptions,
 ): AsyncGenerator<KvWatchBatch, void, undefined> {
   refuseUnknown(options, OPTION_NAMES, "watch");
@@ -78,7 +79,9 @@ export function watch(
   const progressed = onProgress && ((version: number): void => void Promise.resolve(version).then(onProgress));
   const signal = options.signal ?? callOptions?.signal;
   const liveOptions = { ...options, signal, timeoutMs: options.timeoutMs ?? callOptions?.timeoutMs };
-  return subscription(core, "kv", liveOptions, (pull) => new Watcher(pull, prefix).batches(after, progressed));
+  const ms = options[CATCH_UP_MS];
+  const limit = ms === undefined ? undefined : { ms, now: () => core.environment.now() };
+  return subscription(core, "kv", liveOptions, (pull) => new Watcher(pull, prefix, limit).batches(after, progressed));
 }
 
 export function checkPrefix(prefix: unknown): void {
@@ -86,15 +89,25 @@ export function checkPrefix(prefix: unknown): void {
   checkOption(isPrefix, "prefix", `a string of at most ${MAX_KEY_LENGTH} characters`, prefix);
 }
 
+/** See `CATCH_UP_MS`. */
+interface CatchUpLimit {
+  readonly ms: number;
+  now(): number;
+}
+
 export class Watcher {
   readonly #pull: Puller;
   readonly #prefix: string;
   /** Every change under the prefix through this log index has been read. */
   #position = 0;
+  readonly #limit: CatchUpLimit | undefined;
+  /** With a limit: when the history ceased to reach the position. */
+  #behindSince: number | undefined;
 
-  constructor(pull: Puller, prefix: string) {
+  constructor(pull: Puller, prefix: string, limit?: CatchUpLimit) {
     this.#pull = pull;
     this.#prefix = prefix;
+    this.#limit = limit;
   }
 
   /** The log index that the batches so far reflect. Valid while the consumer handles a batch. */
@@ -109,15 +122,23 @@ export class Watcher {
       if (changes === undefined) yield await this.#snapshot();
       else if (changes.length > 0) yield { type: "changes", version: changes.at(-1)!.version, changes };
       else if (this.#position > (after ?? 0)) onProgress?.(this.#position);
-      changes = await this.#wait(onProgress);
+      // A snapshot can take so long that the history has moved on again. The limit then spans the next one too.
+      changes = await (this.#behindSince === undefined ? this.#wait(onProgress) : this.#read());
+      if (changes !== undefined) this.#behindSince = undefined;
     }
   }
 
+  get #isLate(): boolean {
+    return this.#limit !== undefined && this.#limit.now() - this.#behindSince! >= this.#limit.ms;
+  }
+
   async #snapshot(): Promise<KvSnapshotBatch> {
-    for (let attempt = 0; attempt < MAX_SNAPSHOT_ATTEMPTS; attempt++) {
+    this.#behindSince ??= this.#limit?.now();
+    for (let attempt = 0; attempt < MAX_SNAPSHOT_ATTEMPTS || this.#limit !== undefined; attempt++) {
       // Most prefixes fit into one page, which needs no pinned version. Version 0 is never pinned, so asking for it
       // pins the current version.
       const entries = await this.#readPages(attempt === 0 ? undefined : 0);
+      if (entries === undefined && this.#isLate) return this.#skip();
       if (entries === undefined) continue;
       const sorted = [...entries.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
       return { type: "snapshot", version: this.#position, entries: sorted };
@@ -129,9 +150,15 @@ export class Watcher {
     );
   }
 
+  /** A scan past the last key gives the current version. */
+  async #skip(): Promise<KvSnapshotBatch> {
+    this.#position = (await this.#scan(`${this.#prefix}\uffff`, undefined)).version;
+    return { type: "snapshot", version: this.#position, entries: [] };
+  }
+
   /**
    * Asks for each page at the version of the previous one. If the primary has not pinned that version, the page is newer,
-   * and the changes in between are applied. Returns `undefined` if those are no longer known.
+   * and the changes in between are applied. Returns `undefined` if those are no longer known, or the time is up.
    */
   async #readPages(firstAt: number | undefined): Promise<Map<string, KvEntry> | undefined> {
     const entries = new Map<string, KvEntry>();
@@ -140,6 +167,7 @@ export class Watcher {
     for (;;) {
       for (const entry of page.entries) entries.set(entry.key, entry);
       if (page.next === undefined) return entries;
+      if (this.#isLate) return undefined;
       page = await this.#scan(page.next, page.version);
       if (!(await this.#applyThrough(page.version, entries))) return undefined;
     }
@@ -156,10 +184,10 @@ export class Watcher {
     }
   }
 
-  /** Returns `false` if the changes are no longer known. */
+  /** Returns `false` if the changes are no longer known, or the time is up. */
   async #applyThrough(target: number, entries: Map<string, KvEntry>): Promise<boolean> {
     while (this.#position < target) {
-      const changes = await this.#read();
+      const changes = this.#isLate ? undefined : await this.#read();
       if (changes === undefined) return false;
       for (const { key, value, version } of changes) {
         if (version > target) break;
