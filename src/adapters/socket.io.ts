@@ -9,15 +9,20 @@
  * ```
  * @module
  */
-import type { BroadcastOptions, ClusterMessage, ClusterResponse } from "socket.io-adapter";
-import { Adapter, ClusterAdapterWithHeartbeat, MessageType } from "socket.io-adapter";
+import type { Adapter, BroadcastOptions, ClusterMessage, ClusterResponse, MessageType } from "socket.io-adapter";
+// With named imports, an old version would fail before `createAdapter` can explain it.
+import * as base from "socket.io-adapter";
 import { createChannels } from "../channels/channels.ts";
 import { guarded } from "../channels/subscribe.ts";
 import type { ChannelStore } from "../channels/types.ts";
-import { checkNumber, checkOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
+import { checkNumber, checkOption, invalidOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
+import { Greeting } from "./socket.io/greeting.ts";
 import { assembler, type Part, partsOf } from "./socket.io/parts.ts";
+import { pause } from "./socket.io/pause.ts";
 
 const CLOSE_WAIT_MS = 3000;
+/** Every start takes a round trip, as with Redis. Only a start that takes longer than this counts as a gap. */
+const SLOW_START_MS = 1000;
 
 /** Options of `createAdapter`. */
 export interface SocketIoAdapterOptions {
@@ -36,6 +41,11 @@ export interface SocketIoAdapterOptions {
 /** Returns the argument of `io.adapter`. It does not offer connection state recovery. */
 // biome-ignore lint/suspicious/noExplicitAny: Socket.IO's own types need Node's, and our declarations must stand alone
 export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptions = {}): any {
+  const { ClusterAdapterWithHeartbeat, MessageType } = base;
+  if (MessageType === undefined) {
+    const text = 'the installed socket.io-adapter is older than 2.5.4; run "npm update socket.io-adapter"';
+    throw invalidOption("socket.io-adapter", text);
+  }
   refuseUnknown(options, ["prefix", "onGap", "onError", "heartbeatInterval", "heartbeatTimeout"], "createAdapter");
   const { prefix = "socket.io/", heartbeatInterval = 5000, heartbeatTimeout = 2 * heartbeatInterval } = options;
   const { onGap = (name) => console.warn("viewstamp: Socket.IO may have missed broadcasts in %j", name) } = options;
@@ -46,41 +56,118 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
   checkNumber("heartbeatTimeout", heartbeatTimeout, heartbeatInterval, Number.POSITIVE_INFINITY);
   const channels = createChannels<Record<string, Part>>(store, { prefix });
   const report = (error: unknown): void => void guarded(() => onError(error), console.error);
-  const local = Adapter.prototype;
+  const local = base.Adapter.prototype;
 
   return class ViewstampAdapter extends ClusterAdapterWithHeartbeat {
     readonly #channel = encodeURIComponent(this.nsp.name);
-    readonly #closing = new AbortController();
-    #lastSent: Promise<void> | undefined;
+    readonly #greeting = new Greeting(
+      () => this.#greet(),
+      (packet) => this.#emitToServers(packet),
+    );
+    /** The open calls of `fetchSockets` and `serverSideEmit`. */
+    readonly #requests = new Set<Promise<unknown>>();
+    /** The subscriptions last while they have holders: the adapter until it has closed, and each open request. */
+    #holders = 1;
+    #listening = new AbortController();
+    readonly #started: Promise<void>;
+    #closed: Promise<unknown> | undefined;
+    #lastSent: Promise<unknown> | undefined;
 
     constructor(namespace: Adapter["nsp"]) {
       const recovery = namespace.server.opts?.connectionStateRecovery;
       checkOption(!recovery, "connectionStateRecovery", "unset with viewstamp's adapter", recovery);
       super(namespace, { heartbeatInterval, heartbeatTimeout });
-      this.#start().catch((error) => this.#closing.signal.aborted || report(error));
+      this.#started = this.#start();
+      this.#started.catch((error) => this.#closed ?? report(error));
+      this.#greeting.begin();
     }
 
     async #start(): Promise<void> {
-      const common = { signal: this.#closing.signal, timeoutMs: Number.POSITIVE_INFINITY, onError };
+      const startedAt = performance.now();
+      await this.#subscribe();
+      if (performance.now() - startedAt > SLOW_START_MS && this.nsp.sockets.size > 0) this.#reportGap();
+    }
+
+    async #greet(): Promise<void> {
+      await this.#started;
+      if (this.#closed === undefined) super.init();
+      await this.#lastSent;
+    }
+
+    #subscribe(): Promise<unknown> {
+      this.#listening = new AbortController();
+      const common = { signal: this.#listening.signal, timeoutMs: Number.POSITIVE_INFINITY, onError };
       const listen = (channel: string, onMessage: (message: never) => void, missed: () => void) =>
         channels.subscribe(channel, assembler(this.uid, onMessage, missed), { ...common, onGap: missed });
-      await Promise.all([
-        listen(this.#channel, this.onMessage.bind(this), () => guarded(() => onGap(this.nsp.name), report)),
+      const hear = (message: ClusterMessage): void => {
+        // A request must not wait for a server that closes at the same time.
+        if (this.#closed === undefined || message.type === MessageType.ADAPTER_CLOSE) this.onMessage(message);
+      };
+      return Promise.all([
+        listen(this.#channel, hear, () => this.#reportGap()),
         // A missed response makes its request time out.
         listen(`${this.#channel}/${this.uid}`, this.onResponse.bind(this), () => {}),
       ]);
-      super.init();
+    }
+
+    #reportGap(): void {
+      if (this.#closed === undefined) void guarded(() => onGap(this.nsp.name), report);
+    }
+
+    #listenUntil(end: Promise<unknown>): void {
+      // A `disconnect` handler may ask after the close. Subscribing takes one read, and a response takes two writes.
+      if (this.#holders++ === 0) this.#subscribe().catch(() => {});
+      void Promise.allSettled([end]).then(() => this.#release());
+    }
+
+    #release(): void {
+      if (--this.#holders === 0) this.#listening.abort();
+    }
+
+    #track(request: Promise<unknown>): void {
+      this.#requests.add(request);
+      this.#listenUntil(request.finally(() => this.#requests.delete(request)));
     }
 
     /** Only some versions of Socket.IO call this, so the constructor starts the adapter. */
     override init(): void {}
 
     override async close(): Promise<void> {
+      this.#greeting.close();
       super.close();
-      this.#closing.abort();
-      // Without a majority, the farewell would hold up the shutdown for a whole time limit.
-      const limit = AbortSignal.timeout(CLOSE_WAIT_MS);
-      await Promise.race([this.#lastSent, new Promise((end) => limit.addEventListener("abort", end))]);
+      // The handle closes next. Without a majority, the farewell would hold up the shutdown for a whole time limit.
+      const sent = Promise.race([Promise.allSettled([this.#lastSent, ...this.#requests]), pause(CLOSE_WAIT_MS)]);
+      this.#closed ??= sent.then(() => this.#release());
+      await sent;
+    }
+
+    override fetchSockets(to: BroadcastOptions): Promise<unknown[]> {
+      const sockets = super.fetchSockets(to);
+      this.#track(sockets);
+      return sockets;
+    }
+
+    override async serverSideEmit(packet: unknown[]): Promise<void> {
+      this.#greeting.emit(packet);
+    }
+
+    #emitToServers(packet: unknown[]): void {
+      const ack = packet.at(-1);
+      if (typeof ack !== "function") return void super.serverSideEmit(packet);
+      let end: (value?: unknown) => void;
+      this.#track(new Promise((resolve) => (end = resolve)));
+      const done = (...outcome: unknown[]): void => {
+        end();
+        ack(...outcome);
+      };
+      void super.serverSideEmit([...packet.slice(0, -1), done]);
+    }
+
+    override broadcastWithAck(...args: Parameters<Adapter["broadcastWithAck"]>): void {
+      // Only Socket.IO knows when the last acknowledgement has come, so `close` does not wait for them.
+      const { flags } = args[1];
+      if (flags?.local !== true) this.#listenUntil(pause(flags?.timeout ?? 0));
+      super.broadcastWithAck(...args);
     }
 
     // The base class runs these four locally only after the publish, which would delay and reorder them.
@@ -120,11 +207,13 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
     async #send(channel: string, message: ClusterMessage | ClusterResponse): Promise<void> {
       // Jobs and `disconnect` handlers still emit after `close`. The others must then forget this server again.
       const farewell = { uid: this.uid, nsp: this.nsp.name, type: MessageType.ADAPTER_CLOSE };
-      if (this.#closing.signal.aborted && message.type === MessageType.HEARTBEAT) return;
-      const messages = this.#closing.signal.aborted ? [message, farewell] : [message];
+      const isClosed = this.#closed !== undefined;
+      if (isClosed && message.type === MessageType.HEARTBEAT) return;
+      const messages = isClosed && channel === this.#channel ? [message, farewell] : [message];
       const publish = (part: Part): Promise<void> => channels.publish(channel, part);
-      this.#lastSent = guarded(() => Promise.all(messages.flatMap(partsOf).map(publish)), report);
-      await this.#lastSent;
+      const send = async (): Promise<unknown> => Promise.all(messages.flatMap(partsOf).map(publish));
+      this.#lastSent = send();
+      await this.#lastSent.catch(report);
     }
   };
 }

@@ -5,16 +5,17 @@ import { Server } from "socket.io";
 import { io as dial } from "socket.io-client";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { startCluster } from "../../mod.ts";
+import { startCluster, ViewstampError } from "../../mod.ts";
 import { assembler, partsOf } from "../../src/adapters/socket.io/parts.ts";
 import { createAdapter } from "../../src/adapters/socket.io.ts";
 import { kv } from "../../src/entry/kv.ts";
+import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 
 const counted = (nsp, count) => until(`${count} servers`, async () => (await nsp.adapter.serverCount()) === count);
 
-async function start({ name = "/", wrap = (store) => store, ...options } = {}) {
+async function start({ name = "/", isDynamic = false, wrap = (store) => store, ...options } = {}) {
   const cluster = await startCluster({ nodes: 1, machine: kv });
   const errors = [];
   const startOne = async () => {
@@ -23,15 +24,17 @@ async function start({ name = "/", wrap = (store) => store, ...options } = {}) {
     const store = await cluster.connect();
     const io = new Server(http, {
       adapter: createAdapter(wrap(store), { onError: (error) => errors.push(error), ...options }),
+      cleanupEmptyChildNamespaces: true,
     });
-    const [nsp, heard] = [io.of(name), []];
+    const heard = [];
+    const connected = once(io.of(isDynamic ? /./ : name), "connection");
     const client = dial(`http://127.0.0.1:${http.address().port}`, {
       transports: ["websocket"],
       reconnection: false,
     }).io.socket(name);
     client.on("say", (value) => heard.push(value));
-    const [socket] = await once(nsp, "connection");
-    return { io, nsp, store, client, socket, heard };
+    const [socket] = await connected;
+    return { io, nsp: socket.nsp, store, client, socket, heard };
   };
   const servers = [await startOne(), await startOne(), await startOne()];
   for (const { nsp } of servers) await counted(nsp, 3);
@@ -42,11 +45,19 @@ async function start({ name = "/", wrap = (store) => store, ...options } = {}) {
     await until("the last broadcast", () => servers.every((one) => one.heard.includes("end")));
     return servers.map((one) => one.heard.splice(0).slice(0, -1));
   };
+  const scripts = [];
+  /** A new server without a port. */
+  const script = async (wrapOwn = (store) => store) => {
+    const adapter = createAdapter(wrapOwn(await cluster.connect()), { onError: (error) => errors.push(error) });
+    scripts.push(new Server({ adapter }).of("/"));
+    return scripts.at(-1);
+  };
   const close = async () => {
+    await Promise.all(scripts.map(({ adapter }) => adapter.close()));
     await Promise.all(servers.map(({ io }) => io.close()));
     await cluster.close();
   };
-  return { a, b, c, servers, cluster, errors, heard, [Symbol.asyncDispose]: close };
+  return { a, b, c, servers, cluster, errors, heard, script, [Symbol.asyncDispose]: close };
 }
 
 test("broadcasts, joins, leaves and disconnects reach the right sockets in order", async () => {
@@ -171,6 +182,178 @@ test("a gap is reported with its namespace", async () => {
   });
   await using _ = await start({ wrap, onGap: (name) => gaps.push(name) });
   assert.equal(gaps, ["/", "/", "/"]);
+});
+
+test("a slow start is a gap in a namespace that has sockets, and a quick start is none", async () => {
+  const gaps = [];
+  await using all = await start({ onGap: (name) => gaps.push(name) });
+  const { io, client } = all.a;
+  // The adapter times its start with this clock, so load cannot make a start slow.
+  let now = performance.now();
+  const { performance: real } = globalThis;
+  const join = async (name, takesMs) => {
+    const connected = once(io.of(new RegExp(name)), "connection");
+    await all.cluster.kill("a");
+    client.io.socket(name);
+    const [{ nsp }] = await connected;
+    const others = [`${name}/empty`, name].map((one) => all.b.io.of(one));
+    io.of(`${name}/empty`);
+    now += takesMs;
+    await all.cluster.restart("a");
+    for (const one of [nsp, ...others]) await counted(one, 2);
+  };
+  Object.defineProperty(globalThis, "performance", { value: { now: () => now }, configurable: true, writable: true });
+  try {
+    await join("/quick", 100);
+    await join("/slow", 2000);
+  } finally {
+    globalThis.performance = real;
+  }
+  assert.equal(
+    gaps.filter((name) => name !== "/"),
+    ["/slow"],
+  );
+});
+
+/** Makes the servers answer `ask`, and returns what the first one hears. */
+function answer({ servers }) {
+  const heard = [];
+  for (const [index, { nsp }] of servers.entries()) nsp.on("ask", (_, ack) => ack?.(index));
+  servers[0].nsp.on("ask", (value) => heard.push(value));
+  return heard;
+}
+
+test("a new server's emit with acknowledgements reaches the others, and later emits follow it", async () => {
+  await using all = await start();
+  const heard = answer(all);
+  const script = await all.script();
+  script.serverSideEmit("ask", 1);
+  const answers = script.serverSideEmitWithAck("ask", 2);
+  script.serverSideEmit("ask", 3);
+  assert.equal((await answers).sort(), [0, 1, 2]);
+  await until("the last emit", () => heard.includes(3));
+  assert.equal([heard, all.errors], [[1, 2, 3], []]);
+});
+
+test("a server that is alone gets no acknowledgements and no error", async () => {
+  await using all = await start();
+  assert.equal(await all.a.io.of("/alone").serverSideEmitWithAck("ask"), []);
+});
+
+test("a close fails the emit that waits for the greeting, and sends those behind it", async () => {
+  await using all = await start();
+  const heard = answer(all);
+  const script = await all.script();
+  const refused = rejection(script.serverSideEmitWithAck("ask", 1), "Closed");
+  script.serverSideEmit("ask", 2);
+  await script.adapter.close();
+  await Promise.all([refused, rejection(script.serverSideEmitWithAck("ask", 3), "Closed")]);
+  await until("the emit", () => heard.length > 0);
+  assert.equal(heard, [2]);
+});
+
+test("a new server's emit with acknowledgements fails in an outage, and works afterwards", async () => {
+  await using all = await start();
+  const heard = answer(all);
+  let endOutage: (value?: unknown) => void;
+  const outage = new Promise((resolve) => (endOutage = resolve));
+  const script = await all.script((store) => ({
+    ...store,
+    transact: (input) => outage.then(() => store.transact(input)),
+  }));
+  // Heartbeats would introduce the others.
+  script.adapter.onMessage = () => {};
+  await rejection(script.serverSideEmitWithAck("ask", 1), "Timeout");
+  delete script.adapter.onMessage;
+  endOutage();
+  assert.equal([(await script.serverSideEmitWithAck("ask", 2)).length, heard], [3, [2]]);
+});
+
+test("an emit fails with the error of a refused greeting, and the next one greets again", async () => {
+  await using all = await start({ heartbeatInterval: 600_000 });
+  answer(all);
+  let isFull = true;
+  const refuse = () => Promise.reject(new ViewstampError("QuotaExceeded", "full"));
+  const script = await all.script((store) => ({
+    ...store,
+    transact: (input) => (isFull ? refuse() : store.transact(input)),
+  }));
+  await rejection(script.serverSideEmitWithAck("ask", 1), "QuotaExceeded");
+  isFull = false;
+  assert.is((await script.serverSideEmitWithAck("ask", 2)).length, 3);
+});
+
+/** Counts the watches that are open, of all servers. */
+function countWatches() {
+  const watches = { open: 0 };
+  const wrap = (store) => ({
+    ...store,
+    async *watch(options) {
+      watches.open++;
+      try {
+        yield* store.watch(options);
+      } finally {
+        watches.open--;
+      }
+    },
+  });
+  return { watches, wrap };
+}
+
+const onDisconnect = ({ socket }, ask) => new Promise((resolve) => socket.on("disconnect", () => resolve(ask())));
+
+test("requests of a disconnect handler are answered before io.close() resolves", async () => {
+  await using all = await start();
+  const { a } = all;
+  answer(all);
+  const sockets = onDisconnect(a, () => a.nsp.fetchSockets());
+  const answers = onDisconnect(a, () => a.nsp.serverSideEmitWithAck("ask", 1));
+  await a.io.close();
+  await a.store.close();
+  assert.equal([(await sockets).length, (await answers).sort(), all.errors], [2, [1, 2], []]);
+  await counted(all.b.nsp, 2);
+});
+
+test("servers that close together do not wait for each other's responses", async () => {
+  await using all = await start();
+  const closing = [all.a, all.b];
+  const found = closing.map((one) => onDisconnect(one, () => one.nsp.fetchSockets()));
+  await Promise.all(closing.map(({ io }) => io.close()));
+  for (const sockets of await Promise.all(found))
+    assert.equal(
+      sockets.map(({ id }) => id),
+      [all.c.socket.id],
+    );
+  assert.equal(all.errors, []);
+});
+
+test("a namespace that its last socket has left hears responses, also to later requests, and then no more", async () => {
+  const { watches, wrap } = countWatches();
+  await using all = await start({ name: "/team", isDynamic: true, wrap });
+  const { a, b, c } = all;
+  for (const { client } of [b, c]) client.on("ask", (ack) => ack(1));
+  const open = (count) => until(`${count} watches`, () => watches.open === count);
+  await open(12);
+  const sockets = onDisconnect(a, () => a.nsp.fetchSockets());
+  a.client.close();
+  assert.is((await sockets).length, 2);
+  await open(10);
+  assert.is((await a.nsp.fetchSockets()).length, 2);
+  await open(10);
+  assert.equal(await a.nsp.timeout(3000).emitWithAck("ask"), [1, 1]);
+  await open(10);
+  assert.equal(all.errors, []);
+});
+
+test("a client's acknowledgement after its server's adapter has closed causes no error", async () => {
+  await using all = await start();
+  const asked = once(all.b.client, "ask");
+  const answers = all.a.nsp.to(all.b.socket.id).timeout(5000).emitWithAck("ask");
+  const [ack] = await asked;
+  await all.b.nsp.adapter.close();
+  ack(7);
+  assert.equal(await answers, [7]);
+  assert.equal(all.errors, []);
 });
 
 test("parts of different messages never mix, and an unfinished message is given up", () => {
