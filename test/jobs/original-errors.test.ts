@@ -1,9 +1,12 @@
 // Which error a replay gets for a failed step. imperfect-handlers.full.ts compares generated handlers with the releases.
 import { EventEmitter, once } from "node:events";
 import { PassThrough } from "node:stream";
+import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError } from "../../src/entry/jobs.ts";
+import { OriginalErrors } from "../../src/jobs/client/steps/original-errors.ts";
+import { storedError } from "../../src/jobs/client/steps/stored-errors.ts";
 import { fail, flaky, rule } from "./journal-support.ts";
 import { gate } from "./support.ts";
 
@@ -314,25 +317,106 @@ for (const [others, count, end, isKept] of [
     },
   );
 
-saga(
-  "a slow branch that began its step just after another's failure is undone at the next try",
-  async ({ app, run }) => {
+// The last run of each saga meets none of the errors of its first attempt.
+for (const [others, end] of Object.entries({
+  "done sagas": () => {},
+  "committed sagas": (job) => job.commit(),
+  "undone sagas": () => fail(new PermanentError("no")),
+}))
+  saga(`the forgotten errors of ${others} do not crowd out an original`, async ({ app, run }) => {
+    const handler = async (job) => {
+      if (job.id === "j") {
+        const isOriginal = await job.step("a", flaky(1, new HttpError())).catch(TESTS.instanceof);
+        return job.sleep("rest", MINUTE).then(() => isOriginal);
+      }
+      const upload = (_, n) => job.step(`${n}`, () => job.attempt === 1 && fail(new HttpError()));
+      await job.step("reserve", () => {}, { undo() {} });
+      const ends = await Promise.allSettled(Array.from({ length: 500 }, upload));
+      if (ends[0].status === "rejected") throw new Error("busy");
+      await job.step("charge", () => {}, { undo() {} });
+      return end(job);
+    };
+    await run(handler, {}, 0);
+    for (const id of ["k", "l"]) await app.jobs.add("q", 0, { id }).then(() => app.advance(MINUTE / 4));
+    await app.advance(MINUTE);
+    assert.is(await app.jobs.result("q", "j"), true);
+  });
+
+saga("a saga that is cancelled just before its handler returns has the original for its undo", async ({ app, run }) => {
+  const { log, handler } = order(TESTS.instanceof);
+  const last = gate();
+  await run((job) => handler(job).then(() => last), {}, MINUTE);
+  await app.jobs.cancel("q", "j").then(() => app.advance(0));
+  last.open();
+  await app.advance(MINUTE);
+  assert.equal(log, ["coupon", "charge", "ship", "refund"]);
+});
+
+test("dropping errors affects no other job or step, whatever their names have in common", () => {
+  const name = fc.constantFrom("", " ", "a", "a ", " a", "a a", "aa");
+  const calls = fc.array(fc.tuple(fc.constantFrom("set", "set", "delete", "deleteJob"), name, name), {
+    size: "medium",
+  });
+  const law = (list) => {
+    const originals = new OriginalErrors();
+    let expected: [job: string, step: string, error: Error][] = [];
+    for (const [call, job, step] of list) {
+      const error = new Error("none");
+      originals[call](job, step, 0, error);
+      expected = expected.filter((one) => one[0] !== job || (call !== "deleteJob" && one[1] !== step));
+      if (call === "set") expected.push([job, step, error]);
+    }
+    for (const [, job, step] of list) {
+      const kept = originals.get(job, step, 0, storedError(new Error("none"), 100), 100);
+      assert.is(kept, expected.find((one) => one[0] === job && one[1] === step)?.[2]);
+    }
+  };
+  fc.assert(fc.property(calls, law), { seed: 1 });
+});
+
+for (const [what, thrown] of Object.entries({
+  "a new error": () => new Error("down"),
+  "the original": (error) => error,
+}))
+  saga(`an undo outlasts an outage of 20 s in which its replay throws ${what}`, async ({ app, run }) => {
+    let upAt = 0;
+    const refund = flaky(0);
+    const handler = async (job) => {
+      await job.step("coupon", flaky(1)).catch((error) => app.now < upAt && fail(thrown(error)));
+      await job.step("charge", () => {}, { undo: refund, undoAttempts: 3 });
+      await job.sleep("cool off", MINUTE);
+    };
+    await run(handler, {}, 0);
+    upAt = 20_000;
+    await app.jobs.cancel("q", "j").then(() => app.advance(MINUTE));
+    assert.is(refund.runs, 1);
+  });
+
+for (const [error, when, runsAfter] of [
+  ["an original", "first", [1]],
+  ["a copy", "next", [0, 1]],
+] as const)
+  saga(`a slow branch that began its step just after ${error} is undone at the ${when} try`, async ({ app, run }) => {
     const refund = flaky(0);
     let slow = gate();
     const handler = (job) => {
       slow = gate();
       const charged = slow.then(() => job.step("charge", () => {}, { undo: refund }));
-      const cleanUp = (error) =>
-        job.isUndoing ? fail(error) : Promise.all([slow.open(), charged]).then(() => fail(error));
-      return Promise.all([job.step("a", () => fail(new PermanentError("no"))).catch(cleanUp), charged]);
+      const cleanUp = (thrown) => {
+        if (job.isUndoing) throw thrown;
+        // An error that is used up is replayed as a copy.
+        if (error === "a copy") thrown.issues.pop();
+        return Promise.all([slow.open(), charged]).then(() => fail(thrown));
+      };
+      const refusal = Object.assign(new PermanentError("no"), { issues: [1] });
+      return Promise.all([job.step("a", () => fail(refusal)).catch(cleanUp), charged]);
     };
     await run(handler, {}, 500);
-    for (const runs of [0, 1]) {
+    for (const runs of runsAfter) {
       slow.open();
       await app.advance(1000);
       assert.is(refund.runs, runs);
     }
-  },
-);
+  });
 
 test.run();

@@ -16,6 +16,8 @@ import type { Job } from "./work-types.ts";
 export interface AttemptControl {
   readonly job: Job;
   readonly taken: WorkReply["jobs"][number];
+  /** The same in all attempts of a job. From version 4 it also differs from that of an earlier job with the same id. */
+  readonly jobKey: string;
   readonly session: SessionId;
   /** Whether the handler can still affect the job. */
   readonly isLive: boolean;

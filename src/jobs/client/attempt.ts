@@ -137,6 +137,10 @@ export class Attempt implements AttemptControl {
     return this.#state === "live";
   }
 
+  get jobKey(): string {
+    return this.taken.idempotencyKey ?? this.taken.id;
+  }
+
   get holdsJob(): boolean {
     return this.isLive || this.#state === "stopping";
   }
@@ -347,7 +351,7 @@ export class Attempt implements AttemptControl {
     const hinted = hint && `${textOf(error).slice(0, SHOWN_ERROR_LENGTH)}; ${hint}`;
     const text = textOf(hinted ?? error).slice(0, room);
     if (warning !== undefined && this.isLive && !lacksRoom)
-      this.owner.errors.reportOnce(`${warning[0]} ${this.taken.idempotencyKey ?? this.taken.id}`, warning[1], this.job);
+      this.owner.errors.reportOnce(`${warning[0]} ${this.jobKey}`, warning[1], this.job);
     if (!isFinal && (error instanceof RetryAfter || lacksRoom) && this.owner.can.control) {
       this.#span?.end("postponed");
       if (error instanceof RetryAfter)
@@ -416,12 +420,14 @@ export class Attempt implements AttemptControl {
 
   #end(report: Report | undefined, isDone: boolean = report?.outcome.ok === true): void {
     if (this.#state === "ended") return;
+    // A stopping job is undone even if its handler has returned.
+    if (isDone && this.#state !== "stopping") this.owner.originals.deleteJob(this.jobKey);
     this.#state = "ended";
     this.#stopLimit?.cancel();
     // Errors that no replay needs must not crowd out the others. That of an undo may need a forgotten one.
     const { replay } = this.#run;
     for (const { index, dropOriginal } of replay?.failures.values() ?? [])
-      if (isDone || (!replay!.hasUndo && report?.outcome.forgets?.includes(index))) dropOriginal();
+      if (!replay!.hasUndo && report?.outcome.forgets?.includes(index)) dropOriginal();
     this.owner.attemptEnded(this, report);
   }
 

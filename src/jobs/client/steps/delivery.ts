@@ -79,21 +79,20 @@ export class Delivery {
       call.resolve(revive(record.value, record.buffers));
       return { value: record.value };
     }
-    const { owner, taken } = this.#attempt;
-    const keyOf = (name: string): string => `${taken.idempotencyKey ?? taken.id} ${name}`;
-    const key = keyOf(call.name);
-    const { tries = 0 } = this.#replay.historyOf(call.name);
+    const { owner, jobKey } = this.#attempt;
+    const { name } = call;
+    const { tries = 0 } = this.#replay.historyOf(name);
     const isOwn = own !== undefined && "error" in own && record.fault === undefined;
-    if (isOwn) owner.originals.set(key, tries, own.error);
-    const original = isOwn ? own.error : owner.originals.get(key, tries, record.value, maxErrorLength(owner));
+    if (isOwn) owner.originals.set(jobKey, name, tries, own.error);
+    const original = isOwn ? own.error : owner.originals.get(jobKey, name, tries, record.value, maxErrorLength(owner));
     const isLost = !isOwn && original === undefined;
     const error = isLost ? errorOfRecord(record) : original;
     // A shared error is often tested by identity, which its clone lacks.
-    const isCopy = isLost || owner.originals.isShared(key);
+    const isCopy = isLost || owner.originals.isShared(jobKey, name);
     // A rethrow names its step only by the error, so two steps must not replay the same object.
     const earlier = this.#replay.failures.get(error);
-    if (earlier !== undefined) owner.originals.markShared(keyOf(earlier.record.name));
-    this.#replay.failed({ ...entry, isCopy, dropOriginal: () => owner.originals.delete(key) }, error);
+    if (earlier !== undefined) owner.originals.markShared(jobKey, earlier.record.name);
+    this.#replay.failed({ ...entry, isCopy, dropOriginal: () => owner.originals.delete(jobKey, name) }, error);
     call.reject(error);
     return { error };
   }

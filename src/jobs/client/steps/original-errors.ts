@@ -22,18 +22,22 @@ interface Original {
 }
 
 export class OriginalErrors {
-  /** By job and step, oldest first. */
-  readonly #errors: Map<string, Original> = new Map();
+  /** By job, and then by step. */
+  readonly #jobs: Map<string, Map<string, Original>> = new Map();
+  /** The same errors, oldest first. */
+  readonly #order: Map<Original, [job: string, step: string]> = new Map();
 
-  set(key: string, tries: number, error: unknown): void {
-    this.delete(key);
-    this.#errors.set(key, { error, unedited: cloneOf(error, error), shape: shapeOf(error), tries });
-    if (this.#errors.size > MAX_ORIGINAL_ERRORS) this.delete(this.#errors.keys().next().value!);
+  set(job: string, step: string, tries: number, error: unknown): void {
+    this.delete(job, step);
+    const original = { error, unedited: cloneOf(error, error), shape: shapeOf(error), tries };
+    this.#jobs.set(job, (this.#jobs.get(job) ?? new Map()).set(step, original));
+    this.#order.set(original, [job, step]);
+    if (this.#order.size > MAX_ORIGINAL_ERRORS) this.delete(...this.#order.values().next().value!);
   }
 
   /** Gives nothing if the step has since failed on another worker. What it gives has the fields that are `stored`. */
-  get(key: string, tries: number, stored: unknown, maxLength: number): unknown {
-    const kept = this.#errors.get(key);
+  get(job: string, step: string, tries: number, stored: unknown, maxLength: number): unknown {
+    const kept = this.#jobs.get(job)?.get(step);
     if (kept === undefined || kept.tries < tries) return undefined;
     // The handler may have edited the error, for example to prefix its message.
     const errors = [kept.error, cloneOf(kept.unedited, kept.error)].filter(
@@ -44,17 +48,26 @@ export class OriginalErrors {
   }
 
   /** Another step of the job has thrown the same object, so this one gets only clones from now on. */
-  markShared(key: string): void {
-    const kept = this.#errors.get(key);
+  markShared(job: string, step: string): void {
+    const kept = this.#jobs.get(job)?.get(step);
     if (kept !== undefined) kept.isShared = true;
   }
 
-  isShared(key: string): boolean {
-    return this.#errors.get(key)?.isShared === true;
+  isShared(job: string, step: string): boolean {
+    return this.#jobs.get(job)?.get(step)?.isShared === true;
   }
 
-  delete(key: string): boolean {
-    return this.#errors.delete(key);
+  delete(job: string, step: string): boolean {
+    const steps = this.#jobs.get(job);
+    if (!steps?.has(step)) return false;
+    this.#order.delete(steps.get(step)!);
+    if (steps.size === 1) this.#jobs.delete(job);
+    return steps.delete(step);
+  }
+
+  /** This includes the errors of earlier attempts, which the job's last run may not have met. */
+  deleteJob(job: string): void {
+    for (const step of this.#jobs.get(job)?.keys() ?? []) this.delete(job, step);
   }
 }
 

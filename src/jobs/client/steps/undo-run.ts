@@ -130,7 +130,7 @@ export class UndoRun extends Run implements StepRun, JournalReader {
       if (undo === undefined || !this.#attempt.isLive) return;
       await this.#undo(name, undo, value);
     }
-    for (const { dropOriginal } of this.#replay.failures.values()) dropOriginal();
+    this.#attempt.owner.originals.deleteJob(this.#attempt.jobKey);
   }
 
   async #watch(handler: () => unknown): Promise<void> {
@@ -197,9 +197,11 @@ export class UndoRun extends Run implements StepRun, JournalReader {
   #declarationMs(): number {
     const { type, error } = this.#handler;
     if (type === "running") return TIMEOUTS.stragglerMs;
+    // A handler that throws at an original may have met an outage, which tries without this wait would not outlast.
+    const copies = new Set([...chainOf(error)].filter((one) => this.#replay.failures.get(one)?.isCopy));
     // A `catch` that trips over a copy throws an error of its own.
-    const isLast = ({ calls }: Failure): boolean => calls === this.#declared.size;
-    const differs = error !== undefined && this.#replay.divergenceIn(chainOf(error), isLast);
+    const isLast = ({ calls, isCopy }: Failure): boolean => isCopy && calls === this.#declared.size;
+    const differs = error !== undefined && this.#replay.divergenceIn(copies, isLast);
     if (differs && !this.#attempt.owner.hasSlowBranches) return 0;
     return type === "ended" && this.#declared.size === 0 ? 0 : TIMEOUTS.longGapMs;
   }
