@@ -41,7 +41,6 @@ export const bytes: Schema<Uint8Array> = v.instance(Uint8Array);
 
 export const viewstamp: Schema<Viewstamp> = v.strictObject({ vid: count, seqno: count });
 export const ballot: Schema<Ballot> = v.strictObject({ round: count, node: id });
-export const identity: Schema<{ id: NodeId; incarnation: Incarnation }> = v.strictObject({ id, incarnation });
 export const member: Schema<Member> = v.strictObject({ id, incarnation, url });
 export const invitation: Schema<Invitation> = v.strictObject({ id, url });
 

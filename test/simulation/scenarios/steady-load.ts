@@ -36,11 +36,6 @@ export class SteadyLoad implements Load {
     return Math.max(this.#longestGapMs, this.#stage.world.now - this.#askedAt - this.#everyMs);
   }
 
-  /** Forgets the gaps so far. */
-  forgetGaps(): void {
-    this.#longestGapMs = 0;
-  }
-
   goesOn(): Promise<void> {
     const target = this.#done + ANSWERS_THAT_SHOW_SERVICE;
     return this.#stage.until("the steady client is served", () => this.#done >= target);
