@@ -24,7 +24,7 @@ export const holderOptions: OptionSpecs = {
   "lock-delay-ms": {
     type: "string",
     value: "MS",
-    help: "if the session expires, keep the lock unavailable for another MS (default 0)",
+    help: "if the session expires, keep the lock unavailable for another MS (default: --grace-ms; 0 on Windows)",
   },
   owner: { type: "string", value: "TEXT", help: "the name that viewstamp locks shows (default: host name and pid)" },
   "ttl-ms": {
@@ -63,8 +63,13 @@ export function clientLimitOf({ maxHoldMs, graceMs }: CommandTimes): { readonly 
   return maxHoldMs === undefined ? {} : { maxHoldMs: Math.min(MAX_TIMEOUT_MS, maxHoldMs + graceMs + KILL_WAIT_MS) };
 }
 
-export function lockDelayOf(args: Arguments): number {
-  return args.number("lock-delay-ms", 0, 0, MAX_LOCK_DELAY_MS);
+/**
+ * A command that has lost its lock may run on for its grace period, so by default the next holder waits that long.
+ * Windows has no grace period, and a shared lock cannot have a delay.
+ */
+export function lockDelayOf(args: Arguments, { graceMs }: CommandTimes): number {
+  const defaultMs = process.platform === "win32" || args.has("shared") ? 0 : Math.min(graceMs, MAX_LOCK_DELAY_MS);
+  return args.number("lock-delay-ms", defaultMs, 0, MAX_LOCK_DELAY_MS);
 }
 
 /**

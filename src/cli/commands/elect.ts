@@ -41,8 +41,8 @@ export const elect: Command = {
 };
 
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
-  const lockDelayMs = lockDelayOf(args);
   const times = timesOf(args);
+  const lockDelayMs = lockDelayOf(args, times);
   const locks = await connectAsHolder(args);
   return closing(locks, () => {
     const [name] = args.positionals as [string];

@@ -38,7 +38,7 @@ export const lock: Command = {
   positionals: ["NAME", "[NAME …]"],
   takesCommand: true,
   options: clientOptions({
-    shared: { type: "boolean", help: "share the lock with other shared holders; not with --lock-delay-ms" },
+    shared: { type: "boolean", help: "share the lock with other shared holders; such a lock has no lock delay" },
     "if-available": { type: "boolean", help: "do not wait; exit with 8 if the lock is held or others are waiting" },
     "timeout-ms": {
       type: "string",
@@ -63,8 +63,8 @@ export const lock: Command = {
 
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const { positionals: names, command } = args;
-  const options = optionsOf(args);
   const times = timesOf(args);
+  const options = optionsOf(args, times);
   const began = performance.now();
   const locks = await connectAsHolder(args, options.timeoutMs);
   return closing(locks, async () => {
@@ -80,15 +80,15 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
 }
 
 /** @throws {UsageError} */
-function optionsOf(args: Arguments): GroupOptions {
-  const lockDelayMs = lockDelayOf(args);
+function optionsOf(args: Arguments, times: CommandTimes): GroupOptions {
+  const lockDelayMs = lockDelayOf(args, times);
   if (args.has("shared") && lockDelayMs > 0)
     throw new UsageError("--lock-delay-ms and --shared cannot be used together; remove one");
   return {
     mode: args.has("shared") ? "shared" : "exclusive",
     ifAvailable: args.has("if-available"),
     lockDelayMs,
-    ...clientLimitOf(timesOf(args)),
+    ...clientLimitOf(times),
     ...(args.has("timeout-ms") && { timeoutMs: waitOf(args, "timeout-ms") }),
   };
 }
