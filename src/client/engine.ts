@@ -237,8 +237,11 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     const session = this.#endCalls(closedError, "the client was closed");
     const timer = this.#environment.setTimer(this.#settings.closeMs, () => this.#finish());
     this.#ending = { session: session ?? ORIGIN, timer, done, xid: undefined };
-    if (session === undefined) this.#finish();
-    else this.#sendPending();
+    const { link } = this.#finder;
+    if (session !== undefined) return this.#sendPending();
+    // A node that owes an answer may be hung, and nothing that was sent to it still matters.
+    if (link !== undefined && link.quietMs > 0) link.drop("the client was closed", true);
+    this.#disconnect();
   }
 
   /** No node will ever answer again, so all calls reject with this error, now and later. */
@@ -346,7 +349,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     if (message.type === "sessionTicket") this.#ticketedLink = this.#finder.link;
     const ending = this.#ending;
     if (ending === undefined) this.#answers.received(message, this.#finder.link?.welcome);
-    else if (message.type === "ended" && message.xid === ending.xid) this.#finish();
+    else if (message.type === "ended" && message.xid === ending.xid) this.#disconnect();
     else if (message.type === "declined" && message.xid === ending.xid) this.#endDeclined(ending, message);
   }
 
@@ -453,7 +456,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
 
   #endDeclined(ending: Ending, { code, text }: Declined): void {
     if (code === "SESSION_EXPIRED" || code === "INVALID" || code in FINAL_REFUSALS) {
-      this.#finish();
+      this.#disconnect();
       return;
     }
     ending.xid = undefined;
@@ -467,14 +470,26 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#connecting.failAll(reason);
   }
 
-  /** Stops all timers and connections, so that nothing calls back after `done`. */
+  /** Finishes once the transport has closed the current connection, so that no socket outlives `close`. */
+  #disconnect(): void {
+    const { link } = this.#finder;
+    if (link === undefined) return this.#finish();
+    link.onClosed = () => this.#finish();
+    this.#stop();
+  }
+
   #finish(): void {
     const { timer, done } = this.#ending as Ending;
     timer.cancel();
+    this.#stop();
+    done();
+  }
+
+  /** Stops the connections and every timer but that of `close`, so that nothing calls back after `done`. */
+  #stop(): void {
     this.#pause.cancel();
     this.#deadlines.stop();
     this.#authentication.close();
     this.#finder.close("the client was closed");
-    done();
   }
 }

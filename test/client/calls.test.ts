@@ -391,6 +391,48 @@ test("close without a session is done at once, in every state of the connection"
   }
 });
 
+for (const hasSession of [true, false])
+  test(`close ${hasSession ? "with" : "without"} a session waits for its connection, but only for closeMs`, async () => {
+    for (const nodeMs of [40, 5000]) {
+      const { world, a } = pair();
+      a.closeMs = nodeMs;
+      const client = world.client();
+      watch(hasSession ? client.openSession() : client.ask("m", "get", 1));
+      await world.settle();
+      const closed = watch(client.close());
+      await world.clock.advance(Math.min(nodeMs, 1000) - 1);
+      assert.is(closed.state, "waiting");
+      await world.clock.advance(1);
+      assert.is(closed.state, "resolved");
+    }
+  });
+
+test("close without a session does not wait for a node that owes an answer", async () => {
+  const { world, a } = pair();
+  const client = world.client();
+  await world.settle();
+  Object.assign(a, { mute: true, closeMs: 5000 });
+  watch(client.ask("m", "get", 1));
+  await world.clock.advance(100);
+  const closed = watch(client.close());
+  await world.settle();
+  assert.equal([closed.state, a.open.length, world.clock.timers], ["resolved", 0, 0]);
+});
+
+test("close also ends the connection that the client has just left", async () => {
+  const { world, a, b } = pair();
+  a.closeMs = 5000;
+  const client = world.client();
+  await world.settle();
+  b.follow(b, 2);
+  a.follow(b, 2);
+  await world.clock.advance(100);
+  assert.equal([a.open.length, b.open.length], [1, 1]);
+  const closed = watch(client.close());
+  await world.settle();
+  assert.equal([closed.state, a.open.length, b.open.length], ["resolved", 0, 0]);
+});
+
 test("close waits no longer than closeMs for a cluster that does not answer", async () => {
   const { world, a, b } = pair();
   const client = world.client();

@@ -108,6 +108,8 @@ export class Node {
   untrusted = false;
   /** Takes connections and says nothing. */
   mute = false;
+  /** How long it takes to answer a graceful close. */
+  closeMs = 0;
   /** How far away it is: its welcome takes so long. */
   welcomeMs = 0;
   reply: HelloReply;
@@ -245,12 +247,14 @@ class ClientEnd implements Connection {
   readonly queuedBytes = 0;
   readonly #world: ScriptedCluster;
   readonly #handler: ConnectionHandler;
+  readonly #url: string;
   #node: NodeEnd | undefined;
   #over = false;
 
   constructor(world: ScriptedCluster, url: string, handler: ConnectionHandler) {
     this.#world = world;
     this.#handler = handler;
+    this.#url = url;
     world.later(() => {
       if (this.#over) return;
       const node = world.nodes.get(url);
@@ -271,11 +275,14 @@ class ClientEnd implements Connection {
     });
   }
 
-  close(reason: string): void {
-    this.#world.later(() => {
+  close(reason: string, abrupt = false): void {
+    const end = (): void => {
       if (this.#node !== undefined) this.#node.isOpen = false;
       this.#end(false, reason);
-    });
+    };
+    const waitMs = abrupt ? 0 : (this.#world.nodes.get(this.#url)?.closeMs ?? 0);
+    if (waitMs === 0) this.#world.later(end);
+    else this.#world.environment.setTimer(waitMs, end);
   }
 
   deliver(frame: Uint8Array): void {

@@ -60,6 +60,8 @@ export class ClientLink implements ConnectionHandler {
   /** The credential that the node has for this connection, and when it expires on the `SuspendAwareClock`. */
   credential: string | undefined;
   credentialExpiresAt: number = Number.POSITIVE_INFINITY;
+  /** Called when the transport has closed the connection, even after `drop`. */
+  onClosed: (() => void) | undefined;
   readonly #environment: Environment;
   #owner: LinkOwner;
   readonly #options: LinkOptions;
@@ -130,9 +132,9 @@ export class ClientLink implements ConnectionHandler {
     this.#quiet();
   }
 
-  /** Closes the link without notifying the owner. */
+  /** Closes the link without notifying the owner. An abrupt drop also cuts short an earlier, graceful one. */
   drop(reason: string, abrupt = false): void {
-    if (this.#over) return;
+    if (this.#over && !abrupt) return;
     this.#stop();
     this.#connection.close(reason, abrupt);
   }
@@ -156,6 +158,7 @@ export class ClientLink implements ConnectionHandler {
   }
 
   closed(closed: Closed): void {
+    this.onClosed?.();
     const kind = closed.untrusted === true ? "untrusted" : closed.refused ? "refused" : "closed";
     this.#end({ kind, reason: closed.reason, rejection: undefined });
   }

@@ -94,6 +94,8 @@ export class PrimaryFinder implements LinkOwner {
   /** `starting`: no node has accepted this client yet. */
   #phase: "starting" | "running" | "closed" = "starting";
   #current: Current | undefined;
+  /** The connection that the client last moved away from. It may still be closing. */
+  #former: ClientLink | undefined;
   /** The newest cluster info from any node. */
   #info: ClusterInfo | undefined;
   /** The primary's address, if it has failed since that info arrived. */
@@ -165,6 +167,7 @@ export class PrimaryFinder implements LinkOwner {
     if (this.#phase === "closed") return;
     this.#phase = "closed";
     this.#stopSearch(reason);
+    this.#former?.drop(reason, true);
     this.link?.drop(reason);
     this.#setCurrent(undefined);
   }
@@ -517,6 +520,7 @@ export class PrimaryFinder implements LinkOwner {
       if (current.direct.urls.length > 0) this.#dialDirect(current);
     } else if (this.isAtPrimary && canonicalUrl(link.url) === canonicalUrl(info.primaryUrl)) this.#route = "direct";
     if (former !== undefined) {
+      this.#former = former;
       const isKept = this.#owner.retire(former);
       this.#owner.connectionLost();
       if (!isKept) former.drop("moving to another node");

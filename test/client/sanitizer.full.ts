@@ -1,0 +1,25 @@
+// After `close` has resolved, Deno's test sanitizers find nothing that a client left behind.
+import { execFile } from "node:child_process";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { cleanUp, freeUrl, start, viewstamp } from "../cli/support.ts";
+import { PROCESS_START_MS } from "../harness/within.ts";
+import { getRuntime, root } from "../runtimes.ts";
+
+test("closed clients pass Deno's test sanitizers", async () => {
+  const urls = [await freeUrl(), await freeUrl()];
+  const cluster = ["--cluster", `a=${urls[0]},b=${urls[1]}`];
+  for (const id of ["a", "b"]) start("serve", "--id", id, ...cluster, "--memory", "--with-parent", "--suspect-ms=5000");
+  assert.is((await viewstamp("status", "--wait", ...cluster)).code, 0);
+  const args = ["test", "--no-check", "--allow-all", join(root, "test/client/sanitized.ts"), "--", ...urls];
+  const options = { env: { ...process.env, NO_COLOR: "1" }, timeout: 4 * PROCESS_START_MS };
+  const output = await new Promise<string>((resolve) => {
+    execFile(getRuntime("deno").command[0]!, args, options, (_error, out, err) => resolve(out + err));
+  });
+  assert.ok(/\b13 passed \| 0 failed/.test(output), output);
+});
+
+test.after(cleanUp);
+
+test.run();
