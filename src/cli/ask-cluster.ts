@@ -5,7 +5,9 @@
 import { clusterStatus, type StatusAnswer } from "../client/admin/admin.ts";
 import { type ClusterReport, nodeAnswer, reportOf } from "../client/admin/cluster-report.ts";
 import { newestStatus } from "../client/admin/newest-status.ts";
+import { NodeRequester } from "../client/admin/node-requester.ts";
 import { type GivenAddress, leavesTls } from "../client/connection/cluster-list.ts";
+import { credentialOnce } from "../client/connection/credential.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { systemEnvironment } from "../setup/environment.ts";
@@ -41,6 +43,31 @@ export async function askCluster(
     report: reportOf([...first, ...more].map((answer) => nodeAnswer(answer, ids.get(answer.url)))),
     code: codeOf(first),
   };
+}
+
+/**
+ * Like `askCluster`. But behind a tunnel or a balancer the primary's own address is out of reach, so the nodes that
+ * answered are asked to relay the question, as they do for clients.
+ */
+export async function askWithRelay(
+  listed: readonly GivenAddress[],
+  access: Omit<ClusterAccess, "cluster">,
+  timeoutMs: number,
+): Promise<AskedCluster> {
+  const { report, code } = await askCluster(listed, access, timeoutMs);
+  const reached = report.nodes.filter(({ status }) => status !== undefined);
+  if (report.vid === 0 || reached.some(({ id }) => id === report.primary)) return { report, code };
+  const credential = await credentialOnce(access.credential, systemEnvironment, timeoutMs);
+  const options = { environment: systemEnvironment, transport: access.transport, credential, relay: true };
+  const relays = reached.map(({ url }) => new NodeRequester(url, options));
+  const ask = async (relay: NodeRequester): Promise<NodeStatus> => {
+    const { status } = await relay.ask({ type: "askStatus" }, "status", timeoutMs);
+    // A node that cannot reach the primary answers for itself.
+    return status.role === "primary" ? status : Promise.reject(new Error(`${relay.url} did not relay`));
+  };
+  const primary = await Promise.any(relays.map(ask)).catch(() => undefined);
+  for (const relay of relays) relay.close();
+  return { report: reportOf(report.nodes, primary), code };
 }
 
 function notAsked(url: string): StatusAnswer {

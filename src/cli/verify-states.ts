@@ -27,8 +27,9 @@ export async function verifyStates(
   timeoutMs: number,
 ): Promise<Verification> {
   const leader = nodes.find(({ status }) => status?.id === primary);
+  const why = serving ? "the primary's own address was not reached" : "the cluster is not serving";
   if (!serving || leader === undefined)
-    throw new ViewstampError("NoQuorum", "states cannot be compared, because the cluster is not serving");
+    throw new ViewstampError("NoQuorum", `states cannot be compared, because ${why}`);
   const credential = await credentialOnce(given, systemEnvironment, timeoutMs);
   const access = { environment: systemEnvironment, transport, credential };
   const peers = nodes

@@ -91,6 +91,16 @@ reports("has a headline, the anomalies, and a line for each node", () => {
   assert.is(lines[8], "c: ws://c:1: connect ECONNREFUSED", "why it cannot be reached");
 });
 
+reports("names the members' addresses that were not reached, and believes a primary that answers by relay", () => {
+  const tunnel = { ...answer("a", {}), url: "ws://tunnel:9" };
+  const nodes = [tunnel, { ...silent, id: "a", url: "ws://a:1" }, { ...silent, id: "b", url: "ws://b:1" }, silent];
+  const reach = "reached a at ws://tunnel:9; not reached from here: a at ws://a:1, b at ws://b:1";
+  const head = (relayed?: NodeStatus): string[] => reportLines(reportOf(nodes, relayed), plain).slice(0, 2);
+  assert.equal(head(status("b", { role: "primary" })), ["view 4: members a b, primary b, serving", reach]);
+  for (const relayed of [undefined, status("b", { role: "primary", active: false })])
+    assert.equal(head(relayed), ["view 4: members a b, primary b, not serving", reach]);
+});
+
 reports("shows each machine's version, and the nodes that support a newer one", () => {
   const machines = (...able: number[]): NodeStatus["machines"] => [{ name: "stock", version: 1, able }];
   const nodes = [answer("a", { machines: machines(1) }), answer("b", { role: "primary", machines: machines(1, 2) })];

@@ -6,7 +6,7 @@ import { sleep } from "../../client/aborts.ts";
 import type { ClusterReport } from "../../client/admin/cluster-report.ts";
 import { systemEnvironment } from "../../setup/environment.ts";
 import type { Arguments } from "../arguments.ts";
-import { type AskedCluster, askCluster } from "../ask-cluster.ts";
+import { type AskedCluster, askWithRelay } from "../ask-cluster.ts";
 import { type Command, jsonOption } from "../command.ts";
 import { accessOf, clientOptions, nodesOf, timeoutOf, WAIT_TIMEOUT_MS } from "../connection.ts";
 import { exitCode } from "../exit-codes.ts";
@@ -41,7 +41,7 @@ export const status: Command = {
   run: async (args, terminal) => {
     const { report, code } = await (args.has("wait")
       ? waitUntilHealthy(args, terminal)
-      : askCluster(nodesOf(args), accessOf(args), timeoutOf(args, NODE_TIMEOUT_MS)));
+      : askWithRelay(nodesOf(args), accessOf(args), timeoutOf(args, NODE_TIMEOUT_MS)));
     const isJson = args.has("json");
     if (!isJson) for (const line of reportLines(report, terminal.dataStyle)) terminal.data(line);
     if (!args.has("verify") || code !== exitCode.ok) {
@@ -61,7 +61,7 @@ async function waitUntilHealthy(args: Arguments, terminal: Terminal): Promise<As
   const [nodes, access, timeoutMs] = [nodesOf(args), accessOf(args), timeoutOf(args, WAIT_TIMEOUT_MS)];
   const deadline = performance.now() + timeoutMs;
   for (let printed = ""; ; await sleep(systemEnvironment, POLL_MS)) {
-    const { report, code } = await askCluster(nodes, access, Math.min(timeoutMs, NODE_TIMEOUT_MS));
+    const { report, code } = await askWithRelay(nodes, access, Math.min(timeoutMs, NODE_TIMEOUT_MS));
     const reasons = reasonsToWait(report).join("; ");
     if (reasons === "" || code === exitCode.denied) return { report, code };
     if (performance.now() >= deadline) {

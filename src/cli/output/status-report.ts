@@ -4,6 +4,7 @@
  */
 
 import {
+  ACCESS_DENIED,
   type ClusterReport,
   clusters,
   heldBackQueues,
@@ -29,9 +30,12 @@ export function reportLines(report: ClusterReport, style: Style): string[] {
     ...report.nodes.map(rowOf),
   ]);
   const stuck = [...clusters(report), ...lostMajority(report)].map((line) => style.red(line));
-  const head = [headline(report, style), ...stuck, ...membership(report), ...machines(report), ...pending(report), ""];
+  const head = [headline(report, style), ...reach(report), ...stuck, ...membership(report)];
   return [
     ...head,
+    ...machines(report),
+    ...pending(report),
+    "",
     style.dim(header),
     ...rows,
     ...memory(report),
@@ -54,6 +58,16 @@ function headline(report: ClusterReport, style: Style): string {
   if (missing !== undefined) return missing.isFailure ? style.red(missing.text) : style.yellow(missing.text);
   const state = report.serving ? style.green("serving") : style.red("not serving");
   return `${style.bold(`view ${report.vid}`)}: ${membersText(report)}, ${state}`;
+}
+
+/** An address that is out of reach from here, as through a tunnel, does not mean that its member is down. */
+function reach({ nodes, members }: ClusterReport): string[] {
+  const list = (some: readonly NodeAnswer[]): string => some.map(({ id, url }) => `${id} at ${url}`).join(", ");
+  const reached = nodes.filter(({ status }) => status !== undefined);
+  const missed = nodes.filter(
+    ({ id = "", status, trouble }) => members.includes(id) && status === undefined && trouble !== ACCESS_DENIED,
+  );
+  return missed.length === 0 ? [] : [`reached ${list(reached)}; not reached from here: ${list(missed)}`];
 }
 
 /** A state below this part of its quota is not worth a line. */

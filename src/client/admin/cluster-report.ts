@@ -61,8 +61,9 @@ export interface ClusterReport {
   readonly nodes: readonly NodeAnswer[];
 }
 
-export function reportOf(nodes: readonly NodeAnswer[]): ClusterReport {
-  const statuses = nodes.flatMap(({ status }) => status ?? []);
+/** `relayed` is the status of a primary that did not answer at its own address, but did through another node. */
+export function reportOf(nodes: readonly NodeAnswer[], relayed?: NodeStatus): ClusterReport {
+  const statuses = [...nodes.map(({ status }) => status), relayed].flatMap((status) => status ?? []);
   const newest = newestStatus(statuses);
   const ids = (list: readonly { readonly id: NodeId }[] = []): NodeId[] => list.map(({ id }) => id);
   const findings: Findings = {
