@@ -49,7 +49,8 @@ function readAtMost(path: string, limit: number): Buffer {
   }
 }
 
-function decoded(bytes: Buffer): string | undefined {
+/** `undefined` unless the bytes are UTF-8, or UTF-16 with a byte order mark. It may change the bytes. */
+export function decoded(bytes: Buffer): string | undefined {
   try {
     const mark = bytes.toString("hex", 0, 2);
     if (mark === "feff") bytes.swap16();

@@ -3,7 +3,6 @@
  * @module
  */
 
-import { text as readAll } from "node:stream/consumers";
 import type { ClientCore } from "../../client/contract.ts";
 import { startCore } from "../../client/core.ts";
 import { fromJson, toJson } from "../../client/http/json.ts";
@@ -14,6 +13,7 @@ import { newestView } from "../ask-cluster.ts";
 import type { Command } from "../command.ts";
 import { accessOf, type ClusterAccess, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
+import { inputLines, parseLines, warnOfRounding } from "../json-input.ts";
 import type { Terminal } from "../output/terminal.ts";
 
 const STATUS_TIMEOUT_MS = 2000;
@@ -48,7 +48,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const [, machine, name] = /^([\w$]+)\.([\w$]+)$/.exec(target) ?? [];
   if (machine === undefined || name === undefined)
     throw new UsageError(`write the call as MACHINE.CALL, such as kv.get, not ${JSON.stringify(target)}`);
-  const input = json === undefined ? undefined : parseInput(json === "-" ? await readAll(process.stdin) : json);
+  const input = json === undefined ? undefined : await inputOf(json, terminal);
   const access = accessOf(args);
   const core = startCore({ ...access, environment: systemEnvironment, machines: [], timeoutMs: timeoutOf(args) });
   try {
@@ -72,7 +72,9 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   }
 }
 
-function parseInput(json: string): unknown {
+async function inputOf(json: string, terminal: Terminal): Promise<unknown> {
+  if (json === "-") return parseLines((await inputLines(terminal)).join("\n"), 1, "the input must be one JSON value");
+  warnOfRounding(json, terminal);
   let parsed: unknown;
   try {
     parsed = JSON.parse(json);

@@ -73,11 +73,20 @@ export const LIMIT_FLAGS: OptionSpecs = Object.fromEntries(
 );
 
 export function addOptionsOf(args: Arguments): Required<Pick<AddOptions, JobOption>> {
-  const at = parseDate(args.text("at", ""));
-  if (args.has("at") && at === undefined)
-    throw new UsageError(`${args.label("at")} must be a date with a time zone, such as 2030-01-31T09:00:00Z`);
+  const at = args.has("at") ? dateOf(args.text("at"), args.label("at")) : undefined;
   const delayMs = wholeOf(args, "delay-ms", 0);
   return { ...runOptionsOf(args), id: textOf(args, "id"), delayMs, at, debounce: debounceOf(args) };
+}
+
+/** Also reads dates as databases and `date` print them: with spaces, and with an offset such as `+0000` or `+00`. */
+export function dateOf(text: string, what: string): number {
+  const iso = text
+    .replace(/^(\S{10}) /, "$1T")
+    .replace(/ ?([+-]\d\d):?(\d\d)?$/, (_, hours, minutes = "00") => `${hours}:${minutes}`)
+    .replace(/ ?(Z|UTC)$/, "Z");
+  const date = parseDate(iso);
+  if (date !== undefined) return date;
+  throw new UsageError(`${what} must be a date with a time zone, such as 2030-01-31T09:00:00Z`);
 }
 
 export function scheduleOptionsOf(args: Arguments): Omit<ScheduleSpec, "queue" | "data"> {

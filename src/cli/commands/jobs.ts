@@ -4,17 +4,16 @@
  */
 
 import process from "node:process";
-import { text as readAll } from "node:stream/consumers";
 import { toJson } from "../../client/http/json.ts";
 import { connectJobs, type JobClient, type JobInfo, type QueueInfo } from "../../entry/jobs.ts";
-import { parseDate } from "../../jobs/client/dates.ts";
 import { jobsWithoutWorker, previewOf, standingOf } from "../../jobs/client/describing.ts";
 import { BULK_STATES } from "../../jobs/machine/controls.ts";
 import { JOB_STATES, MAX_BATCH } from "../../jobs/machine/limits.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
-import { exitCode, UsageError } from "../exit-codes.ts";
+import { exitCode, messageOf, UsageError } from "../exit-codes.ts";
+import { inputLines, parseLines, warnOfRounding } from "../json-input.ts";
 import type { OptionSpecs } from "../option-spec.ts";
 import { jobReport } from "../output/job-report.ts";
 import { columns } from "../output/table.ts";
@@ -25,6 +24,7 @@ import {
   choiceOf,
   DUE_FLAGS,
   dataOf,
+  dateOf,
   LIMIT_FLAGS,
   limitsOf,
   oneOf,
@@ -124,6 +124,7 @@ export const jobs: Command = {
       throw new UsageError(`jobs ${name} takes ${takes.join(" ") || "no arguments"}`);
     const stray = Object.keys(ACTION_OPTIONS).find((option) => args.has(option) && !(option in options));
     if (stray !== undefined) throw new UsageError(`jobs ${name} does not take ${args.label(stray)}`);
+    warnOfRounding(given[takes.indexOf("[JSON]")], terminal);
     await using client = await connectJobs({ ...accessOf(args), timeoutMs: timeoutOf(args) });
     return (await action.run({ client, args, terminal }, given[0] ?? "", given[1] ?? "")) ?? exitCode.ok;
   },
@@ -199,12 +200,21 @@ async function add({ client, args, terminal }: Context, queue: string): Promise<
 /** Reads all lines first, so that a malformed one adds nothing. */
 async function addMany(context: Context, queue: string): Promise<undefined> {
   if (process.stdin.isTTY) throw new UsageError("jobs add-many reads its jobs from a pipe or a file: add < FILE");
-  const jobs = (await readAll(process.stdin)).split("\n").flatMap((line, index) => {
-    if (line.trim() === "") return [];
-    const job = dataOf(line, `line ${index + 1}`) as { readonly at?: unknown } | null;
-    return [typeof job?.at === "string" ? { ...job, at: parseDate(job.at) ?? job.at } : job];
+  const lines = (await inputLines(context.terminal)).flatMap((json, index) => (json ? { json, line: index + 1 } : []));
+  const jobs = lines.map(({ json, line }) => jobOf(json, line));
+  const results = await context.client.addMany(queue, jobs as never).catch((error: unknown) => {
+    // The client names an invalid job by its index, which does not count blank lines.
+    const [, index, why] = /^jobs\[(\d+)\]: (.*)/s.exec(messageOf(error)) ?? [];
+    throw index === undefined ? error : new UsageError(`line ${lines[Number(index)]?.line}: ${why}`);
   });
-  print(context, ["ID", "ADDED"], await context.client.addMany(queue, jobs as never), ({ id, added }) => [id, added]);
+  print(context, ["ID", "ADDED"], results, ({ id, added }) => [id, added]);
+}
+
+function jobOf(json: string, line: number): unknown {
+  const job = parseLines(json, line, 'write one job on each line, such as {"data":1}') as {
+    readonly at?: unknown;
+  } | null;
+  return typeof job?.at === "string" ? { ...job, at: dateOf(job.at, `line ${line}: "at"`) } : job;
 }
 
 async function send({ client, args, terminal }: Context, queue: string, id: string): Promise<number> {

@@ -1,0 +1,57 @@
+/**
+ * Reads the JSON that users give as data. Input that is valid but cannot be stored as it was written gets a warning.
+ * @module
+ */
+import { buffer } from "node:stream/consumers";
+import { fromJson } from "../client/http/json.ts";
+import { messageOf, UsageError } from "./exit-codes.ts";
+import { lineOfSyntaxError } from "./json-syntax.ts";
+import type { Terminal } from "./output/terminal.ts";
+import { decoded } from "./text-file.ts";
+
+const MAX_NAMED_LINES = 10;
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+const ROUNDED = 'an integer has too many digits, and is rounded; write it as a string, or as {"$bigint":"DIGITS"}';
+const GARBLED = "the text is not UTF-8, so some characters become U+FFFD; save the file with the encoding UTF-8";
+
+/** The lines of standard input. The bytes do not tell which legacy encoding a file has, so none is guessed. */
+export async function inputLines(terminal: Terminal): Promise<string[]> {
+  const bytes = await buffer(process.stdin);
+  const exact = decoded(bytes);
+  const text = exact ?? new TextDecoder().decode(bytes);
+  if (text.includes("\0"))
+    throw new UsageError("standard input is not UTF-8 text; save the file with the encoding UTF-8");
+  // A lone CR is white space in JSON, so it ends a line only between two objects. `trim` also removes byte order marks.
+  const lines = text.split(/\n|(?<=\})\r(?=\{)/).map((line) => line.trim());
+  const warn = (warning: string, isAffected: (line: string) => boolean): void => {
+    const numbers = lines.flatMap((line, index) => (isAffected(line) ? index + 1 : []));
+    const rest = numbers.splice(MAX_NAMED_LINES).length;
+    const place = `${numbers.length > 1 ? "lines" : "line"} ${numbers.join(", ")}${rest > 0 ? ` and ${rest} more` : ""}`;
+    if (numbers.length > 0) terminal.message(`warning: ${place}: ${warning}`);
+  };
+  if (exact === undefined) warn(GARBLED, (line) => line.includes("\uFFFD"));
+  warn(ROUNDED, hasRoundedInteger);
+  return lines;
+}
+
+/** Parses a part of standard input that begins on line `first`. @throws {UsageError} */
+export function parseLines(json: string, first: number, expected: string): unknown {
+  try {
+    return fromJson(JSON.parse(json));
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw new UsageError(`line ${first}: ${messageOf(error)}`);
+    // The engine's position does not count from the start of the file.
+    const cause = error.message.replace(/ at position \d.*| is not valid JSON$/, "");
+    throw new UsageError(`line ${first + lineOfSyntaxError(json) - 1} is not JSON: ${cause}; ${expected}`);
+  }
+}
+
+/** For JSON on the command line. */
+export function warnOfRounding(json: string | undefined, terminal: Terminal): void {
+  if (json !== undefined && hasRoundedInteger(json)) terminal.message(`warning: ${ROUNDED}`);
+}
+
+function hasRoundedInteger(json: string): boolean {
+  const tokens = /\d{16}/.test(json) ? (json.match(STRING_OR_NUMBER) ?? []) : [];
+  return tokens.some((token) => /^-?\d{16,}$/.test(token) && String(Number(token)) !== token);
+}

@@ -1,0 +1,118 @@
+// The files that `jobs add-many` and `call` read, as other programs and systems write them.
+import * as fc from "fast-check";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { dateOf } from "../../src/cli/commands/job-options.ts";
+import { warnOfRounding } from "../../src/cli/json-input.ts";
+import { recordingTerminal } from "./recording-terminal.ts";
+import { cleanUp, piped, serve, viewstamp } from "./support.ts";
+
+let url = "";
+let queues = 0;
+
+async function addMany(input: string | Uint8Array) {
+  const queue = `queue${queues++}`;
+  const { code, err } = piped(input, "jobs", "add-many", queue, "--cluster", url);
+  const { out } = await viewstamp("jobs", "list", queue, "--json", "--cluster", url);
+  const jobs = out === "" ? [] : out.split("\n").map((line) => JSON.parse(line));
+  return { code, err, jobs, data: jobs.map(({ data }) => data) };
+}
+
+const utf16 = (text: string): Buffer => Buffer.from(`\uFEFF${text}`, "utf16le");
+
+test.before(async () => {
+  [url] = await serve("--memory");
+});
+
+test("add-many reads UTF-16, joined files and any line ends, without a warning", async () => {
+  const lines = ['{"data":"Zoë 🙂"}', '{"data":"\uFFFD"}'];
+  const text = `${lines.join("\r\n")}\r\n`;
+  for (const input of [utf16(text), utf16(text).swap16(), `\uFEFF${lines.join("\n\uFEFF")}`, lines.join("\r")]) {
+    const { code, err, data } = await addMany(input);
+    assert.equal([code, err, data], [0, "", ["Zoë 🙂", "\uFFFD"]]);
+  }
+});
+
+test("add-many adds garbled text and rounded integers, and warns of each with its lines", async () => {
+  const text = `\n{"data":"Zoë"}\n{"data":"1234567890123456789"}\n${'{"data":1234567890123456789}\n'.repeat(12)}`;
+  const { code, err, data } = await addMany(Buffer.from(text, "latin1"));
+  assert.equal([code, ...data.slice(0, 3)], [0, "Zo\uFFFD", "1234567890123456789", 1234567890123456800]);
+  assert.match(err, /^warning: line 2: the text is not UTF-8.*\nwarning: lines 4, 5, .* 13 and 2 more: .*rounded.*\n$/);
+});
+
+test("add-many reads a date as a database prints it", async () => {
+  const { jobs } = await addMany('{"at":"2999-01-31 09:00:00+0000"}');
+  assert.is(jobs[0].at, Date.UTC(2999, 0, 31, 9));
+});
+
+for (const [line, expected] of [
+  ['{"data":NaN}', /line 3 is not JSON: .+; write one job on each line/],
+  ['{"dta":1}', /line 3: a job has no option "dta"/],
+  ['{"at":"2999-01-31 09:00"}', /line 3: "at" must be a date with a time zone/],
+  ['{"data":{"$bigint":"x"}}', /line 3: the content of \$bigint/],
+  ["{\0}\0", /standard input is not UTF-8/],
+] as const)
+  test(`add-many adds nothing and names the cause, for ${JSON.stringify(line)}`, async () => {
+    const { code, err, jobs } = await addMany(`{"data":1}\n\n${line}\n`);
+    assert.equal([code, jobs], [2, []]);
+    assert.match(err, expected);
+    assert.not.match(err, "shell");
+  });
+
+test("call reads its standard input in the same way", async () => {
+  const put = (input: string | Uint8Array) => piped(input, "call", "kv.put", "-", "--cluster", url);
+  assert.is(put(utf16('{\r\n  "key": "name",\r\n  "value": "Zoë"\r\n}\r\n')).err, "");
+  assert.is((await viewstamp("get", "name", "--json", "--cluster", url)).out.includes('"Zoë"'), true);
+  assert.match(put(Buffer.from('{"key": "name",\n"value": "Zoë"}', "latin1")).err, /^warning: line 2: .*not UTF-8/);
+  const { code, err } = put('{\n"key": "name",\n"value": Zoe\n}');
+  assert.is(code, 2);
+  assert.match(err, "line 3 is not JSON");
+  assert.not.match(err, "shell");
+});
+
+test("an integer on the command line gets the warning too", async () => {
+  const added = await viewstamp("jobs", "add", "big", "[1234567890123456789]", "--cluster", url);
+  assert.equal([added.code, /^warning: .*rounded/.test(added.err)], [0, true]);
+  assert.match((await viewstamp("call", "kv.get", "1234567890123456789", "--cluster", url)).err, /^warning: .*rounded/);
+});
+
+test("an integer gets a warning exactly if it reads back with other digits, and other values never do", () => {
+  const integer = fc.oneof(fc.bigInt(-(10n ** 20n), 10n ** 20n), fc.bigInt(2n ** 53n - 9n, 2n ** 53n + 9n));
+  fc.assert(
+    fc.property(integer, fc.string(), fc.double({ min: -1e15, max: 1e15, noNaN: true }), (big, text, double) => {
+      const { terminal, messages } = recordingTerminal();
+      warnOfRounding(JSON.stringify([`${text}\\"${big}`, double]), terminal);
+      assert.equal(messages, []);
+      warnOfRounding(`[${JSON.stringify(text)},${big}]`, terminal);
+      assert.is(messages.length, JSON.stringify(JSON.parse(`${big}`)) === `${big}` ? 0 : 1);
+    }),
+  );
+});
+
+test("every spelling of a date with a time zone gives the same instant", () => {
+  const spelling = [fc.constantFrom("T", " "), fc.constantFrom("", " "), fc.constantFrom(":", "")] as const;
+  fc.assert(
+    fc.property(
+      fc.nat(2 ** 31 - 1),
+      fc.integer({ min: -48, max: 56 }),
+      ...spelling,
+      (seconds, quarters, t, gap, colon) => {
+        const local = new Date(1000 * (seconds + 900 * quarters)).toISOString().slice(0, 19).replace("T", t);
+        const [hours, minutes] = new Date(900_000 * Math.abs(quarters)).toISOString().slice(11, 16).split(":");
+        const start = `${quarters < 0 ? "-" : "+"}${hours}`;
+        const zones = [
+          `${start}${colon}${minutes}`,
+          ...(minutes === "00" ? [start] : []),
+          ...(quarters ? [] : ["Z", "UTC"]),
+        ];
+        for (const zone of zones) assert.is(dateOf(`${local}${gap}${zone}`, "at"), 1000 * seconds);
+      },
+    ),
+    { examples: [[0, 0, " ", " ", ""]] },
+  );
+  for (const text of ["2030-01-31", "2030-01-31 09:00:00", "2030-02-30 09:00:00+0000", "01/02/2030 09:00 +0000", ""])
+    assert.throws(() => dateOf(text, "at"), /at must be a date with a time zone/);
+});
+
+test.after(cleanUp);
+test.run();
