@@ -2,10 +2,11 @@
  * One copy of the café: the page, `PUT /orders/DRINK/ID`, and the stream `/events`.
  * @module
  */
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer, type ServerResponse } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
-import { open } from "viewstamp";
+import { open, ViewstampError } from "viewstamp";
 import { createChannels } from "viewstamp/channels";
 import { entriesOf } from "viewstamp/kv";
 
@@ -14,9 +15,23 @@ type Order = { id: string; drink: string; placedAt: number; brewedBy?: string };
 const { PORT = "8080", HOST = "127.0.0.1", VIEWSTAMP_DATA = "./data", VIEWSTAMP_ID: copy = "a" } = process.env;
 const MAX_UNSENT_BYTES = 1024 * 1024;
 const page = readFileSync(new URL("index.html", import.meta.url));
+const browsers = new Set<ServerResponse>();
 
-// The jobs of a dead copy run again when its session has expired.
-const app = await open<{ brew: Order }>({ data: VIEWSTAMP_DATA, sessionTtlMs: 4000 });
+/** Each browser reconnects, and gets the stored orders again. */
+function dropBrowsers(): void {
+  for (const browser of browsers) browser.destroy();
+}
+
+const app = await open<{ brew: Order }>({
+  data: VIEWSTAMP_DATA,
+  // The jobs of a dead copy run again when its session has expired.
+  sessionTtlMs: 4000,
+  async exitOnStop() {
+    dropBrowsers();
+    await once(server.close(), "close");
+    await channels.close();
+  },
+});
 const channels = createChannels<{ orders: Order }>(app.kv);
 
 const storeAndPublish = (order: Order) => [
@@ -43,26 +58,10 @@ async function place(order: Order): Promise<void> {
   });
 }
 
-const browsers = new Set<ServerResponse>();
-
 function send(browser: ServerResponse, json: string): void {
   if (browser.writableLength > MAX_UNSENT_BYTES) browser.destroy();
   else browser.write(`data: ${json}\n\n`);
 }
-
-await channels.subscribe(
-  "orders",
-  (order) => {
-    for (const browser of browsers) send(browser, JSON.stringify(order));
-  },
-  {
-    // Each browser reconnects, and gets the stored orders again.
-    onGap() {
-      for (const browser of browsers) browser.destroy();
-    },
-    onError: fail,
-  },
-);
 
 async function stream(browser: ServerResponse): Promise<void> {
   browser.writeHead(200, { "content-type": "text/event-stream", "cache-control": "no-store" });
@@ -86,18 +85,25 @@ const server = createServer(async ({ method, url = "" }, response) => {
     if (response.headersSent) response.destroy();
     else response.writeHead(503).end();
   }
-}).listen(Number(PORT), HOST, () => console.log(`serving at http://${HOST}:${PORT}/`));
+});
 
-/** Lets the supervisor start this copy again. */
-function fail(error: unknown): never {
-  console.error(error);
-  process.exit(1);
+function broadcast(order: Order): void {
+  for (const browser of browsers) send(browser, JSON.stringify(order));
 }
 
-async function stop(): Promise<void> {
-  server.close().closeAllConnections();
-  await channels.close();
-  await app.close();
+try {
+  await channels.subscribe("orders", broadcast, {
+    // The other copies may start much later than this one.
+    timeoutMs: Infinity,
+    onGap: dropBrowsers,
+    onError(error, { ended }) {
+      console.error(error);
+      // The supervisor starts this copy again.
+      if (ended) process.exit(1);
+    },
+  });
+  server.listen(Number(PORT), HOST, () => console.log(`serving at http://${HOST}:${PORT}/`));
+} catch (error) {
+  // A signal has stopped this copy while it waited for the others.
+  if (!(error instanceof ViewstampError && error.code === "Closed")) throw error;
 }
-process.once("SIGTERM", stop).once("SIGINT", stop);
-void app.node?.stopped.then((error) => error && fail(error));

@@ -1,14 +1,10 @@
 // examples/live-page in Chromium, with a tab on each copy. VIEWSTAMP_SCREENSHOTS names a folder for a picture.
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { launchChromium } from "../harness/chromium.ts";
-import { until } from "../harness/until.ts";
-import { getRuntime, root } from "../runtimes.ts";
+import { LIMIT_MS, startExample } from "./program.ts";
 
-const LIMIT_MS = 120_000;
 /** The page would hide a repeated message, and a reconnect would make up for a lost one. */
 const RECORD_STREAMS = `
   window.streams = [];
@@ -27,7 +23,7 @@ async function openTab(browser, url: string, faults: unknown[]) {
   page.on("pageerror", (error) => faults.push(error));
   await page.addInitScript(RECORD_STREAMS);
   await page.goto(url);
-  return { page, copy: (await page.getByText("Connected to copy").textContent()).at(-1) };
+  return { page, copy: (await page.getByText("Served by copy").textContent()).at(-1) };
 }
 
 const order = ({ page }, name: string) => page.getByRole("button", { name }).click();
@@ -45,57 +41,40 @@ async function allShowReady(tabs, count: number): Promise<void> {
 
 test("every tab shows every order, though a copy is killed while it brews", async () => {
   await using browser = await launchChromium();
-  const [node, ...flags] = getRuntime("node").command;
-  const options = { cwd: root, env: { ...process.env, PORT: "0" }, stdio: ["ignore", "pipe", "inherit"] };
-  const main = spawn(node, [...flags, "examples/live-page/main.ts"], options);
-  const ended = once(main, "exit");
-  let output = "";
-  main.stdout.on("data", (text) => (output += text));
-  const printed = async (pattern: RegExp) =>
-    (
-      await until(
-        () => `${pattern} in ${output}`,
-        () => pattern.exec(output),
-        LIMIT_MS,
-      )
-    )[1];
-  try {
-    const url = await printed(/Open (\S+) /);
-    const [tabs, faults] = [[], []];
-    while (tabs.length < 3) tabs.push(await openTab(browser, url, faults));
-    assert.equal(tabs.map(({ copy }) => copy).sort(), ["a", "b", "c"]);
-    await order(tabs[0], "Tea");
-    await allShowReady(tabs, 1);
-    // The first order may also have come with the stored ones.
-    for (const { page } of tabs) await page.evaluate("streams[0].length = 0");
+  await using main = startExample("live-page/main.ts");
+  const { printed } = main;
+  const url = await printed(/Open (\S+) /);
+  const [tabs, faults] = [[], []];
+  while (tabs.length < 3) tabs.push(await openTab(browser, url, faults));
+  assert.equal(tabs.map(({ copy }) => copy).sort(), ["a", "b", "c"]);
+  await order(tabs[0], "Tea");
+  await allShowReady(tabs, 1);
+  // The first order may also have come with the stored ones.
+  for (const { page } of tabs) await page.evaluate("streams[0].length = 0");
 
-    const killBrewer = async () => {
-      const id = await printed(/(\w): brewing espresso/);
-      process.kill(Number(await printed(new RegExp(`${id}: .*kill -9 (\\d+)`))), "SIGKILL");
-      return id;
-    };
-    const [victim] = await Promise.all([killBrewer(), order(tabs[1], "Espresso")]);
-    for (const tab of tabs) await order(tab, "Latte");
-    await allShowReady(tabs, 5);
-    assert.match(output, /brewing espresso.*brewing espresso/s);
+  const killBrewer = async () => {
+    const id = await printed(/(\w): brewing espresso/);
+    await main.killCopy(id);
+    return id;
+  };
+  const [victim] = await Promise.all([killBrewer(), order(tabs[1], "Espresso")]);
+  for (const tab of tabs) await order(tab, "Latte");
+  await allShowReady(tabs, 5);
+  assert.match(main.output, /brewing espresso.*brewing espresso/s);
 
-    await printed(/ended.*(serving)/s);
-    const late = await openTab(browser, url, faults);
-    await order(late, "Tea");
-    const folder = process.env["VIEWSTAMP_SCREENSHOTS"];
-    if (folder !== undefined) await late.page.screenshot({ path: join(folder, "live-page.png") });
-    await allShowReady([...tabs, late], 6);
+  await printed(/ended.*(serving)/s);
+  const late = await openTab(browser, url, faults);
+  await order(late, "Tea");
+  const folder = process.env["VIEWSTAMP_SCREENSHOTS"];
+  if (folder !== undefined) await late.page.screenshot({ path: join(folder, "live-page.png") });
+  await allShowReady([...tabs, late], 6);
 
-    const bystanders = tabs.filter(({ copy }) => copy !== victim);
-    const [one, other] = await Promise.all(bystanders.map(({ page }) => page.evaluate("streams")));
-    assert.equal(one, other);
-    assert.equal([one.length, one[0].length, new Set(one[0]).size], [1, 10, 10], "one stream, two messages an order");
-    assert.is(await late.page.evaluate("document.documentElement.scrollWidth"), 360);
-    assert.equal(faults, []);
-  } finally {
-    main.kill();
-    await ended;
-  }
+  const bystanders = tabs.filter(({ copy }) => copy !== victim);
+  const [one, other] = await Promise.all(bystanders.map(({ page }) => page.evaluate("streams")));
+  assert.equal(one, other);
+  assert.equal([one.length, one[0].length, new Set(one[0]).size], [1, 10, 10], "one stream, two messages an order");
+  assert.is(await late.page.evaluate("document.documentElement.scrollWidth"), 360);
+  assert.equal(faults, []);
 });
 
 test.run();

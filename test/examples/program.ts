@@ -1,0 +1,34 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { until } from "../harness/until.ts";
+import { getRuntime, root } from "../runtimes.ts";
+
+export const LIMIT_MS = 120_000;
+
+/** Runs a file of an example, until it is disposed of. */
+export function startExample(file: string, env: Record<string, string> = { PORT: "0" }) {
+  const [node, ...flags] = getRuntime("node").command;
+  const options = { cwd: root, env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "pipe"] };
+  const child = spawn(node, [...flags, `examples/${file}`], options);
+  const ended = once(child, "close");
+  const program = {
+    output: "",
+    /** Waits for the pattern in the output, and gives its first group. */
+    async printed(pattern: RegExp): Promise<string> {
+      const describe = () => `${pattern} in ${program.output}`;
+      return (await until(describe, () => pattern.exec(program.output), LIMIT_MS))[1];
+    },
+    /** Uses the command that main.ts prints. */
+    async killCopy(id: string): Promise<void> {
+      process.kill(Number(await program.printed(new RegExp(`${id}: .*kill -9 (\\d+)`))), "SIGKILL");
+    },
+    /** Sends SIGTERM, and gives the exit code. */
+    async stop(): Promise<number | null> {
+      child.kill();
+      return (await ended)[0];
+    },
+    [Symbol.asyncDispose]: () => program.stop(),
+  };
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (program.output += text));
+  return program;
+}
