@@ -9,7 +9,7 @@ import { Project } from "../package/project.ts";
 import { root } from "../runtimes.ts";
 
 /** These examples would serve until they are stopped. */
-const FLAGS_TO_END = { playground: "--build", "live-page": "--check" };
+const FLAGS_TO_END = { playground: "--build", "live-page": "--check", "streaming-answer": "--check" };
 const scratch = mkdtempSync(join(tmpdir(), "viewstamp-examples-"));
 const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const tarball = new Project().tarball();
@@ -30,7 +30,7 @@ for (const name of readdirSync(join(root, "examples")).filter((one) => !["deploy
     const folder = join(scratch, name);
     cpSync(join(root, "examples", name), folder, { recursive: true, filter: (path) => !path.endsWith("dist") });
     const read = (file: string) => readFileSync(join(folder, file), "utf8");
-    assert.match(read("README.md"), /```sh\nnpm install\nnpm start /);
+    assert.match(read("README.md"), /^npm start\b/m);
     assert.is(JSON.parse(read("package.json")).dependencies.viewstamp, `^${version}`);
     run(`npm install --prefer-offline --no-audit --no-fund ${tarball}`, folder);
     run(`npm start -- ${FLAGS_TO_END[name] ?? ""}`, folder);

@@ -1,0 +1,53 @@
+// The examples that serve streams stop cleanly on SIGTERM.
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { freePorts } from "../harness/ports.ts";
+import { within } from "../harness/within.ts";
+import { LIMIT_MS, startExample } from "./program.ts";
+
+const scratch = mkdtempSync(join(tmpdir(), "viewstamp-stopping-"));
+test.after(() => rmSync(scratch, { recursive: true, force: true }));
+
+for (const { name, put, events, working, finished } of [
+  { name: "live-page", put: "orders/tea/1", events: "events", working: /brewing/, finished: "brewedBy" },
+  { name: "streaming-answer", put: "answers/1", events: "answers/1/events", working: /the answer/, finished: '"done"' },
+]) {
+  test(`${name} exits with 0 during a job and an open stream, and its next start has lost nothing`, async () => {
+    const env = { PORT: `${await freePorts(1)}`, VIEWSTAMP_DATA: join(scratch, name) };
+    await using first = startExample(`${name}/server.ts`, env);
+    const url = await first.printed(/serving at (\S+)/);
+    assert.ok((await fetch(url + put, { method: "PUT", body: "Why?" })).ok);
+    const cutOff = (await fetch(url + events)).text().catch(() => {});
+    await first.printed(working);
+    assert.is(await within(LIMIT_MS, "the copy exits", first.stop()), 0);
+    assert.not.match(first.output, "exitOnStop", "the function neither fails nor hangs on the stream");
+    await cutOff;
+
+    await using second = startExample(`${name}/server.ts`, env);
+    await second.printed(/serving/);
+    let received = "";
+    const { body } = await fetch(url + events, { signal: AbortSignal.timeout(LIMIT_MS) });
+    for await (const text of body.pipeThrough(new TextDecoderStream())) {
+      received += text;
+      if (received.includes(finished)) break;
+    }
+    assert.match(received, finished);
+  });
+}
+
+test("live-page exits with 0 while it waits for the other copies", async () => {
+  const [port, ...ports] = await freePorts(4);
+  await using first = startExample("live-page/server.ts", {
+    PORT: `${port}`,
+    VIEWSTAMP_DATA: join(scratch, "first"),
+    VIEWSTAMP_ID: "a",
+    VIEWSTAMP_CLUSTER: ports.map((one, index) => `${"abc"[index]}=ws://127.0.0.1:${one}`).join(),
+  });
+  await first.printed(/still waiting/);
+  assert.is(await within(LIMIT_MS, "the copy exits", first.stop()), 0, first.output);
+});
+
+test.run();
