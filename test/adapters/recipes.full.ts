@@ -1,0 +1,59 @@
+// The recipes of the guides to channels and adapters, as printed, on the tarball and with the real libraries. Each of the
+// programs in recipes/ uses them in a user's project.
+import { cpSync } from "node:fs";
+import { join } from "node:path";
+import { transformSync } from "esbuild";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { readFile } from "../house/source.ts";
+import { Project } from "../package/project.ts";
+import { root } from "../runtimes.ts";
+
+const project = new Project();
+const libraries = ["graphql@16", "@trpc/server@11", "express@5", "express-session@1"];
+project.installPackage(...libraries, "socket.io@4.8", "socket.io-client@4.8");
+project.run("npm", ["pkg", "set", "type=module"]);
+cpSync(join(root, "test/adapters/recipes"), project.folder, { recursive: true });
+
+const pages = readFile("docs/guides/channels.md") + readFile("docs/guides/adapters.md");
+const blocks = [...pages.matchAll(/^```[jt]s\n(.*?)^```$/gms)].map(([, code]) => code);
+/** Node 20 does not strip types. */
+const printed = (text) =>
+  transformSync(blocks.find((code) => code.includes(text)).replace('.ts"', '.js"'), { loader: "ts" }).code;
+project.write({
+  "orders.js": printed("// orders.ts"),
+  "schema.js": printed("// schema.js"),
+  "router.js": printed("// router.js"),
+  "session-store.js": printed("// session-store.js"),
+  "worker.js": printed("app.jobs.work("),
+});
+
+/** Runs a program in a folder of its own, where `./data` is new. */
+function run(name) {
+  project.write({ [`${name}/.keep`]: "" });
+  assert.match(project.run(process.execPath, [`../${name}.mjs`], join(project.folder, name)), /^passed$/m);
+}
+
+test("a channel's iterator feeds GraphQL and tRPC, and ends with its client or the process", () => {
+  run("iterators");
+});
+
+test("a session store keeps a user logged out although a request overlaps the logout", () => {
+  run("sessions");
+});
+
+test("a worker without a port emits to a server's sockets, and stops on SIGTERM", () => {
+  run("emitting");
+});
+
+test("an old socket.io-adapter is named as the cause, for import and require", () => {
+  const program = (load) => `(async () => (${load}("viewstamp/adapters/socket.io")).createAdapter({ transact() {} }))()
+    .then(() => console.log("accepted"), (error) => console.log(error.code, error.message))`;
+  for (const version of ["2.5.2", "2.5.3", "2.5.4"]) {
+    project.install(`socket.io-adapter@${version}`);
+    const expected = version === "2.5.4" ? /^accepted/ : /^InvalidOptions .*older than 2\.5\.4.*npm update/;
+    for (const load of ["await import", "require"]) assert.match(project.node("-e", program(load)), expected);
+  }
+});
+
+test.run();
