@@ -1,3 +1,4 @@
+// biome-ignore-all lint/correctness/noUnresolvedImports: recipes.full.ts installs and writes these modules
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import express from "express";
