@@ -1,12 +1,13 @@
-// A job that ended done on a release from 0.6.0 on ends done on this code, and repeats no more effects, even if its handler
-// breaks the manual's rules. --handlers and --seed choose the handlers.
+// A job that ended done or undone on a release from 0.6.0 on ends so on this code, and repeats no more effects, even if its
+// handler breaks the manual's rules. Its only worker then holds none of its errors. --handlers and --seed choose the handlers.
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { RetryAfter } from "../../src/entry/jobs.ts";
+import { PermanentError, RetryAfter } from "../../src/entry/jobs.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { buildRelease, isAtLeast, RELEASE_NAMES } from "../compat/release.ts";
+import { collectGarbage } from "../harness/garbage.ts";
 import { generate, runOn } from "./imperfect/handlers.ts";
 import type { Loose } from "./support.ts";
 
@@ -16,9 +17,12 @@ const { values } = parseArgs({
 
 /** The releases that gave every replay a copy of a step's error. */
 const ONLY_COPIES = ["0.6.0", "0.7.0"];
+const ENDS = ["done", "undone"];
 const UNSTEADY = /lookup|Attempt/;
 const hasTest = ({ parts }, pattern: RegExp) => parts.some(({ test }) => pattern.test(test));
 const wasTold = ({ reports, error = "" }, pattern: RegExp) => [...reports, error].some((text) => pattern.test(text));
+const strandsAtCopy = ({ undo, changes }, { error = "" }) =>
+  undo !== undefined && changes.length > 0 && /its undo failed.*only a copy/.test(error);
 
 /** Each is deliberate, and is in docs/operations/earlier-releases.md. None applies to a release that it does not name. */
 const EXCEPTIONS: Record<string, (facts: Loose) => boolean> = {
@@ -56,12 +60,32 @@ const EXCEPTIONS: Record<string, (facts: Loose) => boolean> = {
   "after a change of worker, the step of a rethrown copy runs again": ({ release, plan, here }) =>
     ONLY_COPIES.includes(release) &&
     plan.changes.length > 0 &&
-    (here.state === "done" || hasTest(plan, UNSTEADY)) &&
+    (ENDS.includes(here.state) || hasTest(plan, UNSTEADY)) &&
     wasTold(here, /only a copy/),
+  "after a change of worker, an undo whose replay throws at a copy does not outlast an outage": ({
+    release,
+    plan,
+    here,
+  }) =>
+    ONLY_COPIES.includes(release) && strandsAtCopy(plan, here) && plan.undo.outageMs > 0 && hasTest(plan, /unlessDown/),
+  "a tolerated step does not run again, so after a change of worker its copy can stop an undo": ({
+    release,
+    plan,
+    here,
+    there,
+  }) =>
+    ONLY_COPIES.includes(release) &&
+    strandsAtCopy(plan, here) &&
+    hasTest(plan, /^(class|nested)/) &&
+    Object.keys(there.effects).some((name) => there.effects[name] > (here.effects[name] ?? 0)),
   "a test that only a copy passes now sees the original": ({ release, plan, here }) =>
     ONLY_COPIES.includes(release) &&
     here.state === "failed" &&
     plan.parts.some(({ shape, test }) => test === "otherClass" && /^(log|sleepsFirst|settled)/.test(shape)),
+  "a step that returns all fields of an error now gets those that cannot be stored": ({ release, plan, here }) =>
+    ONLY_COPIES.includes(release) &&
+    plan.parts.some(({ shape }) => shape === "storesLater") &&
+    wasTold(here, /outer.*cannot be stored/),
 };
 
 const repeatsOf = (here, there) =>
@@ -69,7 +93,14 @@ const repeatsOf = (here, there) =>
 
 const shown = ({ state, effects, error = "" }) => `${state} ${JSON.stringify(effects)} ${error.slice(0, 150)}`;
 
-test("a job that ended done on a release ends done here, and repeats no more effects", async () => {
+async function countHeld(errors: WeakRef<object>[]): Promise<number> {
+  // A `WeakRef` keeps its target until the current task ends.
+  await new Promise((resolve) => setImmediate(resolve));
+  collectGarbage();
+  return errors.filter((error) => error.deref() !== undefined).length;
+}
+
+test("a job that ended done or undone on a release ends so here, repeats no more effects, and leaves no errors", async () => {
   const releases = new Map();
   for (const name of RELEASE_NAMES.filter((name) => isAtLeast(name, "0.6.0"))) {
     const release = await buildRelease(name);
@@ -80,13 +111,18 @@ test("a job that ended done on a release ends done here, and repeats no more eff
   const violations: string[] = [];
   for (let seed = Number(values.seed); seed < Number(values.seed) + Number(values.handlers); seed++) {
     const plan = generate(seed);
-    const here = await runOn({ openTest, RetryAfter }, plan);
-    if (here.state === "done") count("done here");
+    // A garbage collection takes longer than a job.
+    const isCounted = plan.changes.length === 0 && seed % 4 === 0;
+    const here = await runOn({ openTest, PermanentError, RetryAfter }, plan, isCounted ? countHeld : undefined);
+    if (ENDS.includes(here.state)) {
+      count(`${here.state} here`);
+      if (here.held > 0) violations.push(`seed ${seed}: ${JSON.stringify(plan)}\n  ${here.held} errors are held`);
+    }
     for (const [release, code] of releases) {
       const there = await runOn(code, plan);
-      if (there.state !== "done") continue;
-      count(`done on ${release}`);
-      if (here.state === "done" && repeatsOf(here, there).length === 0) continue;
+      if (!ENDS.includes(there.state)) continue;
+      count(`${there.state} on ${release}`);
+      if (here.state === there.state && repeatsOf(here, there).length === 0) continue;
       const exception = Object.keys(EXCEPTIONS).find((name) => EXCEPTIONS[name]({ release, plan, here, there }));
       if (exception !== undefined) count(`against ${release}: ${exception}`);
       else

@@ -4,11 +4,13 @@ import type { Loose } from "../support.ts";
 
 const FOR_GOOD = 99;
 const SLEEP_MS = 60_000;
+const OUTAGE_MS = 20_000;
 const RUN_MS = 3_600_000;
 
 class HttpError extends Error {
   status = 404;
   response = { status: 404, data: { issues: ["unknown"] } };
+  request = { abort() {} };
 }
 
 /** How a `catch` decides to go on. */
@@ -33,6 +35,7 @@ const TESTS = {
   classOrLastAttempt: (error, { job }) => error instanceof HttpError || job.attempt >= 3,
   lookupFailsOnce: (_, { count }) => count("lookup") !== 2,
   lookupChanges: (_, { count }) => count("lookup") === 1,
+  unlessDown: (_, { isDown }) => !isDown(),
 };
 
 /** What it throws otherwise. */
@@ -71,6 +74,9 @@ const SHAPES: Record<string, (tools: Loose) => Promise<unknown>> = {
       .catch(check)
       .then(version)
       .then((n) => step(`price#${n}`)),
+  uploads: ({ risky, step, effect }) => step("reserve", 0, { undo: () => effect("release") }).then(() => risky("a")),
+  storesLater: ({ risky, sleep, around }) =>
+    risky("a").catch((error) => sleep("pause").then(() => around(() => ({ ...error })))),
   async loop({ risky, check, sleep }) {
     for (let n = 0; ; n++)
       try {
@@ -126,22 +132,40 @@ export function generate(seed: number) {
     sharesError: random.chance(0.1),
     /** The runs of the handler after which a new worker takes over. */
     changes: random.pick([[], [], [1], [random.integer(2, 4)], [1, 2, 3, 4, 5, 6, 7, 8]]),
+    /** The job ends with a charge that it must refund, perhaps during an outage of what `unlessDown` asks. */
+    undo: random.pick([undefined, undefined, undefined, { outageMs: 0 }, { outageMs: OUTAGE_MS }]),
   };
 }
 
-/** Gives the job's state, how often each effect has happened, and what `onError` was told. */
-export async function runOn({ openTest, RetryAfter }: Loose, plan: ReturnType<typeof generate>) {
+/**
+ * Gives the job's state, how often each effect has happened, and what `onError` was told. The state is `undone` if the
+ * plan's last charge was refunded. `countHeld` is asked, while the worker lives, how many of the steps' errors it holds.
+ */
+export async function runOn(
+  { openTest, PermanentError, RetryAfter }: Loose,
+  plan: ReturnType<typeof generate>,
+  countHeld?: (errors: WeakRef<object>[]) => Promise<number>,
+) {
   await using app = await openTest({ now: 0, handlerWaitMs: 0 });
   const [effects, counts]: Record<string, number>[] = [{}, {}];
   const reports: string[] = [];
   /** The attempt that first got to each part. */
   const reachedIn: number[] = [];
   const shared = plan.sharesError ? new HttpError("not found") : undefined;
+  // A worker may hold a clone of an error, but that has the same request.
+  const requests: WeakRef<object>[] = [];
+  const newError = () => {
+    const error = new HttpError("not found");
+    requests.push(new WeakRef(error.request));
+    return error;
+  };
+  let upAt = 0;
+  let isRefunded = false;
   const toolsOf = (job, { test, throws, failures, tries }, prefix) => {
     const counter = (table) => (name) => (table[prefix + name] = (table[prefix + name] ?? 0) + 1);
     const [count, effect] = [counter(counts), counter(effects)];
     const call = ([name]: string[], failures) => {
-      if (count(name) <= failures) throw shared ?? new HttpError("not found");
+      if (count(name) <= failures) throw shared ?? newError();
       effect(name);
     };
     const step = (name, failures = 0, options = {}) =>
@@ -157,7 +181,7 @@ export async function runOn({ openTest, RetryAfter }: Loose, plan: ReturnType<ty
       version: () => job.version(`${prefix}pricing`, 2),
       later: () => new RetryAfter(SLEEP_MS),
       check(error) {
-        if (!TESTS[test](error, { job, count })) throw THROWS[throws](error);
+        if (!TESTS[test](error, { job, count, isDown: () => app.now < upAt })) throw THROWS[throws](error);
       },
     };
   };
@@ -175,6 +199,10 @@ export async function runOn({ openTest, RetryAfter }: Loose, plan: ReturnType<ty
         await SHAPES[part.shape](tools);
         await SEQUELS[part.sequel](tools);
       }
+      if (plan.undo === undefined) return;
+      await job.step("charge", () => {}, { undo: () => (isRefunded = true), undoAttempts: 3 });
+      upAt ||= app.now + plan.undo.outageMs;
+      throw new PermanentError("out of stock");
     };
     const worker = app.jobs.work("q", handler, { onError: (error) => reports.push(error.message) });
   };
@@ -182,5 +210,6 @@ export async function runOn({ openTest, RetryAfter }: Loose, plan: ReturnType<ty
   await app.jobs.add("q", 0, { id: "j", attempts: plan.attempts });
   await app.advance(RUN_MS);
   const { state, error } = await app.jobs.get("q", "j");
-  return { state, error, effects, reports, reachedIn };
+  const isUndone = isRefunded && !/its undo (failed|was skipped)/.test(error);
+  return { state: isUndone ? "undone" : state, error, effects, reports, reachedIn, held: await countHeld?.(requests) };
 }
