@@ -21,7 +21,8 @@ export const sourcePaths: readonly string[] = [
 ];
 
 /** The samples whose page shows their output. */
-export const programs: readonly Sample[] = markdownPages
-  .filter((page) => new RegExp(process.env.VIEWSTAMP_PAGE ?? "").test(page))
+export const allPrograms: readonly Sample[] = markdownPages
   .flatMap((page) => samplesIn(page, readFileSync(join(root, page), "utf8")))
   .filter(({ output }) => output !== undefined);
+
+export const programs = allPrograms.filter(({ place }) => new RegExp(process.env.VIEWSTAMP_PAGE ?? "").test(place));

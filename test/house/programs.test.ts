@@ -8,7 +8,7 @@ import { format } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { root } from "../runtimes.ts";
-import { programs } from "./pages.ts";
+import { allPrograms, programs } from "./pages.ts";
 import { unclosed } from "./sample-entry.ts";
 import { CHECK_WARNING, directoryOf, isShownBy, samplesIn } from "./samples.ts";
 
@@ -66,7 +66,7 @@ for (const program of programs.filter((one) => !simulates(one)))
   });
 
 test("a program that draws a warning is noticed", async () => {
-  const program = programs.find(({ code }) => code.includes("ctx.now + ms"));
+  const program = allPrograms.find(({ code }) => code.includes("ctx.now + ms"));
   assert.match((await run({ ...program, code: program.code.replace("ctx.now", "Date.now()") })).stderr, CHECK_WARNING);
 });
 
