@@ -1,5 +1,5 @@
 // The recipes of docs/guides/frameworks.md on the tarball: their files and their commands, as printed.
-// VIEWSTAMP_RECIPE selects sections by a pattern.
+// VIEWSTAMP_RECIPE selects tests by a pattern.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
@@ -7,18 +7,30 @@ import { request } from "node:http";
 import { connect } from "node:net";
 import { delimiter, dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
+import { finished } from "node:stream/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { survivors } from "../gate/process.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
+import { within } from "../harness/within.ts";
 import { root } from "../runtimes.ts";
 import { Project } from "./project.ts";
 
 const WAIT_MS = 120_000;
 const project = new Project();
 project.installPackage(
-  ...["fastify@5", "next@16", "react@19", "react-dom@19", "vite@8", "pm2@7", "valibot@1"],
+  ...[
+    "fastify@5",
+    "next@16",
+    "react@19",
+    "react-dom@19",
+    "vite@8",
+    "pm2@7",
+    "valibot@1",
+    "hono@5",
+    "@hono/node-server@2",
+  ],
   ...["@nestjs/common@12", "@nestjs/core@12", "@nestjs/platform-express@12", "reflect-metadata", "rxjs"],
   ...["typescript@6", "@types/node@20", "@types/react@19"],
 );
@@ -56,16 +68,16 @@ let output = "";
 
 function recipe(heading, claim, run) {
   covered.add(heading);
-  if (!new RegExp(process.env["VIEWSTAMP_RECIPE"] ?? "").test(heading)) return;
+  if (!new RegExp(process.env["VIEWSTAMP_RECIPE"] ?? "").test(`${heading}: ${claim}`)) return;
   test(`${heading}: ${claim}`, async () => {
     for (const name of readdirSync(project.folder))
       if (!installed.includes(name)) rmSync(join(project.folder, name), { recursive: true });
     const { files, commands } = sections.get(heading);
-    project.write({ "reopen.mjs": sections.get("Hot reloads").files["reopen.mjs"], ...files });
+    project.write(files);
     output = "";
     try {
       await run(...commands);
-      assert.not.match(output, /main thread|earlier worker|ignores edits/);
+      assert.not.match(output, /main thread|earlier worker|ignores edits|exitOnStop/);
     } catch (error) {
       throw new Error(`${error.stack}\n${output}`);
     } finally {
@@ -81,6 +93,7 @@ function start(command, cwd = project.folder) {
   const child = spawn("sh", ["-c", command], { cwd, env: project.env, detached: true });
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (output += chunk));
   groups.add(child.pid);
+  return child;
 }
 
 function signalAll(signal) {
@@ -106,7 +119,7 @@ function edit(name, from, to) {
 }
 
 /** Waits for the port, and then asks exactly once, on a connection of its own. */
-async function order() {
+async function ask(method, path) {
   const dial = () => {
     const socket = connect(port, "localhost");
     return once(socket, "connect").then(
@@ -115,9 +128,27 @@ async function order() {
     );
   };
   const socket = await until("the server listens", dial, WAIT_MS);
-  const options = { method: "POST", createConnection: () => socket, signal: AbortSignal.timeout(WAIT_MS) };
-  const [response] = await once(request(`http://localhost:${port}/orders`, options).end(), "response");
+  const options = { method, headers: { connection: "keep-alive" }, createConnection: () => socket };
+  const asking = request(`http://localhost:${port}${path}`, options).end();
+  return (await within(WAIT_MS, `the answer to ${path}`, once(asking, "response")))[0];
+}
+
+/** An open stream of events, as a browser's tab has it. */
+async function openTab() {
+  const response = await ask("GET", "/events");
+  let heard = "";
+  response.on("data", (chunk) => (heard += chunk));
+  const ended = finished(response).then(
+    () => "ended",
+    () => "cut off",
+  );
+  return { ended, hears: (line) => until(`the event ${line}`, () => heard.includes(`data: ${line}\n`), WAIT_MS) };
+}
+
+async function order() {
+  const response = await ask("POST", "/orders");
   const body = await text(response);
+  response.socket?.destroy();
   assert.ok(response.statusCode < 300, body);
   return JSON.parse(body).order;
 }
@@ -147,9 +178,89 @@ async function assertRestarts(command) {
   }
 }
 
+/**
+ * A request that is answered only after SIGTERM, directly after a burst of publishes that it does not await. It holds up
+ * the mail's job until the handle closes.
+ */
+const BUSY_ROUTE = `
+  web.post("/busy", async (c) => {
+    const lock = await app.locks.acquire("mailer");
+    const { id } = await app.jobs.add("mail", "late", { id: "late", attempts: 1 });
+    while ((await app.jobs.get("mail", id)).state !== "running");
+    console.log("busy");
+    await new Promise((resolve) => process.once("SIGTERM", () => setTimeout(resolve, 100)));
+    let published = 0;
+    for (let n = 0; n < 500; n++) channels.publish("burst", "x".repeat(1000)).then(() => published++);
+    void (async () => {
+      while ((await app.locks.query({ names: ["~viewstamp/draining"], showsKept: true })).held.length === 0);
+      console.log(published, "published before the close");
+      await lock.release();
+    })();
+    return c.text("answered");
+  });
+  return { web,`;
+
+for (const [index, runtime] of ["Deno", "Bun", "bun --hot", "Node"].entries())
+  recipe(
+    "Hono",
+    `on ${runtime}, a request, a job and a burst finish after SIGTERM, with a stream open`,
+    async (...commands) => {
+      edit("service.mjs", "  return { web,", BUSY_ROUTE);
+      const service = start(`exec ${commands[index]}`);
+      const tab = await openTab();
+      await assertOrder(1);
+      await tab.hears("mailed order 1");
+      const busy = ask("POST", "/busy");
+      await printed("busy\n");
+      const exited = once(service, "close");
+      service.kill("SIGTERM");
+      assert.is(await text(await busy), "answered");
+      assert.equal(await within(WAIT_MS, "the exit", exited), [0, null]);
+      assert.is(await tab.ended, "ended");
+      assert.match(output, "500 published before the close");
+      const check = `const app = await (await import("viewstamp")).open({ data: "./data" });
+      console.log((await app.jobs.get("mail", "late")).state);
+      await app.close();`;
+      assert.is(project.node("--input-type=module", "--eval", check), "done\n");
+    },
+  );
+
+recipe(
+  "Hono",
+  "ten saves under bun --hot leave one worker, one set of listeners, and a tab that hears",
+  async (_, __, hot) => {
+    const report = `
+    let workers;
+    while (!workers) workers = (await app.jobs.queues()).find(({ name }) => name === "mail")?.workers;
+    console.log(\`save 0: \${workers} \${process.listenerCount("SIGTERM")} \${process.listenerCount("SIGINT")}\`);
+    return { web,`;
+    edit("service.mjs", "  return { web,", report);
+    start(hot);
+    const tab = await openTab();
+    for (let save = 1; save <= 10; save++) {
+      edit("service.mjs", /(mailed|v\d+) order(.*)save \d+/s, `v${save} order$2save ${save}`);
+      await printed(`save ${save}: 1 1 1\n`);
+      await tab.hears(`v${save} order ${await order()}`);
+    }
+    assert.equal(await Promise.all(Array.from({ length: 12 }, verb)), Array(12).fill("v10"));
+    assert.not.match(output, /error/i);
+    await assertClosesOnSignal();
+  },
+);
+
+for (const command of ["deno run -A --watch deno.mjs", "bun --watch bun.mjs", "node --watch node.mjs"])
+  recipe("Hono", `${command} goes on after an edit, and ends on Ctrl-C`, async () => {
+    start(command);
+    await assertOrder(1);
+    edit("service.mjs", /mailed(.*) {2}return \{ web,/s, 'posted$1  console.log("restarted");\n  return { web,');
+    await printed("restarted");
+    assert.is(await verb(), "posted");
+    await end("SIGINT");
+  });
+
 recipe("Fastify", "a signal closes the handle, and the data stays", assertRestarts);
 
-recipe("NestJS", "a signal closes the handle, and the data stays", async (build, serve) => {
+recipe("NestJS", "a signal closes the handle, also with a stream open, and the data stays", async (build, serve) => {
   const decorators = { experimentalDecorators: true, emitDecoratorMetadata: true };
   const layout = { module: "nodenext", rootDir: "src", outDir: "dist", types: ["node"] };
   project.write({
@@ -157,6 +268,12 @@ recipe("NestJS", "a signal closes the handle, and the data stays", async (build,
   });
   sh(build);
   await assertRestarts(serve);
+  start(serve);
+  const tab = await openTab();
+  await assertOrder(3);
+  await tab.hears("3 orders");
+  await assertClosesOnSignal();
+  assert.is(await tab.ended, "ended");
 });
 
 recipe("Next.js", "in development, edits reach the worker and the machine", async (dev) => {
@@ -220,18 +337,6 @@ recipe("pm2", "the instances share their orders, also during a reload", async (s
     output += sh("cat .pm2/logs/*");
   }
   await assertClosesOnSignal();
-});
-
-recipe("Hot reloads", "each edit replaces the worker", async (command) => {
-  start(command);
-  await printed("mailed order 1");
-  for (const [from, to] of [
-    ["mailed", "posted"],
-    ["posted", "sent"],
-  ]) {
-    edit("hot.mjs", from, to);
-    await printed(`${to} order`);
-  }
 });
 
 test("every section with commands has a test", () => {
