@@ -9,7 +9,7 @@ import { type Queues, service } from "./service.ts";
 
 const { PORT = "8080", HOST = "127.0.0.1", VIEWSTAMP_DATA = "./data" } = process.env;
 
-const app = await open<Queues>({ data: VIEWSTAMP_DATA });
+const app = await open<Queues>({ data: VIEWSTAMP_DATA, exitOnStop: stopServing });
 const shop = service(app, async (order) => {
   // This stands for a call to a mail provider.
   await sleep(200);
@@ -30,11 +30,8 @@ const server = createServer(async ({ method, url = "" }, response) => {
   }
 }).listen(Number(PORT), HOST, () => console.log(`serving at http://${HOST}:${PORT} as a ${app.role}`));
 
-async function stop(): Promise<void> {
-  server.close();
-  await app.close();
-  server.closeAllConnections();
+function stopServing(): Promise<unknown> {
+  // Otherwise each connection stays open for 5 s after its last answer.
+  server.keepAliveTimeout = 1;
+  return new Promise((resolve) => server.close(resolve));
 }
-process.once("SIGTERM", stop).once("SIGINT", stop);
-// If the node fails, for example on a full disk, let the supervisor start this copy again.
-void app.node?.stopped.then((error) => error && process.exit(1));
