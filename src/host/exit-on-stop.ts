@@ -4,6 +4,7 @@
  */
 import process from "node:process";
 import { DEFAULT_GRACE_MS } from "../app/app.ts";
+import { hasCode } from "../protocol/errors.ts";
 import { systemClock, wait } from "../setup/clock.ts";
 import type { OpenOptions } from "../setup/open-options.ts";
 import type { Handle } from "./handles.ts";
@@ -44,6 +45,9 @@ export function exitOnStop(app: Handle, options: OpenOptions, closed: Promise<vo
 /** No handle closes before all functions have ended, because one server may use several handles. */
 async function closeAndExit(handles: Handles): Promise<void> {
   const end = systemClock.now() + DEFAULT_GRACE_MS;
+  process.on("uncaughtException", keepClosing);
+  // Node and Deno pass on to that listener only the rejections that would end the process. Bun passes on none.
+  if (process.versions["bun"] !== undefined) process.on("unhandledRejection", keepClosing);
   const calls = [...new Set(handles.values())].map(async (stopServing) => {
     try {
       if (typeof stopServing === "function") await stopServing();
@@ -57,4 +61,11 @@ async function closeAndExit(handles: Handles): Promise<void> {
   const graceMs = Math.max(0, end - systemClock.now());
   await Promise.allSettled([...handles.keys()].map((app) => app.close({ graceMs })));
   process.exit();
+}
+
+/** Closing rejects the calls of a start or a timer, which catch nothing. A crash would cut the closing short. */
+function keepClosing(error: unknown): void {
+  if (hasCode(error, "Closed")) return;
+  console.error("viewstamp: an error was not caught, and closing goes on.", error);
+  process.exitCode = 1;
 }

@@ -40,8 +40,8 @@ async function started(mode) {
     events: () => child.facts.map(({ event }) => event),
     exitCode: async () => (await wait("the exit", child.exited)).code,
     failNode: () => lockFiles().map((name) => rmSync(join(data, name))),
-    async assertClosedWithJobDone() {
-      assert.is(await this.exitCode(), 0, child.complaints);
+    async assertClosedWithJobDone(code = 0) {
+      assert.is(await this.exitCode(), code, child.complaints);
       assert.equal(lockFiles(), []);
       assert.is((await (await opened({ data })).jobs.get("q", "j")).state, "done");
     },
@@ -60,6 +60,21 @@ withSignals("a function that throws is logged, and closing goes on", async () =>
   service.child.signal("SIGTERM");
   await service.assertClosedWithJobDone();
   assert.match(service.child.complaints, /exitOnStop has failed.*the server is not running/s);
+});
+
+withSignals("calls that nothing catches, at the top level too, do not cut the closing short", async () => {
+  const service = await started("starting");
+  await service.told("waiting");
+  service.child.signal("SIGTERM");
+  await service.assertClosedWithJobDone();
+  assert.not.match(service.child.complaints, "closed");
+});
+
+withSignals("another uncaught error during the closing is logged, and gives exit code 1", async () => {
+  const service = await started("stray error");
+  service.child.signal("SIGTERM");
+  await service.assertClosedWithJobDone(1);
+  assert.match(service.child.complaints, "a stray error");
 });
 
 withSignals("a function that hangs is left behind, and further signals do not call it again", async () => {

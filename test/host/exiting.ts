@@ -15,6 +15,7 @@ async function serve() {
   async function stopServing() {
     tell("stopping");
     if (mode === "throws") throw new Error("the server is not running");
+    if (mode === "stray error") void Promise.reject(new Error("a stray error"));
     if (mode === "hangs") await new Promise(() => {});
     if (mode !== "two handles") return;
     for (let count = 0; count < 20; count++) await other.kv.increment({ key: "n" });
@@ -33,4 +34,9 @@ async function serve() {
   });
   // The process must end although this would keep it alive.
   setInterval(() => {}, 1000);
+  if (mode !== "starting") return;
+  void app.jobs.result("never", (await app.jobs.add("never", 0)).id);
+  const waiting = app.jobs.result("never", (await app.jobs.add("never", 0)).id);
+  tell("waiting");
+  await waiting;
 }
