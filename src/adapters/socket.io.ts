@@ -136,7 +136,7 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
       this.#greeting.close();
       super.close();
       // The handle closes next. Without a majority, the farewell would hold up the shutdown for a whole time limit.
-      const sent = Promise.race([Promise.allSettled([this.#lastSent, ...this.#requests]), pause(CLOSE_WAIT_MS)]);
+      const sent = pause(CLOSE_WAIT_MS, Promise.allSettled([this.#lastSent, ...this.#requests]));
       this.#closed ??= sent.then(() => this.#release());
       await sent;
     }

@@ -9,6 +9,7 @@ import { startCluster, ViewstampError } from "../../mod.ts";
 import { assembler, partsOf } from "../../src/adapters/socket.io/parts.ts";
 import { createAdapter } from "../../src/adapters/socket.io.ts";
 import { kv } from "../../src/entry/kv.ts";
+import { openTest } from "../../src/entry/testing.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
@@ -250,6 +251,28 @@ test("a close fails the emit that waits for the greeting, and sends those behind
   await Promise.all([refused, rejection(script.serverSideEmitWithAck("ask", 3), "Closed")]);
   await until("the emit", () => heard.length > 0);
   assert.equal(heard, [2]);
+});
+
+test("a closed adapter leaves no timer", async () => {
+  await using app = await openTest();
+  const { setTimeout: set, clearTimeout: clear } = globalThis;
+  const timers = new Set();
+  globalThis.setTimeout = (run, ms) => {
+    const timer = set(() => timers.delete(timer) && run(), ms);
+    timers.add(timer);
+    return timer;
+  };
+  globalThis.clearTimeout = (timer) => timers.delete(timer) && clear(timer);
+  try {
+    const nsp = new Server({ adapter: createAdapter(app.kv) }).of("/");
+    const ended = Promise.allSettled([nsp.serverSideEmitWithAck("ask")]);
+    await app.drain();
+    await Promise.all([nsp.adapter.close(), ended]);
+    await app.drain();
+  } finally {
+    Object.assign(globalThis, { setTimeout: set, clearTimeout: clear });
+  }
+  assert.is(timers.size, 0);
 });
 
 test("a new server's emit with acknowledgements fails in an outage, and works afterwards", async () => {

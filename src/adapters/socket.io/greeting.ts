@@ -18,6 +18,8 @@ export class Greeting {
   /** Resolves to the error if the greeting fails. The next emit then greets again. */
   #attempt: Promise<unknown> | undefined;
   readonly #waiting: unknown[][] = [];
+  #endWaits: (value?: unknown) => void = () => {};
+  readonly #closed: Promise<unknown> = new Promise((resolve) => (this.#endWaits = resolve));
 
   /** `greet` resolves once the greeting is stored. */
   constructor(greet: () => Promise<void>, send: (packet: unknown[]) => void) {
@@ -28,7 +30,7 @@ export class Greeting {
   begin(): Promise<unknown> {
     return (this.#attempt ??= this.#greet().then(
       async () => {
-        await pause(ANSWER_MS);
+        await pause(ANSWER_MS, this.#closed);
         if (this.#state === "unanswered") this.#state = "answered";
       },
       (error) => {
@@ -43,21 +45,22 @@ export class Greeting {
     if (this.#state === "answered" || typeof packet.at(-1) !== "function") return this.#send(packet);
     this.#waiting.push(packet);
     if (this.#state === "closed") return this.close();
-    const late = pause(MAX_WAIT_MS).then(() => unsent("Timeout", "the cluster does not answer; try again"));
-    void Promise.race([this.begin(), late]).then((error) => this.#flush(error));
+    void pause(MAX_WAIT_MS, this.begin(), this.#closed).then((error) =>
+      this.#flush(error ?? unsent("Timeout", "the cluster does not answer; try again")),
+    );
   }
 
   close(): void {
-    if (this.#state === "answered") return this.#flush(undefined);
-    this.#state = "closed";
+    if (this.#state === "unanswered") this.#state = "closed";
+    this.#endWaits();
     this.#flush(unsent("Closed", "the adapter has closed; await the call before io.close()"));
   }
 
-  /** After a `failure`, an emit still goes to the servers that are known. It fails if there are none. */
+  /** Without an answered greeting, an emit still goes to the servers that are known. It fails if there are none. */
   #flush(failure: unknown): void {
     for (const packet of this.#waiting.splice(0)) {
       const ack = packet.at(-1);
-      if (typeof ack === "function" && failure !== undefined)
+      if (typeof ack === "function" && this.#state !== "answered")
         packet[packet.length - 1] = (error: unknown, responses: unknown[]) =>
           ack(error ?? (responses.length === 0 ? failure : null), responses);
       this.#send(packet);

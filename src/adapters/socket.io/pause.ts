@@ -3,7 +3,9 @@
  * @module
  */
 
-/** Resolves after `ms` milliseconds, and does not keep the process alive. */
-export function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => Object(setTimeout(resolve, ms)).unref?.());
+/** Waits for `ms` milliseconds, or for the first of `ends`. No timer stays behind to keep the process alive. */
+export function pause(ms: number, ...ends: Promise<unknown>[]): Promise<unknown> {
+  let timer: ReturnType<typeof setTimeout>;
+  const elapsed = new Promise((resolve) => (timer = setTimeout(resolve, ms)));
+  return Promise.race([elapsed, ...ends]).finally(() => clearTimeout(timer));
 }
