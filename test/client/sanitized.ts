@@ -12,8 +12,10 @@ declare const Deno: { args: string[]; test(definition: object): void };
 const test = (name: string, fn: () => Promise<void>): void =>
   Deno.test({ name, fn, sanitizeOps: true, sanitizeResources: true });
 
+const [sharedData, ...urls] = Deno.args;
+
 // A client that is given a backup's address moves to the primary, and so has two connections to close.
-for (const url of Deno.args) {
+for (const url of urls) {
   const cluster = [url];
 
   test(`a client that has only connected to ${url}`, async () => {
@@ -58,3 +60,10 @@ test("a handle with its own node", async () => {
     rmSync(data, { recursive: true, force: true });
   }
 });
+
+// A leftover may end by itself before the sanitizers look, so one pass would prove little.
+for (const round of [1, 2, 3])
+  test(`a client of another process's directory, round ${round}`, async () => {
+    await using app = await open({ data: sharedData, shared: true });
+    await app.kv.put({ key: "colour", value: "green" });
+  });

@@ -5,6 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { cleanUp, freeUrl, start, viewstamp } from "../cli/support.ts";
 import { PROCESS_START_MS } from "../harness/within.ts";
+import { closeAll, newDirectory, opened } from "../host/support.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
 test("closed clients pass Deno's test sanitizers", async () => {
@@ -12,14 +13,17 @@ test("closed clients pass Deno's test sanitizers", async () => {
   const cluster = ["--cluster", `a=${urls[0]},b=${urls[1]}`];
   for (const id of ["a", "b"]) start("serve", "--id", id, ...cluster, "--memory", "--with-parent", "--suspect-ms=5000");
   assert.is((await viewstamp("status", "--wait", ...cluster)).code, 0);
-  const args = ["test", "--no-check", "--allow-all", join(root, "test/client/sanitized.ts"), "--", ...urls];
+  const data = newDirectory();
+  await opened({ data, shared: true });
+  const args = ["test", "--no-check", "--allow-all", join(root, "test/client/sanitized.ts"), "--", data, ...urls];
   const options = { env: { ...process.env, NO_COLOR: "1" }, timeout: 4 * PROCESS_START_MS };
   const output = await new Promise<string>((resolve) => {
     execFile(getRuntime("deno").command[0]!, args, options, (_error, out, err) => resolve(out + err));
   });
-  assert.ok(/\b13 passed \| 0 failed/.test(output), output);
+  assert.ok(/\b16 passed \| 0 failed/.test(output), output);
 });
 
 test.after(cleanUp);
+test.after(closeAll);
 
 test.run();
