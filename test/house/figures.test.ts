@@ -38,6 +38,11 @@ const tiny = { ...coreMemoryDefaults(0), ...driverMemoryDefaults(0) };
 const shareOf = (limit: string, each?: string) => (small[limit] * (each ? memory(each) : 1)) / HEAP_BYTES;
 
 const CLAIMS = {
+  "guides/adapters": [
+    says`waits up to ${src("adapters/socket.io")("CLOSE_WAIT_MS")} for`,
+    says`after ${src("adapters/socket.io/greeting")("MAX_WAIT_MS")} without the cluster`,
+    says`at most ${kv("MAX_VALUE_BYTES") / 2} characters`,
+  ],
   "guides/channels": [
     says`keeps each message for ${src("channels/messages")("MESSAGE_TTL_MS")}`,
     says`A name has at most ${src("channels/messages")("MAX_NAME_LENGTH")} characters`,
