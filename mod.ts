@@ -27,28 +27,9 @@ import type { NodeEvent } from "./src/rsm/events.ts";
 export type { App, CloseOptions } from "./src/app/app.ts";
 export { type CredentialOptions, issueCredential } from "./src/auth/credentials.ts";
 export { generateSecret } from "./src/auth/secrets.ts";
-export { type CheckedController, checkedController } from "./src/client/checked-signal.ts";
-export type {
-  Caller,
-  CallsOf,
-  ClientMembers,
-  CommandCaller,
-  LiveCaller,
-  MachineClient,
-  MachinesClient,
-  MethodsOf,
-  QueryCaller,
-} from "./src/client/connect.ts";
-export type {
-  CallOptions,
-  CommandOptions,
-  LiveOptions,
-  LiveSession,
-  QueryOptions,
-  SessionChange,
-} from "./src/client/contract.ts";
-export type { ClientCredential, ClientTuning, ClusterAddresses } from "./src/client/options.ts";
-export { type ClusterConnection, type ConnectManyOptions, type ConnectOptions, connect } from "./src/entry/client.ts";
+export { checkedController } from "./src/client/checked-signal.ts";
+export type * from "./src/entry/client.ts";
+export { connect } from "./src/entry/client.ts";
 export {
   type LocalCluster,
   type LocalClusterOptions,
@@ -61,26 +42,15 @@ export type { Commit, Committed } from "./src/jobs/client/commit-types.ts";
 export { dateOf } from "./src/machine/calendar.ts";
 export { combine } from "./src/machine/combine.ts";
 export { command, defineMachine, query } from "./src/machine/define.ts";
-export type * from "./src/machine/definition.ts";
 export { encodedLength } from "./src/machine/encoded-length.ts";
-export type {
-  IsIdentifier,
-  KnownKeys,
-  NameCheck,
-  NamesCheck,
-  RESERVED_NAMES,
-  Refused,
-  ReservedName,
-} from "./src/machine/names.ts";
 export { type ReadonlyRow, Table } from "./src/machine/table.ts";
 export type { AcceptedValue, Ballot } from "./src/protocol/ballot.ts";
 export type { NodeStatus } from "./src/protocol/client-messages.ts";
 export type { Entry, EntryKind } from "./src/protocol/entry.ts";
-export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "./src/protocol/errors.ts";
+export { MachineError, ViewstampError } from "./src/protocol/errors.ts";
 export type { MachineVersion } from "./src/protocol/machine.ts";
 export type { TuningOptions as CoreOptions } from "./src/protocol/options.ts";
 export type { Divergence, RecordedResult, ServedResult } from "./src/protocol/results.ts";
-export type { SessionId } from "./src/protocol/session.ts";
 export type {
   Done,
   DurableMachines,
@@ -90,25 +60,7 @@ export type {
   Storage,
   StorageRecord,
 } from "./src/protocol/storage.ts";
-export type {
-  Closed,
-  Connection,
-  ConnectionHandler,
-  HandshakeLimits,
-  Listener,
-  ListenOptions,
-  Transport,
-} from "./src/protocol/transport.ts";
-export type {
-  ClusterId,
-  Identity,
-  Incarnation,
-  Invitation,
-  Member,
-  NodeId,
-  View,
-  Viewstamp,
-} from "./src/protocol/view.ts";
+export type { ClusterId, Identity, Incarnation, Invitation, Member, NodeId, View } from "./src/protocol/view.ts";
 export type { ReplicaEvent } from "./src/replica/contract.ts";
 export type { NodeEvent } from "./src/rsm/events.ts";
 export type { AppNode, OpenOptions } from "./src/setup/open-options.ts";

@@ -5,8 +5,8 @@
 import * as v from "valibot";
 import { keepsIds } from "../jobs/machine/quota/claims.ts";
 import { addSchema2, completionSchema2 } from "../jobs/machine/schemas.ts";
-import { transactionGrows } from "../kv/machine.ts";
 import { transactionFields } from "../kv/schemas.ts";
+import { transactionGrows } from "../kv/state.ts";
 import { shownName } from "../locks/machine/names.ts";
 import type { CallKind } from "../machine/access.ts";
 import { exceptionOf } from "../machine/exception.ts";

@@ -100,18 +100,7 @@ export type {
   SessionChange,
 } from "../client/contract.ts";
 export type { ClientCredential, ClientTuning, ClusterAddresses } from "../client/options.ts";
-export type * from "../machine/definition.ts";
-export type {
-  IsIdentifier,
-  KnownKeys,
-  NameCheck,
-  NamesCheck,
-  RESERVED_NAMES,
-  Refused,
-  ReservedName,
-} from "../machine/names.ts";
 export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../protocol/errors.ts";
-export type { SessionId } from "../protocol/session.ts";
 export type {
   Closed,
   Connection,
@@ -121,4 +110,4 @@ export type {
   ListenOptions,
   Transport,
 } from "../protocol/transport.ts";
-export type { Viewstamp } from "../protocol/view.ts";
+export type * from "./machine-types.ts";

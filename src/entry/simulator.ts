@@ -25,19 +25,7 @@ export type {
   QueryCaller,
 } from "../client/connect.ts";
 export type { CallOptions, LiveSession, QueryOptions, SessionChange } from "../client/contract.ts";
-export type * from "../machine/definition.ts";
-export type {
-  IsIdentifier,
-  KnownKeys,
-  NameCheck,
-  NamesCheck,
-  RESERVED_NAMES,
-  Refused,
-  ReservedName,
-} from "../machine/names.ts";
 export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../protocol/errors.ts";
-export type { SessionId } from "../protocol/session.ts";
-export type { Viewstamp } from "../protocol/view.ts";
 export { type SimulationFailure, type SimulationReport, simulate } from "../simulator/simulate.ts";
 export {
   faultKinds,
@@ -49,3 +37,4 @@ export {
 } from "../simulator/simulate-options.ts";
 export type { SimulatedRandom, SimulatedRound } from "../simulator/workload/user.ts";
 export type { CallFacts, NamedCall, SimulatedCall, SimulatedOutcome } from "../simulator/workload/user-calls.ts";
+export type * from "./machine-types.ts";

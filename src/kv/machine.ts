@@ -43,7 +43,7 @@ import {
   transactionSchema,
 } from "./schemas.ts";
 import { lowestVersion } from "./signature.ts";
-import { account, changedKeys, MAX_DELETES, type Store, storeOf } from "./state.ts";
+import { account, changedKeys, MAX_DELETES, type Store, storeOf, transactionGrows } from "./state.ts";
 import { StoreRestoration, snapshotOf } from "./state-snapshot.ts";
 import { kvVersion1 } from "./v1.ts";
 import { type KvState, type KvVersioned, keySchema as key, unpacked, versionOf } from "./values.ts";
@@ -188,11 +188,6 @@ function compareCommand(schema: v.GenericSchema<KvCompareAndSet>): KvCommands["c
 
 function touchedBy({ checks = [], writes = [] }: KvTransaction): readonly Touched[] {
   return [...checks.map((check): Touched => ({ name: check.key, mode: "read" })), ...writes.map((one) => one.key)];
-}
-
-/** A fenced delete of a missing key stores its token. */
-export function transactionGrows({ writes = [] }: KvTransaction): boolean {
-  return writes.some((one) => !("delete" in one) || one.fence !== undefined);
 }
 
 function operationsOf(state: KvState): Operations["kv"] {

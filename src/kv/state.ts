@@ -3,10 +3,12 @@
  * none of the side tables, so it costs what it did in version 1.
  * @module
  */
+
 import type { Account } from "../machine/account.ts";
 import type { StepContext } from "../machine/definition.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { VersionedMap } from "../util/versioned-map.ts";
+import type { KvTransaction } from "./calls.ts";
 import { EntryMap, SideTable } from "./counted-map.ts";
 import { History } from "./history.ts";
 import { PinnedScans } from "./pinned-scans.ts";
@@ -233,4 +235,9 @@ function byPair<First>(a: Pair<First>, b: Pair<First>): number {
 function firstKey<Key>(map: VersionedMap<Key, unknown>, from?: Key): Key | undefined {
   for (const [key] of map.entries(from)) return key;
   return undefined;
+}
+
+/** A fenced delete of a missing key stores its token. */
+export function transactionGrows({ writes = [] }: KvTransaction): boolean {
+  return writes.some((one) => !("delete" in one) || one.fence !== undefined);
 }

@@ -4,7 +4,11 @@ import type { Source } from "./source.ts";
 
 /** The names a module exports, sorted; types are marked, as they vanish at run time. */
 export function exportedNames(source: Source, read: (path: string) => Source): string[] {
-  return [...new Set(source.tree.statements.flatMap((statement) => namesOf(statement, source, read)))].sort();
+  const names = new Set(source.tree.statements.flatMap((statement) => namesOf(statement, source, read)));
+  // A value that is exported by name hides the same name from `export type *`.
+  const byName = source.tree.statements.filter((one) => ts.isExportDeclaration(one) && one.exportClause !== undefined);
+  for (const name of byName.flatMap((statement) => namesOf(statement, source, read))) names.delete(mark(name, true));
+  return [...names].sort();
 }
 
 function namesOf(statement: ts.Statement, source: Source, read: (path: string) => Source): string[] {
