@@ -64,6 +64,9 @@ const CLAIMS = {
     says`and at least ${src("rsm/snapshots/pause-saves")("MIN_COST_BYTES")}.`,
     says`must leave ${src("storage/file/spare-files")("SPARE_RESERVE_BYTES")} of`,
   ],
+  "internals/subscriptions": [
+    says`at most ${kvPins("MAX_PINS")} pins, with up to ${kvPins("MAX_PINNED_BYTES")} of old values in total. A pin expires after ${kvPins("PIN_IDLE_MS")} without`,
+  ],
   "internals/view-change": [says`never exceeds ${src("client/connection/dial-timer")("OUTAGE_MAX_MS")}.`],
   "internals/shared-directory": [
     says`stays out for ${src("host/sharing")("FIRST_PAUSE_MS")}, doubling up to ${src("host/sharing")("MAX_PAUSE_MS")}.`,
@@ -188,7 +191,6 @@ const CLAIMS = {
     says`| page of list | …at most ${src("kv/pages")("MAX_PAGE_ENTRIES")}) or about ${src("kv/pages")("PAGE_BYTES")} |`,
     says`deletePrefix deletes up to ${src("kv/state")("MAX_DELETES")} keys`,
     says`the last ${kvHistory("MAX_HISTORY_CHANGES")} changes or ${kvHistory("MAX_HISTORY_BYTES")} in memory`,
-    says`at most ${kvPins("MAX_PINS")} pins, with up to ${kvPins("MAX_PINNED_BYTES")} of old values in total. A pin expires after ${kvPins("PIN_IDLE_MS")} without`,
   ],
   "guides/watch": [
     says`maxStaleMs (default ${mirror("DEFAULT_MAX_STALE_MS")}, at least ${mirror("MIN_STALE_MS")})`,
