@@ -65,14 +65,19 @@ async function start(id: string, cluster: string): Promise<void> {
 /** Sends each request to the copy with the fewest open ones. */
 const balancer = createServer((incoming, response) => {
   const { method, url: path, headers } = incoming;
-  const [copy] = [...serving.values()].sort((one, other) => one.requests - other.requests);
+  const [[id = "", copy] = []] = [...serving].sort(([, one], [, other]) => one.requests - other.requests);
   if (copy === undefined) return void response.destroy();
+  const fail = ({ code }: NodeJS.ErrnoException): void => {
+    // A copy that is stopping refuses connections while its jobs finish.
+    if (code === "ECONNREFUSED") serving.delete(id);
+    response.destroy();
+  };
   copy.requests++;
   response.on("close", () => copy.requests--);
   const outgoing = request({ host: "127.0.0.1", port: copy.port, method, path, headers }, (answer) => {
     pipeline(answer, response.writeHead(answer.statusCode ?? 502, answer.headers), () => {});
   });
-  incoming.pipe(outgoing.on("error", () => response.destroy()));
+  incoming.pipe(outgoing.on("error", fail));
 });
 
 async function askOne(url: string): Promise<void> {
