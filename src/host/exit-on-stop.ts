@@ -12,6 +12,7 @@ import { processWide } from "./process-wide.ts";
 
 /** A server with an open stream may never close, and the jobs need the rest of the grace. */
 const STOP_SERVING_MS = DEFAULT_GRACE_MS / 2;
+let hasLoggedError = false;
 
 type Handles = Map<Handle, OpenOptions["exitOnStop"]>;
 
@@ -65,7 +66,9 @@ async function closeAndExit(handles: Handles): Promise<void> {
 
 /** Closing rejects the calls of a start or a timer, which catch nothing. A crash would cut the closing short. */
 function keepClosing(error: unknown): void {
-  if (hasCode(error, "Closed")) return;
-  console.error("viewstamp: an error was not caught, and closing goes on.", error);
+  // Only the first error is logged: if Ctrl-C has broken the log's pipe, each line causes another error.
+  if (hasCode(error, "Closed") || hasLoggedError) return;
+  hasLoggedError = true;
   process.exitCode = 1;
+  console.error("viewstamp: an error was not caught, and closing goes on.", error);
 }

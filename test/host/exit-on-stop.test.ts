@@ -1,3 +1,4 @@
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -75,6 +76,18 @@ withSignals("another uncaught error during the closing is logged, and gives exit
   service.child.signal("SIGTERM");
   await service.assertClosedWithJobDone(1);
   assert.match(service.child.complaints, "a stray error");
+});
+
+withSignals("closing ends although the reader of the log has gone, as after Ctrl-C in a pipeline", async () => {
+  const data = newDirectory();
+  const [binary, ...args] = [...commandFor(thisRuntime(), PROGRAM), data, "logs"];
+  const child = spawn(binary, args);
+  children.push({ signal: (name) => child.kill(name) });
+  await within(PROCESS_START_MS, "the job", once(child.stdout, "data"));
+  await Promise.all([child.stdout, child.stderr].map((stream) => once(stream.destroy(), "close")));
+  child.kill("SIGINT");
+  await within(PROCESS_START_MS, "the exit", once(child, "exit"));
+  assert.is((await (await opened({ data })).jobs.get("q", "j")).state, "done");
 });
 
 withSignals("a function that hangs is left behind, and further signals do not call it again", async () => {

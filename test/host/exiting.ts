@@ -16,6 +16,7 @@ async function serve() {
     tell("stopping");
     if (mode === "throws") throw new Error("the server is not running");
     if (mode === "stray error") void Promise.reject(new Error("a stray error"));
+    if (mode === "logs") setInterval(() => console.log("still closing"), 1);
     if (mode === "hangs") await new Promise(() => {});
     if (mode !== "two handles") return;
     for (let count = 0; count < 20; count++) await other.kv.increment({ key: "n" });
