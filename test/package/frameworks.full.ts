@@ -230,9 +230,11 @@ recipe(
   "ten saves under bun --hot leave one worker, one set of listeners, and a tab that hears",
   async (_, __, hot) => {
     const report = `
-    let workers;
-    while (!workers) workers = (await app.jobs.queues()).find(({ name }) => name === "mail")?.workers;
-    console.log(\`save 0: \${workers} \${process.listenerCount("SIGTERM")} \${process.listenerCount("SIGINT")}\`);
+    subscribed.then(async () => {
+      let workers;
+      while (!workers) workers = (await app.jobs.queues()).find(({ name }) => name === "mail")?.workers;
+      console.log(\`save 0: \${workers} \${process.listenerCount("SIGTERM")} \${process.listenerCount("SIGINT")}\`);
+    });
     return { web,`;
     edit("service.mjs", "  return { web,", report);
     start(hot);
@@ -247,6 +249,16 @@ recipe(
     await assertClosesOnSignal();
   },
 );
+
+recipe("Hono", "a copy that still waits for the others exits with 0 on SIGTERM", async (deno, bun, _, node) => {
+  const cluster = (await freePorts(3)).map((one, index) => `${"abc"[index]}=ws://127.0.0.1:${one}`);
+  for (const command of [deno, bun, node]) {
+    const service = start(`VIEWSTAMP_ID=a VIEWSTAMP_CLUSTER=${cluster} exec ${command}`);
+    (await ask("GET", "/")).destroy();
+    service.kill("SIGTERM");
+    assert.equal(await within(WAIT_MS, "the exit", once(service, "close")), [0, null]);
+  }
+});
 
 for (const command of ["deno run -A --watch deno.mjs", "bun --watch bun.mjs", "node --watch node.mjs"])
   recipe("Hono", `${command} goes on after an edit, and ends on Ctrl-C`, async () => {
