@@ -16,13 +16,16 @@ import { createChannels } from "../channels/channels.ts";
 import { guarded } from "../channels/subscribe.ts";
 import type { ChannelStore } from "../channels/types.ts";
 import { checkNumber, checkOption, invalidOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
-import { Greeting } from "./socket.io/greeting.ts";
+import { type Ack, Greeting } from "./socket.io/greeting.ts";
 import { assembler, type Part, partsOf } from "./socket.io/parts.ts";
 import { pause } from "./socket.io/pause.ts";
 
 const CLOSE_WAIT_MS = 3000;
-/** Every start takes a round trip, as with Redis. Only a start that takes longer than this counts as a gap. */
-const SLOW_START_MS = 1000;
+/**
+ * Every start takes a round trip, as with Redis, so only a slow one counts as a gap. It is timed in ticks, because a
+ * handler that blocks the event loop would otherwise cause a gap, a reload, and another gap.
+ */
+const SLOW_START = { ticks: 10, tickMs: 100 };
 
 /** Options of `createAdapter`. */
 export interface SocketIoAdapterOptions {
@@ -62,14 +65,14 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
     readonly #channel = encodeURIComponent(this.nsp.name);
     readonly #greeting = new Greeting(
       () => this.#greet(),
-      (packet) => this.#emitToServers(packet),
+      (packet) => void super.serverSideEmit(packet),
     );
     /** The open calls of `fetchSockets` and `serverSideEmit`. */
     readonly #requests = new Set<Promise<unknown>>();
     /** The subscriptions last while they have holders: the adapter until it has closed, and each open request. */
     #holders = 1;
     #listening = new AbortController();
-    readonly #started: Promise<void>;
+    #subscribed: Promise<unknown> = this.#subscribe();
     #closed: Promise<unknown> | undefined;
     #lastSent: Promise<unknown> | undefined;
 
@@ -77,20 +80,22 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
       const recovery = namespace.server.opts?.connectionStateRecovery;
       checkOption(!recovery, "connectionStateRecovery", "unset with viewstamp's adapter", recovery);
       super(namespace, { heartbeatInterval, heartbeatTimeout });
-      this.#started = this.#start();
-      this.#started.catch((error) => this.#closed ?? report(error));
+      // A namespace that a user opens during `io.close()` is never closed. Only the handle may keep the process alive.
+      Object(this).cleanupTimer?.unref?.();
+      this.#watchStart().catch((error) => this.#closed ?? report(error));
       this.#greeting.begin();
     }
 
-    async #start(): Promise<void> {
-      const startedAt = performance.now();
-      await this.#subscribe();
-      if (performance.now() - startedAt > SLOW_START_MS && this.nsp.sockets.size > 0) this.#reportGap();
+    async #watchStart(): Promise<void> {
+      for (let tick = 0; tick < SLOW_START.ticks; tick++) if (await pause(SLOW_START.tickMs, this.#subscribed)) return;
+      await this.#subscribed;
+      if (this.nsp.sockets.size > 0) this.#reportGap();
     }
 
     async #greet(): Promise<void> {
-      await this.#started;
-      if (this.#closed === undefined) super.init();
+      await this.#subscribed;
+      if (this.#closed !== undefined && this.#requests.size === 0) throw new Error("no emit needs the greeting");
+      super.init();
       await this.#lastSent;
     }
 
@@ -100,8 +105,9 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
       const listen = (channel: string, onMessage: (message: never) => void, missed: () => void) =>
         channels.subscribe(channel, assembler(this.uid, onMessage, missed), { ...common, onGap: missed });
       const hear = (message: ClusterMessage): void => {
-        // A request must not wait for a server that closes at the same time.
-        if (this.#closed === undefined || message.type === MessageType.ADAPTER_CLOSE) this.onMessage(message);
+        // After the close, an open request still needs to know which servers there are.
+        const isPresence = message.type === MessageType.HEARTBEAT || message.type === MessageType.ADAPTER_CLOSE;
+        if (this.#closed === undefined || isPresence) this.onMessage(message);
       };
       return Promise.all([
         listen(this.#channel, hear, () => this.#reportGap()),
@@ -116,7 +122,7 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
 
     #listenUntil(end: Promise<unknown>): void {
       // A `disconnect` handler may ask after the close. Subscribing takes one read, and a response takes two writes.
-      if (this.#holders++ === 0) this.#subscribe().catch(() => {});
+      if (this.#holders++ === 0) (this.#subscribed = this.#subscribe()).catch(() => {});
       void Promise.allSettled([end]).then(() => this.#release());
     }
 
@@ -133,12 +139,17 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
     override init(): void {}
 
     override async close(): Promise<void> {
-      this.#greeting.close();
       super.close();
       // The handle closes next. Without a majority, the farewell would hold up the shutdown for a whole time limit.
-      const sent = pause(CLOSE_WAIT_MS, Promise.allSettled([this.#lastSent, ...this.#requests]));
+      const sent = pause(CLOSE_WAIT_MS, this.#drain());
       this.#closed ??= sent.then(() => this.#release());
       await sent;
+    }
+
+    async #drain(): Promise<void> {
+      // A handler that has awaited a request often broadcasts its result.
+      if (this.#requests.size > 0) await Promise.allSettled(this.#requests).then(() => pause(0));
+      await Promise.allSettled([this.#lastSent]);
     }
 
     override fetchSockets(to: BroadcastOptions): Promise<unknown[]> {
@@ -148,19 +159,14 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
     }
 
     override async serverSideEmit(packet: unknown[]): Promise<void> {
-      this.#greeting.emit(packet);
-    }
-
-    #emitToServers(packet: unknown[]): void {
-      const ack = packet.at(-1);
-      if (typeof ack !== "function") return void super.serverSideEmit(packet);
+      const ack = packet.at(-1) as Ack;
+      if (typeof ack !== "function") return this.#greeting.emit(packet);
       let end: (value?: unknown) => void;
       this.#track(new Promise((resolve) => (end = resolve)));
-      const done = (...outcome: unknown[]): void => {
+      this.#greeting.emit(packet.slice(0, -1), (error, responses) => {
         end();
-        ack(...outcome);
-      };
-      void super.serverSideEmit([...packet.slice(0, -1), done]);
+        ack(error, responses);
+      });
     }
 
     override broadcastWithAck(...args: Parameters<Adapter["broadcastWithAck"]>): void {
@@ -213,6 +219,7 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
       const publish = (part: Part): Promise<void> => channels.publish(channel, part);
       const send = async (): Promise<unknown> => Promise.all(messages.flatMap(partsOf).map(publish));
       this.#lastSent = send();
+      Object(this).heartbeatTimer?.unref?.();
       await this.#lastSent.catch(report);
     }
   };

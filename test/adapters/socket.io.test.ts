@@ -189,31 +189,48 @@ test("a slow start is a gap in a namespace that has sockets, and a quick start i
   const gaps = [];
   await using all = await start({ onGap: (name) => gaps.push(name) });
   const { io, client } = all.a;
-  // The adapter times its start with this clock, so load cannot make a start slow.
-  let now = performance.now();
-  const { performance: real } = globalThis;
-  const join = async (name, takesMs) => {
+  const join = async (name, ticks) => {
     const connected = once(io.of(new RegExp(name)), "connection");
     await all.cluster.kill("a");
-    client.io.socket(name);
-    const [{ nsp }] = await connected;
-    const others = [`${name}/empty`, name].map((one) => all.b.io.of(one));
-    io.of(`${name}/empty`);
-    now += takesMs;
-    await all.cluster.restart("a");
-    for (const one of [nsp, ...others]) await counted(one, 2);
+    // The adapter times its start with these timers. Only the test fires them, so load cannot make a start slow.
+    const { setTimeout: set } = globalThis;
+    const due = [];
+    globalThis.setTimeout = (run, ms, ...rest) => (ms === 100 ? void due.push(run) : set(run, ms, ...rest));
+    try {
+      client.io.socket(name);
+      const [{ nsp }] = await connected;
+      const others = [`${name}/empty`, name].map((one) => all.b.io.of(one));
+      io.of(`${name}/empty`);
+      for (let tick = 0; tick < ticks; tick++) {
+        for (const run of due.splice(0)) run();
+        await new Promise(setImmediate);
+      }
+      await all.cluster.restart("a");
+      for (const one of [nsp, ...others]) await counted(one, 2);
+    } finally {
+      globalThis.setTimeout = set;
+    }
   };
-  Object.defineProperty(globalThis, "performance", { value: { now: () => now }, configurable: true, writable: true });
-  try {
-    await join("/quick", 100);
-    await join("/slow", 2000);
-  } finally {
-    globalThis.performance = real;
-  }
+  await join("/quick", 9);
+  await join("/slow", 10);
   assert.equal(
     gaps.filter((name) => name !== "/"),
     ["/slow"],
   );
+});
+
+test("a connection handler that blocks the event loop causes no gap", async () => {
+  const gaps = [];
+  await using all = await start({ onGap: (name) => gaps.push(name) });
+  const connected = once(all.a.io.of(/busy/), "connection");
+  all.a.io.on("new_namespace", () =>
+    process.nextTick(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1200)),
+  );
+  all.a.client.io.socket("/busy");
+  const [{ nsp }] = await connected;
+  all.b.io.of("/busy");
+  await counted(nsp, 2);
+  assert.not(gaps.includes("/busy"));
 });
 
 /** Makes the servers answer `ask`, and returns what the first one hears. */
@@ -241,16 +258,54 @@ test("a server that is alone gets no acknowledgements and no error", async () =>
   assert.equal(await all.a.io.of("/alone").serverSideEmitWithAck("ask"), []);
 });
 
-test("a close fails the emit that waits for the greeting, and sends those behind it", async () => {
+test("an emit that waits is sent with the data that it had at its call", async () => {
   await using all = await start();
   const heard = answer(all);
   const script = await all.script();
-  const refused = rejection(script.serverSideEmitWithAck("ask", 1), "Closed");
+  const reused = { n: 0, bytes: Buffer.from([0]) };
+  const answers = script.serverSideEmitWithAck("ask", reused);
+  for (const n of [1, 2]) script.serverSideEmit("ask", Object.assign(reused, { n, bytes: reused.bytes.fill(n) }));
+  await answers;
+  await until("the last emit", () => heard.length === 3);
+  assert.equal(
+    heard.map(({ n, bytes }) => `${n} ${bytes[0]}`),
+    ["0 0", "1 1", "2 2"],
+  );
+});
+
+test("an emit that waits for the greeting is an open request, which a close lets end", async () => {
+  await using all = await start();
+  const heard = answer(all);
+  const store = await all.cluster.connect();
+  const script = await all.script(() => store);
+  const answers = script.serverSideEmitWithAck("ask", 1);
   script.serverSideEmit("ask", 2);
   await script.adapter.close();
-  await Promise.all([refused, rejection(script.serverSideEmitWithAck("ask", 3), "Closed")]);
-  await until("the emit", () => heard.length > 0);
-  assert.equal(heard, [2]);
+  await store.close();
+  assert.equal((await answers).sort(), [0, 1, 2]);
+  await until("the emit", () => heard.length === 2);
+  assert.equal([heard, all.errors], [[1, 2], []]);
+});
+
+test("an emit of a namespace that has closed before its greeting gets the others' answers, or none", async () => {
+  await using all = await start();
+  answer(all);
+  const [script, alone] = [await all.script(), all.a.io.of("/alone")];
+  await Promise.all([script, alone].map(({ adapter }) => adapter.close()));
+  assert.equal((await script.serverSideEmitWithAck("ask", 1)).sort(), [0, 1, 2]);
+  assert.equal([await alone.serverSideEmitWithAck("ask", 1), all.errors], [[], []]);
+});
+
+test("an emit that waits for the greeting fails when the handle closes", async () => {
+  await using all = await start();
+  const store = await all.cluster.connect();
+  const script = await all.script(() => store);
+  await Promise.all([rejection(script.serverSideEmitWithAck("ask", 1), "Closed"), store.close()]);
+});
+
+test("an open adapter's own timers do not keep the process alive", async () => {
+  await using all = await start();
+  for (const name of ["cleanupTimer", "heartbeatTimer"]) assert.is(all.a.nsp.adapter[name].hasRef(), false, name);
 });
 
 test("a closed adapter leaves no timer", async () => {
@@ -335,6 +390,16 @@ test("requests of a disconnect handler are answered before io.close() resolves",
   await a.store.close();
   assert.equal([(await sockets).length, (await answers).sort(), all.errors], [2, [1, 2], []]);
   await counted(all.b.nsp, 2);
+});
+
+test("a disconnect handler's broadcast of what it has fetched is sent before io.close() resolves", async () => {
+  await using all = await start();
+  const { a, b } = all;
+  onDisconnect(a, async () => a.nsp.emit("say", (await a.nsp.fetchSockets()).length));
+  await a.io.close();
+  await a.store.close();
+  await until("the count", () => b.heard.includes(2));
+  assert.equal(all.errors, []);
 });
 
 test("servers that close together do not wait for each other's responses", async () => {

@@ -4,6 +4,8 @@
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";
+import { unlessThrown } from "../../util/unless-thrown.ts";
+import { copyOf } from "./parts.ts";
 import { pause } from "./pause.ts";
 
 /** How long the others get to answer, once the greeting is stored. */
@@ -11,15 +13,15 @@ const ANSWER_MS = 500;
 /** As long as Socket.IO waits for acknowledgements. */
 const MAX_WAIT_MS = 5000;
 
+export type Ack = (error: unknown, responses: unknown[]) => void;
+
 export class Greeting {
   readonly #greet: () => Promise<void>;
   readonly #send: (packet: unknown[]) => void;
-  #state: "unanswered" | "answered" | "closed" = "unanswered";
   /** Resolves to the error if the greeting fails. The next emit then greets again. */
   #attempt: Promise<unknown> | undefined;
-  readonly #waiting: unknown[][] = [];
-  #endWaits: (value?: unknown) => void = () => {};
-  readonly #closed: Promise<unknown> = new Promise((resolve) => (this.#endWaits = resolve));
+  #answeredAt: number = Number.POSITIVE_INFINITY;
+  readonly #waiting: [data: unknown[], ack: Ack | undefined][] = [];
 
   /** `greet` resolves once the greeting is stored. */
   constructor(greet: () => Promise<void>, send: (packet: unknown[]) => void) {
@@ -29,10 +31,7 @@ export class Greeting {
 
   begin(): Promise<unknown> {
     return (this.#attempt ??= this.#greet().then(
-      async () => {
-        await pause(ANSWER_MS, this.#closed);
-        if (this.#state === "unanswered") this.#state = "answered";
-      },
+      () => void (this.#answeredAt = performance.now() + ANSWER_MS),
       (error) => {
         this.#attempt = undefined;
         return error;
@@ -40,34 +39,21 @@ export class Greeting {
     ));
   }
 
-  emit(packet: unknown[]): void {
-    if (this.#waiting.length > 0) return void this.#waiting.push(packet);
-    if (this.#state === "answered" || typeof packet.at(-1) !== "function") return this.#send(packet);
-    this.#waiting.push(packet);
-    if (this.#state === "closed") return this.close();
-    void pause(MAX_WAIT_MS, this.begin(), this.#closed).then((error) =>
-      this.#flush(error ?? unsent("Timeout", "the cluster does not answer; try again")),
-    );
+  emit(data: unknown[], ack?: Ack): void {
+    const mustWait = this.#waiting.length > 0 || (ack !== undefined && performance.now() < this.#answeredAt);
+    if (!mustWait) return this.#send(ack === undefined ? data : [...data, ack]);
+    // The caller may change its objects meanwhile. Data that cannot be encoded is reported when it is sent.
+    if (this.#waiting.push([unlessThrown(() => copyOf(data)) ?? data, ack]) === 1) void this.#sendWaiting();
   }
 
-  close(): void {
-    if (this.#state === "unanswered") this.#state = "closed";
-    this.#endWaits();
-    this.#flush(unsent("Closed", "the adapter has closed; await the call before io.close()"));
-  }
-
-  /** Without an answered greeting, an emit still goes to the servers that are known. It fails if there are none. */
-  #flush(failure: unknown): void {
-    for (const packet of this.#waiting.splice(0)) {
-      const ack = packet.at(-1);
-      if (typeof ack === "function" && this.#state !== "answered")
-        packet[packet.length - 1] = (error: unknown, responses: unknown[]) =>
-          ack(error ?? (responses.length === 0 ? failure : null), responses);
-      this.#send(packet);
+  /** Without a stored greeting, an emit still goes to the servers that are known. It fails if there are none. */
+  async #sendWaiting(): Promise<void> {
+    let failure = (await pause(MAX_WAIT_MS, this.begin())) ?? null;
+    if (Number.isFinite(this.#answeredAt)) await pause(Math.max(0, this.#answeredAt - performance.now()));
+    else failure ??= new ViewstampError("Timeout", "serverSideEmit found no servers, as the cluster does not answer");
+    for (const [data, ack] of this.#waiting.splice(0)) {
+      const checked: Ack = (error, responses) => ack?.(error ?? (responses.length === 0 ? failure : null), responses);
+      this.#send(ack === undefined ? data : [...data, checked]);
     }
   }
-}
-
-function unsent(code: "Timeout" | "Closed", reason: string): ViewstampError {
-  return new ViewstampError(code, `serverSideEmit has not found the other servers yet, and ${reason}`);
 }

@@ -26,6 +26,13 @@ export function partsOf(message: { readonly uid: string }): Part[] {
   return Array.from({ length }, (_, index) => [message.uid, id, index, length, textAt(index)]);
 }
 
+/** The data as the other servers would get it now. */
+export function copyOf(data: unknown[]): unknown[] {
+  const message = { uid: crypto.randomUUID(), data };
+  const texts = partsOf(message).map((part) => part[4]);
+  return (parse(message.uid, texts) as typeof message).data;
+}
+
 /** Returns a listener that puts together the messages of other servers. */
 export function assembler(ownUid: string, onMessage: (of: never) => void, onGap: () => void): (part: Part) => void {
   const unfinished = new Map<string, { readonly texts: string[]; readonly heardAt: number }>();
@@ -36,7 +43,10 @@ export function assembler(ownUid: string, onMessage: (of: never) => void, onGap:
     if (uid === ownUid || index !== texts.length) return;
     if (texts.push(text) < count) return void unfinished.set(id, { texts, heardAt: Date.now() });
     unfinished.delete(id);
-    const bytesIn = (one: Record<string, string> | null) => one?.[uid] !== undefined && Buffer.from(one[uid], "base64");
-    onMessage(JSON.parse(texts.join(""), (_, one) => bytesIn(one) || one) as never);
+    onMessage(parse(uid, texts) as never);
   };
+}
+
+function parse(uid: string, texts: readonly string[]): unknown {
+  return JSON.parse(texts.join(""), (_, one) => (one?.[uid] === undefined ? one : Buffer.from(one[uid], "base64")));
 }
