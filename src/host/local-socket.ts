@@ -95,7 +95,9 @@ export function dialDirectory(directory: string, service: string, handler: Conne
     },
     closed(closed) {
       attempt(() => proof && rmSync(proof, { force: true }));
-      handler.closed(closed);
+      // A client's `close` waits for this event, so that the socket does not outlive it.
+      if (socket.destroyed) handler.closed(closed);
+      else socket.once("close", () => handler.closed(closed));
     },
   });
   attempt(() => {

@@ -72,15 +72,12 @@ export class SocketConnection implements Connection {
     const refused = this.#state === "greeting";
     this.#state = "closed";
     this.#deadline.cancel();
-    const notify = (): void => this.#handler.closed({ refused, reason });
-    if (abrupt || refused) {
-      this.#socket.destroy();
-      void Promise.resolve().then(notify);
-    } else {
+    if (abrupt || refused) this.#socket.destroy();
+    else {
       this.#deadline = systemEnvironment.setTimer(LINGER_MS, () => this.#socket.destroy(), true);
-      // A client's `close` waits for this event, so that neither the socket nor the timer outlives it.
-      this.#socket.once("close", notify).end();
+      this.#socket.end();
     }
+    void Promise.resolve().then(() => this.#handler.closed({ refused, reason }));
   }
 
   #write(frame: Uint8Array): void {

@@ -250,6 +250,20 @@ test("a takeover waits for a directory that was moved away, and creates none", a
   assert.is((await app.kv.get("k")).value, "v");
 });
 
+test("the node's side reports its close at once, without waiting for the other process", async () => {
+  const server = createServer({ allowHalfOpen: true }).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const socket = connect(server.address().port, "127.0.0.1");
+  const [[silent]] = await Promise.all([once(server, "connection"), once(socket, "connect")]);
+  listeners.push(server, { close: () => silent.destroy() });
+  let isClosed = false;
+  const connection = new SocketConnection(socket, 3000, { received() {}, closed() {} });
+  connection.open(() => ({ opened() {}, received() {}, closed: () => (isClosed = true) }));
+  connection.close("the node stops");
+  await settled();
+  assert.ok(isClosed);
+});
+
 test("the node that created a directory tells its cluster, to which a joining handle is bound", async () => {
   const data = newDirectory();
   const app = await opened({ data });
