@@ -10,6 +10,7 @@ import { assembler, partsOf } from "../../src/adapters/socket.io/parts.ts";
 import { createAdapter } from "../../src/adapters/socket.io.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { openTest } from "../../src/entry/testing.ts";
+import { systemClock } from "../../src/setup/clock.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
@@ -193,9 +194,9 @@ test("a slow start is a gap in a namespace that has sockets, and a quick start i
     const connected = once(io.of(new RegExp(name)), "connection");
     await all.cluster.kill("a");
     // The adapter times its start with these timers. Only the test fires them, so load cannot make a start slow.
-    const { setTimeout: set } = globalThis;
+    const { setTimer } = systemClock;
     const due = [];
-    globalThis.setTimeout = (run, ms, ...rest) => (ms === 100 ? void due.push(run) : set(run, ms, ...rest));
+    systemClock.setTimer = (ms, run) => (ms === 100 && due.push(run) ? { cancel() {} } : setTimer(ms, run));
     try {
       client.io.socket(name);
       const [{ nsp }] = await connected;
@@ -208,7 +209,7 @@ test("a slow start is a gap in a namespace that has sockets, and a quick start i
       await all.cluster.restart("a");
       for (const one of [nsp, ...others]) await counted(one, 2);
     } finally {
-      globalThis.setTimeout = set;
+      systemClock.setTimer = setTimer;
     }
   };
   await join("/quick", 9);
@@ -318,6 +319,11 @@ test("a closed adapter leaves no timer", async () => {
     return timer;
   };
   globalThis.clearTimeout = (timer) => timers.delete(timer) && clear(timer);
+  const { setTimer } = systemClock;
+  systemClock.setTimer = (ms, run) => {
+    const timer = setTimeout(run, ms);
+    return { cancel: () => clearTimeout(timer) };
+  };
   try {
     const nsp = new Server({ adapter: createAdapter(app.kv) }).of("/");
     const ended = Promise.allSettled([nsp.serverSideEmitWithAck("ask")]);
@@ -326,8 +332,22 @@ test("a closed adapter leaves no timer", async () => {
     await app.drain();
   } finally {
     Object.assign(globalThis, { setTimeout: set, clearTimeout: clear });
+    systemClock.setTimer = setTimer;
   }
   assert.is(timers.size, 0);
+});
+
+test("an emit with acknowledgements and a close with an open request end under fake timers", async () => {
+  await using app = await openTest();
+  const nsp = new Server({ adapter: createAdapter(app.kv) }).of("/");
+  const { setTimeout: set } = globalThis;
+  const limit = within(5000, "both calls", Promise.resolve().then(useFakeTimers));
+  async function useFakeTimers() {
+    globalThis.setTimeout = () => set(() => {}, 0);
+    assert.equal(await nsp.serverSideEmitWithAck("ask"), []);
+    await Promise.all([nsp.fetchSockets(), nsp.adapter.close()]);
+  }
+  await limit.finally(() => (globalThis.setTimeout = set));
 });
 
 test("a new server's emit with acknowledgements fails in an outage, and works afterwards", async () => {

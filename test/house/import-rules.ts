@@ -24,7 +24,8 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
   testing: ["protocol", "machine", "client", "gateway", "locks", "kv", "jobs", "app"],
   auth: ["protocol"],
   channels: ["protocol", "client", "kv"],
-  adapters: ["protocol", "client", "locks", "kv", "channels"],
+  // Each adapter is an entry point, and takes the real clock from `setup`.
+  adapters: ["protocol", "client", "locks", "kv", "channels", "setup"],
   replica: ["protocol", "paxos", "config", "rsm", "machine", "storage", "auth"],
   http: ["protocol", "machine", "gateway", "commit", "client", "locks", "kv", "jobs", "auth", "replica"],
   offline: ["protocol", "rsm", "storage"],
@@ -35,10 +36,10 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
 const exceptFor: Readonly<Record<string, readonly string[]>> = {
   entry: ["cli"],
   host: ["entry", "cli"],
-  setup: ["host", "entry", "cli"],
+  setup: ["host", "entry", "cli", "adapters"],
   cli: [],
   "mod.ts": ["cli"],
-  simulator: ["setup", "entry", "host", "cli", "transports"],
+  simulator: ["setup", "adapters", "entry", "host", "cli", "transports"],
 };
 
 function mayImport(from: string, to: string): boolean | undefined {

@@ -4,6 +4,7 @@
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";
+import { systemClock } from "../../setup/clock.ts";
 import { unlessThrown } from "../../util/unless-thrown.ts";
 import { copyOf } from "./parts.ts";
 import { pause } from "./pause.ts";
@@ -31,7 +32,7 @@ export class Greeting {
 
   begin(): Promise<unknown> {
     return (this.#attempt ??= this.#greet().then(
-      () => void (this.#answeredAt = performance.now() + ANSWER_MS),
+      () => void (this.#answeredAt = systemClock.now() + ANSWER_MS),
       (error) => {
         this.#attempt = undefined;
         return error;
@@ -40,7 +41,7 @@ export class Greeting {
   }
 
   emit(data: unknown[], ack?: Ack): void {
-    const mustWait = this.#waiting.length > 0 || (ack !== undefined && performance.now() < this.#answeredAt);
+    const mustWait = this.#waiting.length > 0 || (ack !== undefined && systemClock.now() < this.#answeredAt);
     if (!mustWait) return this.#send(ack === undefined ? data : [...data, ack]);
     // The caller may change its objects meanwhile. Data that cannot be encoded is reported when it is sent.
     if (this.#waiting.push([unlessThrown(() => copyOf(data)) ?? data, ack]) === 1) void this.#sendWaiting();
@@ -49,7 +50,7 @@ export class Greeting {
   /** Without a stored greeting, an emit still goes to the servers that are known. It fails if there are none. */
   async #sendWaiting(): Promise<void> {
     let failure = (await pause(MAX_WAIT_MS, this.begin())) ?? null;
-    if (Number.isFinite(this.#answeredAt)) await pause(Math.max(0, this.#answeredAt - performance.now()));
+    if (Number.isFinite(this.#answeredAt)) await pause(Math.max(0, this.#answeredAt - systemClock.now()));
     else failure ??= new ViewstampError("Timeout", "serverSideEmit found no servers, as the cluster does not answer");
     for (const [data, ack] of this.#waiting.splice(0)) {
       const checked: Ack = (error, responses) => ack?.(error ?? (responses.length === 0 ? failure : null), responses);

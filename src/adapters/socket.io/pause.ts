@@ -1,11 +1,13 @@
 /**
- * The adapter's timer.
+ * The adapter's timer. It runs on real time, as the cluster does, so a test's fake timers cannot hang a close.
  * @module
  */
+import type { Timer } from "../../protocol/environment.ts";
+import { systemClock } from "../../setup/clock.ts";
 
 /** Waits for `ms` milliseconds, or for the first of `ends`. No timer stays behind to keep the process alive. */
 export function pause(ms: number, ...ends: Promise<unknown>[]): Promise<unknown> {
-  let timer: ReturnType<typeof setTimeout>;
-  const elapsed = new Promise((resolve) => (timer = setTimeout(resolve, ms)));
-  return Promise.race([elapsed, ...ends]).finally(() => clearTimeout(timer));
+  let timer: Timer;
+  const elapsed = new Promise<void>((resolve) => (timer = systemClock.setTimer(ms, resolve)));
+  return Promise.race([elapsed, ...ends]).finally(() => timer.cancel());
 }
