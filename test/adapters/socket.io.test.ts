@@ -350,6 +350,23 @@ test("an emit with acknowledgements and a close with an open request end under f
   await limit.finally(() => (globalThis.setTimeout = set));
 });
 
+test("a clock that is set back holds up only one emit", async () => {
+  await using all = await start();
+  const [{ nsp }, { wallNow }] = [all.a, systemClock];
+  const heard = answer(all);
+  systemClock.wallNow = () => 1;
+  try {
+    await within(5000, "the first emit", nsp.serverSideEmitWithAck("ask", 1));
+    nsp.adapter.publish = ({ data }) => heard.push(data.packet[1]);
+    const second = nsp.serverSideEmitWithAck("ask", 2);
+    assert.equal(heard, [2]);
+    delete nsp.adapter.publish;
+    await Promise.all([all.b.io.close(), all.c.io.close(), second]);
+  } finally {
+    systemClock.wallNow = wallNow;
+  }
+});
+
 test("a new server's emit with acknowledgements fails in an outage, and works afterwards", async () => {
   await using all = await start();
   const heard = answer(all);

@@ -21,6 +21,7 @@ export class Greeting {
   readonly #send: (packet: unknown[]) => void;
   /** Resolves to the error if the greeting fails. The next emit then greets again. */
   #attempt: Promise<unknown> | undefined;
+  /** By the wall clock, because Sinon fakes even the original of the monotonic one. */
   #answeredAt: number = Number.POSITIVE_INFINITY;
   readonly #waiting: [data: unknown[], ack: Ack | undefined][] = [];
 
@@ -32,7 +33,7 @@ export class Greeting {
 
   begin(): Promise<unknown> {
     return (this.#attempt ??= this.#greet().then(
-      () => void (this.#answeredAt = systemClock.now() + ANSWER_MS),
+      () => void (this.#answeredAt = systemClock.wallNow() + ANSWER_MS),
       (error) => {
         this.#attempt = undefined;
         return error;
@@ -41,7 +42,7 @@ export class Greeting {
   }
 
   emit(data: unknown[], ack?: Ack): void {
-    const mustWait = this.#waiting.length > 0 || (ack !== undefined && systemClock.now() < this.#answeredAt);
+    const mustWait = this.#waiting.length > 0 || (ack !== undefined && systemClock.wallNow() < this.#answeredAt);
     if (!mustWait) return this.#send(ack === undefined ? data : [...data, ack]);
     // The caller may change its objects meanwhile. Data that cannot be encoded is reported when it is sent.
     if (this.#waiting.push([unlessThrown(() => copyOf(data)) ?? data, ack]) === 1) void this.#sendWaiting();
@@ -50,8 +51,10 @@ export class Greeting {
   /** Without a stored greeting, an emit still goes to the servers that are known. It fails if there are none. */
   async #sendWaiting(): Promise<void> {
     let failure = (await pause(MAX_WAIT_MS, this.begin())) ?? null;
-    if (Number.isFinite(this.#answeredAt)) await pause(Math.max(0, this.#answeredAt - systemClock.now()));
-    else failure ??= new ViewstampError("Timeout", "serverSideEmit found no servers, as the cluster does not answer");
+    if (Number.isFinite(this.#answeredAt)) {
+      await pause(Math.max(0, Math.min(ANSWER_MS, this.#answeredAt - systemClock.wallNow())));
+      this.#answeredAt = 0;
+    } else failure ??= new ViewstampError("Timeout", "serverSideEmit found no servers, as the cluster does not answer");
     for (const [data, ack] of this.#waiting.splice(0)) {
       const checked: Ack = (error, responses) => ack?.(error ?? (responses.length === 0 ? failure : null), responses);
       this.#send(ack === undefined ? data : [...data, checked]);
