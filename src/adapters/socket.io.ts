@@ -140,6 +140,7 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
 
     override async close(): Promise<void> {
       super.close();
+      this.#greeting.close();
       // The handle closes next. Without a majority, the farewell would hold up the shutdown for a whole time limit.
       const sent = pause(CLOSE_WAIT_MS, this.#drain());
       this.#closed ??= sent.then(() => this.#release());

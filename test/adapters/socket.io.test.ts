@@ -350,20 +350,21 @@ test("an emit with acknowledgements and a close with an open request end under f
   await limit.finally(() => (globalThis.setTimeout = set));
 });
 
-test("a clock that is set back holds up only one emit", async () => {
-  await using all = await start();
-  const [{ nsp }, { wallNow }] = [all.a, systemClock];
-  const heard = answer(all);
-  systemClock.wallNow = () => 1;
+test("clocks that are set back hold up no emit of an old namespace", async () => {
+  await using app = await openTest();
+  const nsp = new Server({ adapter: createAdapter(app.kv) }).of("/");
+  // The namespace that greets second shows that the first one's wait is over, although none of its emits has waited.
+  await app.drain();
+  const younger = nsp.server.of("/younger");
+  await within(5000, "the younger namespace's emit", younger.serverSideEmitWithAck("ask"));
+  const [clocks, sent] = [{ ...systemClock }, []];
+  Object.assign(systemClock, { now: () => -1, wallNow: () => -1 });
   try {
-    await within(5000, "the first emit", nsp.serverSideEmitWithAck("ask", 1));
-    nsp.adapter.publish = ({ data }) => heard.push(data.packet[1]);
-    const second = nsp.serverSideEmitWithAck("ask", 2);
-    assert.equal(heard, [2]);
-    delete nsp.adapter.publish;
-    await Promise.all([all.b.io.close(), all.c.io.close(), second]);
+    nsp.serverSideEmit("ask", () => sent.push("asked"));
+    assert.equal(sent, ["asked"]);
   } finally {
-    systemClock.wallNow = wallNow;
+    Object.assign(systemClock, clocks);
+    await Promise.all([nsp.adapter.close(), younger.adapter.close()]);
   }
 });
 

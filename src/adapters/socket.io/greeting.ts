@@ -4,12 +4,11 @@
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";
-import { systemClock } from "../../setup/clock.ts";
 import { unlessThrown } from "../../util/unless-thrown.ts";
 import { copyOf } from "./parts.ts";
 import { pause } from "./pause.ts";
 
-/** How long the others get to answer, once the greeting is stored. */
+/** How long the others get to answer, once the greeting is stored. A timer measures it, as tests fake both clocks. */
 const ANSWER_MS = 500;
 /** As long as Socket.IO waits for acknowledgements. */
 const MAX_WAIT_MS = 5000;
@@ -21,8 +20,10 @@ export class Greeting {
   readonly #send: (packet: unknown[]) => void;
   /** Resolves to the error if the greeting fails. The next emit then greets again. */
   #attempt: Promise<unknown> | undefined;
-  /** By the wall clock, because Sinon fakes even the original of the monotonic one. */
-  #answeredAt: number = Number.POSITIVE_INFINITY;
+  #answerTime: Promise<boolean> | undefined;
+  #isAnswered = false;
+  close: () => void = () => {};
+  readonly #closed: Promise<unknown> = new Promise((resolve) => (this.close = () => resolve(true)));
   readonly #waiting: [data: unknown[], ack: Ack | undefined][] = [];
 
   /** `greet` resolves once the greeting is stored. */
@@ -33,7 +34,7 @@ export class Greeting {
 
   begin(): Promise<unknown> {
     return (this.#attempt ??= this.#greet().then(
-      () => void (this.#answeredAt = systemClock.wallNow() + ANSWER_MS),
+      () => void (this.#answerTime = pause(ANSWER_MS, this.#closed).then((isCut) => (this.#isAnswered = !isCut))),
       (error) => {
         this.#attempt = undefined;
         return error;
@@ -42,7 +43,7 @@ export class Greeting {
   }
 
   emit(data: unknown[], ack?: Ack): void {
-    const mustWait = this.#waiting.length > 0 || (ack !== undefined && systemClock.wallNow() < this.#answeredAt);
+    const mustWait = this.#waiting.length > 0 || (ack !== undefined && !this.#isAnswered);
     if (!mustWait) return this.#send(ack === undefined ? data : [...data, ack]);
     // The caller may change its objects meanwhile. Data that cannot be encoded is reported when it is sent.
     if (this.#waiting.push([unlessThrown(() => copyOf(data)) ?? data, ack]) === 1) void this.#sendWaiting();
@@ -51,9 +52,9 @@ export class Greeting {
   /** Without a stored greeting, an emit still goes to the servers that are known. It fails if there are none. */
   async #sendWaiting(): Promise<void> {
     let failure = (await pause(MAX_WAIT_MS, this.begin())) ?? null;
-    if (Number.isFinite(this.#answeredAt)) {
-      await pause(Math.max(0, Math.min(ANSWER_MS, this.#answeredAt - systemClock.wallNow())));
-      this.#answeredAt = 0;
+    if (this.#answerTime !== undefined) {
+      if (!(await this.#answerTime)) await pause(ANSWER_MS);
+      this.#isAnswered = true;
     } else failure ??= new ViewstampError("Timeout", "serverSideEmit found no servers, as the cluster does not answer");
     for (const [data, ack] of this.#waiting.splice(0)) {
       const checked: Ack = (error, responses) => ack?.(error ?? (responses.length === 0 ? failure : null), responses);
