@@ -37,6 +37,7 @@ const REGRESSIONS = {
   "a lock delay that is over at a correction of the calendar ends with the next tick": 1798578615449737,
   "a learner finishes its dry run while it waits for a snapshot": 1798584673158326,
   "a backup whose entry queues behind another slow sync stays a member": 1798626847692850,
+  "a stopping node that executes on after it began its last snapshot breaks no rule": 1798743403641756,
 };
 
 const IS_QUICK = process.env["VIEWSTAMP_SIM_QUICK"] !== undefined;

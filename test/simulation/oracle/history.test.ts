@@ -329,6 +329,20 @@ ten("a restored state that lacks what its snapshot has left out is seen", () => 
   assert.equal(restored(withSession([3])).broken, [10]);
 });
 
+ten("a snapshot is not compared with what its node executed later in the same step", () => {
+  const scene = Scene.of("a* b");
+  const [at, entries] = [{ vid: 1, seqno: 1 }, [entry(1, 1), entry(1, 2)]];
+  scene.append("ab", ...entries);
+  scene.step("a", { commit: 2, applied: 2, state: stateOf(8) });
+  const effect = { type: "saveSnapshot", at, chunks: stateOf(7).snapshot() };
+  scene.step("b", { commit: 2, applied: 2, state: stateOf(8) }, { type: "tick" }, [effect]);
+  scene.oracle.snapshotBegun("b", { at, chunks: 1 }, digestOf(stateOf(7).snapshot()));
+  scene.oracle.snapshotDurable("b", { at, chunks: 1 });
+  scene.restart("b");
+  scene.step("b", { commit: 1, applied: 1, entries, state: stateOf(7) });
+  assert.equal(scene.texts, []);
+});
+
 ten("a replicated time that goes back is seen", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1, { time: 5 }), entry(1, 2, { time: 5 }), entry(1, 3, { time: 4 }));

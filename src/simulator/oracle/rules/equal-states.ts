@@ -27,9 +27,7 @@ export const equalStates: Rule = {
   watch(facts, violated) {
     const hashes = new Map<number, Seen>();
     const snapshots = new Map<number, Seen>();
-    /**
-     * By log index, the digest of each state of which a node began a snapshot. It is computed directly from the state.
-     */
+    /** By log index, the direct digest of each state of which a node began a snapshot. */
     const digests = new Map<number, Seen>();
     /** The log index of the snapshot that a node has just restored. */
     const restored = new Map<string, number>();
@@ -46,7 +44,9 @@ export const equalStates: Rule = {
         if (state.snapshot !== undefined) restored.set(node.id, state.snapshot.at.seqno);
       },
       saves(node, core, { seqno }) {
-        if (!digests.has(seqno)) digests.set(seqno, { value: directDigest(core.state), source: node.id });
+        // A stopping node may execute more entries in the step in which it began its last snapshot.
+        if (core.applied !== seqno || digests.has(seqno)) return;
+        digests.set(seqno, { value: directDigest(core.state), source: node.id });
       },
       answered(node, core, _client, message) {
         if (message.type !== "copied" || message.index > 0) return;
