@@ -350,6 +350,21 @@ test("an emit with acknowledgements and a close with an open request end under f
   await limit.finally(() => (globalThis.setTimeout = set));
 });
 
+test("a close does not begin the wait of a waiting emit again", async () => {
+  await using app = await openTest();
+  const [{ setTimer }, waits] = [systemClock, []];
+  systemClock.setTimer = (ms, run) => waits.push(ms) && setTimer(ms, run);
+  try {
+    const nsp = new Server({ adapter: createAdapter(app.kv) }).of("/");
+    const answers = nsp.serverSideEmitWithAck("ask");
+    await app.drain();
+    await nsp.adapter.close();
+    assert.equal([await answers, waits.filter((ms) => ms === 500)], [[], [500]]);
+  } finally {
+    systemClock.setTimer = setTimer;
+  }
+});
+
 test("clocks that are set back hold up no emit of an old namespace", async () => {
   await using app = await openTest();
   const nsp = new Server({ adapter: createAdapter(app.kv) }).of("/");

@@ -22,8 +22,8 @@ export class Greeting {
   #attempt: Promise<unknown> | undefined;
   #answerTime: Promise<boolean> | undefined;
   #isAnswered = false;
-  close: () => void = () => {};
-  readonly #closed: Promise<unknown> = new Promise((resolve) => (this.close = () => resolve(true)));
+  #cutAnswerTime: (isCut: true) => void = () => {};
+  readonly #cut: Promise<unknown> = new Promise((resolve) => (this.#cutAnswerTime = resolve));
   readonly #waiting: [data: unknown[], ack: Ack | undefined][] = [];
 
   /** `greet` resolves once the greeting is stored. */
@@ -34,7 +34,7 @@ export class Greeting {
 
   begin(): Promise<unknown> {
     return (this.#attempt ??= this.#greet().then(
-      () => void (this.#answerTime = pause(ANSWER_MS, this.#closed).then((isCut) => (this.#isAnswered = !isCut))),
+      () => void (this.#answerTime = pause(ANSWER_MS, this.#cut).then((isCut) => (this.#isAnswered = !isCut))),
       (error) => {
         this.#attempt = undefined;
         return error;
@@ -47,6 +47,11 @@ export class Greeting {
     if (!mustWait) return this.#send(ack === undefined ? data : [...data, ack]);
     // The caller may change its objects meanwhile. Data that cannot be encoded is reported when it is sent.
     if (this.#waiting.push([unlessThrown(() => copyOf(data)) ?? data, ack]) === 1) void this.#sendWaiting();
+  }
+
+  /** Leaves no timer behind. An emit that is waiting keeps it, or its wait would begin again. */
+  close(): void {
+    if (this.#waiting.length === 0) this.#cutAnswerTime(true);
   }
 
   /** Without a stored greeting, an emit still goes to the servers that are known. It fails if there are none. */
