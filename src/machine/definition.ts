@@ -431,9 +431,7 @@ export interface MachineDefinitionFields<Name extends string, State, Commands, Q
   extends Omit<MachineParts<NoInfer<State>, Notice, Previous>, "init" | "tick" | "previous"> {
   /** An identifier, unique in the cluster: with several machines it is a member of the client. */
   readonly name: Name;
-  /**
-   * Starts at 1. Increase it whenever the behaviour of a command or the shape of the state changes; see `previous`.
-   */
+  /** Starts at 1. Increase it whenever the behaviour of a command or the shape of the state changes; see `previous`. */
   readonly version: number;
   /** Returns the empty state, which must be an object and the same on every replica. */
   readonly init: () => Synchronous<State>;

@@ -15,9 +15,7 @@ export type Done = (error: Error | undefined) => void;
 export type StorageRecord =
   /** Written when the data is created, and again when the cluster id becomes known. */
   | { readonly kind: "identity"; readonly incarnation: Incarnation; readonly clusterId: ClusterId | undefined }
-  /**
-   * The machine versions of this data. Each record replaces the previous one. A storage must keep all fields.
-   */
+  /** The machine versions of this data. Each record replaces the previous one. A storage must keep all fields. */
   | ({ readonly kind: "machines" } & DurableMachines)
   /** The newest decided view. It also drops `promised` and `accepted` of instances up to `view.vid`. */
   | { readonly kind: "view"; readonly view: View }

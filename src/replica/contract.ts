@@ -147,9 +147,7 @@ export interface ReplicaSetup {
   readonly impurity?: () => string | undefined;
 }
 
-/**
- * An event of a replica, for logs. It is plain data that can be printed as JSON, and may be ignored.
- */
+/** An event of a replica, for logs. It is plain data that can be printed as JSON, and may be ignored. */
 export type ReplicaEvent =
   | Exclude<NodeEvent, { readonly event: "upgraded" }>
   /**
