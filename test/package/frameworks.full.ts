@@ -193,7 +193,7 @@ const BUSY_ROUTE = `
     for (let n = 0; n < 500; n++) channels.publish("burst", "x".repeat(1000)).then(() => published++);
     void (async () => {
       while ((await app.locks.query({ names: ["~viewstamp/draining"], showsKept: true })).held.length === 0);
-      console.log(published, "published before the close");
+      console.log(published + " published before the close");
       await lock.release();
     })();
     return c.text("answered");
