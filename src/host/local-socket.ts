@@ -85,19 +85,20 @@ export function dialDirectory(directory: string, service: string, handler: Conne
     if (existsSync(path) || currentLock(directory)?.id !== lock.id)
       throw new Error("the process that answers does not use this directory");
   };
+  // A client's `close` waits for this event, so that the socket does not outlive it.
+  const closed: ConnectionHandler["closed"] = (why) =>
+    socket.destroyed ? handler.closed(why) : void socket.once("close", () => handler.closed(why));
   const connection: SocketConnection = new SocketConnection(socket, GREETING_MS, {
     received(frame) {
       const path = proof;
       if (path === undefined) return attempt(() => answer(frame));
       attempt(() => verify(path));
       // This does nothing if the attempt has closed the connection.
-      connection.open(() => handler);
+      connection.open(() => ({ opened: () => handler.opened(), received: (data) => handler.received(data), closed }));
     },
-    closed(closed) {
+    closed(why) {
       attempt(() => proof && rmSync(proof, { force: true }));
-      // A client's `close` waits for this event, so that the socket does not outlive it.
-      if (socket.destroyed) handler.closed(closed);
-      else socket.once("close", () => handler.closed(closed));
+      handler.closed(why);
     },
   });
   attempt(() => {

@@ -264,6 +264,24 @@ test("the node's side reports its close at once, without waiting for the other p
   assert.ok(isClosed);
 });
 
+test("a client's side reports its close only once its socket has closed", async () => {
+  const data = newDirectory();
+  await opened({ data, shared: true });
+  const [isOpen, isClosed] = [new EventTarget(), new EventTarget()];
+  const connection = dialDirectory(data, "client", {
+    opened: () => isOpen.dispatchEvent(new Event("now")),
+    received() {},
+    closed: () => isClosed.dispatchEvent(new Event("now")),
+  });
+  await within(5000, "the connection opens", once(isOpen, "now"));
+  const reported = once(isClosed, "now").then(() => "reported");
+  connection.close("the client was closed");
+  // The node's answer takes I/O, so it cannot come before the pending promise callbacks have run.
+  const early = new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve, "waiting")));
+  assert.is(await Promise.race([reported, early]), "waiting");
+  await within(5000, "the connection closes", reported);
+});
+
 test("the node that created a directory tells its cluster, to which a joining handle is bound", async () => {
   const data = newDirectory();
   const app = await opened({ data });
