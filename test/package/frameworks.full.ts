@@ -148,7 +148,6 @@ async function openTab() {
 async function order() {
   const response = await ask("POST", "/orders");
   const body = await text(response);
-  response.socket?.destroy();
   assert.ok(response.statusCode < 300, body);
   return JSON.parse(body).order;
 }
@@ -271,6 +270,23 @@ for (const command of ["deno run -A --watch deno.mjs", "bun --watch bun.mjs", "n
   });
 
 recipe("Fastify", "a signal closes the handle, and the data stays", assertRestarts);
+
+for (const heading of ["Fastify", "node:cluster"])
+  recipe(heading, "a kept-alive connection that is busy at SIGTERM does not hold up the exit", async (serve) => {
+    const stall = `await new Promise((resolve) => {
+      process.once("SIGTERM", () => setTimeout(resolve, 100));
+      console.log("busy");
+    });`;
+    edit("server.mjs", "const { value: order }", `${stall} $&`);
+    const service = start(`exec ${serve}`);
+    const ordered = order();
+    await printed("busy\n");
+    const exited = once(service, "close");
+    service.kill("SIGTERM");
+    assert.is(await ordered, 1);
+    assert.equal(await within(WAIT_MS, "the exit", exited), [0, null]);
+    assert.not.match(output, "still runs");
+  });
 
 recipe("NestJS", "a signal closes the handle, also with a stream open, and the data stays", async (build, serve) => {
   const decorators = { experimentalDecorators: true, emitDecoratorMetadata: true };
