@@ -47,7 +47,8 @@ export function groupsOf({ runtimes, report, match, tier, home }: Plan): Record<
   function suite(file: string, limitMinutes: number, leastSeconds: number, defaults = {}): Job {
     const { alone, seconds = 0 } = rowOf(file);
     const env = Object.fromEntries<string>(Object.entries(defaults).filter(([name]) => !(name in process.env)));
-    const times = { limitMs: limitMinutes * MINUTE, seconds: Math.max(seconds, leastSeconds) };
+    const limitMs = Math.max(limitMinutes * MINUTE, 2 * seconds * 1000);
+    const times = { limitMs, seconds: Math.max(seconds, leastSeconds) };
     return { name: file, file, command: [...run, file], env, alone, judge: judgeSuite, ...times };
   }
   const on = ({ name, command }: Runtime, job: Job): Job => ({

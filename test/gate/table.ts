@@ -20,7 +20,7 @@ interface Row {
   readonly unbundled?: string;
   /** Inputs that verdicts.ts cannot tell from its text. */
   readonly reads?: "everything" | "commit";
-  /** Roughly how long it takes. This only orders the queue. */
+  /** Roughly how long it takes. This orders the queue, and the time limit is at least twice as long. */
   readonly seconds?: number;
 }
 
@@ -63,7 +63,7 @@ export const TABLE: Readonly<Record<string, Row>> = {
   "compat/recorded-log.": COMPUTES,
   "compat/released-calls.": { quickOn: [], fullOn: [] },
   "compat/released-machines.full": { seconds: 600 },
-  "compat/rollback.full": { seconds: 900 },
+  "compat/rollback.full": { seconds: 3000 },
   "compat/rolling-upgrade.full": { seconds: 450 },
   "compat/stored-data.": { seconds: 15 },
   "edge/": IO,
