@@ -22,6 +22,7 @@ interface Plan {
 const MINUTE = 60_000;
 const FIXED_SEED = 1;
 
+const jsrEntries = () => Object.values(JSON.parse(readFileSync(join(root, "deno.json"), "utf8")).exports);
 const withoutLoader = (runtime: Runtime) => (isNode(runtime) ? [runtime.command[0]!] : runtime.command);
 
 export function groupsOf({ runtimes, report, match, tier, home }: Plan): Record<string, () => Job[] | Promise<Job[]>> {
@@ -37,7 +38,8 @@ export function groupsOf({ runtimes, report, match, tier, home }: Plan): Record<
     ...more,
   });
   const deno = (name: string, ...args: string[]) =>
-    full ? [check(`deno ${name}`, [getRuntime("deno").command[0]!, ...name.split(" "), ...args])] : [];
+    check(`deno ${name}`, [getRuntime("deno").command[0]!, ...name.split(" "), ...args]);
+  const hasDeno = full || runtimes.some(({ name }) => name === "deno");
   const tarball = join(home, "viewstamp.tgz");
   const needs = check("build and pack", [...run, "test/package/install.ts", home, full ? "--scripts" : ""], {
     alone: full ? "the scripts of npm pack rewrite package.json" : undefined,
@@ -77,13 +79,13 @@ export function groupsOf({ runtimes, report, match, tier, home }: Plan): Record<
       ...(tier === "short"
         ? []
         : [check("biome check", tool("@biomejs/biome/bin/biome", "check", "--error-on-warnings"), { seconds: 30 })]),
-      ...deno("check", "mod.ts", "src", "transports", "examples"),
+      ...(full ? [deno("check", "mod.ts", "src", "transports", "examples")] : []),
     ],
     package: () => [
       check("publint", tool("publint/src/cli.js", tarball, "--strict"), { needs }),
       check("attw", tool("@arethetypeswrong/cli/dist/index.js", tarball), { needs }),
-      ...deno("publish --dry-run", "--allow-dirty"),
-      ...deno("doc --lint", ...Object.values(JSON.parse(readFileSync(join(root, "deno.json"), "utf8")).exports)),
+      ...(full ? [deno("publish --dry-run", "--allow-dirty")] : []),
+      ...(hasDeno ? [deno("doc --lint", ...jsrEntries())] : []),
     ],
     consumer: () =>
       [
