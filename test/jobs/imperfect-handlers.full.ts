@@ -2,6 +2,8 @@
 // handler breaks the manual's rules. Its only worker then holds none of its errors. --handlers and --seed choose the handlers.
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
+import { setFlagsFromString } from "node:v8";
+import { runInThisContext } from "node:vm";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError, RetryAfter } from "../../src/entry/jobs.ts";
@@ -96,6 +98,9 @@ const shown = ({ state, effects, error = "" }) => `${state} ${JSON.stringify(eff
 async function countHeld(errors: WeakRef<object>[]): Promise<number> {
   // A `WeakRef` keeps its target until the current task ends.
   await new Promise((resolve) => setImmediate(resolve));
+  // While V8 optimizes a closure in the background, it holds everything that the closure can reach.
+  setFlagsFromString("--allow-natives-syntax");
+  runInThisContext("%FinalizeOptimization()");
   collectGarbage();
   return errors.filter((error) => error.deref() !== undefined).length;
 }
