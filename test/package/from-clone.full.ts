@@ -1,6 +1,6 @@
 // The commands of "Install from a clone", as printed, beside a folder that holds the tarball.
 import { copyFileSync, mkdirSync, readFileSync } from "node:fs";
-import { basename, delimiter, dirname, join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { root } from "../runtimes.ts";
@@ -27,7 +27,7 @@ const RUNTIMES = {
 const project = new Project();
 const tarball = project.tarball();
 mkdirSync(join(project.folder, "viewstamp"));
-copyFileSync(tarball, join(project.folder, "viewstamp", basename(tarball)));
+copyFileSync(tarball, join(project.folder, "viewstamp", `viewstamp-${version}.tgz`));
 project.env.PATH = [dirname(process.execPath), join(root, "node_modules/.bin"), process.env.PATH].join(delimiter);
 
 for (const [name, { install, config, run, add }] of Object.entries(RUNTIMES))
