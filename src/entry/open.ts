@@ -7,6 +7,9 @@ import type { UntypedQueues } from "../jobs/client/types.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { AppNode, OpenOptions } from "../setup/open-options.ts";
 
+/** Bun may resolve two imports of one module in either order, and `replace` needs the order of the calls. */
+let host: Promise<typeof import("../host/open-host.ts")> | undefined;
+
 /**
  * Opens a handle for locks, keys, jobs and your own machines.
  *
@@ -32,8 +35,6 @@ export async function open<
   options: OpenOptions<Machines> = {},
 ): Promise<App<Queues, Returns, Machines> & { readonly node: AppNode | undefined }> {
   // Loaded on demand, because it needs modules that a browser lacks.
-  const { openHost } = await import("../host/open-host.ts");
-  return (await openHost(options)) as unknown as App<Queues, Returns, Machines> & {
-    readonly node: AppNode | undefined;
-  };
+  const { openHost } = await (host ??= import("../host/open-host.ts"));
+  return (await openHost(options)) as never;
 }

@@ -16,15 +16,14 @@ const PROGRAM = {
   load: (): Promise<unknown> => import("./viewstamp-thread.ts"),
 };
 
-/** Later calls have nothing left to load, and may find their node running. */
-let isFirstCall = true;
+/** One import keeps the calls in order. Later ones have nothing left to load, and may find their node running. */
+let rest: Promise<typeof import("./open-app.ts")> | undefined;
 
 export async function openHost(options: OpenOptions): Promise<Handle> {
   const threads = new Threads(threadProgram);
-  if (isFirstCall && isNode() && isPlainNode(Object(options))) threads.startSpare();
-  isFirstCall = false;
+  if (rest === undefined && isNode() && isPlainNode(Object(options))) threads.startSpare();
   try {
-    const { openApp } = await import("./open-app.ts");
+    const { openApp } = await (rest ??= import("./open-app.ts"));
     return await openApp(options, threads);
   } finally {
     threads.dropSpare();

@@ -21,6 +21,14 @@ const isOpen = (app) =>
     ({ code }) => code !== "Closed" && code,
   );
 
+// This test comes first, because only the first calls of a process wait for modules to load.
+test("of opens that begin together, the last stays open", async () => {
+  await using cluster = await startCluster({ nodes: 1, machines: [kv, locks] });
+  const options = { cluster: cluster.urls, transport: cluster.transport, replace: true };
+  const apps = await Promise.all(Array.from({ length: 12 }, () => opened(options)));
+  assert.equal(await Promise.all(apps.map(isOpen)), [...Array(11).fill(false), true]);
+});
+
 test("generated opens and closes leave the handles and listeners of a plain reference", async () => {
   await using cluster = await startCluster({ nodes: 2, machines: [kv, locks] });
   const targets = Object.values(cluster.urls).map((url) => ({ cluster: url, transport: cluster.transport }));
