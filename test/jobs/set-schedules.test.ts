@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
+import { open } from "../../src/entry/app.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { rejection } from "../harness/rejection.ts";
 import { start, story } from "./cluster.ts";
@@ -96,7 +97,9 @@ story("of two queues that ask for one name at once, one is refused", async () =>
 
 story("the call waits through an outage, unless it has a time limit or a signal", async () => {
   await using world = await start();
-  const jobs = await world.connect({ timeoutMs: 1 });
+  // Unlike `connect`, `open` does not need an answer within this limit.
+  await using app = await open({ cluster: world.cluster.urls, transport: world.cluster.transport, timeoutMs: 1 });
+  const { jobs } = app;
   await jobs.setSchedules("q", { old: HOURLY });
   await world.cluster.kill("a");
   const setting = jobs.setSchedules("q", { s: HOURLY });
