@@ -7,7 +7,7 @@ import type { UntypedQueues } from "../jobs/client/types.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { AppNode, OpenOptions } from "../setup/open-options.ts";
 
-/** Bun may resolve two imports of one module in either order, and `replace` needs the order of the calls. */
+/** Loaded on demand, as a browser lacks its modules. Waiting calls share it, or Bun may resume them out of order. */
 let host: Promise<typeof import("../host/open-host.ts")> | undefined;
 
 /**
@@ -34,7 +34,6 @@ export async function open<
 >(
   options: OpenOptions<Machines> = {},
 ): Promise<App<Queues, Returns, Machines> & { readonly node: AppNode | undefined }> {
-  // Loaded on demand, because it needs modules that a browser lacks.
-  const { openHost } = await (host ??= import("../host/open-host.ts"));
+  const { openHost } = await (host ??= import("../host/open-host.ts")).finally(() => (host = undefined));
   return (await openHost(options)) as never;
 }

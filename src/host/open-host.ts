@@ -23,8 +23,9 @@ export async function openHost(options: OpenOptions): Promise<Handle> {
   const threads = new Threads(threadProgram);
   if (rest === undefined && isNode() && isPlainNode(Object(options))) threads.startSpare();
   try {
-    const { openApp } = await (rest ??= import("./open-app.ts"));
-    return await openApp(options, threads);
+    rest ??= import("./open-app.ts");
+    rest.catch(() => (rest = undefined));
+    return await (await rest).openApp(options, threads);
   } finally {
     threads.dropSpare();
   }

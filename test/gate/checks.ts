@@ -153,6 +153,7 @@ function consumersOn(runtime: Runtime): [string, string[]][] {
     ...(isNode(runtime) && {
       "tsx watch": [...watch, join(root, "node_modules/tsx/dist/cli.mjs"), "watch"],
       preloads: [...run, join(root, "test/package/preloads.mjs")],
+      "failed load": [...run, join(root, "test/package/failed-load.mjs")],
       "import and require": [...run, "two-builds.mjs"],
       "lazy loading": [...run, "lazy-loading.mjs"],
       "import has no effect": [...run, "import-only.mjs"],
