@@ -16,7 +16,7 @@ const APP = `
   import { createChannels } from "viewstamp/channels";
   const app = await open({ data: "./data" });
   await createChannels(app.kv).publish("news", 1);
-  console.log((await app.kv.increment({ key: "runs" })).value, (await app.node.status()).thread);
+  console.log((await app.kv.increment({ key: "runs" })).value + " " + (await app.node.status()).thread);
   await app.close();`;
 const RUNTIMES = {
   Node: { install: onNode, config: ["package.json", "{}"], run: "node", add: "npm install hono" },
