@@ -27,6 +27,8 @@ const app = await open<{ brew: Order }>({
   // The jobs of a dead copy run again when its session has expired.
   sessionTtlMs: 4000,
   async exitOnStop() {
+    server.keepAliveTimeout = 1; // or each answered connection stays open for 5 s
+    server.maxRequestsPerSocket = 1; // or a proxy goes on using its connections
     dropBrowsers();
     await once(server.close(), "close");
     await channels.close();

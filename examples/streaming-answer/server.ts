@@ -21,6 +21,8 @@ const app = await open({
   // The jobs of a dead copy run again when its session has expired.
   sessionTtlMs: 4000,
   async exitOnStop() {
+    server.keepAliveTimeout = 1; // or each answered connection stays open for 5 s
+    server.maxRequestsPerSocket = 1; // or a proxy goes on using its connections
     for (const stream of streams) stream.destroy();
     await once(server.close(), "close");
   },

@@ -31,7 +31,7 @@ const server = createServer(async ({ method, url = "" }, response) => {
 }).listen(Number(PORT), HOST, () => console.log(`serving at http://${HOST}:${PORT} as a ${app.role}`));
 
 function stopServing(): Promise<unknown> {
-  // Otherwise each connection stays open for 5 s after its last answer.
-  server.keepAliveTimeout = 1;
+  server.keepAliveTimeout = 1; // or each answered connection stays open for 5 s
+  server.maxRequestsPerSocket = 1; // or a proxy goes on using its connections
   return new Promise((resolve) => server.close(resolve));
 }

@@ -1,10 +1,13 @@
-// The examples that serve streams stop cleanly on SIGTERM.
+// The examples that serve HTTP stop cleanly on SIGTERM.
+import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { freePorts } from "../harness/ports.ts";
+import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import { LIMIT_MS, startExample } from "./program.ts";
 
@@ -35,6 +38,36 @@ for (const { name, put, events, working, finished } of [
       if (received.includes(finished)) break;
     }
     assert.match(received, finished);
+  });
+}
+
+async function isRefused(port: number) {
+  const socket = connect(port, "127.0.0.1");
+  const { code } = await once(socket, "connect").catch((error) => error);
+  socket.destroy();
+  return code === "ECONNREFUSED";
+}
+
+for (const name of ["live-page", "streaming-answer", "web-service"]) {
+  test(`${name} answers and ends a kept-alive connection that is busy at SIGTERM`, async () => {
+    const [port] = await freePorts(1);
+    const env = { PORT: `${port}`, VIEWSTAMP_DATA: join(scratch, `busy-${name}`) };
+    await using copy = startExample(`${name}/server.ts`, env);
+    await copy.printed(/serving/);
+    let received = "";
+    const socket = connect(port, "127.0.0.1").on("data", (text) => (received += text));
+    const closed = once(socket, "close");
+    // The first answer shows that the server has read the start of the second request.
+    const head = "GET /none HTTP/1.1\r\nHost: localhost\r\n";
+    socket.write(`${head}\r\n${head}`);
+    await until("the first answer", () => received !== "", LIMIT_MS);
+    const exited = copy.stop();
+    await until("the server stops listening", () => isRefused(port), LIMIT_MS);
+    socket.write("\r\n");
+    await within(LIMIT_MS, "the connection closes", closed);
+    assert.match(received, /Connection: keep-alive.*HTTP\/1.1 404.*Connection: close/s);
+    assert.is(await within(LIMIT_MS, "the copy exits", exited), 0);
+    assert.not.match(copy.output, "exitOnStop");
   });
 }
 
