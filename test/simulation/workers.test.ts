@@ -149,6 +149,16 @@ needing(test, NODE)("a mutant's recorded seed is tried first, and a search follo
   assert.equal([missed.verdict.kind, missed.seeds], ["broke", 3]);
 });
 
+needing(test, NODE)("a timeout catches no mutant, and ten timeouts end its search", async () => {
+  const mutants = [{ name: "m", rules: [15], patches: SPINNING }];
+  const outcome = async (seeds) => {
+    const [trial] = (await runMutants({ mutants, seeds, limitMs: 100 })).trials;
+    return [trial.verdict.kind, trial.seeds];
+  };
+  assert.equal(await outcome(2), ["survived", 2]);
+  assert.equal(await outcome(100), ["broke", 10]);
+});
+
 test("a mutant that there is not is asked for by mistake", async () => {
   const none = await runMutants({ only: ["no such"] }).catch((error: unknown) => error);
   assert.instance(none, TypeError);

@@ -25,6 +25,8 @@ export interface MutantsOptions {
   readonly record?: boolean;
   /** How many seeds a search takes at most. */
   readonly seeds?: number;
+  /** How long a mutant may take for one seed. */
+  readonly limitMs?: number;
   /** How many mutants run at a time. */
   readonly workers?: number;
   readonly firstSeed?: number;
@@ -56,8 +58,8 @@ export interface MutantsResult {
 }
 
 const DEFAULT_SEEDS = 2000;
-/** The rule that a hanging run breaks. */
-const HANGS = 15;
+/** Ends the search of a mutant that spins on every seed. */
+const MAX_TIMEOUTS = 10;
 /** A seed takes seconds at most, unless the code spins. */
 const MAX_MS_PER_SEED = 60_000 * patience;
 const SEEDS = new URL("seeds.json", import.meta.url);
@@ -114,7 +116,7 @@ type Control = (run: Run) => Promise<boolean>;
 async function tried(mutant: Mutant, realPasses: Control, options: MutantsOptions): Promise<Trial> {
   const program = await WorkerProgram.build({
     patches: mutant.patches,
-    limitMs: MAX_MS_PER_SEED,
+    limitMs: options.limitMs ?? MAX_MS_PER_SEED,
     runtime: options.runtime,
   });
   try {
@@ -135,6 +137,7 @@ async function hunted(
   const began = performance.now();
   const voidSeeds: number[] = [];
   let done = 0;
+  let timeouts = 0;
   const over = (verdict: Verdict): Trial => {
     return { mutant, verdict, seeds: done, seconds: (performance.now() - began) / 1000, voidSeeds };
   };
@@ -149,9 +152,9 @@ async function hunted(
       [failure] = (await program.run(runs, { done: () => done++ })).failures;
     } catch (error) {
       done++;
-      const text = (error as Error).message;
-      if (!(error instanceof WorkerHangs)) return over({ kind: "broke", text });
-      failure = { seed: error.seed, rule: HANGS, statement: "Every run ends.", text };
+      // A stalled machine times out too, so a timeout does not show that any rule sees the bug.
+      if (error instanceof WorkerHangs && ++timeouts < MAX_TIMEOUTS) continue;
+      return over({ kind: "broke", text: (error as Error).message });
     }
     if (failure === undefined) break;
     if (expectedRulesOnly && !mutant.rules.includes(failure.rule)) continue;
