@@ -12,7 +12,7 @@ import { alsoRunsOn, suites } from "./checks.ts";
 import { CAN_LIST_PROCESSES, type Outcome, runCommand, survivors } from "./process.ts";
 import { runJobs } from "./queue.ts";
 import { judgeCommand, judgeSuite, Report } from "./report.ts";
-import { APART, BATCHES, REAL_TIME, REAL_USES } from "./short.ts";
+import { APART, BATCHES, COSTLY, REAL_TIME, REAL_USES } from "./short.ts";
 import { TABLE } from "./table.ts";
 
 const gate = suite("the gate");
@@ -163,7 +163,7 @@ gate("selects only suites and scenarios that exist", () => {
 
 gate("the short tier names only suites that exist", () => {
   const files = suites(".ts", "");
-  const prefixes = [...Object.values(BATCHES), REAL_TIME, APART, REAL_USES].flat();
+  const prefixes = [...Object.values(BATCHES), REAL_TIME, APART, COSTLY, REAL_USES].flat();
   assert.equal(
     prefixes.filter((prefix) => !files.some((file) => file.startsWith(`test/${prefix}`))),
     [],

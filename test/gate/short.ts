@@ -43,6 +43,19 @@ export const APART: readonly string[] = [
   "jobs/law.",
 ];
 
+/** The costliest suites on virtual time. Only `--all` runs them, so that a slow machine ends within three minutes. */
+export const COSTLY: readonly string[] = [
+  "gateway/leases-and-answers.",
+  "locks/machine/queue.",
+  "offline/verification.",
+  "simulation/clock.",
+  ...under("jobs", "law machine-bounds packed"),
+  ...under("locks/client", "cache-faults cache-keeps-order chaos"),
+  ...under("rsm", "deadlines pause primary/transfer slow-nodes upgrade/hold views-only"),
+  ...under("simulation/scenarios", "downtime replication slow-handlers"),
+  ...under("storage", "corruption-fuzz log-crash"),
+];
+
 /** Real files, sockets and processes, on each runtime. */
 export const REAL_USES: readonly string[] = [
   "entry/first-use.",
@@ -60,4 +73,5 @@ export function batchOf(file: string): string | undefined {
     : Object.keys(BATCHES).find((name) => isIn(BATCHES[name]!, file));
 }
 
-export const isShort = (file: string) => batchOf(file) !== undefined || isIn([...APART, ...REAL_USES], file);
+export const isShort = (file: string) =>
+  !isIn(COSTLY, file) && (batchOf(file) !== undefined || isIn([...APART, ...REAL_USES], file));
