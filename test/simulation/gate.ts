@@ -38,6 +38,8 @@ const REGRESSIONS = {
   "a learner finishes its dry run while it waits for a snapshot": 1798584673158326,
   "a backup whose entry queues behind another slow sync stays a member": 1798626847692850,
   "a stopping node that executes on after it began its last snapshot breaks no rule": 1798743403641756,
+  "a notice goes to a session's newer connection after a late message on the older one": 1798793451951480,
+  "a replay that ends in the step that answers a keep-alive breaks no rule": 1798793756934298,
 };
 
 const IS_QUICK = process.env["VIEWSTAMP_SIM_QUICK"] !== undefined;

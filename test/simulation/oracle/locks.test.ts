@@ -477,4 +477,34 @@ fourteen("nobody is told anything on a connection that is gone, or that its sess
   assert.equal(moved.texts, []);
 });
 
+fourteen("a late message on an older connection does not move a session's notices back to it", () => {
+  const body = encodeNotice("locks", { type: "granted", name: "x", xid: 1, token: 1n });
+  const brokenOn = (client) => {
+    const scene = Scene.of("a* b");
+    scene.core("a").state = stateOf(7, [body]);
+    scene.step("a", {}, { type: "client", client: 2, message: KEEP });
+    scene.ask("a", KEEP);
+    scene.step("a", {}, undefined, [{ type: "answer", client, message: KEPT, after: 0 }]);
+    return scene.broken;
+  };
+  assert.equal([brokenOn(1), brokenOn(2)], [[], [14]]);
+});
+
+fourteen("a keep-alive from a replay needs no notices, even if the step that answers it ends the replay", () => {
+  const scene = Scene.of("a* b");
+  const core = scene.core("a");
+  const { activeVid } = core;
+  scene.append("ab", entry(1, 1));
+  scene.step("a", { commit: 1 });
+  core.state = stateOf(7, [encodeNotice("locks", { type: "granted", name: "x", xid: 1, token: 1n })]);
+  core.activeVid = undefined;
+  scene.ask("a", KEEP);
+  Object.assign(core, { activeVid, applied: 1 });
+  scene.answer("a", KEPT);
+  assert.equal(scene.texts, []);
+  scene.ask("a", KEEP);
+  scene.answer("a", KEPT);
+  assert.equal(scene.broken, [14]);
+});
+
 fourteen.run();

@@ -1,6 +1,6 @@
 /**
  * The part of rule 14 that holds for any machine: a primary sends a session all its outstanding notifications
- * before it answers the session's keep-alive, unless it still replays its log.
+ * before it answers the session's keep-alive, unless it got the keep-alive while it replayed its log.
  * @module
  */
 import { sessionIdOf } from "../../../protocol/session.ts";
@@ -27,28 +27,29 @@ export function watchNotifications(violated: Violated, hooks?: NotificationHooks
   const keepAlives = new Map<string, string>();
   /** The hashes of the notifications sent on each connection. */
   const delivered = new Map<string, Set<number>>();
-  /** The open connection that each session used last. Only that one gets notifications. */
-  const lastConnection = new Map<string, string>();
+  /** The newest connection of each session to each run of a node. Only that one gets notifications. */
+  const newest = new Map<string, number>();
   /** The hashes of all notifications sent so far. */
   const ever = new Set<number>();
   /** The sessions kept alive in the current step, with their connections. */
-  const extended: (readonly [session: string, connection: string])[] = [];
+  const extended: (readonly [session: string, client: number])[] = [];
   return {
-    asked(node, _core, client, message) {
+    asked(node, core, client, message) {
       const { type } = message;
       if (type !== "keepAlive" && type !== "request") return;
-      const [connection, session] = [connectionOf(node, client), sessionIdOf(message.session)];
-      lastConnection.set(session, connection);
-      if (type === "keepAlive") keepAlives.set(`${connection} ${message.xid}`, session);
+      const [connection, session] = [keyOf(node, client), sessionIdOf(message.session)];
+      newest.set(keyOf(node, session), Math.max(client, newest.get(keyOf(node, session)) ?? client));
+      // The step that answers may also end the replay, so its state cannot tell.
+      const isReplaying = core.activeVid === undefined && core.applied < core.commit;
+      if (type === "keepAlive" && !isReplaying) keepAlives.set(`${connection} ${message.xid}`, session);
     },
     gone(node, client) {
-      const connection = connectionOf(node, client);
-      for (const [session, last] of lastConnection) if (last === connection) lastConnection.delete(session);
+      for (const key of keepAlives.keys()) if (key.startsWith(`${keyOf(node, client)} `)) keepAlives.delete(key);
     },
     answered(node, _core, client, message) {
       const { type } = message;
       if (type !== "notice" && type !== "keptAlive" && type !== "declined") return;
-      const connection = connectionOf(node, client);
+      const connection = keyOf(node, client);
       if (type === "notice") {
         const hash = hashBytes(message.body);
         if (ever.has(hash) && !listOf(delivered, connection).has(hash)) hooks?.resent(message.body);
@@ -59,13 +60,12 @@ export function watchNotifications(violated: Violated, hooks?: NotificationHooks
       const question = `${connection} ${message.xid}`;
       const session = keepAlives.get(question);
       keepAlives.delete(question);
-      if (session !== undefined && type === "keptAlive") extended.push([session, connection]);
+      if (session !== undefined && type === "keptAlive") extended.push([session, client]);
     },
     answeredAll(node, core) {
-      const isReplaying = core.activeVid === undefined && core.applied < core.commit;
-      for (const [session, connection] of extended) {
-        if (isReplaying || lastConnection.get(session) !== connection) continue;
-        const sent = delivered.get(connection);
+      for (const [session, client] of extended) {
+        if (newest.get(keyOf(node, session)) !== client) continue;
+        const sent = delivered.get(keyOf(node, client));
         const outstanding = core.state.machine.outstanding(session);
         if (outstanding.some((body) => sent?.has(hashBytes(body)) !== true))
           violated(
@@ -78,8 +78,8 @@ export function watchNotifications(violated: Violated, hooks?: NotificationHooks
   };
 }
 
-function connectionOf(node: NodeFacts, client: number): string {
-  return `${node.id} ${node.run} ${client}`;
+function keyOf(node: NodeFacts, clientOrSession: number | string): string {
+  return `${node.id} ${node.run} ${clientOrSession}`;
 }
 
 function listOf(lists: Map<string, Set<number>>, key: string): Set<number> {
