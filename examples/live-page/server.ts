@@ -14,6 +14,12 @@ type Order = { id: string; drink: string; placedAt: number; brewedBy?: string };
 
 const { PORT = "8080", HOST = "127.0.0.1", VIEWSTAMP_DATA = "./data", VIEWSTAMP_ID: copy = "a" } = process.env;
 const MAX_UNSENT_BYTES = 1024 * 1024;
+/** A compressor holds events back unless it sees `no-transform`, and nginx unless it sees the last header. */
+const STREAM_HEADERS = {
+  "content-type": "text/event-stream",
+  "cache-control": "no-store, no-transform",
+  "x-accel-buffering": "no",
+};
 const page = readFileSync(new URL("index.html", import.meta.url));
 const browsers = new Set<ServerResponse>();
 
@@ -66,7 +72,7 @@ function send(browser: ServerResponse, json: string): void {
 }
 
 async function stream(browser: ServerResponse): Promise<void> {
-  browser.writeHead(200, { "content-type": "text/event-stream", "cache-control": "no-store" });
+  browser.writeHead(200, STREAM_HEADERS);
   browser.write(`event: copy\ndata: ${copy}\n\n`);
   // Listening begins before the read, so that no change falls between the two.
   browsers.add(browser.on("close", () => browsers.delete(browser)));

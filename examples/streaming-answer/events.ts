@@ -7,6 +7,12 @@ import type { Output } from "./output.ts";
 
 /** Keeps proxies from closing a quiet stream, and lets the page notice a dead one. A page cannot see comments. */
 const HEARTBEAT_MS = 5000;
+/** A compressor holds events back unless it sees `no-transform`, and nginx unless it sees the last header. */
+const STREAM_HEADERS = {
+  "content-type": "text/event-stream",
+  "cache-control": "no-store, no-transform",
+  "x-accel-buffering": "no",
+};
 
 /** `hello` is the data of the first event. If this rejects, destroy the response, and the browser reconnects. */
 export async function sendEvents(output: Output, id: string, response: ServerResponse, hello: object): Promise<void> {
@@ -19,7 +25,7 @@ export async function sendEvents(output: Output, id: string, response: ServerRes
     response.write(`${eventId ? `id: ${eventId}\n` : ""}data: ${JSON.stringify(data)}\n\n`);
   const closed = new AbortController();
   response.on("close", () => closed.abort());
-  response.writeHead(200, { "content-type": "text/event-stream", "cache-control": "no-store" }).write("retry: 500\n");
+  response.writeHead(200, STREAM_HEADERS).write("retry: 500\n");
   send({ ...hello, type: "hello" });
   const heartbeats = setInterval(() => response.writableNeedDrain || send({ type: "heartbeat" }), HEARTBEAT_MS);
   try {

@@ -24,7 +24,7 @@ export function httpRoutes(node: HttpNode): (request: Request) => Response | Pro
   const app = new Hono({ getPath });
   app.use(async (context, next) => {
     await next();
-    context.header("Cache-Control", "no-store");
+    if (!context.res.headers.has("Cache-Control")) context.header("Cache-Control", "no-store");
     context.header("X-Content-Type-Options", "nosniff");
   });
   app.use(({ req }, next) => {

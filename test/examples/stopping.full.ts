@@ -32,7 +32,8 @@ for (const { name, put, events, working, finished } of [
     await using second = startExample(`${name}/server.ts`, env);
     await second.printed(/serving/);
     let received = "";
-    const { body } = await fetch(url + events, { signal: AbortSignal.timeout(LIMIT_MS) });
+    const { body, headers } = await fetch(url + events, { signal: AbortSignal.timeout(LIMIT_MS) });
+    assert.equal([headers.get("cache-control"), headers.get("x-accel-buffering")], ["no-store, no-transform", "no"]);
     for await (const text of body.pipeThrough(new TextDecoderStream())) {
       received += text;
       if (received.includes(finished)) break;

@@ -68,6 +68,8 @@ export class Api {
   async events(path: string, headers: Record<string, string> = {}) {
     const response = await this.open(`GET ${path}`, { headers });
     assert.is(response.headers.get("Content-Type"), "text/event-stream");
+    assert.is(response.headers.get("Cache-Control"), "no-store, no-transform");
+    assert.is(response.headers.get("X-Accel-Buffering"), "no");
     const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
     let buffer = "";
     const next = async () => {

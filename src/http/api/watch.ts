@@ -14,8 +14,12 @@ import { stoppingError } from "./upstream.ts";
 /** Below the idle timeouts of proxies, and the 10 seconds of `Bun.serve`. */
 const HEARTBEAT_MS = 4000;
 const RETRY_MS = 1000;
-/** The second header stops nginx from buffering the stream. */
-const HEADERS = { "Content-Type": "text/event-stream", "X-Accel-Buffering": "no" };
+/** A compressor holds events back unless it sees `no-transform`, and nginx unless it sees the last header. */
+const HEADERS = {
+  "Content-Type": "text/event-stream",
+  "Cache-Control": "no-store, no-transform",
+  "X-Accel-Buffering": "no",
+};
 
 export async function watchKeys(caller: ApiCaller): Promise<Response> {
   const { request } = caller;
