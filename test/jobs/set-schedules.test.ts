@@ -1,11 +1,14 @@
 // The law of `setSchedules`: a call leaves its queue with exactly the given schedules and returns the names that it deleted,
-// or is refused and changes nothing. No other queue's schedule changes.
+// or is refused and changes nothing. No other queue's schedule changes. Of overlapping calls, one keeps all its names.
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { generateSecret, issueCredential } from "../../mod.ts";
+import { connect, generateSecret, issueCredential } from "../../mod.ts";
 import { open } from "../../src/entry/app.ts";
+import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { openTest } from "../../src/entry/testing.ts";
+import { setSchedules } from "../../src/jobs/client/declaring.ts";
+import { MAX_SCHEDULES } from "../../src/jobs/machine/limits.ts";
 import { rejection } from "../harness/rejection.ts";
 import { start, story } from "./cluster.ts";
 
@@ -66,6 +69,64 @@ test("generated calls leave the schedules of a plain reference", async () => {
   assert.ok(seen.refused > 0 && seen.deleted > 0);
 });
 
+/** Runs a call for each set on the queue "q", one request at a time. `turns` chooses the call that sends the next. */
+async function interleave(client, jobs, sets, turns: Iterator<number>) {
+  const waiting = [];
+  let onPause: (value?: unknown) => void;
+  const untilPause = (resume) => new Promise((resolve) => resume((onPause = resolve)));
+  const inTurn = (send) => (options) =>
+    new Promise((resolve) => onPause(waiting.push(resolve))).then(() => send(options));
+  const connection = { client, timers: { wallNow: Date.now } };
+  const calls = { call: (options, send) => inTurn(send)(options) };
+  const list = inTurn(() => jobs.schedules());
+  const results = [];
+  for (const names of sets) {
+    const schedules = Object.fromEntries(names.map((name) => [name, HOURLY]));
+    const call = () => setSchedules(connection, calls, list, { queue: "q", schedules }, {}).finally(() => onPause());
+    await untilPause(() => results.push(call().catch((error) => error)));
+  }
+  while (waiting.length > 0) await untilPause(waiting.splice(turns.next().value % waiting.length, 1)[0]);
+  return Promise.all(results);
+}
+
+test("generated interleavings leave all names of an accepted call, and nothing of a refused one", async () => {
+  await using world = await start();
+  const jobs = await world.connect();
+  const { urls: cluster, transport } = world.cluster;
+  await using client = await connect({ cluster, transport, machine: viewstampJobs });
+  await jobs.setSchedules("other", { taken: HOURLY });
+  const valid = fc.shuffledSubarray(["a", "b", "c", "d"], { minLength: 1, maxLength: 2 });
+  const refused = fc.constant(["unwanted", "taken"]);
+  const sets = fc.tuple(valid, valid, fc.oneof(valid, refused));
+  const law = async (before, sets, turns) => {
+    await jobs.setSchedules("q", Object.fromEntries(before.map((name) => [name, HOURLY])));
+    const results = await interleave(client, jobs, sets, turns);
+    const accepted = sets.filter((names) => !names.includes("taken"));
+    assert.equal(
+      sets.filter((_, index) => Array.isArray(results[index])),
+      accepted,
+    );
+    const left = await namesOf(jobs);
+    assert.ok(
+      accepted.some((names) => names.every((name) => left.includes(`q/${name}`))),
+      `left: ${left}`,
+    );
+    assert.equal(
+      left.filter((name) => !accepted.flat().includes(name.slice(2))),
+      ["other/taken"],
+    );
+  };
+  await fc.assert(fc.asyncProperty(valid, sets, fc.infiniteStream(fc.nat(5)), law), { numRuns: 300 });
+});
+
+test("a call that would exceed the cluster's limit of schedules adds none", async () => {
+  await using app = await openTest();
+  await app.jobs.setSchedules("other", { s: HOURLY });
+  const schedules = Object.fromEntries(Array.from({ length: MAX_SCHEDULES }, (_, index) => [index, HOURLY]));
+  await rejection(app.jobs.setSchedules("q", schedules), "QuotaExceeded");
+  assert.is((await app.jobs.schedules()).length, 1);
+});
+
 test("a renamed schedule fires once, and an unchanged one keeps a slot that it has missed", async () => {
   await using app = await openTest({ now: 0 });
   await app.jobs.setSchedules("q", { before: HOURLY, kept: HOURLY });
@@ -110,16 +171,17 @@ story("the call waits through an outage, unless it has a time limit or a signal"
   assert.equal(await namesOf(await world.connect()), ["q/s"]);
 });
 
-story("a name of a queue that the caller may not read is refused, and nothing is deleted", async () => {
+story("a name of a queue that the caller may not read is refused, and no schedule is edited or deleted", async () => {
   const secret = generateSecret();
   await using world = await start({ secret });
   const connect = async (...rights) =>
     world.connect({ credential: await issueCredential({ secret, subject: "test", rights }) });
   const [admin, jobs] = [await connect("admin"), await connect("viewstampJobs:write:mine")];
   await admin.setSchedules("hidden", { theirs: HOURLY });
-  await jobs.setSchedules("mine", { own: HOURLY });
-  await rejection(jobs.setSchedules("mine", { theirs: HOURLY }), "Forbidden");
-  assert.equal(await namesOf(admin), ["mine/own", "hidden/theirs"]);
+  await jobs.setSchedules("mine", { own: HOURLY, stale: HOURLY });
+  const before = await admin.schedules();
+  await rejection(jobs.setSchedules("mine", { own: { everyMs: 2 * HOUR }, theirs: HOURLY }), "Forbidden");
+  assert.equal(await admin.schedules(), before);
 });
 
 test.run();
