@@ -74,13 +74,17 @@ export function watchReloads(opening: Opening): ReloadWatch {
     },
     onWork(queue, handler) {
       const added = { queue, code: String(handler) };
-      const hasOldWorker = (one: Handle): boolean =>
-        [...one.workers].some((old) => old.queue === queue && (one !== handle || old.code !== added.code));
-      if (onTarget().some(hasOldWorker)) {
+      const workersOf = (one: Handle) => [...one.workers].filter((old) => old.queue === queue);
+      if (onTarget().some((one) => one !== handle && workersOf(one).length > 0)) {
         const text =
           `an earlier worker in this process still takes jobs of ${JSON.stringify(queue)}. After a hot reload, it runs ` +
           `the old code. ${RELOAD_REMEDY}`;
         sayOnce("workers", observer, text);
+      } else if (workersOf(handle).some(({ code }) => code !== added.code)) {
+        const text =
+          `an earlier worker of this handle, with another handler, still takes jobs of ${JSON.stringify(queue)}, and ` +
+          "each job goes to only one of them. Give each handler its own queue, or close the earlier worker first";
+        sayOnce("workers", observer, text, "jobs.md");
       }
       handle.workers.add(added);
       return () => handle.workers.delete(added);
@@ -94,11 +98,11 @@ function modifiedAt(url: string): number | undefined {
   return unlessThrown(() => statSync(fileURLToPath(url)).mtimeMs);
 }
 
-function sayOnce(topic: Topic, observer: Observer, text: string): void {
+function sayOnce(topic: Topic, observer: Observer, text: string, guide: string = "frameworks.md"): void {
   const { said } = processState();
   if (said.has(topic)) return;
   said.add(topic);
-  observer({ event: "warning", text: `${text} (docs/guides/frameworks.md)` });
+  observer({ event: "warning", text: `${text} (docs/guides/${guide})` });
 }
 
 function processState(): ProcessState {

@@ -35,6 +35,15 @@ test("reloads that leave their handles open are told once of old workers, and on
   assert.match(said[1], 'still takes jobs of "mail"');
 });
 
+test("one handle with two handlers for a queue is told that each job goes to one, and of no reload", async () => {
+  const { jobs } = await opened({ data: newDirectory(), observer });
+  jobs.work("signup", () => "mailed");
+  jobs.work("signup", () => "counted");
+  assert.is(said.length, 1);
+  assert.match(said[0], /"signup", and each job goes to only one of them.*guides\/jobs\.md/);
+  assert.not.match(said[0], /reload|replace/);
+});
+
 test("a reload that closes the old handle gets no warning", async () => {
   const data = newDirectory();
   for (const close of ["close", Symbol.asyncDispose, "close"]) {
