@@ -26,10 +26,10 @@ jobs:
       matrix:
         registry: [npm, jsr]
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with:
           node-version: lts/*
       - name: Check that the tag names the version
