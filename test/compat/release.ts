@@ -51,6 +51,11 @@ export const RELEASES = {
     fixture: join(root, "test/compat/fixture-0.8.0"),
     expected: join(root, "test/compat/expected-0.8.0.json"),
   },
+  "0.9.0": {
+    commit: "b9db03f",
+    fixture: join(root, "test/compat/fixture-0.9.0"),
+    expected: join(root, "test/compat/expected-0.9.0.json"),
+  },
 } as const;
 
 export type ReleaseName = keyof typeof RELEASES;
