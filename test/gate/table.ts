@@ -87,6 +87,7 @@ export const TABLE: Readonly<Record<string, Row>> = {
   "host/thread.": SLOW,
   "host/windows.full": { seconds: 300 },
   "house/": { fullOn: [], reads: "everything" },
+  "house/deploying.full": { seconds: 150 },
   "house/programs.": IMPORTS,
   "house/programs.full": { seconds: 150 },
   "house/recipes.full": { seconds: 120 },

@@ -1,0 +1,172 @@
+// Pastes the shell blocks of the page on deploying into one shell, in order. Only hosts, ports and paths are changed.
+import { spawn, spawnSync } from "node:child_process";
+import { copyFileSync, existsSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
+import { delimiter, dirname, join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { equipment, needing, POSIX } from "../harness/needs.ts";
+import { freePorts } from "../harness/ports.ts";
+import { until } from "../harness/until.ts";
+import { patience } from "../harness/within.ts";
+import { Project } from "../package/project.ts";
+import { getRuntime } from "../runtimes.ts";
+import { readFile } from "./source.ts";
+
+const BLOCK_MS = 120_000;
+const PRINTED_PORTS = ["7001", "7002", "7003", "7004", "8443"];
+
+const outputOf = (line: string) => spawnSync("sh", ["-c", `PATH="$PATH:/usr/sbin" ${line} 2>&1`]).stdout?.toString();
+const NGINX = equipment("nginx", /^nginx version/.test(outputOf("nginx -v")));
+const OPENSSL = equipment("OpenSSL 3", /^OpenSSL [3-9]/.test(outputOf("openssl version")));
+
+const ports = await freePorts(PRINTED_PORTS.length);
+const project = new Project();
+const textOf = (file: string) => {
+  const path = join(project.folder, "cluster", file);
+  return existsSync(path) ? readFileSync(path, "utf8") : "";
+};
+
+/** The shell blocks under each heading. */
+const sections = new Map(
+  readFile("docs/operations/deploying.md")
+    .replace(new RegExp(PRINTED_PORTS.join("|"), "g"), (port) => `${ports[PRINTED_PORTS.indexOf(port)]}`)
+    .replace(/0\.0\.0\.0|(?<=listen )(?=\d)/g, (host) => (host === "" ? "127.0.0.1:" : "127.0.0.1"))
+    .split(/^#+ /m)
+    .map(
+      (text) => [text.split("\n")[0], [...text.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, block]) => block)] as const,
+    )
+    .filter(([, blocks]) => blocks.length > 0),
+);
+
+/** A client moves to the primary's own address if it can, so this refuses its connections to all but nginx. */
+const FIREWALL = `
+  import { Socket } from "node:net";
+  const { connect } = Socket.prototype;
+  if (process.argv[1]?.endsWith("count.mjs"))
+    Socket.prototype.connect = function (options, ...rest) {
+      if (Number(options.port) === ${ports.at(-1)}) return connect.call(this, options, ...rest);
+      process.nextTick(() => this.destroy(Object.assign(new Error("refused"), { code: "ECONNREFUSED" })));
+      return this;
+    };`;
+
+function startShell() {
+  const bin = join(project.folder, "bin");
+  for (const folder of [bin, join(project.folder, "viewstamp")]) mkdirSync(folder);
+  copyFileSync(project.tarball(), join(project.folder, "viewstamp", "viewstamp-0.0.0.tgz"));
+  for (const name of ["bun", "deno"] as const) symlinkSync(getRuntime(name).command[0]!, join(bin, name));
+  symlinkSync("bun", join(bin, "bunx"));
+  project.write({ "firewall.mjs": FIREWALL });
+  const firewall = pathToFileURL(join(project.folder, "firewall.mjs"));
+  // Only the operator's `node` has the firewall: Bun and Deno would read NODE_OPTIONS too.
+  const setUp = `node() { exec "${process.execPath}" --import "${firewall}" "$@"; }; set -e; exec 2>&1\n`;
+  const env = {
+    ...project.env,
+    PATH: [bin, dirname(process.execPath), process.env.PATH].join(delimiter),
+    npm_config_prefer_offline: "true",
+    npm_config_audit: "false",
+    ...(patience > 3 && { VIEWSTAMP_SUSPECT_MS: `${500 * patience}`, VIEWSTAMP_SLOW_NODE_MS: "0" }),
+  };
+  const shell = spawn("sh", { cwd: project.folder, env, detached: true, stdio: ["pipe", "pipe", "inherit"] });
+  let output = "";
+  shell.stdout.on("data", (data) => (output += data));
+  shell.stdin.write(setUp);
+  const logs = () =>
+    ["a", "b", "c", "d", "proxy"].map((id) => `${id}:\n${textOf(`${id}/log`).slice(-1500)}`).join("\n");
+
+  /** Returns what the commands printed. */
+  async function run(block: string): Promise<string> {
+    const start = output.length;
+    const report = () => `${block}\nprinted:\n${output.slice(start)}\n${logs()}`;
+    shell.stdin.write(`${block}\necho "block ended with $?"\n`);
+    const ending = () => /block ended with (\d+)/.exec(output.slice(start))?.[1] ?? shell.exitCode?.toString();
+    assert.is(await until(report, ending, BLOCK_MS), "0", report());
+    return output.slice(start);
+  }
+
+  /** nginx has left the shell's process group, which holds everything else. */
+  function kill(): void {
+    for (const pid of [-shell.pid!, Number(textOf("proxy/nginx.pid"))].filter(Boolean))
+      spawnSync("sh", ["-c", `kill -s ${pid < 0 ? "KILL" : "TERM"} -- ${pid}`]);
+  }
+
+  return { run, kill, report: () => `${output.slice(-3000)}\n${logs()}` };
+}
+
+let shell: ReturnType<typeof startShell> | undefined;
+
+async function paste(heading: string): Promise<string> {
+  const [[next, blocks]] = sections;
+  assert.is(next, heading);
+  sections.delete(heading);
+  let output = "";
+  for (const block of blocks) output += await shell!.run(block);
+  return output;
+}
+
+const counted = () =>
+  [...textOf("counts").matchAll(/^count (\d+), token (\d+)\n/gm)].map(([, count, token]) => ({
+    count: Number(count),
+    token: BigInt(token),
+  }));
+
+async function bothClientsCount(): Promise<void> {
+  const before = counted().length;
+  await until(shell!.report, () => counted().length >= before + 6, BLOCK_MS);
+  await shell!.run("kill -0 $(cat clients)");
+}
+
+async function members(): Promise<string[]> {
+  const { members } = JSON.parse(/^\{.*\}$/ms.exec(await shell!.run("viewstamp members list --json"))![0]);
+  return members.flatMap(({ id, role }) => (role === "primary" || role === "backup" ? [id] : [])).sort();
+}
+
+const pidsOfNodes = () => ["a", "b", "c"].map((id) => textOf(`${id}/pid`));
+
+needing(
+  test,
+  POSIX,
+  NGINX,
+  OPENSSL,
+)("clients count through nginx during every step of the page", async () => {
+  shell = startShell();
+  for (const heading of ["Deploying", "A secret", "Certificates", "Three nodes", "An operator's shell"])
+    await paste(heading);
+  assert.equal(await members(), ["a", "b", "c"]);
+  await paste("nginx in front");
+  await bothClientsCount();
+
+  const firstPids = pidsOfNodes();
+  await paste("Restarting nodes in turn");
+  assert.ok(pidsOfNodes().every((pid, at) => pid !== firstPids[at]));
+  assert.equal(await members(), ["a", "b", "c"]);
+  await bothClientsCount();
+
+  const beforeBackup = counted().length;
+  await paste("A backup");
+  // A count is printed after its write, so the backup may be one ahead of the file.
+  const afterBackup = counted().length + 1;
+  await bothClientsCount();
+
+  await paste("Replacing a member");
+  assert.equal(await members(), ["a", "b", "d"]);
+  await bothClientsCount();
+
+  await paste("A restore");
+  await bothClientsCount();
+  assert.equal(await members(), ["a", "b", "d"]);
+  await paste("Next");
+  assert.equal([...sections.keys()], []);
+
+  const counts = counted();
+  const jumps = counts.flatMap(({ count }, at) => (count === (counts[at - 1]?.count ?? 0) + 1 ? [] : [at]));
+  assert.is(jumps.length, 1, `only the restore may interrupt the sequence:\n${textOf("counts")}`);
+  const [last, first] = counts.slice(jumps[0] - 1);
+  assert.ok(beforeBackup < first.count && first.count <= afterBackup + 1, `the count continued at ${first.count}`);
+  assert.ok(first.token > last.token);
+  assert.ok(counts.every(({ token }, at) => at === 0 || token >= counts[at - 1].token));
+});
+
+test.after(() => shell?.kill());
+
+test.run();
