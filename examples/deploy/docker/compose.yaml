@@ -5,6 +5,8 @@ x-node: &node
   build: .
   init: true
   restart: unless-stopped
+  # On SIGTERM a node hands over its role.
+  stop_grace_period: 15s
   secrets: [secret]
   ulimits:
     nofile: 65536
