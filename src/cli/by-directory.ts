@@ -5,7 +5,7 @@
 
 import { resolve } from "node:path";
 import { mayHoldData, reachNode } from "../host/reach.ts";
-import { hasCode } from "../protocol/errors.ts";
+import { hasCode, type ViewstampError } from "../protocol/errors.ts";
 import { wait } from "../setup/clock.ts";
 import { holderOf } from "../storage/file/lock.ts";
 import type { Arguments } from "./arguments.ts";
@@ -45,7 +45,8 @@ export async function withDirectory(args: Arguments, terminal: Terminal): Promis
     try {
       return { ...args, reached: await reachNode(directory, transportOf(args)) };
     } catch (error) {
-      if (!hasCode(error, "NoQuorum") || performance.now() >= deadline) throw error;
+      const mayPass = hasCode(error, "NoQuorum") && (error as ViewstampError).data?.["isFinal"] !== true;
+      if (!mayPass || performance.now() >= deadline) throw error;
       if (isFirst) terminal.message(`viewstamp: waiting: ${messageOf(error)}`);
     }
     await wait(POLL_MS);

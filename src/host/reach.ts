@@ -94,7 +94,7 @@ export function contactNode(directory: string): Promise<Contact | Unreachable> {
 
 /**
  * The options with which a client reaches the node of a directory. `network` dials the other nodes of its cluster.
- * @throws {ViewstampError} `NoQuorum`
+ * @throws {ViewstampError} `NoQuorum`; with `data.isFinal` if waiting cannot help
  */
 export async function reachNode(directory: string, network: Transport): Promise<Reached> {
   const end = systemClock.now() + REACH_MS;
@@ -106,7 +106,14 @@ export async function reachNode(directory: string, network: Transport): Promise<
       const routes = routesOf(about, about.cluster, (handler) => dialDirectory(directory, "client", handler), network);
       return { ...routes, about, credential: credentialFrom(directory, about) };
     }
-    if (lockOf(directory) === undefined || systemClock.now() >= end)
+    const lock = lockOf(directory);
+    if (lock?.owner.command === "serve") {
+      const text =
+        `${directory} belongs to a node of viewstamp serve (${nameOf(lock.owner)}), which --data cannot reach. ` +
+        "Use its address instead: --cluster URL, with a credential if the cluster has a secret";
+      throw new ViewstampError("NoQuorum", text, { data: { directory, isFinal: true } });
+    }
+    if (lock === undefined || systemClock.now() >= end)
       throw new ViewstampError("NoQuorum", unreachableText(directory, contact.reason), { data: { directory } });
     await wait(RETRY_MS);
   }
@@ -129,7 +136,7 @@ export function mayHoldData(directory: string): boolean {
 /** @throws {ViewstampError} `StorageFailed` */
 export function requireData(directory: string, option: string): void {
   if (mayHoldData(directory)) return;
-  const text = `${directory} holds no node's data. Check the path, and that its volume is mounted. For a first start or a replaced member, leave out ${option}`;
+  const text = `${directory} holds no node's data. Check the path, and that its volume is mounted. For a first start, a replaced member, or a node that starts empty after a restore, leave out ${option}`;
   throw new ViewstampError("StorageFailed", leftByRecovery(directory) ?? text, { data: { directory } });
 }
 

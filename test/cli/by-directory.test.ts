@@ -9,7 +9,7 @@ import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { counter } from "../host/counter.ts";
 import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "../host/support.ts";
 import { root } from "../runtimes.ts";
-import { cleanUp, folder, freeUrl, saysOnly, start, viewstamp, viewstampWith } from "./support.ts";
+import { cleanUp, folder, freeUrl, saysOnly, serve, start, viewstamp, viewstampWith } from "./support.ts";
 
 test.after.each(closeAll);
 test.after(cleanUp);
@@ -77,6 +77,23 @@ test("without a running application only status --wait waits", async () => {
   for (const command of ["status", "ui"]) saysOnly(await viewstamp(command, "--data", data), 3, /no process/);
 });
 
+test("a node of serve is refused without a wait, and its mark ends with it", async () => {
+  const data = newDirectory();
+  const [, served] = await serve("--data", data);
+  for (const command of [
+    ["status", "--wait", "--verify"],
+    ["get", "k"],
+    ["ui"],
+    ["snapshot", "save", `${data}.backup`],
+  ])
+    saysOnly(await viewstamp(...command, "--data", data), 3, /^viewstamp: \S+ belongs to a node of .*--cluster[^\n]*$/);
+  served.signal("SIGKILL");
+  await served.exited;
+  const { code, err } = await viewstamp("status", "--wait", "--timeout-ms", "500", "--data", data);
+  assert.is(code, 3);
+  assert.match(err, /^viewstamp: waiting: /);
+});
+
 test("a schedule outlasts a restart, and its backup is restored to a single node that can grow", async () => {
   const [data, restored, backups] = [newDirectory(), newDirectory(), join(folder, "backups")];
   mkdirSync(backups);
@@ -131,7 +148,7 @@ test("serve --no-create refuses a directory without data", async () => {
     "--no-create",
   );
   assert.is.not(code, 0);
-  assert.match(err, "holds no node's data");
+  assert.match(err, /holds no node's data.* after a restore, leave out --no-create/);
 });
 
 test("restore takes a directory in which only .gitignore is left, but none that has data", async () => {

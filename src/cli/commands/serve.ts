@@ -13,6 +13,7 @@ import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import type { Storage } from "../../protocol/storage.ts";
 import { systemEnvironment } from "../../setup/environment.ts";
 import { type Replica, startReplica } from "../../setup/replica.ts";
+import { declareCommand } from "../../storage/file/owner.ts";
 import { fileStorage } from "../../storage/file.ts";
 import { memoryStorage } from "../../storage/memory.ts";
 import type { Arguments } from "../arguments.ts";
@@ -118,6 +119,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   // Certificate hooks and log rotation send SIGHUP to servers. Without a listener it would end the process.
   const stopIgnoring = onSignals(["SIGHUP"], () => observer({ event: "warning", text: SIGHUP_IGNORED }));
   const machines = await machinesOf(args);
+  declareCommand("serve");
   const stopping = new Stopping();
   let slow = setTimeout(
     () => logWaiting("still starting: reading its data, or waiting for the disk or DNS"),
@@ -143,8 +145,11 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
     slow = setTimeout(async () => {
       const credential = await statusCredential(id, secret);
       const answers = await clusterStatus(cluster, systemEnvironment, transport, undefined, credential).catch(() => []);
-      // There are no answers if an address cannot be dialled, such as one with port 0.
-      const why = answers.length > 0 ? whyWaiting(id, cluster, answers) : undefined;
+      // The node is asked directly, because its own address may not answer, as behind a proxy or after a pause.
+      const own = await replica.status().catch(() => undefined);
+      // There are no answers if an address cannot be dialled, such as one with port 0. Own trouble is already logged.
+      const isNew = answers.length > 0 && own?.vid === 0 && own.trouble === "";
+      const why = isNew ? whyWaiting(id, cluster, answers) : undefined;
       if (why !== undefined) logWaiting(why);
     }, SLOW_START_MS);
     return await Promise.race([endOf(replica), stopping.of(replica, args.has("with-parent"))]);
@@ -189,7 +194,7 @@ async function statusCredential(id: string, secret: Secrets | undefined): Promis
   return secret && (await issueCredential({ secret, subject: `node ${id}`, rights: [], ttlMs: 60_000 }));
 }
 
-/** Why a new cluster has not formed; `undefined` if it has, or if this node has already logged the reason. */
+/** Why a new cluster has not formed; `undefined` if it has. */
 function whyWaiting(
   self: string,
   cluster: Readonly<Record<string, string>>,
@@ -197,7 +202,7 @@ function whyWaiting(
 ): string | undefined {
   const statuses = answers.flatMap(({ status }) => status ?? []);
   const withProblems = statuses.filter(({ trouble }) => trouble !== "");
-  if (withProblems.some(({ id }) => id === self) || statuses.some(({ vid }) => vid > 0)) return undefined;
+  if (statuses.some(({ vid }) => vid > 0)) return undefined;
   if (withProblems.length > 0) {
     const reasons = withProblems.map(({ id, trouble }) => `${id}: ${trouble}`).join("; ");
     return `waiting for a node with healthy data, because this is not a new cluster (${reasons})`;

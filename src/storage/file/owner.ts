@@ -31,6 +31,8 @@ export interface Owner {
   readonly kernel?: string | undefined;
   /** What the owner wrote this record into. A copy keeps the record, but is another file in another directory. */
   readonly place?: Place | undefined;
+  /** Present if the process is `viewstamp serve`, which has no local socket. Releases up to 0.9.0 ignore it. */
+  readonly command?: "serve" | undefined;
 }
 
 export interface Place {
@@ -44,6 +46,13 @@ export interface Place {
 /** `unknown`: the owner may be running where this process cannot see it. */
 export type Verdict = "alive" | "dead" | "unknown";
 
+let ownCommand: Owner["command"];
+
+/** Marks the records that this process writes from now on. */
+export function declareCommand(command: Owner["command"]): void {
+  ownCommand = command;
+}
+
 export function thisProcess(): Owner {
   return {
     pid: process.pid,
@@ -52,6 +61,7 @@ export function thisProcess(): Owner {
     run: performance.timeOrigin,
     ...(threadId > 0 && { thread: threadId, task: ownTask() }),
     sockets: ownSocketScope(),
+    ...(ownCommand !== undefined && { command: ownCommand }),
   };
 }
 
