@@ -80,7 +80,9 @@ async function waitUntilHealthy(args: Arguments, terminal: Terminal): Promise<As
 export function reasonsToWait({ problems, members, nodes, vid }: ClusterReport): readonly string[] {
   const pauses = nodes.flatMap(({ id, status }) => (status?.slowHandlers ? `${id}: ${status.slowHandlers}` : []));
   const present = problems.filter((problem) => !pauses.includes(problem));
-  if (present.length > 0) return present;
+  // A node whose certificate is refused counts as unreachable. The nodes usually share the cause, so one is named.
+  const refused = nodes.find(({ reason }) => /\bcertificate\b/.test(reason));
+  if (present.length > 0) return refused === undefined ? present : [...present, refused.reason];
   const isCaughtUp = (id: string): boolean =>
     nodes.some(({ status }) => status?.id === id && status.active && status.vid === vid);
   return members.filter((id) => !isCaughtUp(id)).map((id) => `${id}: catching up`);
