@@ -329,13 +329,19 @@ program("changes the membership", async () => {
   const cluster = ["--cluster", url];
   saysOnlyBeside(await viewstamp("members", "lift", "z", ...cluster), "view 1", /z was not barred/);
   assert.equal(JSON.parse((await viewstamp("members", "lift", "z", "--json", ...cluster)).out), { vid: 1 });
-  assert.equal(await viewstamp("members", "add", "c", added, ...cluster), { code: 0, out: "view 2", err: "" });
+  saysOnlyBeside(await viewstamp("members", "add", "c", added, ...cluster), "view 2", /^viewstamp: invited c; /);
   assert.match((await viewstamp("members", "list", ...cluster)).out, new RegExp(`^c +invited +${added}$`, "m"));
   start("serve", "--id", "c", "--listen", added, ...how);
   await isActive(3);
   const status = await viewstamp("status", ...cluster);
   assert.match(status.out, /view 3: members a b c, primary a, serving/, status.out);
   assert.match(status.out, new RegExp(`c +backup .*${added}`), "status finds nodes that were not named");
+  const change = (...args: string[]) => viewstamp("members", ...args, ...cluster);
+  saysOnlyBeside(await change("add", "c", added), "view 3", /c was already a node of the cluster/);
+  saysOnlyBeside(await change("remove", "c"), "view 4", /removed c; that id is now barred/);
+  saysOnlyBeside(await change("remove", "c"), "view 4", /c was already removed/);
+  saysOnlyBeside(await change("remove", "z"), "view 5", /the cluster had no node z/);
+  saysOnlyBeside(await change("lift", "z"), "view 6", /z is no longer barred/);
 });
 
 program("accepts connections from web pages only if --origins lists them", async () => {

@@ -72,13 +72,25 @@ async function change(args: Arguments, terminal: Terminal): Promise<number> {
   const access = accessOf(args);
   const added = url === undefined ? {} : { url: checkedAddress(url, "URL") };
   const timeoutMs = timeoutOf(args);
-  const before = action === "add" ? undefined : await newestView(access, Math.min(timeoutMs, STATUS_MS));
+  const before = await newestView(access, Math.min(timeoutMs, STATUS_MS));
   const vid = await changeMembership({ ...access, environment: systemEnvironment, action, id, ...added, timeoutMs });
   terminal.data(args.has("json") ? JSON.stringify({ vid }) : `view ${vid}`);
-  if (before === undefined || before instanceof ViewstampError) return exitCode.ok;
-  // A change with a mistyped id succeeds too, so the command prints a warning.
-  if (action === "lift" && !before.barred.includes(id)) terminal.message(`viewstamp: ${id} was not barred`);
-  if (action === "remove" && !nodesIn(before).some((node) => node.id === id))
-    terminal.message(`viewstamp: the cluster had no node ${id}; that id is now barred`);
+  const role = before instanceof ViewstampError ? "unknown" : nodesIn(before).find((node) => node.id === id)?.role;
+  terminal.message(`viewstamp: ${changeText(action, id, role)}`);
   return exitCode.ok;
+}
+
+/** A repeated change succeeds too, and so does one with a mistyped id. The node's earlier role tells them apart. */
+function changeText(action: Action, id: string, earlier: ListedNode["role"] | "unknown" | undefined): string {
+  switch (action) {
+    case "add":
+      return earlier === "primary" || earlier === "backup" || earlier === "absent"
+        ? `${id} was already a node of the cluster`
+        : `invited ${id}; it becomes a member once it runs and has caught up`;
+    case "remove":
+      if (earlier === undefined) return `the cluster had no node ${id}; that id is now barred`;
+      return earlier === "barred" ? `${id} was already removed` : `removed ${id}; that id is now barred`;
+    case "lift":
+      return earlier === "barred" || earlier === "unknown" ? `${id} is no longer barred` : `${id} was not barred`;
+  }
 }
