@@ -15,6 +15,7 @@ import { lock } from "./commands/lock.ts";
 import { locks } from "./commands/locks.ts";
 import { log } from "./commands/log.ts";
 import { members } from "./commands/members.ts";
+import { once } from "./commands/once.ts";
 import { primary } from "./commands/primary.ts";
 import { recover } from "./commands/recover.ts";
 import { serve } from "./commands/serve.ts";
@@ -44,6 +45,7 @@ const main: readonly Command[] = [
   locks,
   lock,
   elect,
+  once,
   steal,
   snapshot,
   log,

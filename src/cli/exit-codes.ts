@@ -30,12 +30,12 @@ export const exitCodeTable: readonly (readonly [code: string, meaning: string])[
   ["5", "get, delete, tables: not found; steal: the lock is not held; log: the directory has no data"],
   ["6", "log, snapshot, recover: the data is corrupt or quarantined"],
   ["7", "the data or the cluster needs another version of the state machines"],
-  ["8", "lock --if-available: the lock is held, or others are waiting for it"],
+  ["8", "lock --if-available: the lock is held, or others are waiting for it; once: the key is claimed"],
   ["9", "the credential is missing, invalid or expired, or lacks a right"],
   ["10", "the cluster's state has reached its quota"],
-  ["126", "lock, elect: the command cannot be executed"],
-  ["127", "lock, elect: the command was not found"],
-  ["128+N", "signal N ended viewstamp, or the command of lock or elect"],
+  ["126", "lock, elect, once: the command cannot be executed"],
+  ["127", "lock, elect, once: the command was not found"],
+  ["128+N", "signal N ended viewstamp, or the command of lock, elect or once"],
 ];
 
 /** A mistake on the command line. */

@@ -1,5 +1,5 @@
 /**
- * The options and helpers that `lock` and `elect` share.
+ * The options and helpers that `lock`, `elect` and `once` share.
  * @module
  */
 
@@ -16,8 +16,14 @@ import { systemEnvironment } from "../setup/environment.ts";
 import type { Arguments } from "./arguments.ts";
 import { accessOf, type ClusterAccess } from "./connection.ts";
 import { UsageError } from "./exit-codes.ts";
-import type { OptionSpecs } from "./option-spec.ts";
+import type { OptionSpec, OptionSpecs } from "./option-spec.ts";
 import { endSignals, onSignals } from "./signals.ts";
+
+export const graceOption: OptionSpec = {
+  type: "string",
+  value: "MS",
+  help: "wait this long between SIGTERM and SIGKILL (default 5000)",
+};
 
 export const holderOptions: OptionSpecs = {
   "max-hold-ms": { type: "string", value: "MS", help: "stop the command after MS, then release (default: no limit)" },
@@ -32,13 +38,16 @@ export const holderOptions: OptionSpecs = {
     value: "MS",
     help: "lose the lock after MS without contact with the cluster (default 10000)",
   },
-  "grace-ms": { type: "string", value: "MS", help: "wait this long between SIGTERM and SIGKILL (default 5000)" },
+  "grace-ms": graceOption,
 };
 
-export const signalDetails: readonly string[] = [
+export const SIGNALS_PASSED: string =
   "Signals are passed on to the command. SIGTERM, SIGINT and SIGQUIT also reach the processes that it started; at a " +
-    "terminal the last two come only from the keyboard. If the command ends after such a signal, its remaining " +
-    "processes get SIGTERM and then SIGKILL. To outlive a terminal use setsid, because nohup has no effect.",
+  "terminal the last two come only from the keyboard. If the command ends after such a signal, its remaining " +
+  "processes get SIGTERM and then SIGKILL. To outlive a terminal use setsid, because nohup has no effect.";
+
+export const signalDetails: readonly string[] = [
+  SIGNALS_PASSED,
   "On Windows, stopping the command terminates it and its child processes at once.",
   "If viewstamp itself gets SIGKILL or SIGSTOP, the command keeps running, and only the fencing token protects your data.",
 ];

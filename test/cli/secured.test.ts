@@ -1,5 +1,5 @@
 // Every client command against a node with a secret and TLS.
-import { readdirSync, statSync } from "node:fs";
+import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -54,6 +54,7 @@ test("each command exits with 9 without a credential, and works with one", async
     [0, "locks"],
     [0, "lock", "door", "--", "true"],
     [0, "elect", "chief", "--", "true"],
+    [0, "once", "report", "--for-ms", "60000", "--", "true"],
     [5, "steal", "door"],
     [0, "snapshot", "save", backup],
   ] as const) {
@@ -70,10 +71,25 @@ test("each command exits with 9 without a credential, and works with one", async
 
 test("a missing right is named, and the right to one lock is enough to use it", async () => {
   saysOnly(await as("kv:read:*", "put", "k", "v"), 9, /kv:write:k/);
-  for (const command of ["lock", "elect"]) {
-    saysOnly(await as("locks:write:door", command, "safe", "--", "true"), 9, /locks:write:safe/);
-    assert.is((await as("locks:write:door", command, "door", "--", "true")).code, 0);
+  for (const command of [["lock"], ["elect"], ["once", "--for-ms", "60000"]]) {
+    saysOnly(await as("locks:write:door", ...command, "safe", "--", "true"), 9, /locks:write:safe/);
+    assert.is((await as("locks:write:door", ...command, "door", "--", "true")).code, 0);
   }
+});
+
+test("status --wait names an untrusted certificate at once, and goes on when it is trusted", async () => {
+  const issued = await viewstamp("credential", "--secret-file", secretFile, "--subject", "ann", "--allow", "admin");
+  const trust = [
+    "--tls-ca",
+    fileWith("renewed.pem", authority().pem),
+    "--credential-file",
+    fileWith("ann", issued.out),
+  ];
+  const waiting = start("status", "--wait", "--cluster", base["VIEWSTAMP_CLUSTER"]!, ...trust);
+  await until("a first line", () => waiting.complaints.includes("\n"), PROCESS_START_MS);
+  assert.match(waiting.complaints, /^viewstamp: waiting: .*certificate is not trusted.*--tls-ca/);
+  fileWith("renewed.pem", readFileSync(base["VIEWSTAMP_TLS_CA"]!));
+  assert.is((await within(PROCESS_START_MS, "the wait ends", waiting.exited)).code, 0);
 });
 
 needing(test, POSIX)("a backup and a restored directory are private", async () => {

@@ -1,5 +1,5 @@
 /**
- * Runs the command of `lock` and `elect`. It shares our standard streams, receives our signals, and can be stopped.
+ * Runs the command of `lock`, `elect` and `once`. It shares our streams, receives our signals, and can be stopped.
  * @module
  */
 import type { ChildProcess, SpawnOptions } from "node:child_process";
@@ -21,7 +21,7 @@ export interface ChildOutcome {
 export interface ChildOptions {
   readonly env: Readonly<Record<string, string>>;
   /** On abort, the command and its descendants get SIGTERM, and SIGKILL after `graceMs`. */
-  readonly signal: AbortSignal;
+  readonly signal?: AbortSignal;
   readonly graceMs: number;
   /** Prints a message for the user. */
   readonly print: (line: string) => void;
@@ -55,14 +55,14 @@ export async function runChild(command: readonly string[], options: ChildOptions
       supervisor = isWindows
         ? new WindowsSupervisor(pid, refused)
         : new PosixSupervisor({ pid, detached, marker, graceMs, refused });
-    if (signal.aborted) stop();
-    else signal.addEventListener("abort", stop);
+    if (signal?.aborted === true) stop();
+    else signal?.addEventListener("abort", stop);
     const exit = await ended;
     await supervisor?.exited(exit instanceof Error ? null : exit[1]);
     return exit instanceof Error ? notStarted(exit) : { code: exit[0] ?? signalCode(exit[1]), startError: "" };
   } finally {
     stopPassing();
-    signal.removeEventListener("abort", stop);
+    signal?.removeEventListener("abort", stop);
   }
 }
 
