@@ -1,4 +1,4 @@
-// Real nginx and HAProxy, configured from docs/operations/proxies.md, serve every kind of client through restarts and an outage.
+// Real nginx and HAProxy, configured as the manual says, serve every kind of client through restarts and an outage.
 import { type ChildProcess, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
@@ -26,6 +26,7 @@ const CALL_MS = 150_000;
 
 const manual = readFileSync(join(root, "docs/operations/proxies.md"), "utf8");
 const block = (language: string) => new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, "ms").exec(manual)![1]!;
+const deploying = readFileSync(join(root, "docs/operations/deploying.md"), "utf8");
 const ca = authority();
 const secret = generateSecret();
 const credentialFor = (ttlMs?: number) => issueCredential({ secret, subject: "app", rights: ["kv:write:*"], ttlMs });
@@ -50,22 +51,36 @@ const allReady = () =>
     90_000,
   );
 
-/** Changes only the addresses and paths of the manual's configuration. */
+/** The configuration of "Deploying", changed as "Behind a proxy" says for nodes without TLS and for its page. */
+function nginxConfig(port: number, pem: string): string {
+  const [, printed] = /^cat > nginx\.conf <<'EOF'\n(.*?)^EOF$/ms.exec(deploying)!;
+  const [, cookieHeader] = /`(proxy_set_header Authorization .*?)`/.exec(manual)!;
+  fileWith("servers.conf", ports.map((node) => `server 127.0.0.1:${node} fail_timeout=2s;`).join("\n"));
+  const config = printed!
+    .replace(/^ *proxy_ssl_.*\n/gm, "")
+    .replace("proxy_pass https://viewstamp;", () => `proxy_pass http://viewstamp; ${cookieHeader}`)
+    .replace("http {", () => `http { ${block("nginx")}`)
+    .replace("8443", `127.0.0.1:${port}`)
+    .replace("error_log log", "error_log stderr")
+    .replace(/proxy\.(crt|key)/g, pem);
+  return `daemon off; master_process off; ${config}`;
+}
+
+function haproxyConfig(port: number, pem: string): string {
+  return block("haproxy")
+    .replace(/10\.0\.0\.(\d):7001/g, (_, node) => `127.0.0.1:${ports[node - 1]}`)
+    .replace(":443", `127.0.0.1:${port}`)
+    .replace("/etc/ssl/viewstamp.pem", pem);
+}
+
 async function startProxy(name: "nginx" | "haproxy"): Promise<number> {
   const [port] = (await freePorts(1)) as [number];
   const { cert, key } = ca.issue();
-  const config = block(name)
-    .replace(/10\.0\.0\.(\d):7001/g, (_, node) => `127.0.0.1:${ports[node - 1]}`)
-    .replace(/:?443/, `127.0.0.1:${port}`)
-    .replaceAll("/etc/ssl/viewstamp.pem", fileWith(`${name}.pem`, cert + key));
-  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
-    (kind) => `${kind}_temp_path ${folder}/${kind};`,
-  );
-  const nginx = `daemon off; master_process off; pid ${folder}/nginx.pid; events {} http { access_log off; ${temporary.join("")}\n${config} }`;
+  const pem = fileWith(`${name}.pem`, cert + key);
   const args =
     name === "nginx"
-      ? ["-e", "stderr", "-c", fileWith("nginx.conf", nginx)]
-      : ["-db", "-f", fileWith("haproxy.cfg", config)];
+      ? ["-e", "stderr", "-p", folder, "-c", fileWith("nginx.conf", nginxConfig(port, pem))]
+      : ["-db", "-f", fileWith("haproxy.cfg", haproxyConfig(port, pem))];
   const env = { ...process.env, PATH: `${process.env["PATH"]}:/usr/sbin` };
   const proxy: ChildProcess = spawn(name, args, { env, stdio: ["ignore", "ignore", "pipe"] });
   closers.push(() => proxy.kill("SIGKILL"));
