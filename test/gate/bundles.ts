@@ -1,7 +1,7 @@
 // Bundled suites, for Node. Through tsx it translates hundreds of sources one by one at each start, and gives every
 // closure its name anew whenever it is made.
 import { existsSync, readFileSync } from "node:fs";
-import { readFile, symlink, writeFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
 import { SourceMap } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -19,7 +19,7 @@ export interface Bundles {
 export async function bundleSuites(files: readonly string[], drive = ""): Promise<Bundles> {
   const outdir = bundleFolder();
   const threadFolder = join(outdir, "host");
-  await bundleThread(threadFolder);
+  await bundleThread(threadFolder, drive);
   const options = {
     ...FOR_NODE,
     entryPoints: files.map((file) => ({ in: file, out: file })),
@@ -43,11 +43,12 @@ export async function bundleSuites(files: readonly string[], drive = ""): Promis
 }
 
 /** Lays out the thread's program as the package does. Otherwise Node 24 strips the types of all sources in every `open`. */
-async function bundleThread(folder: string): Promise<void> {
+async function bundleThread(folder: string, drive: string): Promise<void> {
   const program = join(root, "src/host/viewstamp-thread.ts");
   await build({ ...FOR_NODE, entryPoints: [program], outdir: join(folder, "standalone") });
   await writeFile(join(folder, "package.json"), '{ "type": "module" }');
-  await symlink(program, join(folder, "viewstamp-thread.ts"));
+  // A test's machines import the sources, so their thread must too. An ordinary Windows account cannot make a link.
+  await writeFile(join(folder, "viewstamp-thread.js"), `import ${JSON.stringify(pathToFileURL(drive + program))};`);
 }
 
 /** A source that looks for files beside itself finds them. The one that starts the thread looks in `threadFolder`. */
@@ -57,7 +58,7 @@ function staysInPlace(threadFolder: string, drive: string): Plugin {
     setup: ({ onLoad }) =>
       onLoad({ filter: /\.(ts|mjs)$/ }, async ({ path }) => {
         const text = await readFile(path, "utf8");
-        const place = path === join(root, "src/host/open-host.ts") ? join(threadFolder, "open-host.ts") : path;
+        const place = path === join(root, "src/host/open-host.ts") ? join(threadFolder, "open-host.js") : path;
         return {
           contents: text.replace(/\bimport\.meta\.url\b/g, JSON.stringify(pathToFileURL(drive + place))),
           loader: "ts",

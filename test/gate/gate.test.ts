@@ -1,5 +1,5 @@
 // The gate itself: what it must not believe, and what it must not leave behind.
-import { readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { suite } from "uvu";
@@ -149,6 +149,16 @@ gate("a position in a bundle is shown as that in its source", async () => {
   const lineIn = (path: string) => readFileSync(path, "utf8").split("clearTimeout")[0]!.split("\n").length;
   const frame = `at within (file://${bundles.pathOf(file).replaceAll("\\", "/")}:${lineIn(bundles.pathOf(file))}:5)`;
   assert.is(bundles.withSourceLines(frame), `at within (${join(root, file)}:${lineIn(join(root, file))}:5)`);
+});
+
+gate("the bundles need no link, which an ordinary Windows account cannot make", async () => {
+  const { pathOf } = await bundleSuites(["test/harness/within.ts"]);
+  const entries = readdirSync(join(pathOf("any"), ".."), { recursive: true, withFileTypes: true });
+  assert.ok(entries.some(({ name }) => name.startsWith("viewstamp-thread.")));
+  assert.equal(
+    entries.filter((entry) => entry.isSymbolicLink()).map(({ name }) => name),
+    [],
+  );
 });
 
 gate("selects only suites and scenarios that exist", () => {
