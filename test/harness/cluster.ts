@@ -179,18 +179,20 @@ export class Cluster {
     return [...this.#nodes.values()].flatMap((node) => node.views);
   }
 
-  /**
-   * Asserts the whole sequence of views, as reported by all nodes in all their runs. A star marks the primary:
-   * `cluster.hadViews("p0* p1 p2", "p1* p2")`. A superfluous view, or two nodes that disagree on one, fails it.
-   */
-  hadViews(...expected: string[]): void {
+  /** The whole sequence of views, as reported by all nodes in all their runs. A star marks the primary. */
+  viewSequence(): string[] {
     const reported = [...this.#nodes.values()].flatMap((node) => node.everyView).sort((a, b) => a.vid - b.vid);
     const distinct = new Map<string, string>();
     for (const { vid, members, primary } of reported) {
       const text = members.map((id) => (id === primary ? `${id}*` : id)).join(" ");
       distinct.set(`${vid} ${text}`, text);
     }
-    assertViews([...distinct.values()], expected);
+    return [...distinct.values()];
+  }
+
+  /** As in `cluster.hadViews("p0* p1 p2", "p1* p2")`. A superfluous view, or two nodes that disagree on one, fails it. */
+  hadViews(...expected: string[]): void {
+    assertViews(this.viewSequence(), expected);
   }
 
   /** Everything the nodes said. */

@@ -16,6 +16,9 @@ const chosen = (process.env["VIEWSTAMP_SCENARIO"] ?? "").split("|");
 /** Whether lock clients keep locks after use: `VIEWSTAMP_CACHE=both`, `on` or `off` decides for all scenarios. */
 const caching = process.env["VIEWSTAMP_CACHE"];
 
+/** For `npm run scenarios`, which shows the views of each scenario that passes. */
+const printsViews = process.env["VIEWSTAMP_PRINT_VIEWS"] !== undefined;
+
 type Story = (cluster: Cluster, visitors: Visitors) => Promise<void>;
 
 /** The cluster is up and in its first view when the story begins. */
@@ -34,6 +37,7 @@ export function scenario(
     try {
       await cluster.start();
       await within(limitMs, title, story(cluster, visitors));
+      if (printsViews) console.log(`\nVIEWS ${JSON.stringify({ title, views: cluster.viewSequence() })}`);
     } catch (error) {
       console.log(`\n${title}\n${cluster.story()}\n`);
       throw asError(error);
