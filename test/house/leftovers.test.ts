@@ -13,6 +13,7 @@ const SHIPPED = ["examples/deploy/README.md", "examples/deploy/docker/Dockerfile
 const LEFTOVERS = [
   "examples/deploy/secret",
   "examples/deploy/systemd/secret",
+  "examples/deploy/state.backup",
   "examples/deploy/docker/viewstamp-1.2.3.tgz",
 ];
 
@@ -39,20 +40,20 @@ function assertListsOnlyShipped({ status, stdout, stderr }): void {
 
 const run = (cwd: string, binary: string, ...args: string[]) => spawnSync(binary, args, { cwd, encoding: "utf8" });
 
-test("npm packs no secret and no tarball", () => {
+test("npm packs no secret, backup or tarball", () => {
   const { name, version, files } = JSON.parse(readFile("package.json"));
   const folder = checkoutWith({ "package.json": JSON.stringify({ name, version, files }) });
   assertListsOnlyShipped(npm(["pack", folder, "--dry-run", "--json", "--offline"], 120_000));
 });
 
-needing(test, equipment("Deno", findRuntime("deno") !== undefined))("JSR gets no secret and no tarball", () => {
+needing(test, equipment("Deno", findRuntime("deno") !== undefined))("JSR gets no secret, backup or tarball", () => {
   const { name, version, license, publish } = JSON.parse(readFile("deno.json"));
   const manifest = JSON.stringify({ name, version, license, publish, exports: "./mod.ts" });
   const folder = checkoutWith({ "deno.json": manifest, "mod.ts": "export {};" });
   assertListsOnlyShipped(run(folder, getRuntime("deno").command[0], "publish", "--dry-run", "--allow-dirty"));
 });
 
-needing(test, equipment("git", run(home, "git", "--version").status === 0))("git ignores both", () => {
+needing(test, equipment("git", run(home, "git", "--version").status === 0))("git ignores them", () => {
   const folder = checkoutWith({ ".gitignore": readFile(".gitignore") });
   run(folder, "git", "init");
   assertListsOnlyShipped(run(folder, "git", "ls-files", "--others", "--exclude-from=.gitignore"));
