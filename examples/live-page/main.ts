@@ -99,4 +99,5 @@ if (isCheck) {
   process.exit();
 }
 clearTimeout(deadline);
+for (const node of nodes) console.log(`${node.replace("=ws", ": its dashboard is at http")}/ui`);
 console.log(`Open ${url} in three tabs. Ctrl-C ends all copies.`);

@@ -100,4 +100,5 @@ if (isCheck) {
   process.exit();
 }
 clearTimeout(deadline);
+for (const node of nodes) console.log(`${node.replace("=ws", ": its dashboard is at http")}/ui`);
 console.log(`Open ${url} and ask a question. Ctrl-C ends all copies.`);

@@ -35,6 +35,7 @@ test("every tab ends with the job's result, though the writing copy is killed in
   await using browser = await launchChromium();
   await using main = startExample("streaming-answer/main.ts");
   const url = await main.printed(/Open (\S+) /);
+  assert.is((await fetch(await main.printed(/a: its dashboard is at (\S+)/))).status, 200);
   const [tabs, faults] = [[], []];
   while (tabs.length < 3) tabs.push(await newPage(browser, faults));
   for (const page of tabs) await page.goto(url);
@@ -52,10 +53,12 @@ test("every tab ends with the job's result, though the writing copy is killed in
   const [bystander, reloaded] = tabs.filter((page) => page !== orphan);
   await orphan.getByText("in attempt 1.").waitFor();
   await main.killCopy(writer);
+  await bystander.getByText("No new text.").waitFor();
   await reloaded.getByText("in attempt 2.").waitFor();
   await reloaded.reload();
 
   for (const page of tabs) await page.getByText("The answer is complete.").waitFor();
+  assert.is(await orphan.getByText("Served by copy").count(), 0, "a page without a stream claims no connection");
   const { result } = await (await fetch(`${url}answers/${tabs[0].url().split("#")[1]}`)).json();
   assert.match(result.plan, QUESTION);
   assert.not.match(result.answer, "attempt 1");
