@@ -11,7 +11,11 @@ import { scenario } from "../harness/scenario.ts";
 import { Api } from "./api.ts";
 
 const page = readFileSync(new URL("../../docs/reference/http-api.md", import.meta.url), "utf8");
-const lines = [...page.matchAll(/```sh\n(.*?)```/gs)].flatMap(([, block]) => block!.trim().split("\n"));
+/** Each command is one line, and prints at most one. */
+const examples = [...page.matchAll(/```sh\n(.*?)\n```\n\n```text\n(.*?)\n```/gs)];
+const commands = examples.flatMap(([, block]) => block!.split("\n"));
+const printed = examples.flatMap(([, , block]) => block!.split("\n"));
+assert.is(examples.length, page.match(/```sh/g)!.length);
 /** Versions, tokens and lease ids differ between runs. */
 const shapeOf = (text: string): string =>
   text.replace(/[\da-f]{32}/, "LEASE").replace(/("version":|"token":")\d+/g, "$1N");
@@ -26,25 +30,21 @@ for (const [killedAfter, runtimes] of [
     `the examples run through a backup on ${runtimes[1]}, across a fail-over`,
     { nodes: 3, runtimes },
     async (cluster) => {
-      const at = lines.findIndex((line) => killedAfter.test(line)) + 2;
+      const at = commands.findIndex((line) => killedAfter.test(line)) + 1;
       let GRANT = "";
-      const run = (part: string[]): void => {
+      const run = (part: string[]): string[] => {
         const NODE = new Api(cluster.addresses["p1"]!).url;
-        const commands = part.filter((line) => !line.startsWith("#")).map((line) => `${line}; echo`);
-        const output = execFileSync("sh", ["-c", commands.join("\n")], {
+        const output = execFileSync("sh", ["-c", part.map((line) => `${line}; echo`).join("\n")], {
           env: { ...process.env, NODE, GRANT, no_proxy: "*" },
           encoding: "utf8",
         });
         const shown = output.split("\n").filter((line) => line !== "");
         GRANT = shown.find((line) => line.includes('"lease"')) ?? GRANT;
-        assert.equal(
-          shown.map(shapeOf),
-          part.filter((line) => line.startsWith("#")).map((line) => shapeOf(line.slice(2))),
-        );
+        return shown;
       };
-      run(lines.slice(0, at));
+      const before = run(commands.slice(0, at));
       await cluster.kill("p0");
-      run(lines.slice(at));
+      assert.equal([...before, ...run(commands.slice(at))].map(shapeOf), printed.map(shapeOf));
     },
   );
 }
