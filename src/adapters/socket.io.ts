@@ -16,9 +16,11 @@ import { createChannels } from "../channels/channels.ts";
 import { guarded } from "../channels/subscribe.ts";
 import type { ChannelStore } from "../channels/types.ts";
 import { checkNumber, checkOption, invalidOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
+import { systemEnvironment } from "../setup/environment.ts";
 import { type Ack, Greeting } from "./socket.io/greeting.ts";
 import { assembler, type Part, partsOf } from "./socket.io/parts.ts";
 import { pause } from "./socket.io/pause.ts";
+import { DroppedConnections } from "./socket.io/stopping.ts";
 
 const CLOSE_WAIT_MS = 3000;
 /**
@@ -67,6 +69,7 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
       () => this.#greet(),
       (packet) => void super.serverSideEmit(packet),
     );
+    readonly #dropped = new DroppedConnections();
     /** The open calls of `fetchSockets` and `serverSideEmit`. */
     readonly #requests = new Set<Promise<unknown>>();
     /** The subscriptions last while they have holders: the adapter until it has closed, and each open request. */
@@ -144,13 +147,21 @@ export function createAdapter(store: ChannelStore, options: SocketIoAdapterOptio
       // The handle closes next. Without a majority, the farewell would hold up the shutdown for a whole time limit.
       const sent = pause(CLOSE_WAIT_MS, this.#drain());
       this.#closed ??= sent.then(() => this.#release());
-      await sent;
+      await Promise.all([sent, this.#dropped.close(this.nsp.server.engine, sent)]);
     }
 
     async #drain(): Promise<void> {
-      // A handler that has awaited a request often broadcasts its result.
-      if (this.#requests.size > 0) await Promise.allSettled(this.#requests).then(() => pause(0));
+      if (this.#requests.size > 0) {
+        await Promise.allSettled(this.#requests);
+        // A handler that has awaited a request often broadcasts its result. Bun's fake timers would stop any timer here.
+        await new Promise<void>((resolve) => systemEnvironment.afterIteration(resolve));
+      }
       await Promise.allSettled([this.#lastSent]);
+    }
+
+    override delAll(id: string): void {
+      this.#dropped.watch(this.nsp.sockets.get(id));
+      super.delAll(id);
     }
 
     override fetchSockets(to: BroadcastOptions): Promise<unknown[]> {

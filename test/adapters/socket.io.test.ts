@@ -455,6 +455,83 @@ test("a disconnect handler's broadcast of what it has fetched is sent before io.
   assert.equal(all.errors, []);
 });
 
+/** `closeSlowly` starts `io.close()`, and holds back all writes until its result is called. No time limit ends that wait. */
+function holdWrites() {
+  let held: Promise<unknown> | undefined;
+  const wrap = (store) => ({ ...store, transact: (input) => Promise.resolve(held).then(() => store.transact(input)) });
+  function closeSlowly(io) {
+    let release: (value?: unknown) => void;
+    held = new Promise((resolve) => (release = resolve));
+    const { setTimer } = systemClock;
+    systemClock.setTimer = (ms, run) => (ms === 3000 ? { cancel() {} } : setTimer(ms, run));
+    const closed = io.close();
+    systemClock.setTimer = setTimer;
+    return () => Promise.all([release(), closed]);
+  }
+  return { wrap, closeSlowly };
+}
+
+const visitor = (port, transport, name = "/") =>
+  dial(`http://127.0.0.1:${port}${name}`, { transports: [transport], forceNew: true, reconnection: false });
+
+for (const transport of ["websocket", "polling"]) {
+  test(`clients on ${transport} get what was emitted, and are disconnected before io.close() waits`, async () => {
+    const { wrap, closeSlowly } = holdWrites();
+    await using all = await start({ wrap });
+    const { io } = all.a;
+    const { port } = io.httpServer.address();
+    const [heard, reasons] = [[], []];
+    for (const name of ["/", "/admin"])
+      io.of(name).on("connection", (socket) => socket.on("disconnect", (reason) => reasons.push(reason)));
+    const client = visitor(port, transport).on("say", (value) => heard.push(value));
+    await Promise.all([client, client.io.socket("/admin")].map((one) => once(one, "connect")));
+    for (const value of [1, 2, 3]) io.emit("say", value);
+    const finish = closeSlowly(io);
+    await until("the disconnect", () => client.disconnected);
+    const returning = visitor(port, transport).on("connect", () => heard.push("connected again"));
+    await new Promise((resolve) => returning.io.once("close", resolve).once("error", resolve));
+    assert.ok(io.httpServer.listening);
+    await finish();
+    assert.equal([heard, reasons, all.errors], [[1, 2, 3], ["server shutting down", "server shutting down"], []]);
+  });
+}
+
+test("io.close() does not wait for the next request of a polling client", async () => {
+  const { wrap, closeSlowly } = holdWrites();
+  await using all = await start({ wrap });
+  const { io } = all.a;
+  const finish = closeSlowly(io);
+  const connected = once(io.engine, "connection");
+  await (await fetch(`http://127.0.0.1:${io.httpServer.address().port}/socket.io/?EIO=4&transport=polling`)).text();
+  const [{ readyState }] = await connected;
+  await finish();
+  assert.is(readyState, "closed");
+});
+
+test("a server that listens again after io.close() accepts clients", async () => {
+  await using all = await start();
+  const { io } = all.a;
+  await io.close();
+  await once(io.httpServer.listen(0, "127.0.0.1"), "listening");
+  await within(30_000, "the connection", once(visitor(io.httpServer.address().port, "websocket"), "connect"));
+});
+
+test("a namespace that its last socket has left keeps the connection open", async () => {
+  await using all = await start({ name: "/team", isDynamic: true });
+  all.a.socket.disconnect();
+  await counted(all.b.nsp, 2);
+  assert.is(all.a.socket.conn.readyState, "open");
+});
+
+test("a close with an open request ends although no timer fires, as under Bun's fake timers", async () => {
+  await using app = await openTest();
+  const nsp = new Server({ adapter: createAdapter(app.kv) }).of("/");
+  const { setTimer } = systemClock;
+  systemClock.setTimer = () => ({ cancel() {} });
+  const ended = Promise.all([nsp.fetchSockets(), nsp.adapter.close()]);
+  await within(30_000, "the close", ended).finally(() => (systemClock.setTimer = setTimer));
+});
+
 test("servers that close together do not wait for each other's responses", async () => {
   await using all = await start();
   const closing = [all.a, all.b];

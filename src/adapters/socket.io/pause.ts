@@ -1,5 +1,6 @@
 /**
  * The adapter's timer. It runs on real time, as the cluster does, so a test's fake timers cannot hang a close.
+ * Bun's are the exception: they stop every timer.
  * @module
  */
 import type { Timer } from "../../protocol/environment.ts";
