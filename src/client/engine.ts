@@ -473,7 +473,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   /** Finishes once the transport has closed the current connection, so that no socket outlives `close`. */
   #disconnect(): void {
     const { link } = this.#finder;
-    if (link === undefined) return this.#finish();
+    if (link === undefined || this.#environment.hidesClosedSockets?.() === true) return this.#finish();
     link.onClosed = () => this.#finish();
     this.#stop();
   }

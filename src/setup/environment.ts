@@ -57,6 +57,11 @@ function afterIteration(callback: () => void): void {
   scheduler(callback);
 }
 
+/** Node's sockets report their close through `nextTick`, which Sinon fakes by default, and marks with its `clock`. */
+function hidesClosedSockets(): boolean {
+  return Object(globalThis.process?.nextTick).clock !== undefined;
+}
+
 /**
  * The clocks, timers and randomness of this process. Fake timers do not affect it.
  *
@@ -66,7 +71,7 @@ function afterIteration(callback: () => void): void {
  * timer.cancel();
  * ```
  */
-export const systemEnvironment: Environment = { ...systemClock, afterIteration };
+export const systemEnvironment: Environment = { ...systemClock, afterIteration, hidesClosedSockets };
 
 /** Reports on the console what the application has given no handler for. */
 export function warn(text: string): void {

@@ -407,6 +407,18 @@ for (const hasSession of [true, false])
     }
   });
 
+test("close does not wait for a connection whose end the environment would hide", async () => {
+  const { world, a } = pair();
+  a.closeMs = 5000;
+  world.environment.hidesClosedSockets = () => true;
+  const client = world.client();
+  watch(client.openSession());
+  await world.settle();
+  const closed = watch(client.close());
+  await world.settle();
+  assert.is(closed.state, "resolved");
+});
+
 test("close without a session does not wait for a node that owes an answer", async () => {
   const { world, a } = pair();
   const client = world.client();

@@ -87,7 +87,7 @@ const program = ({ head, fake, load = "import" }, timers) => `${head}
   });`;
 
 test("the tarball installs beside the runners", () => {
-  project.installPackage("vitest@4", "jest@30", "@sinonjs/fake-timers@15");
+  project.installPackage("vitest@4", "jest@30", "@sinonjs/fake-timers@15", "socket.io@4.8", "socket.io-client@4.8");
 });
 
 for (const [name, runner] of Object.entries(RUNNERS)) {
@@ -100,6 +100,54 @@ for (const [name, runner] of Object.entries(RUNNERS)) {
     });
   }
 }
+
+test("io.close() awaits a disconnect handler's request under Bun's fake timers", () => {
+  const file = "./socket-io.test.mjs";
+  project.write({
+    [file]: `${RUNNERS.bun.head}
+      import { once } from "node:events";
+      import { createServer } from "node:http";
+      import { Server } from "socket.io";
+      import { io as dial } from "socket.io-client";
+      import { createAdapter } from "viewstamp/adapters/socket.io";
+      import { openTest } from "viewstamp/testing";
+      test("a server", async () => {
+        const app = await openTest();
+        const http = createServer().listen(0, "127.0.0.1");
+        await once(http, "listening");
+        const io = new Server(http, { adapter: createAdapter(app.kv) });
+        let online;
+        io.on("connection", (socket) => socket.on("disconnect", async () => (online = await io.fetchSockets())));
+        const client = dial("http://127.0.0.1:" + http.address().port, { transports: ["websocket"], reconnection: false });
+        await new Promise((resolve) => client.once("connect", resolve));
+        jest.useFakeTimers();
+        await io.close();
+        console.log("online:", online.length);
+        await app.close();
+      });`,
+  });
+  const [command, ...args] = RUNNERS.bun.command;
+  assert.match(project.run(command, [...args, file]), "online: 0");
+});
+
+test("close does not wait for its socket under Sinon's default fakes", async () => {
+  const [port] = await freePorts(1);
+  // A close that waited for its socket would outlast the limit of `project.run`.
+  project.write({
+    "sinon.mjs": `import timers from "@sinonjs/fake-timers";
+      import { open } from "viewstamp";
+      import { connectLocks } from "viewstamp/locks";
+      const node = await open({ data: "./sinon-data", listen: "127.0.0.1:${port}" });
+      const locks = await connectLocks({ cluster: ["ws://127.0.0.1:${port}"], closeMs: 3_600_000 });
+      await locks.acquire("a");
+      const clock = timers.install();
+      await locks.close();
+      clock.uninstall();
+      console.log("held:", (await node.locks.query()).held.length);
+      await node.close();`,
+  });
+  assert.match(project.node("sinon.mjs"), "held: 0");
+});
 
 test("the README's first sample runs, and runs again on its data", () => {
   project.write({ "app.mjs": /```ts\n(.*?)```/s.exec(readFileSync(join(root, "README.md"), "utf8"))[1] });
