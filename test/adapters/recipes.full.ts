@@ -42,6 +42,10 @@ test("a session store keeps a user logged out although a request overlaps the lo
   run("sessions");
 });
 
+test("the session store answers as MemoryStore does, under the options of express-session", () => {
+  run("session-options");
+});
+
 test("a worker without a port emits to a server's sockets, and stops on SIGTERM", () => {
   run("emitting");
 });
