@@ -6,14 +6,14 @@ import { type MachineClient, typedClient } from "../client/connect.ts";
 import type { CallOptions, ClientCore } from "../client/contract.ts";
 import type { CalledMachine } from "../client/options.ts";
 import { commit } from "../commit/client.ts";
-import { commitOf, JobClient, type JobClientSetup } from "../jobs/client/client.ts";
+import { closeAround, commitOf, JobClient, type JobClientSetup } from "../jobs/client/client.ts";
 import type { Commit, Committed } from "../jobs/client/commit-types.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import { JOBS_SIGNATURE } from "../jobs/machine/signature.ts";
 import type { kv } from "../kv/machine.ts";
 import { KV_SIGNATURE } from "../kv/signature.ts";
 import type { LockClientOptions } from "../locks/client/options.ts";
-import { ClusterLocks } from "../locks/cluster-locks.ts";
+import { ClusterLocks, drainOf } from "../locks/cluster-locks.ts";
 import { LOCK_MACHINE } from "../locks/machine/messages.ts";
 import { isMachine } from "../machine/define.ts";
 import type { AnyMachine } from "../machine/definition.ts";
@@ -23,6 +23,11 @@ import { checkNumber, checkOption, invalidOption, MAX_TIMEOUT_MS, refuseUnknown 
 export interface CloseOptions {
   /** How many milliseconds running jobs get to finish. Default 8000, because Docker kills a process after 10 s. */
   readonly graceMs?: number | undefined;
+  /**
+   * Keeps each lock until its callback has ended, within what the jobs leave of `graceMs`. Signals abort once the jobs
+   * have closed. Default `false`; `exitOnStop` sets it.
+   */
+  readonly drainLocks?: boolean | undefined;
 }
 
 /**
@@ -62,7 +67,7 @@ export interface App<
    * one. Other calls in progress reject with `Closed`. A second call waits for the first.
    * @example
    * ```ts
-   * process.once("SIGTERM", () => app.close({ graceMs: 20_000 }));
+   * process.once("SIGTERM", () => app.close({ graceMs: 20_000, drainLocks: true }));
    * ```
    */
   close(options?: CloseOptions): Promise<void>;
@@ -90,8 +95,6 @@ export interface AppSetup extends AppHooks {
   readonly node: OwnNode | undefined;
   readonly defaultGraceMs: number;
 }
-
-export const DEFAULT_GRACE_MS = 8000;
 
 /** Every closing handle holds this lock, shared, until its session ends. A stopping node waits for the holders. */
 export const DRAINING_LOCK = "~viewstamp/draining";
@@ -127,23 +130,26 @@ export function appOn(core: ClientCore, setup: AppSetup): App {
   const closeLocks = takeClose(locks);
   const closeJobs = takeClose(jobs, stayOpenAndWarn());
 
-  const shutDown = async (graceMs: number): Promise<void> => {
+  const shutDown = async (graceMs: number, drainLocks: boolean): Promise<void> => {
     onClose?.();
     const end = environment.now() + graceMs;
+    const leftMs = (): number => Math.max(0, end - environment.now());
     // A credential may lack the right to the lock. Nodes then do not wait for this handle.
     if (core.session !== undefined) locks.acquire(DRAINING_LOCK, { mode: "shared" }).catch(() => {});
-    await closeJobs({ graceMs });
+    if (drainLocks) await closeAround(jobs, graceMs, () => drainOf(locks, leftMs(), DRAINING_LOCK));
+    else await closeJobs({ graceMs });
     // This also closes the core.
     await closeLocks();
-    await node?.stop(Math.max(0, end - environment.now()));
+    await node?.stop(leftMs());
   };
   let closed: Promise<void> | undefined;
   const close = async (options: CloseOptions = {}): Promise<void> => {
     // `process.once("SIGTERM", app.close)` passes the signal's name.
-    if (typeof options !== "string") refuseUnknown(options, ["graceMs"], "close");
-    const { graceMs = defaultGraceMs } = options;
+    if (typeof options !== "string") refuseUnknown(options, ["graceMs", "drainLocks"], "close");
+    const { graceMs = defaultGraceMs, drainLocks = false } = options;
+    checkOption(typeof drainLocks === "boolean", "drainLocks", "true or false", drainLocks);
     checkNumber("graceMs", graceMs, 0, MAX_TIMEOUT_MS);
-    closed ??= shutDown(graceMs).finally(setup.onClosed);
+    closed ??= shutDown(graceMs, drainLocks).finally(setup.onClosed);
     await closed;
   };
 

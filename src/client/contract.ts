@@ -84,6 +84,9 @@ export type SessionChange =
   /** The session has ended or may have ended, and its locks are lost. The next command opens a new session. */
   | { readonly type: "lost"; readonly id: SessionId; readonly reason: string };
 
+/** The `reason` of a session that `abandon` has left open at the cluster. */
+export const LEFT_TO_EXPIRE = "the client is closed, and its session is left to expire";
+
 /** The untyped client on which typed clients and the lock client are built. */
 export interface ClientCore {
   readonly environment: Environment;
@@ -106,6 +109,10 @@ export interface ClientCore {
   /** Calls `handler` for each notification from `machine`, possibly twice. Returns a function that removes the handler. */
   onNotice(machine: string, handler: (notice: unknown, session: SessionId) => void): () => void;
   onSession(handler: (change: SessionChange) => void): () => void;
+  /** How long `close` waits for the cluster. */
+  readonly closeMs?: number | undefined;
+  /** Rejects all calls with `Closed` and disconnects, so that the session expires instead of ending. `close` must follow. */
+  abandon?(): void;
   /** Ends the session and closes all connections, within `closeMs`. Calls in progress reject with `Closed`. */
   close(): Promise<void>;
 }

@@ -23,6 +23,7 @@ import type {
   QueryOptions,
   SessionChange,
 } from "./contract.ts";
+import { LEFT_TO_EXPIRE } from "./contract.ts";
 import { Engine, type EngineObserver } from "./engine.ts";
 import { Handlers } from "./handlers.ts";
 import {
@@ -114,7 +115,8 @@ export type CallEngine = Pick<
   | "pull"
   | "change"
   | "close"
->;
+> &
+  Partial<Pick<Engine, "closeMs" | "abandon">>;
 
 export class PromiseClient implements AdminCore, EngineObserver {
   readonly environment: Environment;
@@ -231,6 +233,14 @@ export class PromiseClient implements AdminCore, EngineObserver {
 
   onSession(handler: (change: SessionChange) => void): () => void {
     return this.#sessionHandlers.add(handler);
+  }
+
+  get closeMs(): number | undefined {
+    return this.#engine.closeMs;
+  }
+
+  abandon(): void {
+    this.#engine.abandon?.(new ViewstampError("Closed", LEFT_TO_EXPIRE));
   }
 
   close(): Promise<void> {

@@ -150,6 +150,10 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     return this.#keeper.live?.ttlMs;
   }
 
+  get closeMs(): number {
+    return this.#settings.closeMs;
+  }
+
   /** Begins a call, or rejects it at once. `slots` replaces `maxOutstanding` for this call. */
   begin(
     what: string,
@@ -244,7 +248,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#disconnect();
   }
 
-  /** No node will ever answer again, so all calls reject with this error, now and later. */
+  /** Disconnects for good without ending the session. All calls reject with this error, now and later. */
   abandon(error: ViewstampError): void {
     if (this.#ending !== undefined) return this.#finish();
     this.#endCalls((outcomeUnknown) => sameError(error, outcomeUnknown), error.message);

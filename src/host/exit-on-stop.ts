@@ -3,7 +3,8 @@
  * @module
  */
 import process from "node:process";
-import { DEFAULT_GRACE_MS } from "../app/app.ts";
+import { DEFAULT_GRACE_MS } from "../locks/client/drain.ts";
+import { isClosed } from "../locks/client/errors.ts";
 import { hasCode } from "../protocol/errors.ts";
 import { systemClock, wait } from "../setup/clock.ts";
 import type { OpenOptions } from "../setup/open-options.ts";
@@ -12,13 +13,16 @@ import { processWide } from "./process-wide.ts";
 
 /** A server with an open stream may never close, and the jobs need the rest of the grace. */
 const STOP_SERVING_MS = DEFAULT_GRACE_MS / 2;
+/** Windows has no SIGTERM to send. It reports Ctrl-Break as SIGBREAK, and the closing of the console as SIGHUP. */
+const SIGNALS: readonly NodeJS.Signals[] =
+  process.platform === "win32" ? ["SIGTERM", "SIGINT", "SIGBREAK", "SIGHUP"] : ["SIGTERM", "SIGINT"];
 let hasLoggedError = false;
 
 type Handles = Map<Handle, OpenOptions["exitOnStop"]>;
 
 /** `closed` resolves when the handle has closed. */
-export function exitOnStop(app: Handle, options: OpenOptions, closed: Promise<void>): void {
-  const { handles, stop } = processWide("exitOnStop", () => {
+export function exitOnStop(opening: Promise<Handle>, options: OpenOptions, closed: Promise<void>): void {
+  const { handles, listeners, stop } = processWide("exitOnStop", () => {
     const handles: Handles = new Map();
     let isExiting = false;
     // A second signal changes nothing, because a terminal and a launcher may each pass the same one on.
@@ -26,21 +30,37 @@ export function exitOnStop(app: Handle, options: OpenOptions, closed: Promise<vo
       if (!isExiting) void closeAndExit(handles);
       isExiting = true;
     };
-    return { handles, stop };
+    // For each signal, the calls of `open` that need `stop` as its listener.
+    return { handles, listeners: new Map(SIGNALS.map((name) => [name, new Set<unknown>()])), stop };
   });
-  if (handles.size === 0) process.on("SIGTERM", stop).on("SIGINT", stop);
-  handles.set(app, options.exitOnStop);
-  void closed.then(() => {
-    handles.delete(app);
-    if (handles.size === 0) process.off("SIGTERM", stop).off("SIGINT", stop);
-  });
-  // A shared directory starts its node again.
-  if (options.shared === true) return;
-  void app.node?.stopped.then((error) => {
-    if (error === undefined || !handles.has(app)) return;
-    process.exitCode = 1;
-    stop();
-  });
+  const listen = (isWanted: (name: NodeJS.Signals) => boolean): void => {
+    for (const [name, openings] of listeners) {
+      if (!isWanted(name)) continue;
+      if (openings.size === 0) process.on(name, stop);
+      openings.add(opening);
+    }
+  };
+  const stopListening = (): void => {
+    for (const [name, openings] of listeners)
+      if (openings.delete(opening) && openings.size === 0) process.off(name, stop);
+  };
+  // During `open`, a signal that kills the process is left to do so: a listener cannot run while the thread is busy.
+  listen((name) => process.pid === 1 || process.listenerCount(name) > 0);
+  void opening.then((app) => {
+    listen(() => true);
+    handles.set(app, options.exitOnStop);
+    void closed.then(() => {
+      handles.delete(app);
+      stopListening();
+    });
+    // A shared directory starts its node again.
+    if (options.shared === true) return;
+    void app.node?.stopped.then((error) => {
+      if (error === undefined || !handles.has(app)) return;
+      process.exitCode = 1;
+      stop();
+    });
+  }, stopListening);
 }
 
 /** No handle closes before all functions have ended, because one server may use several handles. */
@@ -59,15 +79,20 @@ async function closeAndExit(handles: Handles): Promise<void> {
   const late = wait(STOP_SERVING_MS).then(() => "late");
   if ((await Promise.race([Promise.all(calls), late])) === "late")
     console.error(`viewstamp: the function of exitOnStop still runs after ${STOP_SERVING_MS} ms, and closing goes on`);
-  const graceMs = Math.max(0, end - systemClock.now());
-  await Promise.allSettled([...handles.keys()].map((app) => app.close({ graceMs })));
+  // A handle may open while others close.
+  while (handles.size > 0) {
+    const graceMs = Math.max(0, end - systemClock.now());
+    const closing = [...handles.keys()];
+    await Promise.allSettled(closing.map((app) => app.close({ graceMs, drainLocks: true })));
+    for (const app of closing) handles.delete(app);
+  }
   process.exit();
 }
 
-/** Closing rejects the calls of a start or a timer, which catch nothing. A crash would cut the closing short. */
+/** Closing rejects the calls and lock requests of a start or a timer, which catch nothing. A crash would cut the closing short. */
 function keepClosing(error: unknown): void {
   // Only the first error is logged: if Ctrl-C has broken the log's pipe, each line causes another error.
-  if (hasCode(error, "Closed") || hasLoggedError) return;
+  if (hasCode(error, "Closed") || (hasCode(error, "LockLost") && isClosed(error)) || hasLoggedError) return;
   hasLoggedError = true;
   process.exitCode = 1;
   console.error("viewstamp: an error was not caught, and closing goes on.", error);

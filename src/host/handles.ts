@@ -4,6 +4,7 @@
  */
 
 import type { App, AppHooks } from "../app/app.ts";
+import { LEFT_TO_EXPIRE } from "../client/contract.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { CORE_DEFAULTS } from "../protocol/options.ts";
 import type { Transport } from "../protocol/transport.ts";
@@ -92,9 +93,11 @@ async function startOn(
 ): Promise<App> {
   try {
     if (cluster !== undefined) return startApp(client, node, hooks);
-    // A client may close during a takeover, before its session has ended. The next node needs the note then.
+    // A client may close during a takeover, before its session has ended. The next node needs the note then,
+    // and also for a session that is left to expire.
     const onSession: DirectoryNode["onSession"] = (change) => {
-      if (change.type === "opened" || app.role === "node") noteSession(directory, change);
+      if (change.type === "opened" || (app.role === "node" && change.reason !== LEFT_TO_EXPIRE))
+        noteSession(directory, change);
     };
     const app = startApp(client, { ...node, onSession }, hooks);
     return app;

@@ -37,9 +37,10 @@ export async function openApp(given: OpenOptions, threads: Threads): Promise<Han
   let onClosed!: () => void;
   const closed = new Promise<void>((resolve) => (onClosed = resolve));
   const start = (): Promise<Handle> => openCompleted(options, threads, { ...watch, onClosed });
-  const opened = await (options.replace ? replaceHandle(target, start, closed) : start());
+  const opening = options.replace ? replaceHandle(target, start, closed) : start();
+  if (options.exitOnStop) exitOnStop(opening, options, closed);
+  const opened = await opening;
   watch.opened(opened.role);
-  if (options.exitOnStop) exitOnStop(opened, options, closed);
   return opened;
 }
 

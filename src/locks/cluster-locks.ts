@@ -3,12 +3,14 @@
  * @module
  */
 
+import { sleep } from "../client/aborts.ts";
 import type { ClientCore } from "../client/contract.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import { refuseUnknown } from "../protocol/option-checks.ts";
+import { checkNumber, checkOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
 import { requested } from "./client/callback.ts";
-import { endWaits, LockClient, whenReturned } from "./client/client.ts";
+import { claimsOf, endWaits, LockClient, whenReturned } from "./client/client.ts";
+import { DEFAULT_GRACE_MS } from "./client/drain.ts";
 import { isClosed } from "./client/errors.ts";
 import { type LockClientOptions, readLockSpec } from "./client/options.ts";
 import { Changes, type ChangesOptions } from "./recipes/changes.ts";
@@ -19,6 +21,16 @@ import { type OnceResult, type RunOnceOptions, runOnceWith } from "./recipes/onc
 import { type SingleFlightOptions, SingleFlights } from "./recipes/single-flight.ts";
 
 let coreIn: (locks: ClusterLocks) => ClientCore;
+
+/** The first half of `close({ drainLocks: true })`, which `close` must follow. Requests for `spared` go on waiting. */
+export let drainOf: (locks: ClusterLocks, graceMs: number, spared: string) => Promise<void> | undefined;
+
+interface LockCloseOptions {
+  /** Keeps each lock until its callback has ended. Signals still abort at once. Default `false`. */
+  readonly drainLocks?: boolean | undefined;
+  /** How many milliseconds `drainLocks` waits. Default 8000, because Docker kills a process after 10 s. */
+  readonly graceMs?: number | undefined;
+}
 
 /**
  * A lock client that also offers leader election, `runOnce` and `singleFlight`. Created by `connectLocks`.
@@ -38,11 +50,16 @@ let coreIn: (locks: ClusterLocks) => ClientCore;
 export class ClusterLocks extends LockClient {
   static {
     coreIn = (locks) => locks.#core;
+    drainOf = (locks, graceMs, spared) => locks.#drain(graceMs, spared);
   }
 
   readonly #core: ClientCore;
+  /** Aborts when closing begins, which ends all waits. */
   readonly #end: AbortController = new AbortController();
+  /** Aborts when the locks are given up. Only a drain separates that from `#end`. */
+  readonly #closed: AbortController = new AbortController();
   #flights: SingleFlights | undefined;
+  #closedAfterDrain: Promise<void> | undefined;
 
   /**
    * Wraps a client core and takes ownership of it: closing this client closes the core.
@@ -131,7 +148,10 @@ export class ClusterLocks extends LockClient {
    * `outcomeUnknown` is set the key may be claimed.
    */
   runOnce<T>(key: string, options: RunOnceOptions, callback: () => T): Promise<OnceResult<Awaited<T>>> {
-    return quietOnClose(() => [runOnceWith(this.#core, key, options, callback), this.#end.signal]);
+    return quietOnClose(() => [
+      runOnceWith(this.#core, claimsOf(this).drain, key, options, callback),
+      this.#end.signal,
+    ]);
   }
 
   /**
@@ -156,16 +176,74 @@ export class ClusterLocks extends LockClient {
    */
   singleFlight<T>(key: string, options: SingleFlightOptions, callback: (run: FlightRun) => T): Promise<Awaited<T>> {
     return quietOnClose(() => {
-      this.#flights ??= new SingleFlights(this.#core, this.#end.signal);
+      this.#flights ??= new SingleFlights(this.#core, {
+        ended: this.#end.signal,
+        closed: this.#closed.signal,
+        drain: claimsOf(this).drain,
+      });
       return [this.#flights.call(key, options, callback), this.#end.signal];
     });
   }
 
-  /** Ends this client's elections and observers, then closes the client. */
-  override close(): Promise<void> {
+  /** Ends this client's elections and observers, then closes the client. During a drain, it waits for that. */
+  override close(): Promise<void>;
+  /**
+   * With `drainLocks`, waiting requests reject and signals abort at once, but each lock stays held until its callback
+   * has ended, for at most `graceMs`.
+   * @example
+   * ```ts
+   * process.once("SIGTERM", () => locks.close({ drainLocks: true }));
+   * ```
+   * @throws {ViewstampError} `InvalidOptions`
+   */
+  override close(options: LockCloseOptions): Promise<void>;
+  override close(options?: LockCloseOptions): Promise<void> {
+    // Programs pass `close` as a listener, so an argument without `drainLocks` may be anything.
+    return options?.drainLocks === undefined ? this.#close() : this.#closeWith(options);
+  }
+
+  async #closeWith(options: LockCloseOptions): Promise<void> {
+    refuseUnknown(options, ["drainLocks", "graceMs"], "close");
+    const { drainLocks, graceMs = DEFAULT_GRACE_MS } = options;
+    checkOption(typeof drainLocks === "boolean", "drainLocks", "true or false", drainLocks);
+    checkNumber("graceMs", graceMs, 0, MAX_TIMEOUT_MS);
+    if (drainLocks) void this.#drain(graceMs);
+    await this.#close();
+  }
+
+  #drain(graceMs: number, spared?: string): Promise<void> | undefined {
+    const claims = claimsOf(this);
+    if (claims.drain.over === undefined && !this.#end.signal.aborted) {
+      endWaits(this);
+      claims.beginDrain(graceMs, spared);
+      this.#end.abort();
+    }
+    return claims.drain.over;
+  }
+
+  #close(): Promise<void> {
+    const { over } = claimsOf(this).drain;
+    if (over !== undefined) return (this.#closedAfterDrain ??= over.then(() => this.#closeDrained()));
     endWaits(this);
     this.#end.abort();
+    this.#closed.abort();
     return super.close();
+  }
+
+  async #closeDrained(): Promise<void> {
+    const claims = claimsOf(this);
+    const released = claims.releaseUnlessCutOff();
+    if (released !== undefined) {
+      const confirmed = new AbortController();
+      void released.then(() => confirmed.abort());
+      await sleep(this.#core.environment, this.#core.closeMs ?? 0, confirmed.signal);
+    }
+    this.#closed.abort();
+    if (released !== undefined) {
+      claims.close();
+      this.#core.abandon?.();
+    }
+    await super.close();
   }
 }
 

@@ -3,20 +3,13 @@
  * @module
  */
 import { webSocketDialer } from "../../transports/websocket-dialer.ts";
-import {
-  type App,
-  type AppHooks,
-  appOn,
-  calledMachines,
-  DEFAULT_GRACE_MS,
-  type OwnNode,
-  reservedSlots,
-} from "../app/app.ts";
+import { type App, type AppHooks, appOn, calledMachines, type OwnNode, reservedSlots } from "../app/app.ts";
 import { appCredential } from "../auth/app-credential.ts";
 import { parseSecrets } from "../auth/secrets.ts";
 import type { SessionChange } from "../client/contract.ts";
 import { startCore } from "../client/core.ts";
 import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../client/options.ts";
+import { DEFAULT_GRACE_MS } from "../locks/client/drain.ts";
 import { type LockClientOptions, readClientOptions } from "../locks/client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { ViewstampError } from "../protocol/errors.ts";

@@ -29,8 +29,9 @@ export interface OpenOptions<Machines extends readonly AnyMachine[] = readonly A
    */
   readonly shared?: boolean | undefined;
   /**
-   * On SIGTERM or SIGINT, lets running jobs finish, closes the handle and exits. A function is awaited first, for at most
-   * 4 s: stop your server in it. If the node fails and is not `shared`, the same happens with exit code 1.
+   * On SIGTERM or SIGINT, lets running jobs and the callbacks of locks finish, closes the handle and exits. A function is
+   * awaited first, for at most 4 s: stop your server in it. If the node fails and is not `shared`, the same happens
+   * with exit code 1.
    * @default false
    */
   readonly exitOnStop?: boolean | (() => unknown) | undefined;

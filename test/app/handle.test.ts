@@ -66,6 +66,27 @@ scenario("the parts share one session, which only app.close ends", async (openAp
   assert.is(await codeOf(app.kv.get("k")), "Closed");
 });
 
+scenario("a job that outlasts the grace under a lock is handed back, and its lock keeps its delay", async (openApp) => {
+  const [app, other] = [await openApp(), await openApp()];
+  await app.jobs.add("q", null, { id: "1", attempts: 1 });
+  await new Promise((begun) =>
+    app.jobs.work("q", ({ signal }) =>
+      app.locks.request("a", { lockDelayMs: 60_000 }, () => {
+        begun();
+        return new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
+      }),
+    ),
+  );
+  await app.locks.acquire("b");
+  assert.is(await codeOf(app.close({ drainLocks: 1 })), "InvalidOptions");
+  await app.close({ graceMs: 20, drainLocks: true });
+  assert.is((await other.jobs.get("q", "1")).state, "waiting");
+  assert.equal(
+    (await other.locks.query()).held.map(({ name }) => name),
+    ["a"],
+  );
+});
+
 scenario("a release and an outcome get through while other calls take every slot", async (openApp) => {
   const [app, other] = [await openApp({ maxOutstanding: 4, cache: false }), await openApp()];
   const lock = await app.locks.acquire("a");

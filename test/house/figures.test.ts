@@ -52,7 +52,7 @@ const CLAIMS = {
   "reference/machine-checks": [says`checks the first ${src("replica/checks/machine-checks")("CHECKED_RUNS")} runs`],
   "reference/open": [
     says`| dataWaitMs | ${src("host/settings")("DATA_WAIT_MS")} |`,
-    says`finish for up to ${src("app/app")("DEFAULT_GRACE_MS")},`,
+    says`finish for up to ${src("locks/client/drain")("DEFAULT_GRACE_MS")},`,
     says`It waits ${src("host/leaving")("SKEW_MS")} for`,
   ],
   "internals/edits": [

@@ -30,4 +30,7 @@ compiles("one annotation types the queues and machines of open and openTest", as
   await apps[0]?.jobs.add("mail", 1);
   const plain: App = await openTest({ machines: [stock] });
   await plain.close({ graceMs: 0 });
+  await plain.close({ drainLocks: true });
+  await plain.locks.close({ drainLocks: true, graceMs: 0 });
+  await Promise.resolve("SIGTERM").then(plain.locks.close.bind(plain.locks));
 });

@@ -1,6 +1,6 @@
 /**
  * Runs the callback of a request under its locks. The callback's result or the loss of a lock, whichever comes first,
- * settles the request.
+ * settles the request. During a drain (drain.ts), the request rejects once the callback has ended.
  * @module
  */
 import { hasHandlers, inScope, nextOrder } from "../../client/scopes.ts";
@@ -18,7 +18,12 @@ export interface Holding {
   readonly loss: ViewstampError | undefined;
   /** The name of a lock that was stolen, if only the reply to its release revealed that. */
   readonly stolenName: string | undefined;
-  /** Sets the listener for a loss before the release. */
+  /** Set once the client drains: the holder is told of a loss, but the lock is still held. */
+  readonly stopError: ViewstampError | undefined;
+  beginCallback(): void;
+  /** Takes the place of `letGo` during a drain. Never rejects. */
+  endCallback(hasThrown: boolean): Promise<void>;
+  /** Sets the listener for a loss before the release, and for `stopError`. */
   onLoss(listener: (loss: ViewstampError) => void): void;
   /** Reads the clock, and declares the lock lost if a deadline has passed whose timer has not run yet. */
   checkExpiry(): void;
@@ -119,6 +124,7 @@ function rejectedLate(environment: Iterations, error: unknown): Promise<never> {
 /** Rejects the request as soon as a lock is lost. The callback's result is then ignored. */
 function reportLoss(held: Holding, environment: Iterations, { resolve, reject, markHandled }: Ending<never>): void {
   const report = (loss: ViewstampError): void => {
+    if (held.loss === undefined) return;
     markHandled();
     if (isStolen(loss)) resolve(rejectedLate(environment, stolenError(`${loss.data["name"]}`)));
     else reject(loss);
@@ -132,14 +138,23 @@ function reportLoss(held: Holding, environment: Iterations, { resolve, reject, m
 function callUnder<T, Held extends Holding>(
   held: Held,
   callback: LockCallback<T, Held>,
-  { resolve, reject, markHandled }: Ending<Awaited<T>>,
+  ending: Ending<Awaited<T>>,
 ): void {
+  const { resolve, reject, markHandled } = ending;
+  if (held.stopError !== undefined) {
+    // The drain began between the grant and the callback, so the request rejects like any other waiting request.
+    held.letGo()?.catch(() => {});
+    markHandled();
+    return reject(closedError());
+  }
+  held.beginCallback();
   const stolenNameOf = (name: string): void => {
     markHandled();
     reject(stolenError(name));
   };
   // The handler of a job may be suspended inside the callback, which then never ends.
   const release = (): void => {
+    if (held.stopError !== undefined) return endStopped(held, scope, true, ending);
     scope.isOpen = false;
     held.letGo()?.catch(() => {});
   };
@@ -158,14 +173,23 @@ function callUnder<T, Held extends Holding>(
     (result: Awaited<T>) => {
       // After a pause of the process, the callback may finish before a timer reports that the lock was lost.
       held.checkExpiry();
+      if (held.stopError !== undefined) return endStopped(held, scope, false, ending);
       end(() => resolve(result), reject);
     },
     (error: unknown) => {
+      if (held.stopError !== undefined) return endStopped(held, scope, true, ending);
       // The callback's error takes precedence over a failed release.
       const report = (): void => reject(error);
       end(report, report);
     },
   );
+}
+
+/** A callback that was told to stop may have returned with its work half done, so its result is ignored. */
+function endStopped(held: Holding, scope: LockScope, hasThrown: boolean, ending: Ending<never>): void {
+  scope.isOpen = false;
+  ending.markHandled();
+  void held.endCallback(hasThrown).then(() => ending.reject(held.stopError));
 }
 
 function resultOf<T, Held extends Holding>(held: Held, callback: LockCallback<T, Held>): Promise<Awaited<T>> {

@@ -10,7 +10,8 @@ import type { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { LockMode } from "../machine/messages.ts";
 import { shownName } from "../machine/names.ts";
-import { releasedError } from "./errors.ts";
+import type { Drain } from "./drain.ts";
+import { lossOf, releasedError } from "./errors.ts";
 import { showFields } from "./inspect.ts";
 import type { LockSpec } from "./options.ts";
 import type { AcquiredLock } from "./types.ts";
@@ -61,6 +62,7 @@ export type ClaimState = "acquiring" | "locked" | "free" | "releasing" | "none";
 
 /** What claims and uses need from `Claims`. */
 export interface ClaimOwner {
+  readonly drain: Drain;
   /** Whether the claim's session is certainly still alive. Reads the clock. */
   isTrusted(claim: Claim): boolean;
   /** Until when the claim's session can be relied on. Reads the clock. */
@@ -100,6 +102,8 @@ export class Claim {
   keep = 0;
   taken = 0;
   uses: Use[] = [];
+  /** The request's `lockDelayMs`. */
+  delayMs = 0;
   /** Set while the lock is cached. Only then can the state be `free`. */
   cacheEntry: CacheEntry | undefined = undefined;
   /** Set if a revocation arrived before the grant. `settle` means that the cluster needs to know the uses at once. */
@@ -161,6 +165,9 @@ export class Use implements AcquiredLock {
   #controller: CheckedController | undefined = undefined;
   #lossListener: LossListener | undefined = undefined;
   #limit: Limit | undefined = undefined;
+  /** The number of callbacks that run under this lock. Several loops may iterate over one election. */
+  #callbacks = 0;
+  #stopError: ViewstampError | undefined = undefined;
 
   /** Takes the claim's next token. `now` is by `environment.now()`. */
   constructor(claim: Claim, mode: LockMode, now: number) {
@@ -212,6 +219,25 @@ export class Use implements AcquiredLock {
     return typeof this.#end === "object" ? this.#end : undefined;
   }
 
+  /** Set once the client drains: the holder is told of a loss, but the lock is still held. */
+  get stopError(): ViewstampError | undefined {
+    return this.#stopError;
+  }
+
+  get hasCallback(): boolean {
+    return this.#callbacks > 0;
+  }
+
+  /** Makes a drain wait for `endCallback`. Must not be called once `stopError` is set. */
+  beginCallback(): void {
+    this.#callbacks++;
+  }
+
+  /** During a drain this releases the lock, and resolves when no release is due any more. Never rejects. */
+  async endCallback(hasThrown: boolean): Promise<void> {
+    if (--this.#callbacks === 0) await this.#claim.keeper.drain.finish(this, hasThrown);
+  }
+
   /** V8 knows the class here and skips the look-up of `then`, which saves a tenth of the cost of taking a cached lock. */
   promised(): Promise<Use> {
     return Promise.resolve(this);
@@ -219,7 +245,8 @@ export class Use implements AcquiredLock {
 
   assertHeld(): void {
     this.checkExpiry();
-    if (this.loss !== undefined) throw this.loss;
+    const reason = this.loss ?? this.#stopError;
+    if (reason !== undefined) throw reason;
     if (this.isOver) throw releasedError(this.#claim.name, this.token);
   }
 
@@ -243,7 +270,7 @@ export class Use implements AcquiredLock {
     if (this.#limit !== undefined && keeper.now() >= this.#limit.until) this.expire();
   }
 
-  /** Sets the listener for a loss before the release. It runs after the signal has aborted. */
+  /** Sets the listener for a loss before the release, and for `stopError`. It runs after the signal has aborted. */
   onLoss(listener: LossListener): void {
     this.#lossListener = listener;
   }
@@ -268,12 +295,19 @@ export class Use implements AcquiredLock {
   end(how: "released" | ViewstampError): void {
     this.#end ??= how;
     this.#limit?.timer.cancel();
+    if (this.#stopError !== undefined && how !== "released") this.#claim.keeper.drain.remove(this);
+  }
+
+  /** Records that the client drains, without notifying anyone. */
+  stop(): void {
+    this.#stopError = lossOf(this.#claim.name, this.token, "closed");
   }
 
   notifyLoss(): void {
-    if (this.loss === undefined) return;
-    this.#controller?.abort(this.loss);
-    this.#lossListener?.(this.loss);
+    const reason = this.loss ?? this.#stopError;
+    if (reason === undefined) return;
+    this.#controller?.abort(reason);
+    this.#lossListener?.(reason);
   }
 
   moveTo(claim: Claim): void {
@@ -286,6 +320,7 @@ export class Use implements AcquiredLock {
    */
   #check(): void {
     this.checkExpiry();
-    if (this.loss !== undefined) this.#controller?.abort(this.loss);
+    const reason = this.#stopError ?? this.loss;
+    if (reason !== undefined) this.#controller?.abort(reason);
   }
 }

@@ -23,12 +23,14 @@ import type { LockCache } from "./cache/lock-cache.ts";
 import { Claim, type ClaimOwner, type ClaimWaiter, type Use } from "./claim.ts";
 import type { ClaimTable } from "./claim-table.ts";
 import type { CommandQueue } from "./command-queue.ts";
+import { Drain } from "./drain.ts";
 import { closedError, type LossReason, lossOf, refusalOf } from "./errors.ts";
 import { InquiryTimeouts } from "./inquiry-timeouts.ts";
 import type { CommonOptions, GroupSpec, LockSpec } from "./options.ts";
 import { type ClaimContext, endUses, type Releases } from "./releases.ts";
 
 export class Claims implements ClaimOwner {
+  readonly drain: Drain;
   readonly #core: ClientCore;
   readonly #owner: string;
   readonly #commands: CommandQueue;
@@ -41,6 +43,7 @@ export class Claims implements ClaimOwner {
 
   /** `onAnswer` is called when more is known about a request, so that the requests behind it may go on. */
   constructor({ core, owner, table, commands, releases }: ClaimContext, cache: LockCache, onAnswer: () => void) {
+    this.drain = new Drain(core.environment);
     this.#core = core;
     this.#owner = owner;
     this.#table = table;
@@ -133,8 +136,9 @@ export class Claims implements ClaimOwner {
     while (this.#table.size + count > MAX_REQUESTS_PER_SESSION && this.#cache.evict());
   }
 
-  #ask(session: SessionId, name: string, { mode }: CommonOptions, waiter: ClaimWaiter): Claim {
+  #ask(session: SessionId, name: string, { mode, lockDelayMs }: CommonOptions, waiter: ClaimWaiter): Claim {
     const claim = new Claim(this, name, mode, session, this.#table.nextXid(), "acquiring");
+    claim.delayMs = lockDelayMs;
     claim.waiter = waiter;
     claim.position = waiter.position;
     this.#table.ask(claim);
@@ -217,6 +221,30 @@ export class Claims implements ClaimOwner {
   distrust(use: Use): void {
     if (use.isOver) return;
     this.#lose(use.claim, "session");
+  }
+
+  /** Rejects the waiters, but not those of the lock `spared`, and tells the holders to stop. Their locks stay held. */
+  beginDrain(graceMs: number, spared: string | undefined): void {
+    for (const claim of this.#table.all())
+      if (claim.state === "acquiring" && claim.name !== spared) this.#fail(claim, closedError());
+    const uses = this.#table.all().flatMap((claim) => claim.uses);
+    const running = uses.filter((use) => use.hasCallback);
+    for (const use of uses) use.stop();
+    this.drain.begin(running, graceMs);
+    for (const use of uses) use.notifyLoss();
+  }
+
+  /**
+   * The cluster applies a lock delay only when a session expires. So if the drain has cut work off, the session must
+   * not be ended: this releases all other locks, and resolves when that is confirmed. Otherwise it returns `undefined`.
+   */
+  releaseUnlessCutOff(): Promise<unknown> | undefined {
+    const claims = this.#table.all();
+    if (!claims.some((claim) => this.drain.isCutOff(claim))) return undefined;
+    const others = claims.filter((claim) => !this.drain.isCutOff(claim) && claim.state !== "releasing");
+    for (const claim of others) void this.#releases.release(claim);
+    endUses(others, "closed");
+    return Promise.all([this.#releases.arrived(), this.drain.leaveAll()]);
   }
 
   /** Declares all locks lost and rejects all waiters, because the client is closing. */

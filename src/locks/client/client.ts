@@ -49,6 +49,8 @@ import type {
 
 let returnedIn: (locks: LockClient, name: string) => Promise<void>;
 let endWaitsIn: (locks: LockClient) => void;
+/** For the drain, which spans the locks and the recipes. */
+export let claimsOf: (locks: LockClient) => Claims;
 
 /**
  * A client for the locks of a cluster, created by `connectLocks`. `request` and `query` follow the Web Locks API.
@@ -80,6 +82,7 @@ export class LockClient {
       cache.withdrawAll([name]);
       return claims.returned(name);
     };
+    claimsOf = (locks) => locks.#context.claims;
     endWaitsIn = (locks) => {
       const { cache, scheduler } = locks.#context;
       scheduler.close();

@@ -61,6 +61,18 @@ export class HeldLocks implements AcquiredLocks {
     return this.#uses.find(({ stolenName }) => stolenName !== undefined)?.stolenName;
   }
 
+  get stopError(): ViewstampError | undefined {
+    return this.#uses.find(({ stopError }) => stopError !== undefined)?.stopError;
+  }
+
+  beginCallback(): void {
+    for (const use of this.#uses) use.beginCallback();
+  }
+
+  async endCallback(hasThrown: boolean): Promise<void> {
+    await Promise.all(this.#uses.map((use) => use.endCallback(hasThrown)));
+  }
+
   get(name: string): Lock | undefined {
     return this.#uses.find((use) => use.name === name);
   }
@@ -90,14 +102,15 @@ export class HeldLocks implements AcquiredLocks {
     return returned.length === 0 ? undefined : Promise.all(returned).then(() => {});
   }
 
-  /** Sets the listener for a loss before the release. */
+  /** Sets the listener for a loss before the release, and for `stopError`. */
   onLoss(listener: (loss: ViewstampError) => void): void {
     this.#lossListener = listener;
   }
 
   #check(): void {
     this.checkExpiry();
-    if (this.loss !== undefined) this.#controller?.abort(this.loss);
+    const reason = this.loss ?? this.stopError;
+    if (reason !== undefined) this.#controller?.abort(reason);
   }
 
   #lost(loss: ViewstampError): void {

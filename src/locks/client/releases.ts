@@ -70,11 +70,10 @@ export class Releases {
     return reply === "none" ? release() : reply;
   }
 
-  /** Resolves when the releases of this lock that are now in flight are confirmed, or their session has ended. */
-  async arrived(name: string): Promise<void> {
-    await Promise.allSettled(
-      [...this.#inFlight].filter((claim) => claim.name === name).map(({ returned }) => returned),
-    );
+  /** Resolves when the releases now in flight, of this lock or of all, are confirmed or their session has ended. */
+  async arrived(name?: string): Promise<void> {
+    const claims = [...this.#inFlight].filter((claim) => name === undefined || claim.name === name);
+    await Promise.allSettled(claims.map(({ returned }) => returned));
   }
 
   /** Lets the cluster stop repeating its notification about a request. */

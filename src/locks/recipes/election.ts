@@ -8,6 +8,7 @@ import { firstOf, type LinkedSignal, sleep } from "../../client/aborts.ts";
 import { type CheckedController, checkedController } from "../../client/checked-signal.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import { backoffMs } from "../../util/backoff.ts";
+import { Use } from "../client/claim.ts";
 import { releasedError } from "../client/errors.ts";
 import { showFields } from "../client/inspect.ts";
 import type { AcquiredLock } from "../client/types.ts";
@@ -131,6 +132,7 @@ export class Election implements AsyncIterable<Leadership> {
   /** Resigns, stops campaigning and ends all iterations. Resolves once another leader can be elected. */
   async close(): Promise<void> {
     this.#stop.abort();
+    if (this.#term?.isDraining === true) await this.#term.resign().catch(() => {});
     await this.#left;
   }
 
@@ -152,7 +154,14 @@ export class Election implements AsyncIterable<Leadership> {
       const now = this.leadership;
       if (now !== undefined && now !== last) {
         last = now;
-        yield now;
+        const use = this.#term?.use;
+        use?.beginCallback();
+        try {
+          yield now;
+        } finally {
+          // A loop ends its iterator in the same way whether the body has thrown or has left by `break`.
+          await use?.endCallback(false);
+        }
       } else if (!this.#isOver) await change;
       else if (this.#failure === undefined) return;
       else throw this.#failure;
@@ -182,7 +191,9 @@ export class Election implements AsyncIterable<Leadership> {
   async #lead(lock: AcquiredLock): Promise<void> {
     const { signal } = this.#stop;
     const term = new Term(lock);
-    const resign = (): void => void term.resign();
+    const resign = (): void => {
+      if (!term.isDraining) void term.resign();
+    };
     signal.addEventListener("abort", resign);
     if (signal.aborted) resign();
     this.#term = term;
@@ -235,6 +246,16 @@ class Term implements Leadership {
   get signal(): AbortSignal {
     this.#check();
     return this.#controller.signal;
+  }
+
+  /** `undefined` if the election's host is not a lock client. */
+  get use(): Use | undefined {
+    return this.#lock instanceof Use ? this.#lock : undefined;
+  }
+
+  /** Whether the term has ended for the program, while the drain decides when the lock is released. */
+  get isDraining(): boolean {
+    return this.use?.stopError !== undefined;
   }
 
   assertLeading(): void {

@@ -10,6 +10,7 @@ import { encodeValue } from "../../protocol/codec/values.ts";
 import { hasCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { backoffMs } from "../../util/backoff.ts";
+import type { Drain } from "../client/drain.ts";
 import { closedError, lossOf, quoted } from "../client/errors.ts";
 import {
   type FlightNotice,
@@ -37,6 +38,15 @@ export interface FlightSpec {
 /** `failure` describes the error to other callers. It is present only if this caller's function has run. */
 export type FlightOutcome = { readonly value: Uint8Array } | { readonly error: unknown; readonly failure?: string };
 
+/** The stages in which the lock client closes. */
+export interface Closing {
+  /** Aborts when waits end, and runs are told to stop. */
+  readonly ended: AbortSignal;
+  /** Aborts when the runs lose their locks. */
+  readonly closed: AbortSignal;
+  readonly drain: Drain;
+}
+
 /** A caller's membership of a flight, which lasts no longer than one session. */
 interface Membership {
   readonly request: { readonly name: string; readonly xid: number };
@@ -48,12 +58,16 @@ interface Membership {
 export class FlightClient {
   readonly #core: ClientCore;
   readonly #ended: AbortSignal;
+  readonly #closed: AbortSignal;
+  readonly #drain: Drain;
   readonly #listeners: Map<number, (status: FlightStatus) => void> = new Map();
   #lastXid = 0;
 
-  constructor(core: ClientCore, ended: AbortSignal) {
+  constructor(core: ClientCore, { ended, closed, drain }: Closing) {
     this.#core = core;
     this.#ended = ended;
+    this.#closed = closed;
+    this.#drain = drain;
     const stop = core.onNotice("locks", (value) => {
       const notice = value as FlightNotice | undefined;
       if (notice?.type === "flight") this.#listeners.get(notice.xid)?.(notice);
@@ -88,8 +102,9 @@ export class FlightClient {
     const lost = new AbortController();
     const lose = (): void => lost.abort(new ViewstampError("SessionExpired", "the session has ended"));
     const stopWatching = this.#core.onSession((change) => change.type === "lost" && change.id === session && lose());
-    onAbort(this.#ended, lose);
+    onAbort(this.#closed, lose);
     const member: Membership = { request: { name, xid: ++this.#lastXid }, session, lost: lost.signal };
+    const work = { name, leave: () => this.#leave(member, undefined) };
     let outcome: FlightOutcome | undefined;
     try {
       const state = await this.#join(member, spec.retry, signal);
@@ -100,17 +115,22 @@ export class FlightClient {
       }
       signal.throwIfAborted();
       // Reading the session checks its deadline, which matters in a process that has just been paused.
-      if (state.status === "running" && this.#core.session?.id === session)
+      if (state.status === "running" && this.#core.session?.id === session) {
+        this.#drain.add(work);
         outcome = await this.#run(member, spec, state.token);
+      }
       return outcome;
     } catch (error) {
       if (hasCode(error, "SessionExpired")) return undefined;
       throw error;
     } finally {
       stopWatching();
-      offAbort(this.#ended, lose);
+      offAbort(this.#closed, lose);
       this.#listeners.delete(member.request.xid);
-      this.#leave(member, outcome !== undefined && "error" in outcome ? outcome.failure : undefined);
+      const left = this.#leave(member, outcome !== undefined && "error" in outcome ? outcome.failure : undefined);
+      // The process may exit as soon as a drained run has rejected.
+      if (outcome !== undefined && this.#drain.over !== undefined) await left;
+      this.#drain.remove(work);
     }
   }
 
@@ -129,13 +149,26 @@ export class FlightClient {
   async #run(member: Membership, spec: FlightSpec, token: bigint): Promise<FlightOutcome> {
     const { name, ttlMs, maxHoldMs, run } = spec;
     const held = new AbortController();
-    const lose = (): void => held.abort(lossOf(name, token, this.#ended.aborted ? "closed" : "session"));
-    const expire = (): void => held.abort(lossOf(name, token, "maxHoldMs"));
+    /** The run is awaited until this aborts. During a drain, that is later than its own signal. */
+    const lost = new AbortController();
+    const stop = (): void => held.abort(lossOf(name, token, this.#ended.aborted ? "closed" : "session"));
+    const lose = (): void => {
+      stop();
+      lost.abort();
+    };
+    const expire = (): void => {
+      held.abort(lossOf(name, token, "maxHoldMs"));
+      lost.abort();
+    };
+    onAbort(this.#ended, stop);
     onAbort(member.lost, lose);
     const timer = maxHoldMs === undefined ? undefined : this.#core.environment.setTimer(maxHoldMs, expire);
     try {
       const running = new Promise((resolve) => resolve(run({ signal: held.signal, token })));
-      const value = encodeResult(name, await unlessAborted(running, held.signal));
+      const result = await unlessAborted(running, lost.signal);
+      // A run that was told to stop may have returned half a result.
+      held.signal.throwIfAborted();
+      const value = encodeResult(name, result);
       timer?.cancel();
       const isStored = await this.#repeat(member, "finishFlight", { value, ttlMs });
       if (isStored !== true) lose();
@@ -144,24 +177,25 @@ export class FlightClient {
       return failed(held.signal.aborted ? held.signal.reason : error);
     } finally {
       timer?.cancel();
+      offAbort(this.#ended, stop);
       offAbort(member.lost, lose);
     }
   }
 
   /** If the command fails permanently, the session is over, and the cluster removes the caller by itself. */
-  #leave(member: Membership, failure: string | undefined): void {
-    this.#repeat(member, "leaveFlight", failure === undefined ? {} : { failure }).catch(() => {});
+  #leave(member: Membership, failure: string | undefined): Promise<unknown> {
+    return this.#repeat(member, "leaveFlight", failure === undefined ? {} : { failure }).catch(() => {});
   }
 
   /** Repeats a command until it is done or the session ends, which bounds the attempts during an outage. */
   async #repeat({ request, session }: Membership, command: string, input: object): Promise<unknown> {
-    for (let attempts = 0; this.#core.session?.id === session && !this.#ended.aborted; attempts++) {
+    for (let attempts = 0; this.#core.session?.id === session && !this.#closed.aborted; attempts++) {
       try {
         return await this.#core.execute("locks", command, { ...request, ...input }, { session });
       } catch (error) {
         // The commands are idempotent, and an expired credential may be renewed while the session lasts.
         if (!isTransient(error, { Unauthorized: true })) throw error;
-        await sleep(this.#core.environment, backoffMs(10, attempts, { maxMs: 1000 }), this.#ended);
+        await sleep(this.#core.environment, backoffMs(10, attempts, { maxMs: 1000 }), this.#closed);
       }
     }
     return undefined;

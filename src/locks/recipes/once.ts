@@ -7,7 +7,8 @@ import type { ClientCore } from "../../client/contract.ts";
 import { SuspendAwareClock, Trust } from "../../client/session/trust.ts";
 import { hasCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { checkNumber, refuseUnknown } from "../../protocol/option-checks.ts";
-import { quoted } from "../client/errors.ts";
+import type { Drain } from "../client/drain.ts";
+import { closedError, quoted } from "../client/errors.ts";
 import { checkKey, readCallback } from "../client/options.ts";
 import { MAX_ONCE_TTL_MS, type OnceClaim } from "../machine/messages.ts";
 
@@ -34,6 +35,7 @@ export type OnceResult<T> =
 
 export async function runOnceWith<T>(
   core: ClientCore,
+  drain: Drain,
   key: string,
   options: RunOnceOptions,
   callback: () => T,
@@ -43,13 +45,22 @@ export async function runOnceWith<T>(
   const { ttlMs, signal } = options;
   checkNumber("ttlMs", ttlMs, 1, MAX_ONCE_TTL_MS);
   readCallback(callback, "runOnce");
+  if (drain.over !== undefined) throw closedError();
   let claim: OnceClaim = { key, id: core.environment.randomId(), ttlMs };
   for (let n = 0; n < MAX_CLAIMS; n++) {
     const trust = await claimed(core, claim, signal);
     if (trust === undefined) return { ran: false };
     // After a late reply the claim may have expired, and another client may be running the job. So the key is claimed
     // again.
-    if (!trust.isOver()) return { ran: true, value: await callback() };
+    if (!trust.isOver()) {
+      const work = { name: key };
+      drain.add(work);
+      try {
+        return { ran: true, value: await callback() };
+      } finally {
+        drain.remove(work);
+      }
+    }
     claim = { key, id: core.environment.randomId(), ttlMs, instead: claim.id };
   }
   throw new ViewstampError(

@@ -16,7 +16,7 @@ import {
 } from "../../protocol/option-checks.ts";
 import { whenReturned } from "../client/client.ts";
 import { describeLocks, stolenError } from "../client/errors.ts";
-import { stolenNameOf } from "../client/held-locks.ts";
+import { type HeldLocks, stolenNameOf } from "../client/held-locks.ts";
 import { showFields } from "../client/inspect.ts";
 import type { AcquiredLocks } from "../client/types.ts";
 import { ClusterLocks, environmentOf } from "../cluster-locks.ts";
@@ -214,7 +214,10 @@ export class RedlockLock {
   async release(): Promise<void> {
     this.#checkExpiry();
     if (this.#end === "released") return;
-    if (this.#end !== undefined) throw this.#end;
+    if (this.#end !== undefined) {
+      if (isDraining(this.#held)) await this.#giveBack().catch(() => {});
+      throw this.#end;
+    }
     this.#end = "released";
     await this.#giveBack().catch((error: unknown) => {
       throw asExecutionError(error);
@@ -262,7 +265,8 @@ export class RedlockLock {
     try {
       this.#host.report(error);
     } finally {
-      this.#giveBack().catch(() => {});
+      if (isDraining(this.#held)) this.#timer?.cancel();
+      else this.#giveBack().catch(() => {});
     }
   }
 
@@ -365,8 +369,9 @@ export class Redlock {
     durationMs: number,
     settings: RedlockSettings | RedlockCallback<RedlockLock> = {},
   ): Promise<RedlockLock> {
+    const held = this.#acquire(resources, durationMs, typeof settings === "function" ? {} : settings);
     return withCallback(
-      this.#acquire(resources, durationMs, typeof settings === "function" ? {} : settings, false),
+      held.then((locks) => this.#lockOf(locks, durationMs)),
       settings,
     );
   }
@@ -439,21 +444,27 @@ export class Redlock {
     const settings = typeof first === "object" ? first : {};
     if (typeof routine !== "function")
       throw new TypeError(`the routine must be a function, not ${shownValue(routine)}`);
-    const lock = await this.#acquire(resources, durationMs, settings, true);
+    const held = (await this.#acquire(resources, durationMs, settings)) as HeldLocks;
+    const lock = this.#lockOf(held, Number.POSITIVE_INFINITY);
     const signal: RedlockAbortSignal = lock.signal;
     const explain = (): void => {
       signal.error = signal.reason as Error;
     };
     signal.addEventListener("abort", explain);
     if (signal.aborted) explain();
+    held.beginCallback();
+    const release = async (): Promise<void> => {
+      if (isDraining(held)) await held.endCallback(false);
+      await lock.release();
+    };
     let result: T;
     try {
       result = await routine(signal, lock);
     } catch (error) {
-      await lock.release().catch(() => {});
+      await release().catch(() => {});
       throw error;
     }
-    await lock.release();
+    await release();
     return result;
   }
 
@@ -471,18 +482,20 @@ export class Redlock {
     given: string | readonly string[],
     durationMs: number,
     settings: RedlockSettings,
-    lasts: boolean,
-  ): Promise<RedlockLock> {
+  ): Promise<AcquiredLocks> {
     const resources = typeof given === "string" ? [given] : given;
     checkResources(resources);
     checkDuration(durationMs);
     const waitMs = readWait({ ...settings }, this.#settings);
-    const held = await this.#takeAll(resources, waitMs).catch((error: unknown) => {
+    return await this.#takeAll(resources, waitMs).catch((error: unknown) => {
       const failure = isContention(error) ? contentionError(error, resources) : asExecutionError(error);
       this.#host.report(failure.cause instanceof ResourceLockedError ? failure.cause : failure);
       throw failure;
     });
-    const lock = new RedlockLock(this.#host, held, lasts ? Number.POSITIVE_INFINITY : durationMs);
+  }
+
+  #lockOf(held: AcquiredLocks, durationMs: number): RedlockLock {
+    const lock = new RedlockLock(this.#host, held, durationMs);
     // The lock may have been lost since the grant.
     lock.assertHeld();
     return lock;
@@ -507,6 +520,11 @@ export class Redlock {
       throw isTooShort && hasCode(error, "Timeout") ? held : error;
     });
   }
+}
+
+/** Whether the holder was told to stop, while the client's drain keeps the locks. */
+function isDraining(held: AcquiredLocks): boolean {
+  return (held as HeldLocks).stopError !== undefined;
 }
 
 /** @throws {ViewstampError} `InvalidOptions` */

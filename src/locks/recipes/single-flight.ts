@@ -12,7 +12,14 @@ import { checkNumber, checkOption, MAX_TIMEOUT_MS, refuseUnknown } from "../../p
 import { closedError, quoted } from "../client/errors.ts";
 import { checkKey, readCallback, readSignal } from "../client/options.ts";
 import { MAX_ONCE_TTL_MS } from "../machine/messages.ts";
-import { FlightClient, type FlightOutcome, type FlightRun, type FlightSpec, flightFailed } from "./flight-client.ts";
+import {
+  type Closing,
+  FlightClient,
+  type FlightOutcome,
+  type FlightRun,
+  type FlightSpec,
+  flightFailed,
+} from "./flight-client.ts";
 
 /** Options of `singleFlight`. Times are milliseconds. */
 export interface SingleFlightOptions {
@@ -41,10 +48,10 @@ export class SingleFlights {
   /** By `retry` and key: the callers that wait behind the one that is contacting the cluster. */
   readonly #followers: Map<string, Set<Follower>> = new Map();
 
-  constructor(core: ClientCore, ended: AbortSignal) {
+  constructor(core: ClientCore, closing: Closing) {
     this.#core = core;
-    this.#ended = ended;
-    this.#client = new FlightClient(core, ended);
+    this.#ended = closing.ended;
+    this.#client = new FlightClient(core, closing);
   }
 
   async call<T>(key: string, options: SingleFlightOptions, run: (run: FlightRun) => T): Promise<Awaited<T>> {

@@ -2,9 +2,10 @@
  * The ordinary events that a cluster must get through under load.
  * @module
  */
-import { DEFAULT_GRACE_MS } from "../../../src/app/app.ts";
+
 import { ClientLink } from "../../../src/client/connection/link.ts";
 import { waitForDrainingCopies } from "../../../src/host/leaving.ts";
+import { DEFAULT_GRACE_MS } from "../../../src/locks/client/drain.ts";
 import { encodeCall } from "../../../src/protocol/calls.ts";
 import { hasCode } from "../../../src/protocol/errors.ts";
 import type { Core } from "../../../src/rsm/core.ts";

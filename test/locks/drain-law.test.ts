@@ -1,0 +1,78 @@
+// At a graceful stop, a lock is not handed on while its callback runs, for as long as the grace lasts. Real handles
+// and nodes on virtual time; test/host/stops.full.ts checks the same with processes and signals.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { appOn, calledMachines, reservedSlots } from "../../src/app/app.ts";
+import { builtInMachines } from "../../src/cli/built-in.ts";
+import { startCore } from "../../src/client/core.ts";
+import { withSystem } from "../../src/gateway/system.ts";
+import { replicated } from "../../src/machine/replicated.ts";
+import { tally } from "../harness/tally.ts";
+import { Stage } from "../simulation/scenarios/stage.ts";
+import { PARTS } from "../simulation/scenarios/visitor.ts";
+import { assertLaw, contend, generateStop, hold, KINDS } from "./stops.ts";
+
+const SEEDS = Number(process.env["VIEWSTAMP_STOPS"] ?? 8);
+const GRACE_MS = 4000;
+const machine = () => replicated(withSystem([...builtInMachines, tally]));
+const machines = calledMachines([tally]);
+const connect = (transport, environment, cluster) =>
+  startCore({ cluster, transport, environment, machines, reservedSlots });
+const parts = { ...PARTS, machine, replay: machine, connect, rules: () => [] };
+
+async function stop(seed, { nodes, failsOver = false, drainLocks = true, kinds = undefined }) {
+  const stage = new Stage(seed, { nodes, core: nodes === 1 ? { minCopies: 1 } : {} }, false, parts);
+  for (const id of stage.ids) stage.restart(id);
+  const plan = generateStop(stage.random, GRACE_MS, kinds);
+  const record = [];
+  let beginStop;
+  const tools = {
+    note: (event, name, detail) => record.push({ at: stage.world.now, event, name, detail }),
+    sleep: (ms) => stage.sleep(ms),
+    stopBegins: new Promise((resolve) => (beginStop = resolve)),
+  };
+  const setup = { machines: [], lockOptions: { cache: { minReuses: 0, idleMs: 10_000 } }, defaultGraceMs: GRACE_MS };
+  const [old, next] = [appOn(stage.visitor().core, setup), appOn(stage.visitor().core, setup)];
+  await stage.within("the callbacks", hold(old, plan, tools), 20_000);
+  let contended = plan.isContendedEarly && contend(next, plan, tools);
+  await stage.passes(stage.random.pick([0, 200, 3 * GRACE_MS]));
+  tools.note("stop");
+  beginStop();
+  const closed = old.close({ drainLocks }).then(() => tools.note("closed"));
+  await stage.passes(stage.random.between(0, 20));
+  contended ||= contend(next, plan, tools);
+  if (failsOver) {
+    await stage.passes(stage.random.pick([0, stage.random.between(0, GRACE_MS)]));
+    stage.kill(stage.newest.primary);
+  }
+  await stage.within("the hand-over", Promise.all([closed, contended]), 100_000);
+  try {
+    assertLaw(plan, record, { slackMs: 0.02 * GRACE_MS, promptMs: failsOver ? Infinity : 500 });
+  } catch (error) {
+    error.message += `, with seed ${seed}`;
+    throw error;
+  }
+}
+
+const { warn } = console;
+test.before(() => void (console.warn = () => {}));
+test.after(() => void (console.warn = warn));
+
+for (const [title, options] of [
+  ["on one node", { nodes: 1 }],
+  ["on three nodes", { nodes: 3 }],
+  ["with a fail-over during the stop", { nodes: 3, failsOver: true }],
+])
+  test(`generated stops obey the law ${title}`, async () => {
+    for (let seed = 1; seed <= SEEDS; seed++) await stop(seed, options);
+  });
+
+test("a plain close breaks the law, for every kind of lock", async () => {
+  for (const kind of KINDS) {
+    const kinds = [kind, kind, kind];
+    const error = await stop(1, { nodes: 1, drainLocks: false, kinds }).catch((thrown) => thrown);
+    assert.match(error?.message ?? "", /ms before the end of/, kind);
+  }
+});
+
+test.run();
