@@ -10,6 +10,7 @@ import { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";
 import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { closeAll, newDirectory, opened } from "./support.ts";
@@ -121,6 +122,63 @@ withSignals("a shared node that fails starts again, and the process goes on", as
   assert.not(service.events().includes("stopping"));
   service.child.signal("SIGTERM");
   assert.is(await service.exitCode(), 0);
+});
+
+/** Sends SIGTERM once the program is ready, and returns how it ended. */
+async function stopped(mode, data = newDirectory()) {
+  const child = new Child("the service", thisRuntime(), join(root, "test/host/exiting-otherwise.ts"), [data, mode]);
+  children.push(child);
+  const wait = (what, promise) => within(PROCESS_START_MS, () => `${what}\n${child.complaints}`, promise);
+  await wait(
+    "the start",
+    child.waitFor(({ event }) => event === "ready"),
+  );
+  child.signal("SIGTERM");
+  return { ...(await wait("the exit", child.exited)), complaints: child.complaints };
+}
+
+withSignals("a request that is awaited at the top level gives exit code 0, and logs no error", async () => {
+  const { code, complaints } = await stopped("awaits a request");
+  assert.is(code, 0);
+  assert.not.match(complaints, "LockLost");
+});
+
+withSignals(
+  "after work was cut off, a single node's next start begins the delay without waiting for the TTL",
+  async () => {
+    const data = newDirectory();
+    assert.is((await stopped("is cut off", data)).code, 0);
+    const app = await opened({ data });
+    await until("the lock's delay", async () => (await app.locks.query()).held[0]?.availableInMs > 0);
+  },
+);
+
+withSignals("a signal during open ends a process that has another listener for it", async () => {
+  const data = newDirectory();
+  await opened({ data });
+  assert.is((await stopped("opens beside a listener", data)).code, 0);
+});
+
+withSignals("a signal without another listener kills a process that is busy during open", async () => {
+  const data = newDirectory();
+  await opened({ data });
+  assert.is((await stopped("opens while busy", data)).signal, "SIGTERM");
+});
+
+withSignals("a handle that opens after the signal lets its job finish too", async () => {
+  const data = newDirectory();
+  assert.is((await stopped("opens after the signal", data)).code, 0);
+  assert.is((await (await opened({ data })).jobs.get("q", "j")).state, "done");
+});
+
+test("an open that fails leaves no signal listener", async () => {
+  const data = join(PROGRAM, "is no directory");
+  const other = () => {};
+  process.on("SIGTERM", other);
+  const before = process.listenerCount("SIGTERM");
+  await rejection(opened({ data, exitOnStop: true }));
+  assert.is(process.listenerCount("SIGTERM"), before);
+  process.off("SIGTERM", other);
 });
 
 withSignals("a worker thread is refused the option", async () => {

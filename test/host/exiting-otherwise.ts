@@ -1,0 +1,40 @@
+// Programs with `exitOnStop` that get their signal during `open` or under a lock.
+import process from "node:process";
+import { setTimeout as sleep } from "node:timers/promises";
+import { open } from "../../mod.ts";
+
+const [data, mode] = process.argv.slice(2);
+const tell = (event) => console.log(JSON.stringify({ event }));
+const aborted = ({ signal }) => new Promise((resolve) => signal.addEventListener("abort", resolve));
+
+const PROGRAMS = {
+  async "awaits a request"() {
+    const app = await open({ data, exitOnStop: true });
+    await app.locks.request("a", (lock) => (tell("ready"), aborted(lock)));
+  },
+  async "is cut off"() {
+    const app = await open({ data, exitOnStop: true, sessionTtlMs: 600_000 });
+    await app.locks.request("a", { lockDelayMs: 60_000 }, ({ signal }) => (tell("ready"), sleep(1e6, 0, { signal })));
+  },
+  async "opens beside a listener"() {
+    process.on("SIGTERM", () => {});
+    await open({ data, exitOnStop: true, dataWaitMs: 600_000, observer: () => tell("ready") });
+  },
+  async "opens while busy"() {
+    process.on("SIGINT", () => {});
+    const block = () => process.stdout.write('{"event":"ready"}\n', () => Atomics.wait(new Int32Array(memory), 0, 0));
+    const memory = new SharedArrayBuffer(4);
+    await open({ data, exitOnStop: true, observer: block });
+  },
+  async "opens after the signal"() {
+    const first = await open({ data: `${data}-first`, exitOnStop: true });
+    await first.locks.request("a", async (lock) => {
+      tell("ready");
+      await aborted(lock);
+      const late = await open({ data, exitOnStop: true });
+      await late.jobs.add("q", 0, { id: "j", attempts: 1 });
+      await new Promise((begun) => late.jobs.work("q", () => (begun(), sleep(200))));
+    });
+  },
+};
+await PROGRAMS[mode]();
