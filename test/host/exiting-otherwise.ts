@@ -10,11 +10,17 @@ const aborted = ({ signal }) => new Promise((resolve) => signal.addEventListener
 const PROGRAMS = {
   async "awaits a request"() {
     const app = await open({ data, exitOnStop: true });
-    await app.locks.request("a", (lock) => (tell("ready"), aborted(lock)));
+    await app.locks.request("a", (lock) => {
+      tell("ready");
+      return aborted(lock);
+    });
   },
   async "is cut off"() {
     const app = await open({ data, exitOnStop: true, sessionTtlMs: 600_000 });
-    await app.locks.request("a", { lockDelayMs: 60_000 }, ({ signal }) => (tell("ready"), sleep(1e6, 0, { signal })));
+    await app.locks.request("a", { lockDelayMs: 60_000 }, ({ signal }) => {
+      tell("ready");
+      return sleep(1e6, 0, { signal });
+    });
   },
   async "opens beside a listener"() {
     process.on("SIGTERM", () => {});
@@ -33,7 +39,12 @@ const PROGRAMS = {
       await aborted(lock);
       const late = await open({ data, exitOnStop: true });
       await late.jobs.add("q", 0, { id: "j", attempts: 1 });
-      await new Promise((begun) => late.jobs.work("q", () => (begun(), sleep(200))));
+      await new Promise((begun) =>
+        late.jobs.work("q", () => {
+          begun();
+          return sleep(200);
+        }),
+      );
     });
   },
 };

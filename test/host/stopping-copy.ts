@@ -10,7 +10,7 @@ const { options, plan, recordFile } = JSON.parse(process.argv[2]);
 const tell = (event) => console.log(JSON.stringify({ event }));
 const note = (event, name, detail) =>
   appendFileSync(recordFile, `${JSON.stringify({ at: Date.now(), event, name, detail })}\n`);
-let beginStop;
+let beginStop = () => {};
 const stopBegins = new Promise((resolve) => (beginStop = resolve));
 
 tell("opening");

@@ -25,7 +25,7 @@ async function stop(seed, { nodes, failsOver = false, drainLocks = true, kinds =
   for (const id of stage.ids) stage.restart(id);
   const plan = generateStop(stage.random, GRACE_MS, kinds);
   const record = [];
-  let beginStop;
+  let beginStop = () => {};
   const tools = {
     note: (event, name, detail) => record.push({ at: stage.world.now, event, name, detail }),
     sleep: (ms) => stage.sleep(ms),

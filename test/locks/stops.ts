@@ -81,7 +81,12 @@ export async function hold(app, { works, jobMs }, { note, sleep, stopBegins }) {
   await Promise.all(works.map((work) => new Promise(start(work))));
   if (jobMs === 0) return;
   await app.jobs.add("slow", 0);
-  await new Promise((begun) => app.jobs.work("slow", () => (begun(), stopBegins.then(() => sleep(jobMs)))));
+  await new Promise((begun) =>
+    app.jobs.work("slow", () => {
+      begun();
+      return stopBegins.then(() => sleep(jobMs));
+    }),
+  );
 }
 
 /** Resolves once this copy has had every lock. */

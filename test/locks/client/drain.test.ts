@@ -11,7 +11,7 @@ const never = () => new Promise(() => {});
 const aborted = ({ signal }) => new Promise((resolve) => signal.addEventListener("abort", resolve));
 
 const { warn } = console;
-let warnings;
+let warnings = [];
 test.before.each(() => {
   warnings = [];
   console.warn = (text) => warnings.push(text);
@@ -29,8 +29,13 @@ function setUp(cache = false) {
 test("waiters and new calls reject, and the holder is told of a loss while it still holds the lock", async () => {
   const { world, locks, other, pass } = setUp();
   const done = gate();
-  let lock;
-  const holder = watch(locks.request("a", (given) => ((lock = given), done.opened)));
+  let lock = null;
+  const holder = watch(
+    locks.request("a", (given) => {
+      lock = given;
+      return done.opened;
+    }),
+  );
   void other.acquire("b");
   await pass();
   const waiters = [locks.request("a", never), locks.acquire("b"), locks.requestAll(["b", "c"], never)].map(watch);
@@ -152,7 +157,7 @@ test("a callback does not start if the drain begins between the grant and the ca
 
 test("a request rejects only when its release is confirmed, and a nested one does not hold up the outer", async () => {
   const { world, core, locks, pass } = setUp();
-  let doneAtRejection;
+  let doneAtRejection = [];
   const inner = () => locks.request("inner", aborted);
   locks.request("outer", inner).catch(() => (doneAtRejection = [...core.done]));
   await pass();
