@@ -311,7 +311,9 @@ export class Redlock {
     if (!(locks instanceof ClusterLocks))
       throw invalidOption(
         "locks",
-        "Redlock needs a client from connectLocks instead of Redis clients: new Redlock(await connectLocks(…))",
+        "acquireAll" in Object(locks)
+          ? "Redlock and this lock client come from two copies of viewstamp; load both with import, or both with require, from one installation"
+          : "Redlock needs a client from connectLocks instead of Redis clients: new Redlock(await connectLocks(…))",
       );
     readWait(settings);
     this.#locks = locks;

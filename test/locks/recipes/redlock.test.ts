@@ -52,6 +52,11 @@ eitherWay("a failure carries attempts and votes, for programs that inspect them"
   assert.equal(told, [], "the listener was taken back");
 });
 
+test("a lock client of another copy of the package gives an error that names both ways to load it", () => {
+  const foreign = Object.create({ acquireAll() {} });
+  assert.throws(() => new Redlock(foreign), /two copies of viewstamp; load both with import, or both with require/);
+});
+
 test("passing Redis clients gives an error that says what to pass", () => {
   for (const clients of [[{}], undefined, {}]) {
     try {
