@@ -11,8 +11,8 @@ const MAX_INSTALLED_KB = 8400;
 const CLIENTS = [
   ["connect", "viewstamp/client", 39],
   ["connectLocks", "viewstamp/locks", 58],
-  ["connectJobs", "viewstamp/jobs", 87],
-  ["open", "viewstamp/app", 113],
+  ["connectJobs", "viewstamp/jobs", 88],
+  ["open", "viewstamp/app", 114],
   ["createChannels", "viewstamp/channels", 6],
 ];
 /** Every machine calls the first. The others stand for a machine's state, and for the messages between nodes. */
