@@ -43,7 +43,7 @@ const features = [
 
 /** Leaves out the parts of the README that the headline, the cards and the navigation replace. */
 export function homePage(readme) {
-  const sections = readme.slice(readme.indexOf("```")).split(/^(?=## )/m);
+  const sections = readme.slice(readme.indexOf("In a clone")).split(/^(?=## )/m);
   const body = sections.filter((section) => !/^## (What it offers|Documentation)/.test(section)).join("");
-  return `---\n${JSON.stringify({ layout: "home", hero, features })}\n---\n\n## A first program\n\n${body}`;
+  return `---\n${JSON.stringify({ layout: "home", hero, features })}\n---\n\n## A first look\n\n${body}`;
 }
