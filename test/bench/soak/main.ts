@@ -1,8 +1,9 @@
 // A steady load of locks, keys, jobs, steps and children on heaps of 256 MiB, beside a standing backlog, with a fault in each
-// round. It prints memory and disk use, and fails if a process ends by itself, an order is not applied exactly once, or the
-// backlog changes its size. Node a and the first worker are paused but never killed, so that no restart hides a leak.
+// round. It prints memory and disk use, and fails if a process ends by itself, an order is not applied exactly once, the
+// backlog changes its size, or the workers are behind at the end. Node a and the first worker are paused but never killed,
+// so that no restart hides a leak. Unless it is given a rate, it first measures what the machine sustains.
 //
-//   node --import tsx test/bench/soak/main.ts [--rounds=30] [--round-ms=60000] [--orders-per-second=50] [--backlog=200000]
+//   node --import tsx test/bench/soak/main.ts [--rounds=30] [--round-ms=60000] [--orders-per-second=N] [--backlog=200000]
 import assert from "node:assert/strict";
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -19,7 +20,7 @@ const { values: options } = parseArgs({
   options: {
     rounds: { type: "string", default: "30" },
     "round-ms": { type: "string", default: "60000" },
-    "orders-per-second": { type: "string", default: "50" },
+    "orders-per-second": { type: "string" },
     backlog: { type: "string", default: "200000" },
   },
 });
@@ -28,6 +29,11 @@ const BACKLOG = Number(options.backlog);
 const COUNTERS = Array.from({ length: 200 }, (_, index) => `counter/${index}`);
 /** Longer than a worker's session. */
 const FAULT_MS = 7000;
+const MAX_ORDERS_PER_SECOND = 50;
+/** The rest of the machine's capacity is for catching up after each fault. */
+const SHARE_OF_CAPACITY = 0.5;
+/** An order that waits for no worker takes about 2 s. */
+const MAX_SECONDS_BEHIND = 10;
 const PADDING = "x".repeat(500);
 
 const probe = new URL("heap-probe.mjs", import.meta.url);
@@ -70,11 +76,31 @@ async function unfinished(queue: string): Promise<number> {
   return waiting + delayed + blocked + running;
 }
 
-async function load(): Promise<void> {
-  for (const end = performance.now() + ROUND_MS; performance.now() < end; ) {
-    const placed = Array.from({ length: Number(options["orders-per-second"]) }, () => placeOrder(orders++));
-    await Promise.all([...placed, sleep(1000)]);
+const placeOrders = (length: number) => Promise.all(Array.from({ length }, () => placeOrder(orders++)));
+
+/** An order's parcels end before it does, and its mail after. */
+const unfinishedOrders = async () => (await unfinished("orders")) + (await unfinished("mail"));
+
+async function drain(): Promise<void> {
+  while ((await unfinishedOrders()) > 0) await sleep(500);
+}
+
+/** Keeps the workers busy for half a round, beside the backlog, and times those orders to their end. */
+async function sustainedRate(): Promise<number> {
+  const start = performance.now();
+  while (performance.now() - start < ROUND_MS / 2) {
+    const isBusy = (await unfinishedOrders()) > MAX_SECONDS_BEHIND * MAX_ORDERS_PER_SECOND;
+    await (isBusy ? sleep(100) : placeOrders(MAX_ORDERS_PER_SECOND));
   }
+  await drain();
+  const capacity = (1000 * orders) / (performance.now() - start);
+  console.log(`without faults, this machine finishes ${capacity.toFixed(1)} orders a second`);
+  return Math.max(1, Math.min(MAX_ORDERS_PER_SECOND, Math.floor(SHARE_OF_CAPACITY * capacity)));
+}
+
+async function load(rate: number): Promise<void> {
+  for (const end = performance.now() + ROUND_MS; performance.now() < end; )
+    await Promise.all([placeOrders(rate), sleep(1000)]);
 }
 
 async function pause(child: Child): Promise<void> {
@@ -121,25 +147,32 @@ function diskOf(id: string): string {
   );
 }
 
-async function drain(): Promise<void> {
-  while ((await unfinished("orders")) > 0) await sleep(500);
-}
-
 try {
   await fillBacklog();
+  const rate = Number(options["orders-per-second"] ?? (await within(300_000, "the rate is measured", sustainedRate())));
+  console.log(`placing ${rate} orders a second`);
+  const ordersBefore = orders;
+  let behind = 0;
   console.log(
     "round | fault | its seconds | orders | unfinished | heap / buffers / resident MiB of a, b, c and two workers | disk MiB of a, b, c",
   );
   for (let round = 0; round < Number(options.rounds); round++) {
     const [name, fault] = faults[round % faults.length]!;
     const faulted = sleep(ROUND_MS / 6).then(() => secondsOf(fault));
-    const [seconds] = await within(ROUND_MS + 60_000, name, Promise.all([faulted, load()]));
+    const [seconds] = await within(ROUND_MS + 60_000, name, Promise.all([faulted, load(rate)]));
     assert.equal(await unfinished("backlog"), BACKLOG);
     const memory = await Promise.all([...nodes.children.values(), ...workers].map(memoryOf));
-    // Orders pile up on a machine that is too slow for the load, which would otherwise look like a leak.
-    const behind = await unfinished("orders");
+    behind = await unfinishedOrders();
     console.log([round + 1, name, seconds, orders, behind, ...memory, IDS.map(diskOf).join(" ")].join(" | "));
   }
+  const allowed = MAX_SECONDS_BEHIND * rate;
+  assert.ok(
+    behind <= allowed,
+    `${behind} orders are unfinished, over ${allowed}; they would hide a leak, or mimic one`,
+  );
+  // Placing waits for the cluster, so a rate that is far too high leaves few orders unfinished.
+  const [placed, due] = [orders - ordersBefore, (rate * Number(options.rounds) * ROUND_MS) / 1000];
+  assert.ok(placed >= due / 2, `only ${placed} of ${due} orders were placed; the machine does not sustain this rate`);
   await within(120_000, "all orders are finished", drain());
   assert.deepEqual(
     (await app.kv.getMany(COUNTERS)).map((found) => Number(found?.value ?? 0)),
