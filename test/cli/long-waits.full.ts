@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { connectLocks } from "../../src/entry/locks.ts";
+import type { Child } from "../harness/child.ts";
 import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { cleanUp, folder, freeUrl, saysOnly, serve, start, viewstamp } from "./support.ts";
@@ -22,18 +23,39 @@ program("a node of a new cluster names the nodes that it waits for, and so does 
   assert.is(put.err.match(/no primary is to be found/g)?.length, 1, "a cause is said once");
 });
 
+program("a node with a view reports no new cluster, even if its own address does not answer", async () => {
+  const cluster = ["--cluster", `a=${await freeUrl()},b=${await freeUrl()}`, "--json", "--suspect-ms", "5000"];
+  const node = (id: string, data: string, ...more: string[]) =>
+    start("serve", "--id", id, "--data", join(folder, data), "--with-parent", ...cluster, ...more);
+  const logs = (child: Child, ...events: string[]) =>
+    until(`${events} is logged`, () => child.facts.some(({ event }) => events.includes(`${event}`)), PROCESS_START_MS);
+  const first = [node("a", "old-a"), node("b", "old-b")];
+  for (const child of first) await logs(child, "active", "following");
+  for (const child of first) child.signal("SIGKILL");
+  await Promise.all(first.map(({ exited }) => exited));
+  const old = node("a", "old-a", "--listen", await freeUrl());
+  await logs(old, "listening");
+  // This node starts later, so its report shows that the other's is due.
+  const fresh = node("a", "new-a", "--listen", await freeUrl());
+  const speaksOfNew = ({ facts }: Child) => facts.some(({ text }) => /a new cluster starts/.test(`${text}`));
+  await until("the empty node reports its wait", () => speaksOfNew(fresh), PROCESS_START_MS);
+  assert.not.ok(speaksOfNew(old));
+});
+
 program("an empty node reports that the cluster is not new if other nodes have quarantined data", async () => {
   const [url, other] = [await freeUrl(), await freeUrl()];
   const data = join(folder, "rotten");
   mkdirSync(data);
   writeFileSync(join(data, "log-00000001"), "no log at all");
-  const [a, b] = ["a", "b"].map((id) =>
-    start("serve", "--id", id, "--cluster", `a=${url},b=${other}`, "--data", id === "a" ? data : join(folder, "empty")),
-  );
-  await until("it reports the wait", () => b!.complaints.includes("waiting for"), PROCESS_START_MS);
-  assert.match(b!.complaints, /b.*waiting for a node with healthy data, .*a: its data was (set aside|quarantined)/);
-  for (const child of [a!, b!]) child.signal("SIGTERM");
-  await Promise.all([a!.exited, b!.exited]);
+  const node = (id: string, directory: string) =>
+    start("serve", "--id", id, "--cluster", `a=${url},b=${other}`, "--data", directory);
+  const a = node("a", data);
+  await until("a listens", () => a.complaints.includes("listening"), PROCESS_START_MS);
+  const b = node("b", join(folder, "empty"));
+  await until("it reports the wait", () => b.complaints.includes("waiting for"), PROCESS_START_MS);
+  assert.match(b.complaints, /b.*waiting for a node with healthy data, .*a: its data was (set aside|quarantined)/);
+  for (const child of [a, b]) child.signal("SIGTERM");
+  await Promise.all([a.exited, b.exited]);
 });
 
 program("delays the next grant after the holder is killed", async () => {
