@@ -25,7 +25,8 @@ const said = (child: Child, what: string) =>
     child.waitFor(({ event }) => event === what),
   );
 /** A command that runs until the file exists, and does not outlive a failed test. */
-const lasting = (file: string): string => `${SAY_STARTED}; while [ ! -e '${file}' ] && kill -0 $PPID; do sleep 0.05; done`;
+const lasting = (file: string): string =>
+  `${SAY_STARTED}; while [ ! -e '${file}' ] && kill -0 $PPID; do sleep 0.05; done`;
 
 test.before(async () => {
   [url] = await serve("--memory");
