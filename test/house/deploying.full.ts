@@ -117,7 +117,8 @@ async function bothClientsCount(): Promise<void> {
 }
 
 async function members(): Promise<string[]> {
-  const { members } = JSON.parse(/^\{.*\}$/ms.exec(await shell!.run("viewstamp members list --json"))![0]);
+  const listing = await shell!.run(`viewstamp members list --json --timeout-ms ${BLOCK_MS}`);
+  const { members } = JSON.parse(/^\{.*\}$/ms.exec(listing)![0]);
   return members.flatMap(({ id, role }) => (role === "primary" || role === "backup" ? [id] : [])).sort();
 }
 
