@@ -4,6 +4,7 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { open } from "../../mod.ts";
+import { until } from "../harness/until.ts";
 import { contend, hold } from "../locks/stops.ts";
 
 const { options, plan, recordFile } = JSON.parse(process.argv[2]);
@@ -15,7 +16,8 @@ const stopBegins = new Promise((resolve) => (beginStop = resolve));
 
 tell("opening");
 const app = await open({ ...options, exitOnStop: () => beginStop() });
-await app.kv.get("any");
+const isWhole = async () => (await app.node.status()).members.length === 3;
+await (options.cluster ? until("three members", isWhole, 600_000) : app.kv.get("any"));
 tell("open");
 createInterface({ input: process.stdin }).on("line", async (line) => {
   const { role } = JSON.parse(line);

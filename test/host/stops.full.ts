@@ -16,18 +16,20 @@ import { clusterOf, newDirectory } from "./support.ts";
 const PROGRAM = join(root, "test/host/stopping-copy.ts");
 const FIRST_SEED = Number(process.env["VIEWSTAMP_SEED"] ?? 1);
 const STOPS = 2;
+/** A successor starts early, and waits for its directory. */
+const dataWaitMs = 20 * PROCESS_START_MS;
 
 const told = (copy, event) =>
   within(
     3 * PROCESS_START_MS,
-    () => `${copy.name}: ${event}\n${copy.complaints}`,
+    `${copy.name}: ${event}`,
     copy.waitFor((fact) => fact.event === event),
   );
 
 /** Each starts the copies. `disturb` is called after the signal. */
 const LAYOUTS = {
   async "one node"({ start, folder }) {
-    const options = { data: join(folder, "data"), dataWaitMs: 3 * PROCESS_START_MS };
+    const options = { data: join(folder, "data"), dataWaitMs };
     const old = start("old", options);
     await told(old, "open");
     const next = start("next", options);
@@ -45,14 +47,14 @@ const LAYOUTS = {
   },
   async "three copies, with a fail-over"({ start, folder, random }) {
     const cluster = await clusterOf("a", "b", "c");
-    const copyOf = (id) => start(id, { id, cluster, data: join(folder, id) });
+    const copyOf = (id) => start(id, { id, cluster, data: join(folder, id), dataWaitMs });
     const [primary, old, next] = ["a", "b", "c"].map(copyOf);
     for (const copy of [primary, old, next]) await told(copy, "open");
+    // The stopping copy takes a second node away, so the first must be back soon.
+    await told(copyOf("a"), "opening");
     async function disturb() {
       await sleep(random.between(0, 1000));
       primary.signal("SIGKILL");
-      await primary.exited;
-      copyOf("a");
     }
     return { old, next, disturb };
   },
@@ -78,7 +80,7 @@ async function stop(layout, runtime, seed) {
     appendFileSync(recordFile, `${JSON.stringify({ at: Date.now(), event: "stop" })}\n`);
     old.signal(random.pick(["SIGTERM", "SIGINT"]));
     await disturb?.();
-    assert.is((await within(PROCESS_START_MS, "the exit", old.exited)).code, 0, old.complaints);
+    assert.is((await within(PROCESS_START_MS, "the exit", old.exited)).code, 0, "the exit code");
     await told(next, "contend");
     const record = readFileSync(recordFile, "utf8").trim().split("\n").map(JSON.parse);
     assertLaw(plan, record, { slackMs: 20 });
@@ -86,6 +88,7 @@ async function stop(layout, runtime, seed) {
     for (const { name } of hangs) assert.match(old.complaints, new RegExp(`grace is over.*"${name}".*use acquire`));
   } catch (error) {
     error.message += `, on ${runtime} with VIEWSTAMP_SEED=${seed}`;
+    for (const { name, complaints } of copies) error.message += `\n${name}: ${complaints}`;
     throw error;
   } finally {
     for (const copy of copies) copy.signal("SIGKILL");

@@ -51,7 +51,7 @@ const TAKE = {
 
 /** Resolves once all callbacks run. `note(event, name, detail)` adds to the record. */
 export async function hold(app, { works, jobMs }, { note, sleep, stopBegins }) {
-  const life = await app.locks.acquire(LIFE, { lockDelayMs: 60_000 });
+  const life = await app.locks.acquire(LIFE, { lockDelayMs: 5000 });
   const stopped = aborted(life.signal).then(() => note("aborted", LIFE, life.signal.reason.data.reason));
   const run = (work, begun) => async (signalOf, lock) => {
     const { name, ending, afterMs, readsSignal, writes } = work;
