@@ -5,7 +5,6 @@
  */
 import { sleep } from "../../client/aborts.ts";
 import type { Environment } from "../../protocol/environment.ts";
-import type { Claim, Use } from "./claim.ts";
 import { quoted } from "./errors.ts";
 
 /** Docker kills a process 10 s after SIGTERM. */
@@ -17,6 +16,13 @@ export interface Work {
   readonly name: string;
   /** Releases what the work holds besides a claim. */
   leave?(): Promise<unknown>;
+}
+
+/** What the drain needs of a `Use` of claim.ts. */
+interface Use extends Work {
+  readonly claim: { readonly delayMs: number };
+  readonly isOver: boolean;
+  letGo(): Promise<void> | undefined;
 }
 
 export class Drain {
@@ -78,7 +84,7 @@ export class Drain {
   }
 
   /** Whether the next holder of this claim's lock must wait out its delay. Valid once the drain is over. */
-  isCutOff({ uses }: Claim): boolean {
+  isCutOff({ uses }: { readonly uses: readonly Use[] }): boolean {
     return uses.some((use) => this.#delayed.has(use));
   }
 
