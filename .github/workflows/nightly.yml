@@ -34,7 +34,8 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
-      # The tests install programs that Ubuntu lacks, such as SeaweedFS, with micromamba. The image has Chrome.
+      # The tests install programs that Ubuntu lacks, such as SeaweedFS and kube-apiserver, with micromamba.
+      # The image has Chrome, systemd and Docker.
       - if: matrix.name == 'full'
         uses: mamba-org/setup-micromamba@v3
         with:
@@ -43,11 +44,13 @@ jobs:
         if: matrix.name == 'full'
         run: |
           sudo apt-get update
-          sudo apt-get install --yes haproxy iproute2 nftables nginx postgresql prometheus redis-server spin strace wine wine64
+          sudo apt-get install --yes btrfs-progs haproxy iproute2 nftables nginx postgresql prometheus redis-server spin \
+            strace wine wine64 xfsprogs
           echo "VIEWSTAMP_POSTGRES=$(find /usr/lib/postgresql -type d -name bin | sort | tail -n 1)" >> "$GITHUB_ENV"
       - run: npm install --global npm@11
       - run: npm ci
-      # The network faults and the containers need root. With --strict, a missing program or right fails the run.
+      # Network faults, power cuts, units and containers need root.
+      # With --strict, a missing program or right fails the run.
       - if: matrix.name == 'full'
         run: sudo --preserve-env --set-home env "PATH=$PATH" npm run test:full -- --strict --runtime=${{ matrix.runtimes }}
       - if: matrix.name != 'full'
