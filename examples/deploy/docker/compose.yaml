@@ -22,26 +22,27 @@ services:
       <<: *environment
       VIEWSTAMP_ID: a
     ports: ["127.0.0.1:7001:7001"]
-    volumes: ["a:/var/lib/viewstamp"]
+    volumes: ["data-a:/var/lib/viewstamp"]
   b:
     <<: *node
     environment:
       <<: *environment
       VIEWSTAMP_ID: b
     ports: ["127.0.0.1:7002:7001"]
-    volumes: ["b:/var/lib/viewstamp"]
+    volumes: ["data-b:/var/lib/viewstamp"]
   c:
     <<: *node
     environment:
       <<: *environment
       VIEWSTAMP_ID: c
     ports: ["127.0.0.1:7003:7001"]
-    volumes: ["c:/var/lib/viewstamp"]
+    volumes: ["data-c:/var/lib/viewstamp"]
 
+# Compose reads a name of one letter as a Windows drive.
 volumes:
-  a:
-  b:
-  c:
+  data-a:
+  data-b:
+  data-c:
 
 secrets:
   secret:
