@@ -12,6 +12,7 @@ import type { UntypedQueues } from "../jobs/client/types.ts";
 import { JOBS_SIGNATURE } from "../jobs/machine/signature.ts";
 import type { kv } from "../kv/machine.ts";
 import { KV_SIGNATURE } from "../kv/signature.ts";
+import { claimsOf } from "../locks/client/client.ts";
 import type { LockClientOptions } from "../locks/client/options.ts";
 import { ClusterLocks, drainOf } from "../locks/cluster-locks.ts";
 import { LOCK_MACHINE } from "../locks/machine/messages.ts";
@@ -25,7 +26,7 @@ export interface CloseOptions {
   readonly graceMs?: number | undefined;
   /**
    * Keeps each lock until its callback has ended, within what the jobs leave of `graceMs`. Signals abort once the jobs
-   * have closed. Default `false`; `exitOnStop` sets it.
+   * have closed. Default `false`, but `true` once `exitOnStop` has begun to stop the process.
    */
   readonly drainLocks?: boolean | undefined;
 }
@@ -127,10 +128,12 @@ export function appOn(core: ClientCore, setup: AppSetup): App {
   const { environment } = core;
   const locks = new ClusterLocks(core, lockOptions);
   const jobs = new JobClient(core, commit, { ...setup.jobOptions, close: stayOpen, onWork });
+  const { drain } = claimsOf(locks);
   const closeLocks = takeClose(locks);
   const closeJobs = takeClose(jobs, stayOpenAndWarn());
 
   const shutDown = async (graceMs: number, drainLocks: boolean): Promise<void> => {
+    drain.isDue = drainLocks;
     onClose?.();
     const end = environment.now() + graceMs;
     const leftMs = (): number => Math.max(0, end - environment.now());
@@ -146,7 +149,7 @@ export function appOn(core: ClientCore, setup: AppSetup): App {
   const close = async (options: CloseOptions = {}): Promise<void> => {
     // `process.once("SIGTERM", app.close)` passes the signal's name.
     if (typeof options !== "string") refuseUnknown(options, ["graceMs", "drainLocks"], "close");
-    const { graceMs = defaultGraceMs, drainLocks = false } = options;
+    const { graceMs = defaultGraceMs, drainLocks = drain.isDue } = options;
     checkOption(typeof drainLocks === "boolean", "drainLocks", "true or false", drainLocks);
     checkNumber("graceMs", graceMs, 0, MAX_TIMEOUT_MS);
     closed ??= shutDown(graceMs, drainLocks).finally(setup.onClosed);

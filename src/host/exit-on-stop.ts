@@ -3,7 +3,8 @@
  * @module
  */
 import process from "node:process";
-import { DEFAULT_GRACE_MS } from "../locks/client/drain.ts";
+import { claimsOf } from "../locks/client/client.ts";
+import { DEFAULT_GRACE_MS, type Drain } from "../locks/client/drain.ts";
 import { isClosed } from "../locks/client/errors.ts";
 import { hasCode } from "../protocol/errors.ts";
 import { systemClock, wait } from "../setup/clock.ts";
@@ -18,7 +19,7 @@ const SIGNALS: readonly NodeJS.Signals[] =
   process.platform === "win32" ? ["SIGTERM", "SIGINT", "SIGBREAK", "SIGHUP"] : ["SIGTERM", "SIGINT"];
 let hasLoggedError = false;
 
-type Handles = Map<Handle, OpenOptions["exitOnStop"]>;
+type Handles = Map<Handle, { readonly stopServing: OpenOptions["exitOnStop"]; readonly drain: Drain }>;
 
 /** `closed` resolves when the handle has closed. */
 export function exitOnStop(opening: Promise<Handle>, options: OpenOptions, closed: Promise<void>): void {
@@ -36,7 +37,8 @@ export function exitOnStop(opening: Promise<Handle>, options: OpenOptions, close
   const listen = (isWanted: (name: NodeJS.Signals) => boolean): void => {
     for (const [name, openings] of listeners) {
       if (!isWanted(name)) continue;
-      if (openings.size === 0) process.on(name, stop);
+      // The program's own listeners may close the handle, and must find the stop begun.
+      if (openings.size === 0) process.prependListener(name, stop);
       openings.add(opening);
     }
   };
@@ -48,7 +50,7 @@ export function exitOnStop(opening: Promise<Handle>, options: OpenOptions, close
   listen((name) => process.pid === 1 || process.listenerCount(name) > 0);
   void opening.then((app) => {
     listen(() => true);
-    handles.set(app, options.exitOnStop);
+    handles.set(app, { stopServing: options.exitOnStop, drain: claimsOf(app.locks).drain });
     void closed.then(() => {
       handles.delete(app);
       stopListening();
@@ -69,7 +71,8 @@ async function closeAndExit(handles: Handles): Promise<void> {
   process.on("uncaughtException", keepClosing);
   // Node and Deno pass on to that listener only the rejections that would end the process. Bun passes on none.
   if (process.versions["bun"] !== undefined) process.on("unhandledRejection", keepClosing);
-  const calls = [...new Set(handles.values())].map(async (stopServing) => {
+  for (const { drain } of handles.values()) drain.isDue = true;
+  const calls = [...new Set([...handles.values()].map(({ stopServing }) => stopServing))].map(async (stopServing) => {
     try {
       if (typeof stopServing === "function") await stopServing();
     } catch (error) {
@@ -91,9 +94,15 @@ async function closeAndExit(handles: Handles): Promise<void> {
 
 /** Closing rejects the calls and lock requests of a start or a timer, which catch nothing. A crash would cut the closing short. */
 function keepClosing(error: unknown): void {
+  // Node's functions wrap the reason of an aborted signal.
+  const { name, cause } = Object(error);
   // Only the first error is logged: if Ctrl-C has broken the log's pipe, each line causes another error.
-  if (hasCode(error, "Closed") || (hasCode(error, "LockLost") && isClosed(error)) || hasLoggedError) return;
+  if (isOfClosing(name === "AbortError" ? cause : error) || hasLoggedError) return;
   hasLoggedError = true;
   process.exitCode = 1;
   console.error("viewstamp: an error was not caught, and closing goes on.", error);
+}
+
+function isOfClosing(error: unknown): boolean {
+  return hasCode(error, "Closed") || (hasCode(error, "LockLost") && isClosed(error));
 }

@@ -3,7 +3,6 @@
  * @module
  */
 
-import { sleep } from "../client/aborts.ts";
 import type { ClientCore } from "../client/contract.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
@@ -105,7 +104,12 @@ export class ClusterLocks extends LockClient {
       this.acquire(wanted, { ...lockOptions, ...how });
     const trouble = () => this.#core.trouble;
     const returned = () => whenReturned(this, text);
-    return new Election({ environment, ended: this.#end.signal, acquire, returned, trouble }, text, options);
+    const isStopping = () => claimsOf(this).drain.isDue;
+    return new Election(
+      { environment, ended: this.#end.signal, acquire, returned, trouble, isStopping },
+      text,
+      options,
+    );
   }
 
   /**
@@ -233,11 +237,7 @@ export class ClusterLocks extends LockClient {
   async #closeDrained(): Promise<void> {
     const claims = claimsOf(this);
     const released = claims.releaseUnlessCutOff();
-    if (released !== undefined) {
-      const confirmed = new AbortController();
-      void released.then(() => confirmed.abort());
-      await sleep(this.#core.environment, this.#core.closeMs ?? 0, confirmed.signal);
-    }
+    if (released !== undefined) await claims.drain.sent(released);
     this.#closed.abort();
     if (released !== undefined) {
       claims.close();

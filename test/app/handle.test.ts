@@ -1,3 +1,4 @@
+import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -86,6 +87,31 @@ scenario("a job that outlasts the grace under a lock is handed back, and its loc
     ["a"],
   );
 });
+
+for (const how of ["signal", "close"])
+  for (const bodyEnds of ["before", "during"])
+    scenario(
+      `at a stop, an election's ${how} keeps the lead for a body that ends ${bodyEnds} the drain`,
+      async (openApp) => {
+        const [app, other] = [await openApp(), await openApp()];
+        const finishJob = await runningJob(app, "q");
+        const life = await app.locks.acquire("life");
+        const shutdown = new AbortController();
+        const election = app.locks.elect("a", { signal: shutdown.signal });
+        const loop = election[Symbol.asyncIterator]();
+        const { value: term } = await loop.next();
+        const closed = app.close({ drainLocks: true });
+        await (how === "signal" ? shutdown.abort() : election.close());
+        assert.ok(term.signal.aborted);
+        if (bodyEnds === "during") await Promise.all([once(life.signal, "abort"), finishJob()]);
+        await app.kv.put({ key: "after any release", value: "" });
+        assert.is(await other.locks.acquire("a", { ifAvailable: true }), null);
+        assert.ok((await loop.next()).done);
+        await other.locks.acquire("a");
+        finishJob();
+        await closed;
+      },
+    );
 
 scenario("a release and an outcome get through while other calls take every slot", async (openApp) => {
   const [app, other] = [await openApp({ maxOutstanding: 4, cache: false }), await openApp()];

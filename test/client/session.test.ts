@@ -202,7 +202,7 @@ test("a wall clock that was set back does not make the session live longer", asy
 test("a wall clock that was set back hides no later sleep from who waits for a claim to run something once", async () => {
   const { world, a, client } = await opened({ sessionTtlMs: 3000, machines: [{ name: "locks", version: 1 }] });
   a.answer = onlySessions;
-  const once = watch(runOnceWith(client, new Drain(client.environment), "job", { ttlMs: 2000 }, () => "ran"));
+  const once = watch(runOnceWith(client, new Drain(client), "job", { ttlMs: 2000 }, () => "ran"));
   await world.settle();
   const [claim] = a.requests();
   world.wallAhead = -100_000;

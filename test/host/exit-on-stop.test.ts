@@ -153,6 +153,16 @@ withSignals(
   },
 );
 
+withSignals("an uncaught AbortError that the closing has caused gives exit code 0", async () => {
+  assert.is((await stopped("passes a term's signal to a timer")).code, 0);
+});
+
+withSignals("a plain close in the program's own listener drains the locks too", async () => {
+  const data = newDirectory();
+  assert.is((await stopped("closes the handle itself", data)).code, 0);
+  assert.is((await (await opened({ data })).kv.get("k"))?.value, "under the lock");
+});
+
 withSignals("a signal during open ends a process that has another listener for it", async () => {
   const data = newDirectory();
   await opened({ data });

@@ -15,6 +15,25 @@ const PROGRAMS = {
       return aborted(lock);
     });
   },
+  async "passes a term's signal to a timer"() {
+    const app = await open({ data, exitOnStop: true });
+    for await (const { signal } of app.locks.elect("a")) {
+      tell("ready");
+      await sleep(1e6, 0, { signal });
+    }
+  },
+  async "closes the handle itself"() {
+    // Deno calls a signal's listeners in the order in which they were added, prepended or not.
+    const listen = () => process.once("SIGTERM", () => app.close());
+    if (!("deno" in process.versions)) listen();
+    const app = await open({ data, exitOnStop: true });
+    if ("deno" in process.versions) listen();
+    await app.locks.request("a", async (lock) => {
+      tell("ready");
+      await aborted(lock);
+      await app.commit({ holding: [lock], writes: [{ key: "k", value: "under the lock" }] });
+    });
+  },
   async "is cut off"() {
     const app = await open({ data, exitOnStop: true, sessionTtlMs: 600_000 });
     await app.locks.request("a", { lockDelayMs: 60_000 }, ({ signal }) => {

@@ -43,7 +43,7 @@ export class Claims implements ClaimOwner {
 
   /** `onAnswer` is called when more is known about a request, so that the requests behind it may go on. */
   constructor({ core, owner, table, commands, releases }: ClaimContext, cache: LockCache, onAnswer: () => void) {
-    this.drain = new Drain(core.environment);
+    this.drain = new Drain(core);
     this.#core = core;
     this.#owner = owner;
     this.#table = table;

@@ -4,6 +4,7 @@
  * @module
  */
 import { sleep } from "../../client/aborts.ts";
+import type { ClientCore } from "../../client/contract.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import { quoted } from "./errors.ts";
 
@@ -26,9 +27,12 @@ interface Use extends Work {
 }
 
 export class Drain {
+  /** Whether a graceful stop has begun. The drain itself follows once the server and the jobs have stopped. */
+  isDue = false;
   /** Set when the drain begins. Resolves when all work has ended, or the grace has. */
   over: Promise<void> | undefined;
   readonly #environment: Environment;
+  readonly #closeMs: number;
   /** Uses join only when the drain begins, which keeps this map off the path of a request. */
   readonly #works: Map<Work, "running" | "releasing"> = new Map();
   /** The uses with a lock delay that may not be released yet. Those that remain at the end were cut off. */
@@ -36,8 +40,9 @@ export class Drain {
   readonly #end: AbortController = new AbortController();
   #deadline = 0;
 
-  constructor(environment: Environment) {
+  constructor({ environment, closeMs = 1000 }: Pick<ClientCore, "environment" | "closeMs">) {
     this.#environment = environment;
+    this.#closeMs = closeMs;
   }
 
   add(work: Work): void {
@@ -55,6 +60,7 @@ export class Drain {
       this.add(use);
       if (use.claim.delayMs > 0) this.#delayed.add(use);
     }
+    this.isDue = true;
     this.#deadline = this.#environment.now() + graceMs;
     if (this.#works.size === 0 || graceMs === 0) this.#end.abort();
     this.over = sleep(this.#environment, graceMs, this.#end.signal).then(() => {
@@ -79,8 +85,15 @@ export class Drain {
       if (signal.aborted) return;
     }
     this.#delayed.delete(use);
-    await use.letGo()?.catch(() => {});
+    await this.sent(use.letGo());
     this.remove(use);
+  }
+
+  /** Waits for the cluster to confirm a release, but no longer than `close` waits for it. Never rejects. */
+  sent(release: Promise<unknown> | undefined): Promise<void> {
+    const confirmed = new AbortController();
+    void Promise.allSettled([release]).then(() => confirmed.abort());
+    return sleep(this.#environment, this.#closeMs, confirmed.signal);
   }
 
   /** Whether the next holder of this claim's lock must wait out its delay. Valid once the drain is over. */

@@ -64,6 +64,8 @@ export interface ElectionHost {
   returned(): Promise<void>;
   /** Why calls are not being answered, or `undefined` if the client sees no problem. */
   trouble(): unknown;
+  /** Whether a graceful stop has begun. */
+  isStopping?(): boolean;
 }
 
 const MIN_PAUSE_MS = 50;
@@ -129,9 +131,13 @@ export class Election implements AsyncIterable<Leadership> {
     return this.#trouble ?? (this.#isOver ? undefined : this.#host.trouble());
   }
 
-  /** Resigns, stops campaigning and ends all iterations. Resolves once another leader can be elected. */
+  /**
+   * Resigns, stops campaigning and ends all iterations. Resolves once another leader can be elected. During a graceful
+   * stop, a loop's running body keeps the lead until it ends, and this resolves at once, because that body may await it.
+   */
   async close(): Promise<void> {
     this.#stop.abort();
+    if (this.#isKeptForBody) return;
     if (this.#term?.isDraining === true) await this.#term.resign().catch(() => {});
     await this.#left;
   }
@@ -154,18 +160,23 @@ export class Election implements AsyncIterable<Leadership> {
       const now = this.leadership;
       if (now !== undefined && now !== last) {
         last = now;
-        const use = this.#term?.use;
-        use?.beginCallback();
+        const term = now as Term;
+        term.use?.beginCallback();
         try {
           yield now;
         } finally {
           // A loop ends its iterator in the same way whether the body has thrown or has left by `break`.
-          await use?.endCallback(false);
+          await term.use?.endCallback(false);
+          if (this.#stop.signal.aborted && !term.isDraining && !this.#isKeptForBody) void term.resign();
         }
       } else if (!this.#isOver) await change;
       else if (this.#failure === undefined) return;
       else throw this.#failure;
     }
+  }
+
+  get #isKeptForBody(): boolean {
+    return this.#host.isStopping?.() === true && this.#term?.use?.hasCallback === true;
   }
 
   async #campaign(): Promise<void> {
@@ -192,11 +203,12 @@ export class Election implements AsyncIterable<Leadership> {
     const { signal } = this.#stop;
     const term = new Term(lock);
     const resign = (): void => {
-      if (!term.isDraining) void term.resign();
+      if (this.#isKeptForBody) term.abort();
+      else if (!term.isDraining) void term.resign();
     };
+    this.#term = term;
     signal.addEventListener("abort", resign);
     if (signal.aborted) resign();
-    this.#term = term;
     this.#notify();
     await term.over;
     signal.removeEventListener("abort", resign);
@@ -262,10 +274,14 @@ class Term implements Leadership {
     this.#lock.assertHeld();
   }
 
-  resign(): Promise<void> {
-    // The signal aborts before the release, so the leader knows before the next term begins. An earlier loss keeps its
-    // own reason.
+  /** An earlier loss keeps its own reason. */
+  abort(): void {
     if (!this.signal.aborted) this.#controller.abort(releasedError(this.name, this.term));
+  }
+
+  resign(): Promise<void> {
+    // The signal aborts before the release, so the leader knows before the next term begins.
+    this.abort();
     this.#returned ??= this.#lock.release();
     this.#settle(this.#returned.catch(() => {}));
     return this.#returned;

@@ -129,7 +129,7 @@ export class FlightClient {
       this.#listeners.delete(member.request.xid);
       const left = this.#leave(member, outcome !== undefined && "error" in outcome ? outcome.failure : undefined);
       // The process may exit as soon as a drained run has rejected.
-      if (outcome !== undefined && this.#drain.over !== undefined) await left;
+      if (outcome !== undefined && this.#drain.over !== undefined) await this.#drain.sent(left);
       this.#drain.remove(work);
     }
   }

@@ -168,6 +168,18 @@ test("a request rejects only when its release is confirmed, and a nested one doe
   assert.ok(closed.isSettled);
 });
 
+test("a release that is never confirmed delays the close by closeMs, and not by the grace", async () => {
+  const { world, locks, pass } = setUp();
+  const requests = [locks.request("a", aborted), locks.singleFlight("b", { ttlMs: 9 }, aborted)].map(watch);
+  await pass();
+  world.delays = { request: 1e9, reply: 0, notice: 0 };
+  void locks.close(DRAIN);
+  await pass(999);
+  assert.not(requests.some(({ isSettled }) => isSettled));
+  await pass(2);
+  for (const { error } of requests) assert.is(codeOf(error), "LockLost");
+});
+
 for (const end of ["resign", "close"])
   test(`the body of an election may await its own ${end} during a drain`, async () => {
     const { locks, pass } = setUp();
