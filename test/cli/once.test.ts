@@ -104,6 +104,25 @@ posix("a signal during the claim keeps the command from starting", async () => {
   assert.not.ok(existsSync(file));
 });
 
+posix("a claim without an answer says that the command was not run", async () => {
+  const [[own, node], file] = [await serve("--memory"), join(folder, "unanswered")];
+  const freeze = (name: string | symbol) => name === "SIGHUP" && node.signal("SIGSTOP");
+  process.on("newListener", freeze);
+  const { code, err } = await viewstamp(
+    ...argsOf("unanswered", HOUR, own),
+    "--timeout-ms",
+    "3000",
+    "--",
+    "touch",
+    file,
+  );
+  process.off("newListener", freeze);
+  node.signal("SIGKILL");
+  assert.is(code, 3);
+  assert.match(err, "the command was not run, but the key may be claimed");
+  assert.not.ok(existsSync(file));
+});
+
 test("bad arguments are refused before the cluster is asked", async () => {
   const nobody = await freeUrl();
   for (const forMs of ["0", "5m", "1e12"])

@@ -39,6 +39,9 @@ const sections = new Map(
     .filter(([, blocks]) => blocks.length > 0),
 );
 
+/** Blocks that an operator may paste again. */
+const REPEATED = ["A secret", "Certificates"].flatMap((heading) => sections.get(heading)).join("");
+
 /** A client moves to the primary's own address if it can, so this refuses its connections to all but nginx. */
 const FIREWALL = `
   import { Socket } from "node:net";
@@ -138,6 +141,11 @@ needing(
   await bothClientsCount();
 
   const firstPids = pidsOfNodes();
+  const keys = () => ["secret", "ca.key"].map(textOf);
+  const firstKeys = keys();
+  await shell.run(`${REPEATED}for id in a b c; do on $id 'sh start.sh' || true; done`);
+  assert.equal(pidsOfNodes(), firstPids, "a second start keeps the pids of the running nodes");
+  assert.equal(keys(), firstKeys, "a second paste keeps the secret and the authority");
   await paste("Restarting nodes in turn");
   assert.ok(pidsOfNodes().every((pid, at) => pid !== firstPids[at]));
   assert.equal(await members(), ["a", "b", "c"]);

@@ -29,7 +29,8 @@ export const once: Command = {
     "The first call claims the key, runs the command and exits with its code. For the next MS, other calls with the " +
       "key exit with 8. For cron on several hosts, choose less than the period, and more than their clocks differ.",
     "A command that fails keeps the claim, so no other host repeats it. --for-ms never stops the command: one that " +
-      "outlasts it may overlap the next. To prevent that, let the command be viewstamp lock.",
+      "outlasts it may overlap the next. To prevent that, let the command be viewstamp lock --if-available, and give " +
+      "the connection's settings as variables, so that both get them.",
     SIGNALS_PASSED,
   ],
   run,
@@ -43,7 +44,13 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const { graceMs } = timesOf(args);
   const locks = await connectLocks({ ...accessOf(args), timeoutMs: timeoutOf(args) });
   return closing(locks, async () => {
-    const claimed = await claim(locks, key, ttlMs);
+    const claimed = await claim(locks, key, ttlMs).catch((error: unknown) => {
+      if (Object(error).outcomeUnknown === true)
+        terminal.message(
+          "viewstamp: the command was not run, but the key may be claimed, so other hosts may skip it too",
+        );
+      throw error;
+    });
     if (claimed === false) {
       terminal.message(`viewstamp: ${quoted(key)} is already claimed; the command was not run`);
       return exitCode.notAvailable;
