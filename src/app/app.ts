@@ -139,8 +139,9 @@ export function appOn(core: ClientCore, setup: AppSetup): App {
     const leftMs = (): number => Math.max(0, end - environment.now());
     // A credential may lack the right to the lock. Nodes then do not wait for this handle.
     if (core.session !== undefined) locks.acquire(DRAINING_LOCK, { mode: "shared" }).catch(() => {});
-    if (drainLocks) await closeAround(jobs, graceMs, () => drainOf(locks, leftMs(), DRAINING_LOCK));
-    else await closeJobs({ graceMs });
+    const onLate = (): void => claimsOf(locks).cutOffDelayed();
+    const afterWorkers = (): Promise<void> | undefined => drainOf(locks, leftMs(), DRAINING_LOCK);
+    await (drainLocks ? closeAround(jobs, graceMs, { onLate, afterWorkers }) : closeJobs({ graceMs }));
     // This also closes the core.
     await closeLocks();
     await node?.stop(leftMs());

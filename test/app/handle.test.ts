@@ -88,6 +88,17 @@ scenario("a job that outlasts the grace under a lock is handed back, and its loc
   );
 });
 
+scenario("locks abort only once a job that outlasts the grace is handed back", async (openApp, cluster) => {
+  const app = await openApp();
+  await runningJob(app, "q");
+  const { signal } = await app.locks.acquire("a");
+  // The holder may exit now, so nothing that the handle sends later may matter.
+  const listed = once(signal, "abort").then(() => cluster.status("a"));
+  const before = (await cluster.status("a")).applied;
+  await app.close({ graceMs: 0, drainLocks: true });
+  assert.ok((await listed).applied - before >= 2, "the request for the draining lock, and the hand-back");
+});
+
 for (const how of ["signal", "close"])
   for (const bodyEnds of ["before", "during"])
     scenario(

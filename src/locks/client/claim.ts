@@ -300,7 +300,7 @@ export class Use implements AcquiredLock {
 
   /** Records that the client drains, without notifying anyone. */
   stop(): void {
-    this.#stopError = lossOf(this.#claim.name, this.token, "closed");
+    this.#stopError ??= lossOf(this.#claim.name, this.token, "closed");
   }
 
   notifyLoss(): void {

@@ -223,6 +223,18 @@ export class Claims implements ClaimOwner {
     this.#lose(use.claim, "session");
   }
 
+  /**
+   * For a grace that has ended before the drain could begin: the running work under a lock delay is cut off, even if
+   * it ends before that. Notifies no holder.
+   */
+  cutOffDelayed(): void {
+    for (const use of this.#table.all().flatMap(({ delayMs, uses }) => (delayMs > 0 ? uses : []))) {
+      if (!use.hasCallback) continue;
+      use.stop();
+      this.drain.keep(use);
+    }
+  }
+
   /** Rejects the waiters, but not those of the lock `spared`, and tells the holders to stop. Their locks stay held. */
   beginDrain(graceMs: number, spared: string | undefined): void {
     for (const claim of this.#table.all())

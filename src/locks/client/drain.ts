@@ -54,11 +54,16 @@ export class Drain {
     if (this.over !== undefined && this.#works.size === 0) this.#end.abort();
   }
 
+  /** Keeps the lock of a use with a delay from being released, unless `finish` finds that safe. */
+  keep(use: Use): void {
+    this.#delayed.add(use);
+  }
+
   /** `uses` are those whose callbacks run. */
   begin(uses: readonly Use[], graceMs: number): void {
     for (const use of uses) {
       this.add(use);
-      if (use.claim.delayMs > 0) this.#delayed.add(use);
+      if (use.claim.delayMs > 0) this.keep(use);
     }
     this.isDue = true;
     this.#deadline = this.#environment.now() + graceMs;
