@@ -24,7 +24,8 @@ let coreIn: (locks: ClusterLocks) => ClientCore;
 /** The first half of `close({ drainLocks: true })`, which `close` must follow. Requests for `spared` go on waiting. */
 export let drainOf: (locks: ClusterLocks, graceMs: number, spared: string) => Promise<void> | undefined;
 
-interface LockCloseOptions {
+/** @internal */
+export interface LockCloseOptions {
   /** Keeps each lock until its callback has ended. Signals still abort at once. Default `false`. */
   readonly drainLocks?: boolean | undefined;
   /** How many milliseconds `drainLocks` waits. Default 8000, because Docker kills a process after 10 s. */
