@@ -311,9 +311,7 @@ comes, when the grant is taken, and when it is handed over: two of the three cha
   {
     name: "who hears too late that it may run something once runs it",
     rules: [9],
-    patches: [
-      { file: "src/locks/recipes/once.ts", find: "if (!trust.isOver()) return", replace: "if (trust !== null) return" },
-    ],
+    patches: [{ file: "src/locks/recipes/once.ts", find: "if (!trust.isOver()) {", replace: "if (trust !== null) {" }],
     why: "another has claimed it by then, and runs it first",
     overrides: { faults: ["client pauses", "client cut off", "client unheard", "cut pair"] },
   },

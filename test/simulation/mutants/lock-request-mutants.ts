@@ -83,6 +83,6 @@ export const REQUEST_MUTANTS: readonly Mutant[] = [
   {
     name: "a redlock whose routine throws is not given back",
     rules: [14, 15],
-    patches: [{ file: REDLOCK, find: "      await lock.release().catch(() => {});\n", replace: "" }],
+    patches: [{ file: REDLOCK, find: "      await release().catch(() => {});\n", replace: "" }],
   },
 ];
