@@ -136,7 +136,8 @@ async function ask(method, path) {
 /** An open stream of events, as a browser's tab has it. */
 async function openTab() {
   const response = await ask("GET", "/events");
-  assert.is(response.headers["cache-control"], "no-store, no-transform");
+  // NestJS writes the header itself, with further directives.
+  for (const directive of ["no-store", "no-transform"]) assert.match(response.headers["cache-control"], directive);
   assert.is(response.headers["x-accel-buffering"], "no");
   let heard = "";
   response.on("data", (chunk) => (heard += chunk));
