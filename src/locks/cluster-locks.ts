@@ -190,8 +190,6 @@ export class ClusterLocks extends LockClient {
     });
   }
 
-  /** Ends this client's elections and observers, then closes the client. During a drain, it waits for that. */
-  override close(): Promise<void>;
   /**
    * With `drainLocks`, waiting requests reject and signals abort at once, but each lock stays held until its callback
    * has ended, for at most `graceMs`.
@@ -202,6 +200,9 @@ export class ClusterLocks extends LockClient {
    * @throws {ViewstampError} `InvalidOptions`
    */
   override close(options: LockCloseOptions): Promise<void>;
+  // `bind`, `call` and spies take their type from the last overload.
+  /** Ends this client's elections and observers, then closes the client. During a drain, it waits for that. */
+  override close(): Promise<void>;
   override close(options?: LockCloseOptions): Promise<void> {
     // Programs pass `close` as a listener, so an argument without `drainLocks` may be anything.
     return options?.drainLocks === undefined ? this.#close() : this.#closeWith(options);

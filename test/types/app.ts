@@ -33,4 +33,6 @@ compiles("one annotation types the queues and machines of open and openTest", as
   await plain.close({ drainLocks: true });
   await plain.locks.close({ drainLocks: true, graceMs: 0 });
   await Promise.resolve("SIGTERM").then(plain.locks.close.bind(plain.locks));
+  await plain.locks.close.call(plain.locks);
+  await plain.locks.close.bind(plain.locks)();
 });
