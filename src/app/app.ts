@@ -26,7 +26,8 @@ export interface CloseOptions {
   readonly graceMs?: number | undefined;
   /**
    * Keeps each lock until its callback has ended, within what the jobs leave of `graceMs`. Signals abort once the jobs
-   * have closed. Default `false`, but `true` once `exitOnStop` has begun to stop the process.
+   * have closed, and the callbacks can still use the handle. Default `false`. During the stop of `exitOnStop`, the
+   * default keeps the locks too, but calls reject with `Closed` once the signals have aborted.
    */
   readonly drainLocks?: boolean | undefined;
 }
@@ -132,17 +133,23 @@ export function appOn(core: ClientCore, setup: AppSetup): App {
   const closeLocks = takeClose(locks);
   const closeJobs = takeClose(jobs, stayOpenAndWarn());
 
-  const shutDown = async (graceMs: number, drainLocks: boolean): Promise<void> => {
-    drain.isDue = drainLocks;
+  const shutDown = async (graceMs: number, drainLocks: boolean | undefined): Promise<void> => {
+    const stopEnd = drainLocks === undefined ? drain.stopEnd : undefined;
+    drain.isDue = drainLocks ?? stopEnd !== undefined;
     onClose?.();
     const end = environment.now() + graceMs;
-    const leftMs = (): number => Math.max(0, end - environment.now());
+    const leftMs = (until = end): number => Math.max(0, Math.min(end, until) - environment.now());
     // A credential may lack the right to the lock. Nodes then do not wait for this handle.
     if (core.session !== undefined) locks.acquire(DRAINING_LOCK, { mode: "shared" }).catch(() => {});
     const onLate = (): void => claimsOf(locks).cutOffDelayed();
-    const afterWorkers = (): Promise<void> | undefined => drainOf(locks, leftMs(), DRAINING_LOCK);
-    await (drainLocks ? closeAround(jobs, graceMs, { onLate, afterWorkers }) : closeJobs({ graceMs }));
-    // This also closes the core.
+    const afterWorkers = (): Promise<void> | undefined => {
+      if (stopEnd === undefined) return drainOf(locks, leftMs(), DRAINING_LOCK);
+      // This program has not asked for a drain. If it skips work that the abort fails, it must not store that as done.
+      core.refuseAllBut?.(LOCK_MACHINE.name);
+      return void drainOf(locks, leftMs(stopEnd), DRAINING_LOCK);
+    };
+    await (drain.isDue ? closeAround(jobs, graceMs, { onLate, afterWorkers }) : closeJobs({ graceMs }));
+    // This waits for a drain, and also closes the core.
     await closeLocks();
     await node?.stop(leftMs());
   };
@@ -150,8 +157,8 @@ export function appOn(core: ClientCore, setup: AppSetup): App {
   const close = async (options: CloseOptions = {}): Promise<void> => {
     // `process.once("SIGTERM", app.close)` passes the signal's name.
     if (typeof options !== "string") refuseUnknown(options, ["graceMs", "drainLocks"], "close");
-    const { graceMs = defaultGraceMs, drainLocks = drain.isDue } = options;
-    checkOption(typeof drainLocks === "boolean", "drainLocks", "true or false", drainLocks);
+    const { graceMs = defaultGraceMs, drainLocks } = options;
+    checkOption(drainLocks === undefined || typeof drainLocks === "boolean", "drainLocks", "true or false", drainLocks);
     checkNumber("graceMs", graceMs, 0, MAX_TIMEOUT_MS);
     closed ??= shutDown(graceMs, drainLocks).finally(setup.onClosed);
     await closed;

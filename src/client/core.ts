@@ -25,6 +25,7 @@ import type {
 } from "./contract.ts";
 import { LEFT_TO_EXPIRE } from "./contract.ts";
 import { Engine, type EngineObserver } from "./engine.ts";
+import { closedError } from "./errors.ts";
 import { Handlers } from "./handlers.ts";
 import {
   type CalledMachine,
@@ -126,6 +127,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
   readonly #noticeHandlers = new Map<string, Handlers<[unknown, SessionId]>>();
   readonly #machines: ReadonlyMap<string, CalledMachine>;
   readonly #timeoutMs: number;
+  #onlyMachine: string | undefined;
   #closing: Promise<void> | undefined;
 
   constructor(
@@ -239,6 +241,10 @@ export class PromiseClient implements AdminCore, EngineObserver {
     return this.#engine.closeMs;
   }
 
+  refuseAllBut(machine: string): void {
+    this.#onlyMachine = machine;
+  }
+
   abandon(): void {
     this.#engine.abandon?.(new ViewstampError("Closed", LEFT_TO_EXPIRE));
   }
@@ -255,6 +261,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
   }
 
   #encode(machine: string, name: string, input: unknown): Uint8Array {
+    if (this.#onlyMachine !== undefined && machine !== this.#onlyMachine) throw closedError(false);
     const sent = versionedInput(this.#machines.get(machine) ?? { version: 1 }, name, input);
     return encodeCall(machine, name, sent.input, sent.version);
   }

@@ -71,7 +71,7 @@ async function closeAndExit(handles: Handles): Promise<void> {
   process.on("uncaughtException", keepClosing);
   // Node and Deno pass on to that listener only the rejections that would end the process. Bun passes on none.
   if (process.versions["bun"] !== undefined) process.on("unhandledRejection", keepClosing);
-  for (const { drain } of handles.values()) drain.isDue = true;
+  for (const { drain } of handles.values()) drain.expectStop(DEFAULT_GRACE_MS);
   const calls = [...new Set([...handles.values()].map(({ stopServing }) => stopServing))].map(async (stopServing) => {
     try {
       if (typeof stopServing === "function") await stopServing();
@@ -85,8 +85,9 @@ async function closeAndExit(handles: Handles): Promise<void> {
   // A handle may open while others close.
   while (handles.size > 0) {
     const graceMs = Math.max(0, end - systemClock.now());
+    for (const { drain } of handles.values()) drain.expectStop(graceMs);
     const closing = [...handles.keys()];
-    await Promise.allSettled(closing.map((app) => app.close({ graceMs, drainLocks: true })));
+    await Promise.allSettled(closing.map((app) => app.close({ graceMs })));
     for (const app of closing) handles.delete(app);
   }
   process.exit();

@@ -134,7 +134,8 @@ async function stopped(mode, data = newDirectory()) {
     child.waitFor(({ event }) => event === "ready"),
   );
   child.signal("SIGTERM");
-  return { ...(await wait("the exit", child.exited)), complaints: child.complaints };
+  const exit = await wait("the exit", child.exited);
+  return { ...exit, complaints: child.complaints, events: child.facts.map(({ event }) => event) };
 }
 
 withSignals("a request that is awaited at the top level gives exit code 0, and logs no error", async () => {
@@ -158,8 +159,20 @@ withSignals("an uncaught AbortError that the closing has caused gives exit code 
 });
 
 withSignals("a plain close in the program's own listener drains the locks too", async () => {
+  const { code, events } = await stopped("closes the handle itself");
+  assert.equal([code, events], [0, ["ready", "ended"]]);
+});
+
+withSignals("a callback cannot store as done what the abort of its signal has failed", async () => {
   const data = newDirectory();
-  assert.is((await stopped("closes the handle itself", data)).code, 0);
+  const { code, events } = await stopped("skips what fails", data);
+  assert.equal([code, events], [0, ["ready", "Closed", "Closed", "Closed"]]);
+  assert.is((await (await opened({ data })).kv.get("cursor")).value, "0");
+});
+
+withSignals("with drainLocks in the program's own close, a callback still writes after the abort", async () => {
+  const data = newDirectory();
+  assert.is((await stopped("asks for the drain", data)).code, 0);
   assert.is((await (await opened({ data })).kv.get("k"))?.value, "under the lock");
 });
 

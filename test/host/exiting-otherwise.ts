@@ -24,10 +24,30 @@ const PROGRAMS = {
   },
   async "closes the handle itself"() {
     // Deno calls a signal's listeners in the order in which they were added, prepended or not.
-    const listen = () => process.once("SIGTERM", () => app.close());
+    const listen = () => process.once("SIGTERM", () => app.close().then(() => process.exit()));
     if (!("deno" in process.versions)) listen();
     const app = await open({ data, exitOnStop: true });
     if ("deno" in process.versions) listen();
+    await app.locks.request("a", async (lock) => {
+      tell("ready");
+      await aborted(lock);
+      await sleep(500);
+      tell("ended");
+    });
+  },
+  async "skips what fails"() {
+    const app = await open({ data, exitOnStop: true });
+    await app.locks.request("a", async (lock) => {
+      await app.kv.put({ key: "cursor", value: "0" });
+      tell("ready");
+      await sleep(1e6, 0, { signal: lock.signal }).catch(() => {});
+      const write = { key: "cursor", value: "1" };
+      const calls = [app.kv.put(write), app.commit({ holding: [lock], writes: [write] }), app.jobs.add("q", 0)];
+      for (const { reason } of await Promise.allSettled(calls)) tell(reason?.code ?? "stored");
+    });
+  },
+  async "asks for the drain"() {
+    const app = await open({ data, exitOnStop: () => app.close({ drainLocks: true }) });
     await app.locks.request("a", async (lock) => {
       tell("ready");
       await aborted(lock);

@@ -6,6 +6,7 @@ import { appOn, calledMachines, reservedSlots } from "../../src/app/app.ts";
 import { builtInMachines } from "../../src/cli/built-in.ts";
 import { startCore } from "../../src/client/core.ts";
 import { withSystem } from "../../src/gateway/system.ts";
+import { claimsOf } from "../../src/locks/client/client.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { tally } from "../harness/tally.ts";
 import { Stage } from "../simulation/scenarios/stage.ts";
@@ -20,7 +21,7 @@ const connect = (transport, environment, cluster) =>
   startCore({ cluster, transport, environment, machines, reservedSlots });
 const parts = { ...PARTS, machine, replay: machine, connect, rules: () => [] };
 
-async function stop(seed, { nodes, failsOver = false, drainLocks = true, kinds = undefined }) {
+async function stop(seed, { nodes, failsOver = false, drainLocks = true, isSignalled = false, kinds = undefined }) {
   const stage = new Stage(seed, { nodes, core: nodes === 1 ? { minCopies: 1 } : {} }, false, parts);
   for (const id of stage.ids) stage.restart(id);
   const plan = generateStop(stage.random, GRACE_MS, kinds);
@@ -38,7 +39,10 @@ async function stop(seed, { nodes, failsOver = false, drainLocks = true, kinds =
   await stage.passes(stage.random.pick([0, 200, 3 * GRACE_MS]));
   tools.note("stop");
   beginStop();
-  const closed = old.close({ drainLocks }).then(() => tools.note("closed"));
+  if (isSignalled) claimsOf(old.locks).drain.expectStop(GRACE_MS);
+  // The program's own close may ask for more time than the stop has left. Only the jobs get that.
+  const options = isSignalled ? { graceMs: plan.jobMs > GRACE_MS ? GRACE_MS : 2 * GRACE_MS } : { drainLocks };
+  const closed = old.close(options).then(() => tools.note("closed"));
   await stage.passes(stage.random.between(0, 20));
   contended ||= contend(next, plan, tools);
   if (failsOver) {
@@ -47,7 +51,8 @@ async function stop(seed, { nodes, failsOver = false, drainLocks = true, kinds =
   }
   await stage.within("the hand-over", Promise.all([closed, contended]), 100_000);
   try {
-    assertLaw(plan, record, { slackMs: 0.02 * GRACE_MS, promptMs: failsOver ? Infinity : 500 });
+    const wrote = isSignalled ? "Closed" : "ok";
+    assertLaw(plan, record, { wrote, slackMs: 0.02 * GRACE_MS, promptMs: failsOver ? Infinity : 500 });
   } catch (error) {
     error.message += `, with seed ${seed}`;
     throw error;
@@ -62,6 +67,8 @@ for (const [title, options] of [
   ["on one node", { nodes: 1 }],
   ["on three nodes", { nodes: 3 }],
   ["with a fail-over during the stop", { nodes: 3, failsOver: true }],
+  ["after the signal of exitOnStop", { nodes: 3, isSignalled: true }],
+  ["after that signal, with a fail-over", { nodes: 3, isSignalled: true, failsOver: true }],
 ])
   test(`generated stops obey the law ${title}`, async () => {
     for (let seed = 1; seed <= SEEDS; seed++) await stop(seed, options);

@@ -64,7 +64,11 @@ export async function hold(app, { works, jobMs }, { note, sleep, stopBegins }) {
         jobs: [{ queue: "q", data: 0 }],
       };
       const calls = [app.kv.put({ key: name, value: "1" }), app.jobs.add("q", name), app.commit(commit)];
-      note("wrote", name, await Promise.all(calls).then(() => "ok", String));
+      note(
+        "wrote",
+        name,
+        (await Promise.allSettled(calls)).map(({ reason }) => (reason ? reason.code : "ok")),
+      );
     }
     await (ending === "hangs" ? new Promise(() => {}) : sleep(afterMs));
     note("ended", name);
@@ -108,9 +112,10 @@ const OUTCOMES = {
 
 /**
  * `record` has `{ at, event, name, detail }`, with "stop" before the stop began and "closed" after it. `slackMs` allows
- * for unequal clocks. With `promptMs`, nothing may be later than it must be by more than that.
+ * for unequal clocks. With `promptMs`, nothing may be later than it must be by more than that. `wrote` is the
+ * outcome of each write after the abort.
  */
-export function assertLaw({ graceMs, works }, record, { slackMs, promptMs = Infinity }) {
+export function assertLaw({ graceMs, works }, record, { slackMs, promptMs = Infinity, wrote }) {
   const find = (event, name) => record.find((one) => one.event === event && one.name === name);
   const at = (event, name) => find(event, name)?.at ?? Infinity;
   const notBefore = (event, name, time, why) =>
@@ -131,7 +136,7 @@ export function assertLaw({ graceMs, works }, record, { slackMs, promptMs = Infi
     notBefore("closed", undefined, workEnd, `the end of ${name}`);
     notBefore("next", LIFE, workEnd, `the end of ${name}`);
     notBefore("settled", name, workEnd, "its callback's end");
-    if (writes && isInTime) assert.is(find("wrote", name).detail, "ok", `the writes of ${name}`);
+    if (writes && isInTime) assert.equal(find("wrote", name).detail, [wrote, wrote, wrote], `the writes of ${name}`);
     if (isInTime || !(kind in OUTCOMES)) {
       const outcome = find("settled", name)?.detail;
       // The process may exit in the iteration in which the grace ends.

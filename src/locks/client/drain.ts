@@ -29,6 +29,8 @@ interface Use extends Work {
 export class Drain {
   /** Whether a graceful stop has begun. The drain itself follows once the server and the jobs have stopped. */
   isDue = false;
+  /** When the grace of `exitOnStop` ends, once its signal has come. */
+  stopEnd: number | undefined;
   /** Set when the drain begins. Resolves when all work has ended, or the grace has. */
   over: Promise<void> | undefined;
   readonly #environment: Environment;
@@ -43,6 +45,12 @@ export class Drain {
   constructor({ environment, closeMs = 1000 }: Pick<ClientCore, "environment" | "closeMs">) {
     this.#environment = environment;
     this.#closeMs = closeMs;
+  }
+
+  /** Tells of the signal of `exitOnStop`. */
+  expectStop(graceMs: number): void {
+    this.isDue = true;
+    this.stopEnd ??= this.#environment.now() + graceMs;
   }
 
   add(work: Work): void {
