@@ -177,6 +177,9 @@ export class PromiseClient implements AdminCore, EngineObserver {
   execute(machine: string, command: string, input: unknown, options: CommandOptions = {}): Promise<unknown> {
     return traced(machine, command, input, (resolve, reject, sent = input) => {
       checkCommandOptions(options);
+      // The event loop turns first, or a caller that retries at once would keep the process from stopping.
+      if (this.#onlyMachine !== undefined && machine !== this.#onlyMachine)
+        return this.environment.afterIteration(() => reject(closedError(false)));
       const body = this.#encode(machine, command, sent);
       const what = `${machine}.${command}`;
       const { session } = options;
@@ -241,7 +244,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
     return this.#engine.closeMs;
   }
 
-  refuseAllBut(machine: string): void {
+  refuseCommandsBut(machine: string): void {
     this.#onlyMachine = machine;
   }
 
@@ -261,7 +264,6 @@ export class PromiseClient implements AdminCore, EngineObserver {
   }
 
   #encode(machine: string, name: string, input: unknown): Uint8Array {
-    if (this.#onlyMachine !== undefined && machine !== this.#onlyMachine) throw closedError(false);
     const sent = versionedInput(this.#machines.get(machine) ?? { version: 1 }, name, input);
     return encodeCall(machine, name, sent.input, sent.version);
   }

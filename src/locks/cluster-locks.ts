@@ -154,7 +154,7 @@ export class ClusterLocks extends LockClient {
    */
   runOnce<T>(key: string, options: RunOnceOptions, callback: () => T): Promise<OnceResult<Awaited<T>>> {
     return quietOnClose(() => [
-      runOnceWith(this.#core, claimsOf(this).drain, key, options, callback),
+      this.#refusal() ?? runOnceWith(this.#core, claimsOf(this).drain, key, options, callback),
       this.#end.signal,
     ]);
   }
@@ -186,7 +186,7 @@ export class ClusterLocks extends LockClient {
         closed: this.#closed.signal,
         drain: claimsOf(this).drain,
       });
-      return [this.#flights.call(key, options, callback), this.#end.signal];
+      return [this.#refusal() ?? this.#flights.call(key, options, callback), this.#end.signal];
     });
   }
 
@@ -215,6 +215,11 @@ export class ClusterLocks extends LockClient {
     checkNumber("graceMs", graceMs, 0, MAX_TIMEOUT_MS);
     if (drainLocks) void this.#drain(graceMs);
     await this.#close();
+  }
+
+  #refusal(): Promise<never> | undefined {
+    const { drain } = claimsOf(this);
+    return drain.over === undefined ? undefined : new Promise((_, reject) => drain.refuse(reject));
   }
 
   #drain(graceMs: number, spared?: string): Promise<void> | undefined {

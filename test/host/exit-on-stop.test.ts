@@ -170,6 +170,11 @@ withSignals("a callback cannot store as done what the abort of its signal has fa
   assert.is((await (await opened({ data })).kv.get("cursor")).value, "0");
 });
 
+withSignals("loops that retry a refused call at once let the callbacks end", async () => {
+  const { code, events } = await stopped("retries without a pause");
+  assert.equal([code, events], [0, ["ready", "ended"]]);
+});
+
 withSignals("with drainLocks in the program's own close, a callback still writes after the abort", async () => {
   const data = newDirectory();
   assert.is((await stopped("asks for the drain", data)).code, 0);

@@ -46,6 +46,33 @@ const PROGRAMS = {
       for (const { reason } of await Promise.allSettled(calls)) tell(reason?.code ?? "stored");
     });
   },
+  async "retries without a pause"() {
+    const app = await open({ data, exitOnStop: true });
+    const { kv, jobs, locks } = app;
+    const calls = [
+      () => kv.get("k"),
+      () => kv.put({ key: "k", value: "" }),
+      () => jobs.add("q", 0),
+      () => app.commit({ writes: [{ key: "k", value: "" }] }),
+      () => locks.request("b", () => {}),
+      () => locks.acquire("b"),
+      () => locks.requestAll(["b", "c"], () => {}),
+      () => locks.runOnce("b", { ttlMs: 1000 }, () => {}),
+      () => locks.singleFlight("b", { ttlMs: 1000 }, () => 0),
+    ];
+    await locks.request("a", async (lock) => {
+      tell("ready");
+      await aborted(lock);
+      let isOver = false;
+      const loops = calls.map(async (call) => {
+        while (!isOver) await call().catch(() => {});
+      });
+      await sleep(100);
+      isOver = true;
+      await Promise.all(loops);
+      tell("ended");
+    });
+  },
   async "asks for the drain"() {
     const app = await open({ data, exitOnStop: () => app.close({ drainLocks: true }) });
     await app.locks.request("a", async (lock) => {

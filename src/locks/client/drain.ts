@@ -6,7 +6,7 @@
 import { sleep } from "../../client/aborts.ts";
 import type { ClientCore } from "../../client/contract.ts";
 import type { Environment } from "../../protocol/environment.ts";
-import { quoted } from "./errors.ts";
+import { closedError, quoted } from "./errors.ts";
 
 /** Docker kills a process 10 s after SIGTERM. */
 export const DEFAULT_GRACE_MS = 8000;
@@ -51,6 +51,11 @@ export class Drain {
   expectStop(graceMs: number): void {
     this.isDue = true;
     this.stopEnd ??= this.#environment.now() + graceMs;
+  }
+
+  /** For a call made during the drain. The event loop turns first, or retrying at once would starve the callbacks. */
+  refuse(reject: (error: unknown) => void): void {
+    this.#environment.afterIteration(() => reject(closedError()));
   }
 
   add(work: Work): void {

@@ -120,7 +120,9 @@ export class Scheduler {
   rejoin(request: QueuedRequest): void {
     if (request.isOver) return;
     if (this.isClosed) {
-      request.failed(closedError());
+      const { drain } = this.#claims;
+      if (drain.over === undefined) request.failed(closedError());
+      else drain.refuse((error) => request.failed(error));
       return;
     }
     this.#waiting.add(request);

@@ -8,7 +8,7 @@ import { SuspendAwareClock, Trust } from "../../client/session/trust.ts";
 import { hasCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { checkNumber, refuseUnknown } from "../../protocol/option-checks.ts";
 import type { Drain } from "../client/drain.ts";
-import { closedError, quoted } from "../client/errors.ts";
+import { quoted } from "../client/errors.ts";
 import { checkKey, readCallback } from "../client/options.ts";
 import { MAX_ONCE_TTL_MS, type OnceClaim } from "../machine/messages.ts";
 
@@ -45,7 +45,6 @@ export async function runOnceWith<T>(
   const { ttlMs, signal } = options;
   checkNumber("ttlMs", ttlMs, 1, MAX_ONCE_TTL_MS);
   readCallback(callback, "runOnce");
-  if (drain.over !== undefined) throw closedError();
   let claim: OnceClaim = { key, id: core.environment.randomId(), ttlMs };
   for (let n = 0; n < MAX_CLAIMS; n++) {
     const trust = await claimed(core, claim, signal);
