@@ -27,7 +27,7 @@ export interface CloseOptions {
   /**
    * Keeps each lock until its callback has ended, within what the jobs leave of `graceMs`. Signals abort once the jobs
    * have closed, and the callbacks can still use the handle. Default `false`. During the stop of `exitOnStop`, the
-   * default keeps the locks too, but writes reject with `Closed` once the signals have aborted.
+   * default keeps the locks too, but calls reject with `Closed` once the signals have aborted.
    */
   readonly drainLocks?: boolean | undefined;
 }
@@ -144,7 +144,7 @@ export function appOn(core: ClientCore, setup: AppSetup): App {
     const onLate = (): void => claimsOf(locks).cutOffDelayed();
     const afterWorkers = (): Promise<void> | undefined => {
       // Such a program has not asked for a drain. If it skips work that the abort fails, it must not store that as done.
-      if (stopEnd !== undefined) core.refuseCommandsBut?.(LOCK_MACHINE.name);
+      if (stopEnd !== undefined) core.refuseAllBut?.(LOCK_MACHINE.name);
       return drainOf(locks, leftMs(stopEnd), DRAINING_LOCK);
     };
     await (drain.isDue ? closeAround(jobs, graceMs, { onLate, afterWorkers }) : closeJobs({ graceMs }));

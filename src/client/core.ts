@@ -177,9 +177,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
   execute(machine: string, command: string, input: unknown, options: CommandOptions = {}): Promise<unknown> {
     return traced(machine, command, input, (resolve, reject, sent = input) => {
       checkCommandOptions(options);
-      // The event loop turns first, or a caller that retries at once would keep the process from stopping.
-      if (this.#onlyMachine !== undefined && machine !== this.#onlyMachine)
-        return this.environment.afterIteration(() => reject(closedError(false)));
+      if (this.#refuses(machine, reject)) return;
       const body = this.#encode(machine, command, sent);
       const what = `${machine}.${command}`;
       const { session } = options;
@@ -193,6 +191,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
   ask(machine: string, query: string, input: unknown, options: QueryOptions = {}): Promise<unknown> {
     return traced(machine, query, input, (resolve, reject) => {
       checkQueryOptions(options);
+      if (this.#refuses(machine, reject)) return;
       const { consistency = "linearizable" } = options;
       const body = this.#encode(machine, query, input);
       const what = `${machine}.${query}`;
@@ -203,6 +202,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
 
   pull(machine: string, query: string, input: unknown, options: PullOptions): Promise<Pulled> {
     return new Promise((resolve, reject) => {
+      if (this.#refuses(machine, reject)) return;
       const what = `${machine}.${query}`;
       const published = ({ body, at, unchangedAt }: Published, thrown: Thrown | undefined): void => {
         const pulled = (value: unknown): void => resolve({ value, fingerprint: fingerprintOf(body), at, unchangedAt });
@@ -244,7 +244,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
     return this.#engine.closeMs;
   }
 
-  refuseCommandsBut(machine: string): void {
+  refuseAllBut(machine: string): void {
     this.#onlyMachine = machine;
   }
 
@@ -261,6 +261,13 @@ export class PromiseClient implements AdminCore, EngineObserver {
       this.#engine.close(done);
     }
     return this.#closing;
+  }
+
+  /** The event loop turns before the rejection, or a caller that retries at once would keep the process from stopping. */
+  #refuses(machine: string, reject: (error: unknown) => void): boolean {
+    if (this.#onlyMachine === undefined || machine === this.#onlyMachine) return false;
+    this.environment.afterIteration(() => reject(closedError(false)));
+    return true;
   }
 
   #encode(machine: string, name: string, input: unknown): Uint8Array {

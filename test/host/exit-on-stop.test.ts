@@ -166,7 +166,7 @@ withSignals("a plain close in the program's own listener drains the locks too", 
 withSignals("a callback cannot store as done what the abort of its signal has failed", async () => {
   const data = newDirectory();
   const { code, events } = await stopped("skips what fails", data);
-  assert.equal([code, events], [0, ["ready", "Closed", "Closed", "Closed"]]);
+  assert.equal([code, events], [0, ["ready", "Closed", "Closed", "Closed", "Closed"]]);
   assert.is((await (await opened({ data })).kv.get("cursor")).value, "0");
 });
 

@@ -43,7 +43,9 @@ const PROGRAMS = {
       await sleep(1e6, 0, { signal: lock.signal }).catch(() => {});
       const write = { key: "cursor", value: "1" };
       const calls = [app.kv.put(write), app.commit({ holding: [lock], writes: [write] }), app.jobs.add("q", 0)];
-      for (const { reason } of await Promise.allSettled(calls)) tell(reason?.code ?? "stored");
+      // A loop that could still read its cursor would repeat the work that it cannot record.
+      calls.push(app.kv.get("cursor"));
+      for (const { reason } of await Promise.allSettled(calls)) tell(reason?.code ?? "answered");
     });
   },
   async "retries without a pause"() {
