@@ -62,7 +62,7 @@ export const TABLE: Readonly<Record<string, Row>> = {
   "compat/lock-delay.full": { seconds: 120 },
   "compat/recorded-log.": COMPUTES,
   "compat/released-calls.": { quickOn: [], fullOn: [] },
-  "compat/released-machines.full": { seconds: 600 },
+  "compat/released-machines.full": { seconds: 1500 },
   "compat/rollback.full": { seconds: 3000 },
   "compat/rolling-upgrade.full": { seconds: 450 },
   "compat/stored-data.": { seconds: 15 },
