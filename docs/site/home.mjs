@@ -32,7 +32,7 @@ const features = [
   [
     "No server to install",
     "getting-started",
-    "The node runs in your process. Three copies lose no acknowledged write when one dies.",
+    "The node runs in your process. Three instances lose no acknowledged write when one dies.",
   ],
   [
     "Tests on their own clock",

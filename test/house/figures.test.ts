@@ -101,7 +101,7 @@ const CLAIMS = {
     says`| idleTimeoutMs | ${webSocket("idleTimeoutMs")} |`,
   ],
   "internals/memory": [
-    says`only free room, or ${RESERVES.droppable} of the quota`,
+    says`only free quota, or ${RESERVES.droppable} of the quota`,
     says`or ${src("setup/heap-limit")("ASSUMED_BYTES")} on Bun`,
     says`of the quota, at most ${src("http/api/answer-budget")("MAX_BUDGET_BYTES")}.`,
     says`(maxClients) | ${memory("CONNECTION_BYTES")} each…| ${shareOf("maxClients", "CONNECTION_BYTES")} |`,
@@ -117,7 +117,7 @@ const CLAIMS = {
     says`At most ${driver.maxBacklog} commands`,
     says`twice the limit | ${shareOf("maxRetainedReplyBytes")} |`,
     says`for every ${src("replica/net/intake")("SNAPSHOT_BYTES_PER_BYTE")} that`,
-    says`passes without room every ${SHORTAGE.firstRecordWaitMs},`,
+    says`passes without free quota every ${SHORTAGE.firstRecordWaitMs},`,
     says`reserves ${connections("RESERVED_FILES")} file descriptors plus ${connections("FILES_PER_NODE")} per`,
     says`A connection has ${connections("MAX_HANDSHAKE_BYTES")} and the longer of ${driver.helloMs} …keeps at most ${driver.maxPendingHandshakes} such`,
   ],

@@ -21,9 +21,11 @@ function linksIn(page: string, text: string) {
   }));
 }
 
+/** A renamed heading keeps its old anchor as `<a id="…"></a>`. */
 function anchorsOf(text: string): string[] {
   const headings = withoutCode(text).match(/(?<=^#+ ).*/gm) ?? [];
-  return headings.map((heading) =>
+  const formerAnchors = withoutCode(text).match(/(?<=<a id=")[^"]+/g) ?? [];
+  return [...headings, ...formerAnchors].map((heading) =>
     heading
       .toLowerCase()
       .replaceAll(/[^\w\- ]/g, "")
@@ -66,6 +68,16 @@ test("every link in a released message leads to its answer", () => {
     const text = readFile(link.split("#")[0]);
     for (const answer of answers) assert.ok(text.includes(answer), `${link} no longer says "${answer}"`);
   }
+});
+
+test("every page and heading of the released manual can still be linked to", () => {
+  const links = readFile("test/house/released-anchors.txt")
+    .trim()
+    .split("\n")
+    .map((line) => line.split(" "))
+    .flatMap(([page, ...anchors]) => anchors.map((anchor) => `[a](${page}#${anchor})`));
+  assert.ok(links.length > 0);
+  assert.equal(brokenLinks("README.md", links.join(" ")), [], 'keep an old anchor as <a id="old-anchor"></a>');
 });
 
 test("every link in the source's messages and the alert rules is recorded", () => {
