@@ -146,7 +146,7 @@ for (const [what, changes, option, says] of [
   });
 }
 
-test("no options at all are refused", async () => {
+test("startReplica rejects when it is called without options", async () => {
   try {
     await startReplica(undefined as unknown as ReplicaOptions);
     assert.unreachable();
@@ -155,7 +155,7 @@ test("no options at all are refused", async () => {
   }
 });
 
-test("machines that are none, or share a name, are refused", () => {
+test("a value that is not a machine is refused, and so are two machines with one name", () => {
   assert.is(refusal({ machine: {} }).code, "InvalidOptions");
   assert.is(refusal({ machine: undefined, machines: [kv, kv] }).code, "InvalidOptions");
 });

@@ -46,7 +46,7 @@ test("after the manual's way back to one node, the kept volumes cannot revive th
     .split("## Back to one")[1]
     .split("\n## ")[0]
     .match(/^\d\. .*/gm)) {
-    if (step.includes("Stop all copies")) await closeAll();
+    if (step.includes("Stop all instances")) await closeAll();
     for (const [, line] of step.matchAll(/`viewstamp (.*?)`/g)) {
       const { code, err } = await viewstamp(...line.split(" ").map((word) => (word === "./data" ? data.a : word)));
       if (line === "recover ./data") assert.match(err, "members a b\n");

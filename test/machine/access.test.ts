@@ -1,4 +1,4 @@
-// The rights and the room that a call needs, and listings under a read scope.
+// The rights and the free quota that a call needs, and listings under a read scope.
 import { runInNewContext } from "node:vm";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -23,16 +23,27 @@ const declaring = (declaration?: object, more: object = { version: 1 }) =>
 const accessTo = (machine: ReturnType<typeof declaring>, input: unknown = "x") =>
   replicated(machine).access("command", encodeCall("m", "run", input));
 
-test("kv's calls need their key, and only those that store a value grow", () => {
-  const of = (kind: "command" | "query", name: string, input: unknown) =>
-    replicated(kv).access(kind, encodeCall("kv", name, input));
-  const needs = [need("kv", "write", "k")];
-  assert.equal(of("command", "put", { key: "k", value: "" }), { needs, grows: true });
-  assert.equal(of("command", "delete", "k"), { needs, grows: false });
-  assert.equal(of("command", "compareAndSet", { key: "k", version: 0, value: "" }), { needs, grows: true });
-  assert.equal(of("command", "compareAndSet", { key: "k", version: 1 }), { needs, grows: false });
-  assert.equal(of("query", "get", "k"), { needs: [need("kv", "read", "k")], grows: false });
-  assert.equal(of("query", "list", {}), { needs: [], grows: false });
+const writeKey = [need("kv", "write", "k")];
+const KV_CALLS = [
+  { kind: "command", name: "put", input: { key: "k", value: "" }, needs: writeKey, grows: true },
+  { kind: "command", name: "delete", input: "k", needs: writeKey, grows: false },
+  { kind: "command", name: "compareAndSet", input: { key: "k", version: 0, value: "" }, needs: writeKey, grows: true },
+  { kind: "command", name: "compareAndSet", input: { key: "k", version: 1 }, needs: writeKey, grows: false },
+  { kind: "query", name: "get", input: "k", needs: [need("kv", "read", "k")], grows: false },
+  { kind: "query", name: "list", input: {}, needs: [], grows: false },
+] as const;
+const kvAccess = ({ kind, name, input }: (typeof KV_CALLS)[number]) =>
+  replicated(kv).access(kind, encodeCall("kv", name, input));
+
+test("a kv call needs the right to its key", () => {
+  for (const call of KV_CALLS) assert.equal(kvAccess(call).needs, call.needs, call.name);
+});
+
+test("only kv calls that store a value are checked against the quota", () => {
+  for (const call of KV_CALLS) {
+    const { needs: _, ...quota } = kvAccess(call);
+    assert.equal(quota, { grows: call.grows }, call.name);
+  }
 });
 
 test("an undeclared, invalid or unknown call needs the whole machine", () => {

@@ -93,7 +93,9 @@ onNode("the mutex is locked as NFSv4 demands, and a file system's refusal is rep
   replaceFlock((_, __, { stdio }) => fs.ftruncateSync(stdio[0]) ?? { status: 1, stderr: "" });
   assert.is(tryKernelLock(directory), "busy");
   replaceFlock(() => ({ status: 71, stderr: "flock: 0: No locks available\n" }));
-  assert.is(tryKernelLock(directory).scope, undefined);
+  const refused = tryKernelLock(directory);
+  assert.is.not(refused, "busy");
+  assert.is(refused.scope, undefined);
   assert.match((await once(process, "warning"))[0].message, /refuses a lock .*No locks available/);
 });
 

@@ -13,7 +13,7 @@ export function recordStep(execution: Execution, job: Job, input: StepValue): vo
   const record = recordOf(input, date);
   if (isIn(job.extras.steps, input.name)) throw refusal({ code: "StepRecorded", name: input.name });
   if (!hasRoomForStep(job, record)) throw refusal({ code: "TooManySteps", max: MAX_STEPS, maxBytes: MAX_STEP_BYTES });
-  // The workers that use this command do not know `JobOutOfRoom`.
+  // Refuse with `Fenced`, because only old workers send this command, and they do not know `JobOutOfRoom`.
   if (failIfOutOfRoom(execution, job)) throw refusal({ code: "Fenced", queue: job.queue, id: job.id });
   tables.writeJob(withStep(job, record));
 }
