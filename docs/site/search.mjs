@@ -5,12 +5,15 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
 const FIRST_HITS = 3;
-const GUIDES = {
+const PAGES = {
   workflow: "job-steps",
   "durable execution": "job-steps",
   saga: "job-sagas",
   "dead letter": "job-retries",
-  "graceful shutdown": "job-retries",
+  "graceful shutdown": "shutdown",
+  "grace period": "shutdown",
+  drain: "shutdown",
+  failover: "concepts",
   idempotency: "job-retries",
   transaction: "commit",
 };
@@ -24,19 +27,19 @@ export const searchOptions = {
   boostDocument: (id) => (id.includes("/docs/guides/") ? 1.5 : /\/docs\/(?!internals)/.test(id) ? 1 : 0.2),
 };
 
-/** A message for each search that does not have its guide among the first hits. */
-export async function missedSearches(folder, guides = GUIDES) {
+/** A message for each search that does not have its page among the first hits. */
+export async function missedSearches(folder, pages = PAGES) {
   const MiniSearch = createRequire(import.meta.resolve("vitepress"))("minisearch");
   const chunks = join(folder, "assets/chunks");
   const file = readdirSync(chunks).find((name) => name.startsWith("@localSearchIndex"));
   const { default: json } = await import(pathToFileURL(join(chunks, file)));
   const index = MiniSearch.loadJSON(json, { fields: Object.keys(searchOptions.boost), searchOptions });
-  return Object.entries(guides).flatMap(([words, guide]) => {
+  return Object.entries(pages).flatMap(([words, page]) => {
     const hits = index
       .search(words)
       .slice(0, FIRST_HITS)
       .map(({ id }) => id);
-    const isFound = hits.some((id) => id.includes(`/docs/guides/${guide}.html`));
-    return isFound ? [] : `a search for "${words}" misses ${guide}.md, and finds: ${hits.join(", ")}`;
+    const isFound = hits.some((id) => id.includes(`/${page}.html`));
+    return isFound ? [] : `a search for "${words}" misses ${page}.md, and finds: ${hits.join(", ")}`;
   });
 }
