@@ -1,6 +1,10 @@
 // Pastes the shell blocks of the page on deploying into one shell, in order. Only hosts, ports and paths are changed.
+
 import { spawn, spawnSync } from "node:child_process";
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
 import { copyFileSync, existsSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
+import { get } from "node:https";
 import { delimiter, dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { test } from "uvu";
@@ -14,6 +18,7 @@ import { getRuntime } from "../runtimes.ts";
 import { readFile } from "./source.ts";
 
 const BLOCK_MS = 120_000;
+const SERVER_AUTH = "1.3.6.1.5.5.7.3.1";
 const PRINTED_PORTS = ["7001", "7002", "7003", "7004", "8443"];
 
 const outputOf = (line: string) => spawnSync("sh", ["-c", `PATH="$PATH:/usr/sbin" ${line} 2>&1`]).stdout?.toString();
@@ -41,6 +46,8 @@ const sections = new Map(
 
 /** Blocks that an operator may paste again. */
 const REPEATED = ["A secret", "Certificates"].flatMap((heading) => sections.get(heading)).join("");
+
+const [CLEAR_DATA, RESTORE] = sections.get("A restore");
 
 /** A client moves to the primary's own address if it can, so this refuses its connections to all but nginx. */
 const FIREWALL = `
@@ -137,8 +144,16 @@ needing(
   for (const heading of ["Deploying", "A secret", "Certificates", "Three nodes", "An operator's shell"])
     await paste(heading);
   assert.equal(await members(), ["a", "b", "c"]);
+  for (const id of ["a", "b", "c", "proxy"]) {
+    await shell.run(`openssl verify -x509_strict -purpose sslserver -CAfile ca.crt ${id}.crt`);
+    assert.equal(new X509Certificate(textOf(`${id}.crt`)).keyUsage, [SERVER_AUTH]);
+  }
   await paste("nginx in front");
   await bothClientsCount();
+  const [dashboard] = await once(get(`https://localhost:${ports.at(-1)}/ui`, { ca: textOf("ca.crt") }), "response");
+  assert.is(dashboard.resume().statusCode, 200);
+  // Holding the lock makes the counters wait, so that they are listed.
+  await shell.run("viewstamp lock counter -- sh -c 'until viewstamp locks | grep \"counter on\"; do :; done'");
 
   const firstPids = pidsOfNodes();
   const keys = () => ["secret", "ca.key"].map(textOf);
@@ -160,6 +175,20 @@ needing(
   await paste("Replacing a member");
   assert.equal(await members(), ["a", "b", "d"]);
   await bothClientsCount();
+
+  // `a` runs, `b` was stopped, and `d` has crashed and left its pid file.
+  await shell.run("stop_clients; on b 'sh stop.sh'; on d 'kill -9 $(cat pid)'");
+  await shell.run(CLEAR_DATA);
+  await shell.run("test ! -e a/data && test ! -e b/data && test ! -e d/data");
+
+  await shell.run("mv b/data.old.* b/data");
+  assert.match(await shell.run(RESTORE), "No client was started");
+  assert.is(textOf("a/pid") + textOf("b/pid") + textOf("clients"), "", "old data on one machine prevents the restore");
+
+  await shell.run(CLEAR_DATA);
+  assert.match(await shell.run(`(export VIEWSTAMP_CREDENTIAL_FILE=counter.credential\n${RESTORE})`), "No client was");
+  assert.ok(textOf("d/pid"), "only `status --verify` has failed, for lack of the admin right");
+  assert.is(textOf("clients"), "");
 
   await paste("A restore");
   await bothClientsCount();
