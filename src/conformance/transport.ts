@@ -20,7 +20,7 @@ import {
 export interface TransportFixture {
   /** Creates the transport for one test. */
   transport(): Transport;
-  /** A free address to listen at. It may have port 0, since the tests dial the listener's `url`. */
+  /** Returns a free address, not a promise. It may have port 0, since the tests dial the listener's `url`. */
   freshUrl(): string;
   /** Addresses that the transport must refuse. Default: the empty string. */
   readonly badUrls?: readonly string[] | undefined;

@@ -22,7 +22,7 @@ export interface Connection {
    * frames of other connections, so a transport must not send or transfer `frame.buffer`.
    */
   send(frame: Uint8Array): void;
-  /** Bytes that are queued and not yet handed to the network, as far as the transport can tell. */
+  /** Bytes that are queued and not yet handed to the network. A node bounds its queue for a slow reader by it. */
   readonly queuedBytes: number;
   /**
    * Ends the connection. Nothing more is received, and `closed` is called once with `reason`, after this call has

@@ -7,6 +7,7 @@ import { pathToFileURL } from "node:url";
 import { format } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { freePorts } from "../harness/ports.ts";
 import { root } from "../runtimes.ts";
 import { allPrograms, programs } from "./pages.ts";
 import { unclosed } from "./sample-entry.ts";
@@ -26,7 +27,16 @@ function writeModules({ code, modules }): string {
   return pathToFileURL(join(own, "sample.ts")).href;
 }
 
+/** The ports on a page may be in use here. */
+async function withFreePorts(code: string): Promise<string> {
+  const port = /(?<=127\.0\.0\.1:)\d{4}\b/g;
+  const printed = [...new Set(code.match(port))];
+  const free = await freePorts(printed.length);
+  return code.replace(port, (number) => `${free[printed.indexOf(number)]}`);
+}
+
 async function run(program) {
+  const code = await withFreePorts(program.code);
   const directory = join(folder, directoryOf(program));
   mkdirSync(directory, { recursive: true });
   process.chdir(directory);
@@ -41,7 +51,7 @@ async function run(program) {
   try {
     await new Promise((resolve, reject) => {
       timer = setTimeout(() => reject(new Error(`the program hangs after ${format(printed)}`)), TIME_LIMIT_MS);
-      import(writeModules(program)).then(resolve, reject);
+      import(writeModules({ ...program, code })).then(resolve, reject);
     });
     return printed;
   } finally {
