@@ -4,6 +4,7 @@
  */
 import { spawnSync } from "node:child_process";
 import { createServer } from "node:net";
+import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
 
 export interface Runtime {
@@ -32,7 +33,7 @@ const nameOf = (versions: object): Name => ("bun" in versions ? "bun" : "deno" i
 const ownName = nameOf(process.versions);
 
 export const cliCommand: string = isClone
-  ? [ownName, ...FLAGS[ownName].run, "src/cli/main.ts"].join(" ")
+  ? [ownName, ...FLAGS[ownName].run, relative(process.cwd(), program)].join(" ")
   : "npx viewstamp";
 
 /** Node, Bun and Deno. The one that runs this program takes the place of any that is not on the PATH. */
