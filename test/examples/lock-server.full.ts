@@ -1,0 +1,64 @@
+// A copy of examples/lock-server on the packed tarball, on each runtime.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { isShownBy } from "../house/samples.ts";
+import { readFile } from "../house/source.ts";
+import { Project } from "../package/project.ts";
+import { copyLockServer } from "./lock-server.ts";
+
+const project = new Project();
+project.installPackage();
+
+for (const runtime of ["node", "bun", "deno"] as const) {
+  test(`the cluster in one process prints what the example's page shows, on ${runtime}`, async () => {
+    using example = await copyLockServer(project, runtime);
+    const [, shown] = /```text\n(.*?)```/s.exec(readFile("examples/lock-server/README.md"));
+    const printed = example.run("in-memory.mjs");
+    assert.ok(isShownBy(shown, printed), printed);
+  });
+
+  test(`servers and clients exit with 0 and leave no lock behind, on ${runtime}`, async () => {
+    using example = await copyLockServer(project, runtime);
+    const [a, ...backups] = ["a", "b", "c"].map((id) => example.start("server.mjs", id));
+    async function startClient(owner: string, state: string) {
+      const client = example.start("client.mjs", owner);
+      await example.untilPrinted(`${owner}: ${state}`);
+      return client;
+    }
+    async function stop(program: typeof a, signal: NodeJS.Signals) {
+      program.kill(signal);
+      assert.is(await program.exited(), 0);
+    }
+
+    const holder = await startClient("ada", "holding");
+    await stop(await startClient("bob", "waiting"), "SIGINT");
+    await stop(a, "SIGTERM");
+    assert.match(example.cli("locks"), /held.*ada/);
+    await stop(holder, "SIGTERM");
+    assert.not.match(example.cli("locks"), "printer");
+
+    const preempted = await startClient("eve", "holding");
+    example.cli("steal", "printer");
+    assert.is(await preempted.exited(), 0);
+
+    const finishing = await startClient("joe", "holding");
+    finishing.stdin.write("\n");
+    assert.is(await finishing.exited(), 0);
+
+    for (const backup of backups) await stop(backup, "SIGINT");
+    await example.untilPrinted(
+      ...["ada", "bob", "eve"].map((owner) => `${owner}: I give up`),
+      "joe: I still hold the lock",
+      ...["a", "b", "c"].map((id) => `${id}: I have stopped`),
+    );
+  });
+}
+
+test("the README's client takes a lock", async () => {
+  using example = await copyLockServer(project, "node");
+  for (const id of "abc") example.start("server.mjs", id);
+  example.write("readme.mjs", /```js\n(.*?)```/s.exec(readFile("README.md"))[1]);
+  assert.match(example.run("readme.mjs"), /^deploying with fencing token \d+$/m);
+});
+
+test.run();

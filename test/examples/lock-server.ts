@@ -1,0 +1,53 @@
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { freePorts } from "../harness/ports.ts";
+import { until } from "../harness/until.ts";
+import { within } from "../harness/within.ts";
+import type { Project } from "../package/project.ts";
+import { getRuntime, root } from "../runtimes.ts";
+import { LIMIT_MS } from "./program.ts";
+
+/** Copies examples/lock-server/ into a project that has the package. Only its ports are changed. */
+export async function copyLockServer(project: Project, runtime: "node" | "bun" | "deno") {
+  const folder = mkdtempSync(join(project.folder, runtime));
+  const ports = await freePorts(3);
+  const write = (file: string, code: string) =>
+    writeFileSync(
+      join(folder, file),
+      code.replace(/700(\d)/g, (_, number) => `${ports[number - 1]}`),
+    );
+  cpSync(join(root, "examples/lock-server/"), folder, { recursive: true, filter: (path) => !path.endsWith("data") });
+  write("cluster.mjs", readFileSync(join(folder, "cluster.mjs"), "utf8"));
+
+  const [binary] = getRuntime(runtime).command;
+  const flags = runtime === "deno" ? ["run", "-A"] : [];
+  const children: ChildProcess[] = [];
+  const printed: string[] = [];
+  const address = `127.0.0.1:${ports[1]}`;
+
+  return {
+    address,
+    printed,
+    write,
+    run: (file: string) => project.run(binary, [...flags, file], folder),
+    cli: (...args: string[]) => project.node("node_modules/viewstamp/dist/entry/cli.js", ...args, "--cluster", address),
+    start(file: string, name: string) {
+      const child = spawn(binary, [...flags, file, name], { cwd: folder, stdio: ["pipe", "pipe", "inherit"] });
+      const closed = once(child, "close");
+      children.push(child);
+      createInterface({ input: child.stdout }).on("line", (line) => printed.push(line));
+      return Object.assign(child, { exited: async () => (await within(LIMIT_MS, `${name} exits`, closed))[0] });
+    },
+    /** Waits for a line that begins with each text. Tokens and process ids may differ. */
+    async untilPrinted(...texts: string[]): Promise<void> {
+      const plain = (line: string) => line.replace(/(token|process) \d+/, "$1");
+      const missing = () => texts.filter((text) => !printed.some((line) => plain(line).startsWith(plain(text))));
+      const describe = () => `${missing()} in:\n${printed.join("\n")}`;
+      await until(describe, () => missing().length === 0, LIMIT_MS);
+    },
+    [Symbol.dispose]: () => children.forEach((child) => void child.kill("SIGKILL")),
+  };
+}
