@@ -23,7 +23,7 @@ import { kv } from "../kv/machine.ts";
 import { locks } from "../locks/machine/machine.ts";
 import { checkMachines } from "../machine/combine.ts";
 import type { AnyMachine } from "../machine/definition.ts";
-import { replicated } from "../machine/replicated.ts";
+import { Combination } from "../machine/replicated.ts";
 import { checkNumber, checkOption, checkWhole, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
 import { CORE_DEFAULTS } from "../protocol/options.ts";
 import { MachineChecks } from "../replica/checks/machine-checks.ts";
@@ -103,14 +103,16 @@ export async function openTest<
   const { maxBodyBytes } = CORE_DEFAULTS;
   const checks = new MachineChecks(warn, Infinity);
   const all = checkMachines([locks, kv, viewstampJobs, ...machines]).map((one) => checks.of(one));
-  const machine = replicated(withSystem(all), {
+  const machine = new Combination(checkMachines(withSystem(all)), {
     maxReplyBytes: maxBodyBytes,
     trace: (fault) =>
       warn(`machine "${fault.machine}" failed in ${fault.where}: ${(fault.error as Error | undefined)?.stack}`),
   });
   const real = systemEnvironment;
   const clock = new TestClock(real, date);
-  const engine = new TestEngine(machine, clock, maxBodyBytes);
+  const engine = new TestEngine(machine, clock, maxBodyBytes, () => {
+    for (const one of machines) checks.checkState(one, machine.stateOf(one.name), "the test");
+  });
   const coreOn = (environment: TestClock): PromiseClient =>
     new PromiseClient({ ...called, environment }, timeoutMs, (observer) => engine.observedBy(observer));
   // The lock cache yields to the event loop by the clock, which stands still here.

@@ -182,7 +182,7 @@ const fields: ReadonlySet<PropertyKey> = new Set([
   ...optionalFunctions,
 ]);
 
-const CHECKS: readonly string[] = ["clock", "randomness", "rows", "fields"];
+const CHECKS: readonly string[] = ["clock", "randomness", "rows", "fields", "state"];
 
 /** Each part of a pair requires the other. */
 const pairs = [

@@ -325,10 +325,11 @@ export interface MachineParts<State, Notice, Previous> {
   readonly migrate?: (state: Previous) => State;
   /**
    * Turns off warnings about this machine: of a `clock` or `randomness` in a handler, of `rows` that were changed but
-   * not stored, or of `fields` of `init` that the state lacks. Changing this needs no new version.
+   * not stored, of `fields` of `init` that the state lacks, or of a `state` that is not plain data.
+   * Changing this needs no new version.
    * @default every check is on
    */
-  readonly checks?: { readonly [Check in "clock" | "randomness" | "rows" | "fields"]?: boolean };
+  readonly checks?: { readonly [Check in "clock" | "randomness" | "rows" | "fields" | "state"]?: boolean };
   /** How clients send calls and report refusals. */
   readonly client?: ClientParts;
 }
@@ -400,7 +401,7 @@ export interface AnyMachine {
   /** Converts the previous version's state into this version's. */
   readonly migrate?: (state: never) => object;
   /** The warnings that are turned off. */
-  readonly checks?: { readonly [Check in "clock" | "randomness" | "rows" | "fields"]?: boolean };
+  readonly checks?: { readonly [Check in "clock" | "randomness" | "rows" | "fields" | "state"]?: boolean };
   /** How clients send calls and report refusals. */
   readonly client?: ClientParts;
 }

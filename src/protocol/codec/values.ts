@@ -25,7 +25,7 @@ const MAX_WORD = 0xffff_ffff_ffff_ffffn;
 const word = new DataView(new ArrayBuffer(8));
 
 /** A sparse array is as long as its greatest index, which a client may set to billions. */
-const MAX_HOLES = 65_536;
+export const MAX_HOLES = 65_536;
 
 /** The largest time of a Date. */
 const MAX_TIME = 8.64e15;
@@ -349,17 +349,17 @@ class Encoder {
 }
 
 /** The name of the built-in class that has this prototype. A user's class that is called `Map` does not count. */
-function builtInName(prototype: object): string | undefined {
+export function builtInName(prototype: object): string | undefined {
   const type: unknown = Object.getOwnPropertyDescriptor(prototype, "constructor")?.value;
   if (typeof type !== "function" || type.prototype !== prototype) return undefined;
   return /^function (\w+)\(\) \{\s*\[native code\]\s*\}$/.exec(Function.prototype.toString.call(type))?.[1];
 }
 
-function isBytes(value: object): value is Uint8Array {
+export function isBytes(value: object): value is Uint8Array {
   return ArrayBuffer.isView(value) && (value as Uint8Array)[Symbol.toStringTag] === "Uint8Array";
 }
 
-function stepName(step: unknown): string {
+export function stepName(step: unknown): string {
   if (typeof step === "number") return `[${step}]`;
   if (typeof step !== "string") return `[${typeof step}]`;
   return /^[A-Za-z_$][\w$]*$/.test(step) ? `.${step}` : `[${JSON.stringify(step)}]`;

@@ -8,12 +8,15 @@ import type { AnyMachine } from "../../machine/definition.ts";
 import type { parseInput } from "../../machine/input.ts";
 import type { Handler, Parts } from "../../machine/parts.ts";
 import { observeRows, rowsOf } from "../../machine/table.ts";
+import { unlessThrown } from "../../util/unless-thrown.ts";
 import { LostChanges } from "./lost-changes.ts";
 import type { Impurity } from "./sources.ts";
 import { spyOn } from "./spies.ts";
+import { flawsOf } from "./state-flaws.ts";
 
 /** How many runs of each handler and hook a node checks. */
 export const CHECKED_RUNS = 20;
+const MAX_NAMED_FLAWS = 5;
 
 type Check = keyof NonNullable<AnyMachine["checks"]>;
 type Code = (this: unknown, ...given: never[]) => unknown;
@@ -49,6 +52,7 @@ export class MachineChecks {
     if (isBuiltIn(machine)) return machine;
     const original = machine as unknown as Parts;
     const of = `of machine "${machine.name}"`;
+    const checkState = this.checkState.bind(this, machine);
     let steps = 0;
     const checked = (what: string, role: Role, code: Code, onWarm?: () => void): Code => {
       let left = role === "schema" ? CHECKED_RUNS : this.#runs;
@@ -60,7 +64,9 @@ export class MachineChecks {
         if (!isDue) return code.apply(this, given);
         seenSteps = role === "step" ? ++steps : steps;
         if (--left === 0) onWarm?.();
-        return check(() => code.apply(this, given), given[0]);
+        const result = check(() => code.apply(this, given), given[0]);
+        if (what === "init" || what === "migrate") checkState(result, what, checks);
+        return result;
       };
     };
     const calls = (kind: "command" | "query", handlers: Readonly<Record<string, Handler<never>>>): object => {
@@ -85,6 +91,27 @@ export class MachineChecks {
     }
     const properties = { ...Object.getOwnPropertyDescriptors(machine), ...Object.getOwnPropertyDescriptors(changes) };
     return Object.freeze(Object.defineProperties({}, properties)) as AnyMachine;
+  }
+
+  /** Warns if a restart would not bring this state back as it is. */
+  checkState(
+    machine: AnyMachine,
+    state: unknown,
+    after: "init" | "migrate" | "the test",
+    checks: AnyMachine["checks"] = machine.checks,
+  ): void {
+    if (checks?.state === false || machine.snapshot !== undefined || isBuiltIn(machine)) return;
+    const flaws: string[] = [];
+    // A proxy in the state may throw.
+    unlessThrown(() => {
+      for (const flaw of flawsOf(state)) if (flaws.push(flaw) === MAX_NAMED_FLAWS) break;
+    });
+    if (flaws.length === 0) return;
+    const version = `version ${machine.version} of machine "${machine.name}"`;
+    const text = `after ${after}, the state of ${version} would not survive a restart: ${flaws.join("; ")}`;
+    // A flaw of `init` is still there when a test ends, and draws only one warning.
+    const subject = after === "migrate" ? `migrate of ${version}` : version;
+    this.#report("state", subject, `${text}. Keep plain data in the state, and compute the rest in functions`);
   }
 
   #check(

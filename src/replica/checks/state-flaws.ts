@@ -1,0 +1,102 @@
+/**
+ * Finds the parts of a state that a snapshot would change, drop or refuse. It calls no getter.
+ * @module
+ */
+import { rowsOf } from "../../machine/table.ts";
+import { builtInName, encodeValue, isBytes, MAX_HOLES, STATE_DEPTH, stepName } from "../../protocol/codec/values.ts";
+
+/** `migrate` runs in a serving node, which must not pause for long. */
+export const MAX_EXAMINED_VALUES = 10_000;
+/** Empty slots are cheap to pass, so this many count as one value. */
+const HOLES_PER_VALUE = 16;
+const MAX_PATH_LENGTH = 200;
+
+interface Place {
+  readonly value: unknown;
+  readonly key?: unknown;
+  readonly parent?: Place;
+}
+
+type Entry = readonly [key: unknown, value: unknown, flaw?: string];
+
+/** Yields a clause for each flaw. The search is breadth-first, so a large collection cannot hide a field beside it. */
+export function* flawsOf(state: unknown): Generator<string> {
+  const queue: Place[] = [{ value: state }];
+  let examined = 0;
+  for (const place of queue) {
+    const entries = entriesOf(place.value);
+    const refusal = nestingFlaw(place) ?? (entries === undefined ? codecFlaw(place.value) : undefined);
+    if (refusal !== undefined) yield `${pathOf(place)} ${refusal}`;
+    if (refusal !== undefined || entries === undefined || examined >= MAX_EXAMINED_VALUES) continue;
+    for (const [key, value, flaw] of entries) {
+      if (++examined > MAX_EXAMINED_VALUES) break;
+      const isTable = place.parent === undefined && rowsOf(value) !== undefined;
+      if (flaw !== undefined) yield `${pathOf({ value, key, parent: place })} ${flaw}`;
+      else if (!isTable && !isAlwaysEncodable(value)) queue.push({ value, key, parent: place });
+    }
+  }
+}
+
+function isAlwaysEncodable(value: unknown): boolean {
+  return value === null || ["undefined", "boolean", "number", "string"].includes(typeof value);
+}
+
+/** `undefined` unless the codec takes the value for a container. */
+function entriesOf(value: unknown): Iterable<Entry> | undefined {
+  if (typeof value !== "object" || value === null) return undefined;
+  if (Array.isArray(value)) return itemsOf(value);
+  if (isBytes(value)) return [];
+  const prototype: object | null = Object.getPrototypeOf(value);
+  const kind = prototype === null || prototype === Object.prototype ? "Object" : builtInName(prototype);
+  if (kind === "Object") return fieldsOf(value);
+  return kind === "Map" || kind === "Set" ? membersOf(value as Map<unknown, unknown>, kind) : undefined;
+}
+
+function* itemsOf(array: readonly unknown[]): Generator<Entry> {
+  for (let index = 0, holes = 0; index < array.length && holes <= MAX_HOLES; index++) {
+    if (index in array || ++holes % HOLES_PER_VALUE === 0) yield propertyOf(array, index);
+    if (holes > MAX_HOLES)
+      yield [index, undefined, `cannot be encoded: an array with more than ${MAX_HOLES} empty slots`];
+  }
+}
+
+function* fieldsOf(object: object): Generator<Entry> {
+  for (const key of Reflect.ownKeys(object)) yield propertyOf(object, key);
+}
+
+function* membersOf(collection: ReadonlyMap<unknown, unknown>, kind: "Map" | "Set"): Generator<Entry> {
+  let index = 0;
+  for (const [key, value] of collection.entries()) {
+    if (kind === "Map" && !isAlwaysEncodable(key)) yield [key, key];
+    yield [kind === "Map" ? key : index++, value];
+  }
+}
+
+function propertyOf(object: object, key: PropertyKey): Entry {
+  const { value, get, set, enumerable } = Object.getOwnPropertyDescriptor(object, key) ?? {};
+  if (typeof key === "symbol") return [key, value, "has a symbol as its key, and is not saved"];
+  if (typeof key === "string" && !enumerable) return [key, value, "is not enumerable, and is not saved"];
+  return get || set ? [key, value, `is a ${get ? "getter" : "setter"}, and is saved as a constant`] : [key, value];
+}
+
+function nestingFlaw({ value, parent }: Place): string | undefined {
+  if (typeof value !== "object") return undefined;
+  for (let outer = parent, depth = 1; outer !== undefined; outer = outer.parent, depth++) {
+    if (outer.value === value) return "cannot be encoded: a value that contains itself";
+    if (depth === STATE_DEPTH) return `cannot be encoded: more than ${STATE_DEPTH} levels`;
+  }
+  return undefined;
+}
+
+function codecFlaw(value: unknown): string | undefined {
+  try {
+    return void encodeValue(value);
+  } catch (error) {
+    return (error as Error).message.replace(/^value /, "");
+  }
+}
+
+function pathOf({ key, parent }: Place): string {
+  const path = parent === undefined ? "state" : pathOf(parent) + stepName(key);
+  return path.length > MAX_PATH_LENGTH ? `${path.slice(0, MAX_PATH_LENGTH)}…` : path;
+}
