@@ -17,6 +17,7 @@ import type { CoreEvent, Effect } from "../rsm/events.ts";
 import type { Session } from "../rsm/state/sessions.ts";
 import type { HandlerWatch } from "./handler-watch.ts";
 import { type CoreProgress, Metrics } from "./metrics.ts";
+import type { Clients } from "./net/clients.ts";
 import { Readiness } from "./readiness.ts";
 import { RecentProblems } from "./recent-problems.ts";
 import { type PastView, ViewHistory } from "./view-history.ts";
@@ -36,6 +37,7 @@ export interface LocalState {
   query(body: Uint8Array, scope: ReadScope | undefined): Promise<ServerMessage | undefined>;
   /** The sessions that were opened at log index `from` or later. The caller must not wait while it iterates. */
   sessions(from: number): Iterable<Session>;
+  readonly origins: Clients["origins"];
   /** The running machine versions. The cluster runs these or newer ones. */
   versions(): readonly MachineVersion[];
 }

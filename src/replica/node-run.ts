@@ -121,6 +121,7 @@ export class NodeRun {
     query: (body, scope) =>
       new Promise((resolve) => this.#ask({ type: "query", consistency: "local", body, scope }, resolve)),
     sessions: (from) => this.#components?.core.state?.sessions.from(from) ?? [],
+    origins: () => this.#components?.clients.origins() ?? new Map(),
     versions: () => {
       const state = this.#components?.core.state;
       // An empty node has its newest versions until it learns which ones the cluster runs.

@@ -134,6 +134,7 @@ export class Replica implements RunOwner {
     const local: HttpNode["local"] = {
       query: (body, scope) => this.#run.local.query(body, scope),
       sessions: (from) => this.#run.local.sessions(from),
+      origins: () => this.#run.local.origins(),
       versions: () => this.#run.local.versions(),
     };
     return {

@@ -10,6 +10,7 @@ import type { StepRef } from "../../jobs/machine/journal/timeline.ts";
 import type { TableInfo } from "../../machine/table-listing.ts";
 import type { Gauge } from "../../protocol/machine.ts";
 import type { NodeId } from "../../protocol/view.ts";
+import type { ClientOrigin } from "../../replica/net/clients.ts";
 import type { PastView } from "../../replica/view-history.ts";
 
 export const PAGE_ROWS = 100;
@@ -52,7 +53,7 @@ export interface LockSearch {
 }
 
 /** A holder or a waiter. */
-export interface LockRequest {
+export interface LockRequest extends Partial<ClientOrigin> {
   readonly owner: string;
   readonly session: string;
   readonly mode: "exclusive" | "shared";
@@ -75,7 +76,7 @@ export interface LockRow {
   readonly waiterCount: number;
 }
 
-export interface SessionRow {
+export interface SessionRow extends Partial<ClientOrigin> {
   readonly id: string;
   readonly ttlMs: number;
   readonly commands: number;

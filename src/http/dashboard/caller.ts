@@ -15,6 +15,7 @@ import { encodeCall } from "../../protocol/calls.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { readableStatus } from "../../protocol/memory-uses.ts";
 import type { HttpNode, Inspection } from "../../replica/monitor.ts";
+import type { ClientOrigin } from "../../replica/net/clients.ts";
 import { authenticate } from "../authentication.ts";
 
 /** The time limit of each call that the node makes as a client. */
@@ -67,6 +68,12 @@ export class Caller {
       ...inspection,
       status: readableStatus(inspection.status, this.principal && readScope(this.principal.rights)),
     };
+  }
+
+  /** By session. Empty except for an admin on the primary, because sessions live on the primary's connections. */
+  async origins(): Promise<ReadonlyMap<string, ClientOrigin>> {
+    const isShown = this.may("admin") && (await this.inspect()).status.role === "primary";
+    return isShown ? this.node.local.origins() : new Map();
   }
 
   /** The running version of a machine, or 0 if the cluster does not run it. */

@@ -6,6 +6,7 @@
 import { type ListCursor, type Listed, type ListPage, MAX_NAME_LENGTH } from "../../locks/machine/messages.ts";
 import { semaphoreName, shownName } from "../../locks/machine/names.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import type { ClientOrigin } from "../../replica/net/clients.ts";
 import type { LockRow, LockSearch, Page } from "./api.ts";
 import type { Caller } from "./caller.ts";
 
@@ -19,6 +20,7 @@ const FULL_PAGE = 1024;
 export async function searchLocks(caller: Caller, search: LockSearch): Promise<Page<LockRow, string>> {
   const text = search.match === "contains" ? search.text.toLowerCase() : "";
   const contains = (label: string): boolean => text === "" || label.toLowerCase().includes(text);
+  const origins = await caller.origins();
   const rows: LockRow[] = [];
   let examined = 0;
   for (const prefix of storedPrefixes(search.match === "prefix" ? search.text : "")) {
@@ -31,7 +33,7 @@ export async function searchLocks(caller: Caller, search: LockSearch): Promise<P
         (contains(shownName(name)) || requests.some(({ owner }) => contains(owner))) &&
         (search.session === "" || requests.some(({ session }) => session === search.session)) &&
         (!search.onlyContended || requests.some(({ token }) => token === undefined));
-      if (isWanted) rows.push(rowOf(requests));
+      if (isWanted) rows.push(rowOf(requests, origins));
     }
   }
   return { rows };
@@ -72,13 +74,14 @@ export async function* locksFrom(caller: Caller, name: string): AsyncGenerator<r
   if (lock.length > 0) yield lock;
 }
 
-function rowOf(requests: readonly Listed[]): LockRow {
+function rowOf(requests: readonly Listed[], origins: ReadonlyMap<string, ClientOrigin>): LockRow {
   const { name, permits } = requests[0]!;
   const holders = requests.filter(({ token }) => token !== undefined);
   const waiters = requests.filter(({ token }) => token === undefined);
   const named = (some: readonly Listed[]): LockRow["holders"] =>
     some.slice(0, MAX_NAMED).map(({ owner, session, mode, ageMs, token, kept, availableInMs }) => ({
       ...{ owner, session, mode, ageMs, availableInMs },
+      ...origins.get(session),
       token: token?.toString(),
       isCached: kept !== undefined,
     }));

@@ -12,6 +12,7 @@ const MAX_COUNTED = 5000;
 export async function listSessions(caller: Caller, from: number): Promise<SessionPage> {
   caller.require("admin");
   const hasLocks = (await caller.versionOf("locks")) > 0;
+  const origins = await caller.origins();
   const rows = new Map<string, SessionRow>();
   let next: number | undefined;
   for (const { id, opened, ttlMs, lastNumber, replyBytes } of caller.node.local.sessions(from)) {
@@ -19,7 +20,7 @@ export async function listSessions(caller: Caller, from: number): Promise<Sessio
       next = opened.seqno;
       break;
     }
-    rows.set(id, { id, ttlMs, commands: lastNumber, replyBytes, owner: "", held: 0, waiting: 0 });
+    rows.set(id, { id, ttlMs, commands: lastNumber, replyBytes, owner: "", held: 0, waiting: 0, ...origins.get(id) });
   }
   const isCounted = !hasLocks || rows.size === 0 || (await countLocks(caller, rows));
   return { rows: [...rows.values()], next, isCounted };

@@ -83,6 +83,10 @@ export class ClientGuard {
     return this.#caller === undefined && this.#connection.needsNoProof !== true;
   }
 
+  get subject(): string | undefined {
+    return this.#caller?.principal.subject;
+  }
+
   get isExpired(): boolean {
     const caller = this.#caller;
     return caller !== undefined && expiredText(caller.principal, this.#options.environment.wallNow()) !== undefined;

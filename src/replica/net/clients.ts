@@ -20,7 +20,9 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import { type Hello, PROTOCOL_NEWEST, type Rejection } from "../../protocol/hello.ts";
 import { readableStatus } from "../../protocol/memory-uses.ts";
 import { VERSION } from "../../protocol/release.ts";
+import { type SessionId, sessionIdOf } from "../../protocol/session.ts";
 import type { Connection } from "../../protocol/transport.ts";
+import type { Viewstamp } from "../../protocol/view.ts";
 import type { CoreEvent } from "../../rsm/events.ts";
 import { ClientGuard, type GuardOptions, type Refusal } from "./client-guard.ts";
 import { ConnectionSubscriptions } from "./client-subscriptions.ts";
@@ -56,6 +58,12 @@ export interface ClientsOptions {
   readonly recent: () => NodeStatus["recent"];
   /** Counts a refusal that did not come from the core. */
   readonly refused?: ((code: RefusalCode) => void) | undefined;
+}
+
+/** What a node knows of a connection's other end. The address may be that of a proxy or a relaying node. */
+export interface ClientOrigin {
+  readonly address: string | undefined;
+  readonly subject: string | undefined;
 }
 
 /** Every status is counted at this size, which covers long lists of nodes. */
@@ -100,6 +108,14 @@ export class Clients {
 
   get count(): number {
     return this.#connected.size;
+  }
+
+  /** For each session, the origin of the newest open connection that uses it. */
+  origins(): ReadonlyMap<SessionId, ClientOrigin> {
+    const origins = new Map<SessionId, ClientOrigin>();
+    for (const { session, address, subject } of this.#connected)
+      if (session !== undefined) origins.set(sessionIdOf(session), { address, subject });
+    return origins;
   }
 
   sinkTo(client: number): Sink<ServerMessage> | undefined {
@@ -169,7 +185,7 @@ export class Clients {
     const { guard, anonymousPeers } = this.#options;
     if (guard?.security.allowAnonymous !== true) return [];
     const counts = new Map<string, number>();
-    for (const { isAnonymous, address } of this.#connected)
+    for (const { isAnonymous, address = "an unknown address" } of this.#connected)
       if (isAnonymous) counts.set(address, (counts.get(address) ?? 0) + 1);
     const clients = [...counts].map(([address, count]) =>
       count === 1 ? `client at ${address}` : `client at ${address} (${count} connections)`,
@@ -192,7 +208,9 @@ interface Arrival {
 class Client implements Endpoint, Sink<ServerMessage> {
   readonly name: string;
   readonly number: number;
-  readonly address: string;
+  readonly address: string | undefined;
+  /** The session that this connection has last opened or renewed. A client has one at a time. */
+  session: Viewstamp | undefined;
   readonly #outbox: Outbox<ServerMessage>;
   readonly #protocol: number;
   readonly #guard: ClientGuard | undefined;
@@ -204,7 +222,7 @@ class Client implements Endpoint, Sink<ServerMessage> {
     const { connection, control, hello, principal } = arrival;
     this.name = `client ${number}`;
     this.number = number;
-    this.address = connection.remoteAddress ?? "an unknown address";
+    this.address = connection.remoteAddress;
     this.#protocol = Math.min(PROTOCOL_NEWEST, hello.protocol.newest);
     this.#clients = clients;
     this.#options = options;
@@ -232,6 +250,10 @@ class Client implements Endpoint, Sink<ServerMessage> {
     return this.#guard?.isAnonymous ?? true;
   }
 
+  get subject(): string | undefined {
+    return this.#guard?.subject;
+  }
+
   received(frame: Uint8Array): void {
     const { maxFrameMessages } = this.#options;
     const messages = decodeClientFrame(frame);
@@ -255,6 +277,7 @@ class Client implements Endpoint, Sink<ServerMessage> {
    */
   push(message: ServerMessage): void {
     this.#guard?.beforeAnswer(message);
+    if (message.type === "opened") this.session = message.session;
     if (message.type === "status") {
       const status = readableStatus(message.status, this.#guard?.scope);
       return this.send(this.#clients.completed({ ...message, status }), STATUS_BYTES);
@@ -293,6 +316,7 @@ class Client implements Endpoint, Sink<ServerMessage> {
     if (message.type === "ping") this.#revokeIfExpired();
     const refusal = message.type === "unsubscribe" ? undefined : (this.#checkLimits(message) ?? guard?.check(message));
     if (refusal !== undefined) return this.#refuse(message, refusal);
+    if (message.type === "keepAlive") this.session = message.session;
     const scope = guard?.scope;
     const checked =
       scope !== undefined && (message.type === "request" || isRead(message)) ? { ...message, scope } : message;

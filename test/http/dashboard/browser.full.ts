@@ -604,4 +604,40 @@ inBrowser("pages and searches 100,000 locks without loading them", async () => {
   assert.ok(sizes.length > 0 && Math.max(...sizes) < 64 * 1024);
 });
 
+inBrowser("the primary shows where a holder is connected from, and a backup names the primary", async () => {
+  const secret = generateSecret();
+  const cluster = await Cluster.ready(["a", "b"], { ...CALM, secret });
+  const credential = await issueCredential({ secret, subject: "<b>billing</b>", rights: ["admin"] });
+  await (await locksOf(cluster, "", { credential })).acquire("invoices");
+  await (await locksOf(cluster, "web-1 pid 4711", { credential })).acquire("reports");
+  const signedIn = async (id: string): Promise<Page> => {
+    const page = await open(pageUrl(cluster, id), "#locks");
+    await page.getByLabel("Credential").fill(credential);
+    await page.keyboard.press("Enter");
+    return page;
+  };
+  const [primary, origin] = [await cluster.primary(), "<b>billing</b>, connected from 127.0.0.1"];
+  const page = await signedIn(primary);
+  assert.match(await row(page, "invoices").innerText(), origin);
+  assert.not.match(await row(page, "reports").innerText(), "connected from");
+  await page.getByRole("button", { name: "invoices" }).click();
+  assert.match(await page.locator("tr.detail").innerText(), origin);
+  await look(page, "origins-locks");
+  await row(page, "invoices").getByRole("button", { name: "Steal" }).click();
+  assert.match(await page.getByRole("dialog").innerText(), origin);
+  await page.keyboard.press("Escape");
+  await tab(page, "Sessions");
+  await page.getByRole("columnheader", { name: "Connected from" }).waitFor();
+  assert.match(await row(page, "web-1").innerText(), /127\.0\.0\.1\s+<b>billing<\/b>/);
+  await look(page, "origins-sessions");
+
+  const other = await signedIn(primary === "a" ? "b" : "a");
+  for (const name of ["Locks", "Sessions"]) {
+    await tab(other, name);
+    await other.getByText(`2 ${name.toLowerCase()} on page 1`).waitFor();
+    await other.getByText(`the primary, node ${primary}, at ${pageUrl(cluster, primary)}`).waitFor();
+  }
+  await look(other, "origins-backup");
+});
+
 test.run();

@@ -198,6 +198,31 @@ test("sessions are listed page by page", async () => {
   assert.is(new Set([...first.rows, ...second.rows].map(({ id }) => id)).size, 101);
 });
 
+test("only the primary shows a session's address and subject, only to admins, and also after a failover", async () => {
+  const secret = generateSecret();
+  const cluster = await Cluster.ready(["a", "b", "c"], { ...CALM, secret });
+  const admin = await issueCredential({ secret, subject: "root", rights: ["admin"] });
+  const user = await issueCredential({ secret, subject: "ada", rights: ["locks:write:*"] });
+  await (await locksOf(cluster, "", { credential: user })).acquire("1");
+  await (await locksOf(cluster, "", { credential: admin })).acquire("2");
+  const originsOf = (rows) => rows.map(({ address = "?", subject = "?" }) => `${subject}@${address}`).join();
+  const holders = async (id: string, credential: string) =>
+    originsOf((await callerOf(cluster, id, credential)("locks", ALL)).rows?.map(({ holders }) => holders[0]) ?? []);
+  const [primary, backup, known] = [await cluster.primary(), await backupOf(cluster), "ada@127.0.0.1,root@127.0.0.1"];
+  assert.equal([await holders(primary, admin), await holders(primary, user)], [known, "?@?,?@?"]);
+  assert.is(originsOf((await callerOf(cluster, primary, admin)("sessions", { from: 0 })).rows), known);
+  await until(
+    "the backup lists both without origins",
+    async () => (await holders(backup, admin)) === "?@?,?@?",
+    30_000,
+  );
+
+  await cluster.replicas.get(primary)!.stop();
+  const rest = ["a", "b", "c"].filter((id) => id !== primary);
+  const isKnown = async () => (await Promise.all(rest.map((id) => holders(id, admin)))).includes(known);
+  await until("the new primary knows both origins", isKnown, 30_000);
+});
+
 test("a credential sees only what it may read, and only an admin sees sessions or steals", async () => {
   const secret = generateSecret();
   const cluster = await Cluster.ready(["a", "b", "c"], { ...CALM, secret });

@@ -4,20 +4,22 @@
  */
 import { h } from "preact";
 import { useState } from "preact/hooks";
-import { type LockRequest, type LockRow, type LockSearch, PAGE_ROWS, type Page } from "../api.ts";
+import { type LockRequest, type LockRow, type LockSearch, type Overview, PAGE_ROWS, type Page } from "../api.ts";
 import { call, usePoll } from "./api-client.ts";
 import { count, duration, plural } from "./format.ts";
 import { badge, button, el, elWith, NONE, notice, userBlock, userText, type View } from "./html.ts";
+import { originsHint, originText } from "./origins.ts";
 import { holderText, StealDialog } from "./steal.ts";
 import { type Column, expander, listing, table, usePaging, useSearchBox } from "./table.ts";
 
 export interface LocksProps {
-  readonly isAdmin: boolean;
+  readonly overview: Overview;
   /** Shows only this session's locks; empty for all. */
   readonly session: string;
 }
 
-export function LocksTab({ isAdmin, session }: LocksProps): View {
+export function LocksTab({ overview, session }: LocksProps): View {
+  const { isAdmin } = overview;
   const [match, setMatch] = useState<LockSearch["match"]>("contains");
   const [text, searchBox] = useSearchBox(match === "contains" ? "Search names and holders" : "Search names");
   const [onlyContended, setOnlyContended] = useState(false);
@@ -77,6 +79,7 @@ export function LocksTab({ isAdmin, session }: LocksProps): View {
         session !== "" &&
           elWith("a.badge.accent", { href: "#locks", title: "Show all sessions" }, `session ${session} ×`),
       ),
+      polled.data?.rows.some(({ holders }) => holders.some(({ owner }) => owner === "")) && originsHint(overview),
       listing(polled, paging, words, (rows) =>
         table(columns, rows, keyOf, (row) => opened === keyOf(row) && detailOf(row)),
       ),
@@ -106,11 +109,15 @@ const COLUMNS: readonly Column<LockRow>[] = [
   { label: "Mode", width: "8rem", cell: modeOf },
   {
     label: "Holder",
-    width: "20%",
+    width: "26%",
     cell: ({ holders: [first], holderCount }) =>
       first === undefined
         ? NONE
-        : [holderText(first), holderCount > 1 && el("span.dim", ` +${count(holderCount - 1)}`)],
+        : [
+            holderText(first),
+            holderCount > 1 && el("span.dim", ` +${count(holderCount - 1)}`),
+            first.owner === "" && el("div.dim.wrap", originText(first)),
+          ],
   },
   { label: "Token", style: ".number.mono", width: "10.5rem", cell: ({ holders }) => holders[0]?.token ?? NONE },
   {
@@ -147,9 +154,15 @@ function detailOf({ name, holders, holderCount, waiters, waiterCount }: LockRow)
       el("h3", plural(total, noun)),
       el(
         "ol",
-        requests.map(({ owner, session, mode, token, ageMs }) => {
+        requests.map((request) => {
+          const { owner, session, mode, token, ageMs } = request;
           const facts = [`session ${session}`, mode, ...(token ? [`token ${token}`] : []), duration(ageMs)];
-          return el("li", owner !== "" && [userText(owner, 256), " "], el("span.dim", facts.join(" · ")));
+          return el(
+            "li",
+            owner === "" ? originText(request) : userText(owner, 256),
+            " ",
+            el("span.dim", facts.join(" · ")),
+          );
         }),
       ),
       total > requests.length && el("p.dim", `and ${count(total - requests.length)} more`),

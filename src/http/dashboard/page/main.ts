@@ -53,9 +53,9 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
     {
       label: "Locks",
       isOffered: runs("locks"),
-      view: h(LocksTab, { isAdmin, session: /^[\d.]{1,40}$/.test(session) ? session : "" }),
+      view: h(LocksTab, { overview, session: /^[\d.]{1,40}$/.test(session) ? session : "" }),
     },
-    { label: "Sessions", isOffered: isAdmin, view: h(SessionsTab, { hasLocks: runs("locks") }) },
+    { label: "Sessions", isOffered: isAdmin, view: h(SessionsTab, { overview, hasLocks: runs("locks") }) },
     { label: "Keys", isOffered: runs("kv"), view: h(KeysTab, { isAdmin, query: parameters }) },
     {
       label: "Jobs",

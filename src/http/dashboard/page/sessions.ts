@@ -2,35 +2,47 @@
  * The tab of sessions.
  * @module
  */
-import type { SessionRow } from "../api.ts";
+import type { Overview, SessionRow } from "../api.ts";
 import { call, usePoll } from "./api-client.ts";
 import { bytes, count, duration } from "./format.ts";
 import { el, elWith, NONE, userText, type View } from "./html.ts";
+import { originsHint } from "./origins.ts";
 import { type Column, listing, table, usePaging } from "./table.ts";
 
-export function SessionsTab({ hasLocks }: { readonly hasLocks: boolean }): View {
+export function SessionsTab({ overview, hasLocks }: { readonly overview: Overview; readonly hasLocks: boolean }): View {
   const paging = usePaging<number>("");
   const from = paging.cursor ?? 0;
   const polled = usePoll("listing", from, () => call("sessions", { from }));
   const isCounted = polled.data?.isCounted ?? true;
   const counted = (value: number): string => (isCounted ? count(value) : value === 0 ? "?" : `≥ ${count(value)}`);
-  const number = { style: ".number", width: "8.5rem" };
+  const number = { style: ".number", width: "6rem" };
   const name = ({ id }: SessionRow): View =>
     hasLocks ? elWith("a", { href: `#locks?session=${id}`, title: "Show its locks" }, id) : id;
   const lockColumns: Column<SessionRow>[] = [
-    { label: "Owner", cell: ({ owner }) => (owner === "" ? NONE : userText(owner)) },
+    { label: "Owner", style: ".wrap", cell: ({ owner }) => (owner === "" ? NONE : userText(owner)) },
     { label: "Locks held", ...number, cell: ({ held }) => counted(held) },
     { label: "Waiting for", ...number, cell: ({ waiting }) => counted(waiting) },
   ];
+  const originColumns: Column<SessionRow>[] = [
+    {
+      label: "Connected from",
+      style: ".wrap",
+      width: "9rem",
+      cell: ({ address }) => (address ? userText(address) : NONE),
+    },
+    { label: "Subject", style: ".wrap", cell: ({ subject }) => (subject ? userText(subject) : NONE) },
+  ];
   const columns: Column<SessionRow>[] = [
-    { label: "Session", style: ".mono", width: "11rem", cell: name },
+    { label: "Session", style: ".mono", width: "9rem", cell: name },
+    ...(overview.self === overview.primary ? originColumns : []),
     ...(hasLocks ? lockColumns : []),
-    { label: "Commands", ...number, cell: ({ commands }) => count(commands) },
-    { label: "Retained replies", ...number, width: "9.5rem", cell: ({ replyBytes }) => bytes(replyBytes) },
-    { label: "TTL", ...number, cell: ({ ttlMs }) => duration(ttlMs) },
+    { label: "Commands", ...number, width: "7rem", cell: ({ commands }) => count(commands) },
+    { label: "Retained replies", ...number, width: "8rem", cell: ({ replyBytes }) => bytes(replyBytes) },
+    { label: "TTL", ...number, style: ".number.wrap", cell: ({ ttlMs }) => duration(ttlMs) },
   ];
   return el(
     "section.panel",
+    originsHint(overview),
     !isCounted &&
       el("p.toolbar.dim", "There are too many locks to count them by session. Open a session to see all of its locks."),
     listing(polled, paging, { noun: "session", empty: "No session is open." }, (rows) =>

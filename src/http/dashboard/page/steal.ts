@@ -8,6 +8,7 @@ import { call } from "./api-client.ts";
 import { CHANGE_TIMEOUT_MS, Confirm } from "./confirm.ts";
 import { duration, plural } from "./format.ts";
 import { el, userBlock, userText, type View } from "./html.ts";
+import { originText } from "./origins.ts";
 
 export interface StealProps {
   readonly lock: LockRow;
@@ -28,6 +29,7 @@ export function StealDialog({ lock, onClose }: StealProps): View {
       el(
         "p",
         el("b", holderText(holder)),
+        holder.owner === "" && (holder.address ?? holder.subject) && [" (", originText(holder), ")"],
         ` has held it for ${duration(holder.ageMs)} with token ${holder.token}`,
         holderCount > 1
           ? `, and shares it with ${plural(holderCount - 1, "other holder")}. All of them lose it. `
