@@ -4,6 +4,7 @@ import { mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { basename, join } from "node:path";
+import { gzipSync } from "node:zlib";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { bucketUrl } from "../../src/cli/backup/s3.ts";
@@ -46,6 +47,39 @@ test("a backup on standard output verifies, and no longer does when it is cut sh
   saysOnly(await viewstamp("snapshot", "verify", fileWith("short", out.subarray(0, -1))), 6, /short is corrupt/);
   out[out.length >> 1] ^= 1;
   saysOnly(await viewstamp("snapshot", "verify", fileWith("changed", out)), 6, /changed is corrupt/);
+});
+
+test("save - writes to standard output, and verify and restore read - only as a file", async () => {
+  const { code, out } = piped("", "snapshot", "save", "-", "--cluster", url);
+  assert.equal([code, readdirSync(".").includes("-")], [0, false]);
+  saysOnly(await viewstamp("snapshot", "save", "-", "--json", "--cluster", url), 2, /--json and "-" cannot/);
+  const readers = [
+    ["verify", "-"],
+    ["restore", "-", "--data", "from-dash"],
+  ];
+  const before = process.cwd();
+  process.chdir(folder);
+  try {
+    for (const args of readers) saysOnly(await viewstamp("snapshot", ...args), 2, /needs a file/);
+    fileWith("-", out);
+    for (const args of readers) {
+      const { code, err } = await viewstamp("snapshot", ...args);
+      assert.equal([code, err], [0, 'viewstamp: reading the file named "-", not standard input']);
+    }
+  } finally {
+    process.chdir(before);
+  }
+});
+
+test("verify and restore name a backup's compression and the remedy", async () => {
+  const file = fileWith("packed", gzipSync(piped("", "snapshot", "save", "-", "--cluster", url).out));
+  for (const args of [
+    ["verify", file],
+    ["restore", file, "--data", join(folder, "unpacked")],
+  ])
+    saysOnly(await viewstamp("snapshot", ...args), 6, /packed is compressed with gzip; decompress .* gzip -dc/);
+  assert.not.ok(readdirSync(folder).includes("unpacked"));
+  saysOnly(await viewstamp("snapshot", "verify", fileWith("empty", "")), 6, /empty is corrupt/);
 });
 
 test("save --stdout fails if its reader has gone", async () => {

@@ -13,6 +13,7 @@ import { withoutSystem } from "../../protocol/machine-versions.ts";
 import { CORE_DEFAULTS } from "../../protocol/options.ts";
 import { Corruption } from "../../storage/errors.ts";
 import type { Arguments } from "../arguments.ts";
+import { compressionText } from "../backup/compression.ts";
 import { type CopyState, runningState, saveToFile, saveToStream, sizeOf, verifyFile } from "../backup/file.ts";
 import { isS3, s3Options, s3StoreOf } from "../backup/s3.ts";
 import { stoppedState } from "../backup/stopped.ts";
@@ -39,7 +40,10 @@ export const snapshot: Command = {
       required: false,
       help: "save, schedule: node addresses; restore: every node of the new cluster, a=URL,b=URL,…",
     },
-    stdout: { type: "boolean", help: "save: write the backup to standard output instead of FILE" },
+    stdout: {
+      type: "boolean",
+      help: "save: write the backup to standard output instead of FILE; a FILE of - does the same",
+    },
     ...scheduleOptions,
     ...s3Options,
     data: {
@@ -70,7 +74,8 @@ export const snapshot: Command = {
       "acknowledged before the command began. FILE must not exist; it appears once it is complete, with mode 0600.",
     "With --data DIR of a stopped node, save reads the files instead, whichever release wrote them, and changes none. " +
       "The copy of a cluster's member may be stale.",
-    "verify reads all of FILE and checks every block. It needs no cluster. The exit code is 6 if FILE is corrupt.",
+    "verify reads all of FILE and checks every block. It needs no cluster. The exit code is 6 if FILE is corrupt " +
+      "or compressed. verify and restore cannot read standard input.",
     "schedule takes a directory or s3://BUCKET/PREFIX in place of FILE, and runs until it is stopped. It saves, verifies " +
       "and stores a backup every --every-ms, then deletes all but the newest --keep of its own backups of this cluster. " +
       "Several processes with the same location elect one. It never restores.",
@@ -104,7 +109,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   for (const [name, actions] of Object.entries(ACTIONS_OF))
     if (args.hasFlag(name) && !actions.includes(action))
       throw new UsageError(`--${name} applies only to snapshot ${actions.join(" and ")}`);
-  if (args.has("stdout")) return await saveToOutput(args, terminal);
+  if (args.has("stdout") || (action === "save" && file === "-")) return await saveToOutput(args, terminal);
   if (file === undefined)
     throw new UsageError(`${action === "schedule" ? "DIR or s3://BUCKET/PREFIX" : "FILE"} is missing`);
   if (file === "") throw new UsageError("FILE is an empty string; give a file name");
@@ -139,8 +144,9 @@ async function save(file: string, args: Arguments, terminal: Terminal): Promise<
 }
 
 async function saveToOutput(args: Arguments, terminal: Terminal): Promise<number> {
-  if (args.positionals.length > 1) throw new UsageError("give either FILE or --stdout");
-  if (args.has("json")) throw new UsageError("--json and --stdout cannot be used together; remove one");
+  if ((args.positionals[1] ?? "-") !== "-") throw new UsageError("give either FILE or --stdout");
+  if (args.has("json"))
+    throw new UsageError(`--json and ${args.has("stdout") ? "--stdout" : '"-"'} cannot be used together; remove one`);
   const { at, clusterId, bytes } = await saveToStream(terminal.binary(), await sourceOf(args, terminal));
   terminal.message(`viewstamp: wrote the state of cluster ${clusterId} at ${viewstampText(at)}, ${bytes} bytes`);
   return exitCode.ok;
@@ -154,12 +160,20 @@ async function withBackup(
   use: (backup: Backup, file: string) => Promise<number>,
 ): Promise<number> {
   const verifyAndUse = async (file: string): Promise<number> => {
-    const backup = await verifyFile(file, location).catch((error: unknown) => {
+    const backup = await verifyFile(file, location).catch(async (error: unknown) => {
       if (!(error instanceof Corruption)) throw error;
-      terminal.message(`viewstamp: ${location} is corrupt: ${error.message}`);
+      const fault = (await compressionText(file)) ?? `corrupt: ${error.message}`;
+      terminal.message(`viewstamp: ${location} is ${fault}`);
     });
     return backup ? await use(backup, file) : exitCode.damaged;
   };
+  if (location === "-") {
+    if ((await sizeOf(location)) === undefined)
+      throw new UsageError(
+        "this command needs a file, and cannot read standard input; write the backup to a file first",
+      );
+    terminal.message('viewstamp: reading the file named "-", not standard input');
+  }
   if (!isS3(location)) return await verifyAndUse(location);
   const [, folder, name] = /^(s3:\/\/.+)\/([^/]+)$/i.exec(location) ?? [];
   if (folder === undefined || name === undefined) throw new UsageError(`${location} must name one backup file`);
