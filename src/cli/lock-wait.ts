@@ -5,7 +5,7 @@
 
 import type { ClusterLocks, LockInfo, LockSnapshot } from "../entry/locks.ts";
 import { describeLocks, quoted } from "../locks/client/errors.ts";
-import { ageText, onOneLine } from "./output/locks-report.ts";
+import { ageText, clientText, unheldNotes } from "./output/locks-report.ts";
 import type { Terminal } from "./output/terminal.ts";
 
 /** Most waits end sooner, and print nothing. */
@@ -35,17 +35,17 @@ function failureText(error: Error): string {
   return `: ${message}`;
 }
 
-/** A lock without a holder is about to be granted, so it is left out. */
 function holdersText(names: readonly string[], { held, pending }: LockSnapshot): string {
   const isMeant = ({ name, permits }: LockInfo): boolean => permits === undefined && names.includes(name);
-  const holders = held.filter(isMeant).map(({ name, owner, clientId, ageMs, availableInMs, isKept }) => {
+  const holders = held.filter(isMeant).map((info) => {
+    const { name, ageMs, availableInMs, isKept } = info;
     const which = names.length > 1 ? `${quoted(name)} ` : "";
-    const holder = owner === "" ? clientId : onOneLine(owner);
+    const holder = clientText(info);
     if (availableInMs !== undefined) return `${which}lost by ${holder}, free in ${ageText(availableInMs)}`;
     return `${which}${isKept === true ? "held or cached" : "held"} by ${holder} for ${ageText(ageMs)}`;
   });
   const waiting = pending.filter(isMeant).length;
   const queue = waiting > names.length ? [`${waiting} requests waiting`] : [];
-  const parts = [...holders, ...queue];
+  const parts = [...(holders.length > 0 ? holders : unheldNotes("", { held, pending })), ...queue];
   return parts.length === 0 ? "" : `: ${parts.join(", ")}`;
 }

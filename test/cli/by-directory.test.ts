@@ -83,10 +83,10 @@ test("a node of serve is refused without a wait, and its mark ends with it", asy
   for (const command of [
     ["status", "--wait", "--verify"],
     ["get", "k"],
-    ["ui"],
     ["snapshot", "save", `${data}.backup`],
   ])
     saysOnly(await viewstamp(...command, "--data", data), 3, /^viewstamp: \S+ belongs to a node of .*--cluster[^\n]*$/);
+  saysOnly(await viewstamp("ui", "--data", data), 3, /belongs to a node of .* open http:\/\/HOST:PORT\/ui$/);
   served.signal("SIGKILL");
   await served.exited;
   const { code, err } = await viewstamp("status", "--wait", "--timeout-ms", "500", "--data", data);

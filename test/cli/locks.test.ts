@@ -99,6 +99,7 @@ program("lists holders and waiters, and steals", async () => {
   assert.is(robbed.robbed[0].token, String(window.token));
   const stolen = await viewstamp("steal", "door", ...cluster);
   assert.is(stolen.code, 0, stolen.err);
+  assert.is(stolen.err, 'viewstamp: stole "door" from ann, and released it');
   assert.match(stolen.out, new RegExp(`^door exclusive \\S+ ann \\d+\\.\\ds ${held.token}$`));
   assert.ok((await within(PROCESS_START_MS, "bob has the door", next)).token > held.token);
   await within(
@@ -123,6 +124,24 @@ program("steals a lock, and does not mistake a semaphore of the same name for it
   assert.match(out, new RegExp(`^door exclusive \\S+ ann \\d+\\.\\ds ${held.token}$`));
   permit.assertHeld();
   await ann.close();
+});
+
+program("explains a lock that has waiters but no holder, and says whom a steal preempts", async () => {
+  const [url] = await serve("--memory");
+  const run = (command: string, ...args: string[]) => viewstamp(command, "--cluster", url, ...args);
+  await using ann = await connectLocks({ cluster: [url], owner: "ann" });
+  await using other = await connectLocks({ cluster: [url] });
+  for (const client of [ann, other]) await client.acquire("b", { mode: "shared" });
+  await using waiter = await connectLocks({ cluster: [url] });
+  const both = waiter.acquireAll(["a", "b"]);
+  await untilPending(ann, 2);
+  assert.match((await run("locks", "a")).err, /^viewstamp: nobody holds "a", .* session [\d.]+, also waits for "b"$/);
+  assert.equal([(await run("locks", "b")).err, (await run("locks", "--json")).err], ["", ""]);
+  saysOnly(await run("steal", "a"), 5, /nobody holds "a", .* may need other locks too; see viewstamp locks/);
+  saysOnly(await run("lock", "a", "--timeout-ms", "2500", "--", "true"), 3, /"a" was not granted within 2500 ms$/);
+  assert.match((await run("steal", "b")).err, 'stole "b" from 2 holders');
+  await both;
+  assert.match((await run("steal", "a")).err, /stole "a" from session [\d.]+,/);
 });
 
 program("refuses an unusable --interval-ms", async () => {

@@ -43,6 +43,12 @@ posix("one of several hosts runs a quick command, whether they call at once or l
   assert.is([...hosts, late].flatMap(({ facts }) => facts).length, 1);
 });
 
+posix("--quiet prints nothing for a claimed key, but still reports a failure", async () => {
+  const call = () => viewstamp(...argsOf("quiet", HOUR), "--quiet", "--", join(folder, "absent"));
+  saysOnly(await call(), 127, /command not found/);
+  assert.equal(await call(), { code: 8, out: "", err: "" });
+});
+
 posix("a command that fails or cannot start keeps the claim", async () => {
   assert.is((await viewstamp(...argsOf("fails", HOUR), "--", "sh", "-c", "exit 42")).code, 42);
   saysOnly(await viewstamp(...argsOf("absent", HOUR), "--", join(folder, "absent")), 127, /command not found/);

@@ -6,6 +6,7 @@
 import type { AcquiredLocks, ClusterLocks, GroupOptions } from "../../entry/locks.ts";
 import { describeLocks } from "../../locks/client/errors.ts";
 import { stolenNameOf } from "../../locks/client/held-locks.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { Arguments } from "../arguments.ts";
 import { runChild } from "../child/run.ts";
 import type { Command } from "../command.ts";
@@ -71,7 +72,12 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
     const { timeoutMs, ...others } = options;
     const left =
       timeoutMs === undefined ? {} : { timeoutMs: Math.max(1, Math.ceil(timeoutMs - (performance.now() - began))) };
-    const held = await waitFor(locks, names, { ...others, ...left }, terminal);
+    const held = await waitFor(locks, names, { ...others, ...left }, terminal).catch((error: Error) => {
+      if (timeoutMs === undefined || !hasCode(error, "Timeout")) throw error;
+      // The client's own message names only the time that was left after connecting.
+      const text = `${describeLocks(names)} was not granted within ${timeoutMs} ms`;
+      throw new ViewstampError("Timeout", text, { cause: error.cause });
+    });
     if (typeof held === "number") return held;
     if (held !== null) return await runHolding(locks, held, command, times, terminal);
     terminal.message(`viewstamp: ${describeLocks(names)} is held, or others are waiting for it`);

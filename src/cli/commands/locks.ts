@@ -8,7 +8,6 @@ import {
   type ClusterLocks,
   connectLocks,
   type LockInfo,
-  type LockQueryOptions,
   type LockSnapshot,
   ViewstampError,
 } from "../../entry/locks.ts";
@@ -19,7 +18,7 @@ import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
 import { exitCode, exitCodeOf, UsageError } from "../exit-codes.ts";
-import { beginningWith, fingerprint, locksJson, locksTable } from "../output/locks-report.ts";
+import { beginningWith, fingerprint, locksJson, locksTable, unheldNotes } from "../output/locks-report.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { onEndSignal } from "../signals.ts";
 
@@ -52,12 +51,13 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const onTrouble = args.has("watch") ? () => {} : undefined;
   await using client = await connectLocks({ ...accessOf(args), timeoutMs, onTrouble });
   if (args.has("watch")) await watch(client, args, { timeoutMs, intervalMs }, terminal);
-  else show(await listLocks(client, args, { timeoutMs }), args, terminal);
+  else {
+    const [prefix = ""] = args.positionals;
+    const all = await client.query({ timeoutMs });
+    show(beginningWith(prefix, all), args, terminal);
+    if (!args.has("json")) for (const note of unheldNotes(prefix, all)) terminal.message(`viewstamp: ${note}`);
+  }
   return exitCode.ok;
-}
-
-async function listLocks(client: ClusterLocks, args: Arguments, options: LockQueryOptions): Promise<LockSnapshot> {
-  return beginningWith(args.positionals[0] ?? "", await client.query(options));
 }
 
 function show(snapshot: LockSnapshot, args: Arguments, terminal: Terminal): void {
@@ -112,7 +112,8 @@ async function watch(
       try {
         await changes.next(intervalMs);
         const began = performance.now();
-        const snapshot = await listLocks(client, args, { signal, timeoutMs, showsKept: true });
+        const all = await client.query({ signal, timeoutMs, showsKept: true });
+        const snapshot = beginningWith(args.positionals[0] ?? "", all);
         const listedAt = performance.now();
         if (fingerprint(snapshot) !== last) draw(snapshot);
         last = fingerprint(snapshot);

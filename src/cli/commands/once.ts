@@ -22,6 +22,7 @@ export const once: Command = {
   takesCommand: true,
   options: clientOptions({
     "for-ms": { type: "string", value: "MS", required: true, help: "keep the key claimed for MS, at most 366 days" },
+    quiet: { type: "boolean", help: "print nothing if the key is already claimed; the exit code is still 8" },
     "timeout-ms": timeoutOption,
     "grace-ms": graceOption,
   }),
@@ -52,7 +53,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
       throw error;
     });
     if (claimed === false) {
-      terminal.message(`viewstamp: ${quoted(key)} is already claimed; the command was not run`);
+      if (!args.has("quiet")) terminal.message(`viewstamp: ${quoted(key)} is already claimed; the command was not run`);
       return exitCode.notAvailable;
     }
     if (claimed !== true) {

@@ -28,6 +28,7 @@ const MAX_BODY_BYTES = MAX_FRAME_BYTES / 2;
 const MAX_CONNECTIONS = 128;
 /** Any port, because a tunnel may change it. */
 const LOOPBACK_HOST = /^(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/i;
+const OWN_DASHBOARD = "Such a node serves the dashboard itself: if it is at ws://HOST:PORT, open http://HOST:PORT/ui";
 
 export const ui: Command = {
   name: "ui",
@@ -41,6 +42,7 @@ export const ui: Command = {
   details: [
     "Prints a link, and runs until it is stopped. The link gives every right, and works once; a new one is printed " +
       "each time. From another machine, forward the port with ssh -L.",
+    `ui cannot reach a node of viewstamp serve. ${OWN_DASHBOARD}`,
   ],
   run,
 };
@@ -48,7 +50,10 @@ export const ui: Command = {
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const port = args.integer("port", 0, 0, 65_535);
   const directory = await existingDirectory(args.text("data"));
-  const { credential } = await reachNode(directory, transportOf(args));
+  const { credential } = await reachNode(directory, transportOf(args)).catch((error: ViewstampError) => {
+    if (error.data?.["isFinal"] !== true) throw error;
+    throw new ViewstampError("NoQuorum", `${directory} belongs to a node of viewstamp serve. ${OWN_DASHBOARD}`);
+  });
   const server = createServer();
   server.maxConnections = MAX_CONNECTIONS;
   await once(server.listen(port, "127.0.0.1"), "listening").catch((cause: NodeJS.ErrnoException) => {

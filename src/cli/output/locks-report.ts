@@ -47,6 +47,25 @@ function rowOf(info: LockInfo, state: string, queue: string): string[] {
   return [shown(name), state, what, ageText(ageMs), number, queue, clientId, onOneLine(owner)];
 }
 
+/** Explains each lock with this prefix that has waiters but no holder, as when a `requestAll` is first in its queue. */
+export function unheldNotes(prefix: string, snapshot: LockSnapshot): string[] {
+  const locks = byLock(snapshot).filter(({ pending: [first] }) => first !== undefined && first.permits === undefined);
+  const blocked = locks.flatMap(({ held, pending }) => (held.length > 0 ? pending : pending.slice(1)));
+  const awaitedBy = new Map(blocked.map(({ clientId, name }) => [clientId, name]));
+  return locks.flatMap(({ held, pending: [first] }) => {
+    const { name, clientId } = first!;
+    if (held.length > 0 || !name.startsWith(prefix)) return [];
+    const other = awaitedBy.get(clientId) ?? name;
+    const reason = other === name ? "may need other locks too" : `also waits for ${JSON.stringify(other)}`;
+    return `nobody holds ${JSON.stringify(name)}, but its first waiter, ${clientText(first!)}, ${reason}`;
+  });
+}
+
+/** A holder or waiter, for a message. */
+export function clientText({ clientId, owner }: LockInfo): string {
+  return owner === "" ? `session ${clientId}` : onOneLine(owner);
+}
+
 /** A holder in one line. */
 export function holderText({ name, mode, clientId, owner, ageMs, token }: LockInfo): string {
   return `${shown(name)} ${mode} ${clientId} ${owner === "" ? "-" : shown(owner)} ${ageText(ageMs)} ${token}`;
@@ -85,7 +104,7 @@ function shown(text: string): string {
 }
 
 /** Like `shown`, for the last column, where spaces are harmless. */
-export function onOneLine(text: string): string {
+function onOneLine(text: string): string {
   return /^[\p{L}\p{N}\p{P}\p{S} ]*$/u.test(text) ? text : JSON.stringify(text);
 }
 
