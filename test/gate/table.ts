@@ -40,6 +40,7 @@ const RESIDENT = { alone: "resident memory grows when the garbage collector lack
 export const TABLE: Readonly<Record<string, Row>> = {
   "app/": IO,
   "app/handle.": { quickOn: NEWER },
+  "app/shutdown": { fullOn: OTHERS },
   "auth/": IO,
   "bench/soak/": RESIDENT,
   "channels/law.full": { seconds: 240 },

@@ -2,28 +2,14 @@
 // and nodes on virtual time; test/host/stops.full.ts checks the same with processes and signals.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { appOn, calledMachines, reservedSlots } from "../../src/app/app.ts";
-import { builtInMachines } from "../../src/cli/built-in.ts";
-import { startCore } from "../../src/client/core.ts";
-import { withSystem } from "../../src/gateway/system.ts";
-import { claimsOf } from "../../src/locks/client/client.ts";
-import { replicated } from "../../src/machine/replicated.ts";
-import { tally } from "../harness/tally.ts";
-import { Stage } from "../simulation/scenarios/stage.ts";
-import { PARTS } from "../simulation/scenarios/visitor.ts";
+import { instanceOn, muteWarnings, startStage } from "../app/stage.ts";
 import { assertLaw, contend, generateStop, hold, KINDS } from "./stops.ts";
 
 const SEEDS = Number(process.env["VIEWSTAMP_STOPS"] ?? 8);
 const GRACE_MS = 4000;
-const machine = () => replicated(withSystem([...builtInMachines, tally]));
-const machines = calledMachines([tally]);
-const connect = (transport, environment, cluster) =>
-  startCore({ cluster, transport, environment, machines, reservedSlots });
-const parts = { ...PARTS, machine, replay: machine, connect, rules: () => [] };
 
 async function stop(seed, { nodes, failsOver = false, drainLocks = true, isSignalled = false, kinds = undefined }) {
-  const stage = new Stage(seed, { nodes, core: nodes === 1 ? { minCopies: 1 } : {} }, false, parts);
-  for (const id of stage.ids) stage.restart(id);
+  const stage = startStage(seed, nodes);
   const plan = generateStop(stage.random, GRACE_MS, kinds);
   const record = [];
   let beginStop = () => {};
@@ -32,14 +18,14 @@ async function stop(seed, { nodes, failsOver = false, drainLocks = true, isSigna
     sleep: (ms) => stage.sleep(ms),
     stopBegins: new Promise((resolve) => (beginStop = resolve)),
   };
-  const setup = { machines: [], lockOptions: { cache: { minReuses: 0, idleMs: 10_000 } }, defaultGraceMs: GRACE_MS };
-  const [old, next] = [appOn(stage.visitor().core, setup), appOn(stage.visitor().core, setup)];
+  const setup = { graceMs: GRACE_MS, cache: { minReuses: 0, idleMs: 10_000 } };
+  const [{ app: old, signal }, { app: next }] = [instanceOn(stage, setup), instanceOn(stage, setup)];
   await stage.within("the callbacks", hold(old, plan, tools), 20_000);
   let contended = plan.isContendedEarly && contend(next, plan, tools);
   await stage.passes(stage.random.pick([0, 200, 3 * GRACE_MS]));
   tools.note("stop");
   beginStop();
-  if (isSignalled) claimsOf(old.locks).drain.expectStop(GRACE_MS);
+  if (isSignalled) signal();
   // The program's own close may ask for more time than the stop has left. Only the jobs get that.
   const options = isSignalled ? { graceMs: plan.jobMs > GRACE_MS ? GRACE_MS : 2 * GRACE_MS } : { drainLocks };
   const closed = old.close(options).then(() => tools.note("closed"));
@@ -59,9 +45,7 @@ async function stop(seed, { nodes, failsOver = false, drainLocks = true, isSigna
   }
 }
 
-const { warn } = console;
-test.before(() => void (console.warn = () => {}));
-test.after(() => void (console.warn = warn));
+muteWarnings(test);
 
 for (const [title, options] of [
   ["on one node", { nodes: 1 }],

@@ -1,5 +1,6 @@
 // One process loads both the `import` and the `require` build, and passes values from one to the other.
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdtempSync } from "node:fs";
 import { createRequire } from "node:module";
 
@@ -60,4 +61,24 @@ async function mix(user, host) {
 
 await mix(builds.import, builds.require);
 await mix(builds.require, builds.import);
-console.log("the two builds work together");
+
+// The first build's signal listener shuts down the handles of both.
+const events = [];
+for (const { open } of [await import("viewstamp"), require("viewstamp")]) {
+  const app = await open({ data: mkdtempSync("data-"), exitOnStop: () => events.push("stop serving") });
+  await new Promise((holding) =>
+    app.locks.request("a", async ({ signal }) => {
+      holding();
+      await once(signal, "abort");
+      const { held } = await app.locks.query({ names: ["a"] });
+      events.push(`${held.length} held, ${await app.kv.get("k").catch(({ code }) => code)}`);
+    }),
+  );
+}
+assert.equal(process.listenerCount("SIGTERM"), 1);
+process.on("exit", () => {
+  // During a shutdown, a failed assertion would be caught.
+  if (events.join("; ") !== "stop serving; stop serving; 1 held, Closed; 1 held, Closed") process.exitCode = 1;
+  console.log(process.exitCode ? events : "the two builds work together");
+});
+process.emit("SIGTERM");

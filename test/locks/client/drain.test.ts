@@ -114,6 +114,26 @@ for (const [how, options, lose] of [
       assert.equal(warnings, []);
     });
 
+for (const [method, name, isReadEarly, reason] of [
+  ["acquire", "a", true, "closed"],
+  ["acquire", "a", false, "closed"],
+  ["acquireAll", ["a", "b"], true, "closed"],
+  ["acquireAll", ["a", "b"], false, "stolen"],
+])
+  test(`after a steal during the drain, assertHeld of ${method} says stolen, and a signal first read ${isReadEarly ? "before" : "after"} says ${reason}`, async () => {
+    const { locks, other, pass } = setUp();
+    void locks.request("busy", never);
+    const taken = watch(locks[method](name));
+    await pass();
+    const lock = taken.value;
+    if (isReadEarly) assert.not(lock.signal.aborted);
+    void locks.close(DRAIN);
+    void other.acquire("a", { steal: true });
+    await pass(100);
+    assert.is(lock.signal.reason.data.reason, reason);
+    assert.throws(() => lock.assertHeld(), /stolen/);
+  });
+
 test("a group that has lost one lock keeps the other for its callback", async () => {
   const { world, locks, other, pass } = setUp();
   const done = gate();

@@ -1,0 +1,124 @@
+// What a call does in each phase of a handle's shutdown, for each way to close. On virtual time.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { aborted, instanceOn, muteWarnings, startStage } from "./stage.ts";
+
+muteWarnings(test);
+
+const never = () => new Promise(() => {});
+
+/** Resolves once a job runs. */
+async function startJob(stage, { jobs }, handler) {
+  await stage.within("the job", jobs.add("slow", 0));
+  let hasBegun = false;
+  jobs.work("slow", (job) => {
+    hasBegun = true;
+    return handler(job);
+  });
+  await stage.until("the handler", () => hasBegun);
+}
+
+/** Resolves once the body of the election's loop runs. */
+async function lead(stage, election, body) {
+  void (async () => {
+    for await (const term of election) await body(term);
+  })();
+  await stage.until("the term", () => election.leadership !== undefined);
+  return election.leadership;
+}
+
+/** The kinds of call that succeed now. The others must reject with `Closed`. */
+async function workingCalls(stage, app) {
+  const calls = {
+    work: async () => void app.jobs.work("idle", never),
+    lock: () => app.locks.request("free", () => {}),
+    once: () => app.locks.runOnce("once", { ttlMs: 9000 }, () => {}),
+    get: () => app.kv.get("k"),
+    add: () => app.jobs.add("q", 0),
+    commit: () => app.commit({ writes: [{ key: "k", value: "" }] }),
+    query: () => app.locks.query(),
+  };
+  const outcomes = await stage.within("the calls", Promise.allSettled(Object.values(calls).map((call) => call())));
+  for (const { reason } of outcomes) if (reason !== undefined) assert.is(reason.code, "Closed");
+  return Object.keys(calls)
+    .filter((_, index) => outcomes[index].status === "fulfilled")
+    .join(" ");
+}
+
+const isHeld = async (stage, { locks }) =>
+  (await stage.within("the query", locks.query({ names: ["a"] }))).held.length > 0;
+
+for (const [isSignalled, drainLocks, afterJobs] of [
+  [false, undefined, ""],
+  [false, false, ""],
+  [false, true, "get add commit query"],
+  [true, undefined, "query"],
+  [true, false, ""],
+  [true, true, "get add commit query"],
+])
+  test(`each phase admits its calls, with drainLocks: ${drainLocks}${isSignalled ? " after the signal" : ""}`, async () => {
+    const stage = startStage();
+    const stops = [];
+    const { app, signal } = instanceOn(stage, { node: { stop: async (ms) => void stops.push(ms) } });
+    const other = instanceOn(stage).app;
+    void app.locks.request("a", (lock) => aborted(lock).then(() => stage.sleep(2000)));
+    await startJob(stage, app, () => stage.sleep(2000));
+    if (isSignalled) signal();
+    assert.is(await workingCalls(stage, app), "work lock once get add commit query");
+    const closed = app.close({ drainLocks });
+    assert.is(await workingCalls(stage, app), "lock once get add commit query");
+    // Neither a later signal nor a later close changes the way.
+    signal();
+    void app.close({ drainLocks: !drainLocks, graceMs: 0 });
+    await stage.passes(2500);
+    assert.is(await workingCalls(stage, app), afterJobs);
+    const drains = afterJobs !== "";
+    assert.is(await isHeld(stage, other), drains);
+    await stage.within("the close", closed);
+    assert.is(await workingCalls(stage, app), "");
+    assert.equal(
+      stops.map((ms) => Math.round(ms / 1000)),
+      [drains ? 4 : 6],
+      "the node gets the rest of the grace period",
+    );
+  });
+
+for (const [options, seconds] of [
+  [{ graceMs: 2000 }, 2],
+  [{ graceMs: 20_000 }, 5],
+  [{ graceMs: 20_000, drainLocks: true }, 20],
+])
+  test(`3 s after the signal, close(${JSON.stringify(options)}) gives a callback ${seconds} s`, async () => {
+    const stage = startStage();
+    const { app, signal } = instanceOn(stage);
+    await lead(stage, app.locks.elect("a"), never);
+    signal();
+    await stage.passes(3000);
+    const began = stage.world.now;
+    const closed = app.close(options);
+    signal();
+    await stage.within("the close", closed, 30_000);
+    assert.is(Math.round((stage.world.now - began) / 1000), seconds);
+  });
+
+for (const [events, isKept] of [
+  [[], false],
+  [["signal"], true],
+  [["drain"], true],
+  [["release"], false],
+  [["signal", "release"], false],
+  [["release", "signal"], true],
+])
+  test(`a closed election ${isKept ? "keeps" : "releases"} its lock under a running body after [${events}]`, async () => {
+    const stage = startStage();
+    const { app, signal } = instanceOn(stage);
+    const election = app.locks.elect("a");
+    const term = await lead(stage, election, never);
+    await startJob(stage, app, never);
+    for (const event of events) event === "signal" ? signal() : void app.close({ drainLocks: event === "drain" });
+    await stage.within("the election", election.close());
+    assert.ok(term.signal.aborted);
+    assert.is(await isHeld(stage, instanceOn(stage).app), isKept);
+  });
+
+test.run();

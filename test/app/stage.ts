@@ -1,0 +1,38 @@
+// Real handles and nodes on virtual time, for the tests of a shutdown.
+import { appOn, calledMachines, reservedSlots } from "../../src/app/app.ts";
+import { builtInMachines } from "../../src/cli/built-in.ts";
+import { startCore } from "../../src/client/core.ts";
+import { withSystem } from "../../src/gateway/system.ts";
+import { claimsOf } from "../../src/locks/client/client.ts";
+import { replicated } from "../../src/machine/replicated.ts";
+import { tally } from "../harness/tally.ts";
+import { Stage } from "../simulation/scenarios/stage.ts";
+import { PARTS } from "../simulation/scenarios/visitor.ts";
+
+const machine = () => replicated(withSystem([...builtInMachines, tally]));
+const machines = calledMachines([tally]);
+const connect = (transport, environment, cluster) =>
+  startCore({ cluster, transport, environment, machines, reservedSlots });
+const parts = { ...PARTS, machine, replay: machine, connect, rules: () => [] };
+
+export function startStage(seed = 1, nodes = 1) {
+  const stage = new Stage(seed, { nodes, core: nodes === 1 ? { minCopies: 1 } : {} }, false, parts);
+  for (const id of stage.ids) stage.restart(id);
+  return stage;
+}
+
+/** `signal` tells the handle of the signal of `exitOnStop`, and `die` ends its process. */
+export function instanceOn(stage, { graceMs = 8000, cache = {}, node = undefined } = {}) {
+  const visitor = stage.visitor();
+  const app = appOn(visitor.core, { machines: [], lockOptions: { cache }, node, defaultGraceMs: graceMs });
+  return { app, signal: () => claimsOf(app.locks).drain.expectStop(graceMs), die: () => visitor.die() };
+}
+
+export const aborted = ({ signal }) => new Promise((resolve) => signal.addEventListener("abort", resolve));
+
+/** Hides the warning about callbacks that outlast the grace period. */
+export function muteWarnings(test) {
+  const { warn } = console;
+  test.before(() => void (console.warn = () => {}));
+  test.after(() => void (console.warn = warn));
+}
