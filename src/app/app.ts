@@ -5,20 +5,20 @@
 import { type MachineClient, typedClient } from "../client/connect.ts";
 import type { CallOptions, ClientCore } from "../client/contract.ts";
 import type { CalledMachine } from "../client/options.ts";
+import { AppShutdown, DRAINING_LOCK } from "../client/shutdown.ts";
 import { commit } from "../commit/client.ts";
-import { closeAround, commitOf, JobClient, type JobClientSetup } from "../jobs/client/client.ts";
+import { commitOf, JobClient, type JobClientSetup } from "../jobs/client/client.ts";
 import type { Commit, Committed } from "../jobs/client/commit-types.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import { JOBS_SIGNATURE } from "../jobs/machine/signature.ts";
 import type { kv } from "../kv/machine.ts";
 import { KV_SIGNATURE } from "../kv/signature.ts";
-import { claimsOf } from "../locks/client/client.ts";
 import type { LockClientOptions } from "../locks/client/options.ts";
-import { ClusterLocks, drainOf } from "../locks/cluster-locks.ts";
+import { ClusterLocks } from "../locks/cluster-locks.ts";
 import { LOCK_MACHINE } from "../locks/machine/messages.ts";
 import { isMachine } from "../machine/define.ts";
 import type { AnyMachine } from "../machine/definition.ts";
-import { checkNumber, checkOption, invalidOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
+import { checkOption, invalidOption } from "../protocol/option-checks.ts";
 
 /** The options of `app.close`. */
 export interface CloseOptions {
@@ -84,10 +84,9 @@ export interface OwnNode {
 }
 
 export interface AppHooks extends Pick<JobClientSetup, "onWork"> {
+  readonly shutdown?: AppShutdown;
   /** Called when the handle begins to close. */
   readonly onClose?: () => void;
-  /** Called when the handle and its node have closed. */
-  readonly onClosed?: () => void;
 }
 
 export interface AppSetup extends AppHooks {
@@ -97,9 +96,6 @@ export interface AppSetup extends AppHooks {
   readonly node: OwnNode | undefined;
   readonly defaultGraceMs: number;
 }
-
-/** Every closing handle holds this lock, shared, until its session ends. A stopping node waits for the holders. */
-export const DRAINING_LOCK = "~viewstamp/draining";
 
 /** The lock client and the workers limit their own commands, so other calls cannot crowd out a release or an outcome. */
 export function reservedSlots(machine: string): number | undefined {
@@ -125,43 +121,22 @@ export function calledMachines(own: readonly AnyMachine[]): readonly CalledMachi
 
 /** Takes ownership of the core. The setup has been validated. */
 export function appOn(core: ClientCore, setup: AppSetup): App {
-  const { machines, lockOptions, node, defaultGraceMs, onWork, onClose } = setup;
-  const { environment } = core;
-  const locks = new ClusterLocks(core, lockOptions);
-  const jobs = new JobClient(core, commit, { ...setup.jobOptions, close: stayOpen, onWork });
-  const { drain } = claimsOf(locks);
-  const closeLocks = takeClose(locks);
-  const closeJobs = takeClose(jobs, stayOpenAndWarn());
+  const { machines, lockOptions, node, defaultGraceMs, onWork, shutdown = new AppShutdown(core.environment) } = setup;
+  const locks = new ClusterLocks(core, lockOptions, shutdown);
+  const jobs = new JobClient(core, commit, { ...setup.jobOptions, close: stayOpen, onWork, shutdown });
+  // Libraries close the clients that they are given.
+  locks.close = stayOpen;
+  jobs.close = stayOpenAndWarn();
 
-  const shutDown = async (graceMs: number, drainLocks: boolean | undefined): Promise<void> => {
-    const stopEnd = drainLocks === undefined ? drain.stopEnd : undefined;
-    drain.isDue = drainLocks ?? stopEnd !== undefined;
-    onClose?.();
-    const end = environment.now() + graceMs;
-    const leftMs = (until = end): number => Math.max(0, Math.min(end, until) - environment.now());
+  const announce = (): void => {
+    setup.onClose?.();
     // A credential may lack the right to the lock. Nodes then do not wait for this handle.
     if (core.session !== undefined) locks.acquire(DRAINING_LOCK, { mode: "shared" }).catch(() => {});
-    const onLate = (): void => claimsOf(locks).cutOffDelayed();
-    const afterWorkers = (): Promise<void> | undefined => {
-      // Such a program has not asked for a drain. If it skips work that the abort fails, it must not store that as done.
-      if (stopEnd !== undefined) core.refuseAllBut?.(LOCK_MACHINE.name);
-      return drainOf(locks, leftMs(stopEnd), DRAINING_LOCK);
-    };
-    await (drain.isDue ? closeAround(jobs, graceMs, { onLate, afterWorkers }) : closeJobs({ graceMs }));
-    // This also closes the core.
-    await closeLocks();
-    await node?.stop(leftMs());
   };
-  let closed: Promise<void> | undefined;
-  const close = async (options: CloseOptions = {}): Promise<void> => {
-    // `process.once("SIGTERM", app.close)` passes the signal's name.
-    if (typeof options !== "string") refuseUnknown(options, ["graceMs", "drainLocks"], "close");
-    const { graceMs = defaultGraceMs, drainLocks } = options;
-    checkOption(drainLocks === undefined || typeof drainLocks === "boolean", "drainLocks", "true or false", drainLocks);
-    checkNumber("graceMs", graceMs, 0, MAX_TIMEOUT_MS);
-    closed ??= shutDown(graceMs, drainLocks).finally(setup.onClosed);
-    await closed;
-  };
+  shutdown.app = { core, node, announce };
+  // `process.once("SIGTERM", app.close)` passes the signal's name.
+  const close = (options: CloseOptions = {}) =>
+    shutdown.close(typeof options === "string" ? {} : options, defaultGraceMs);
 
   return {
     role: node === undefined ? "client" : "node",
@@ -184,11 +159,4 @@ function stayOpenAndWarn(): () => Promise<void> {
     if (!hasWarned) console.warn("viewstamp: app.jobs.close() does nothing. Call app.close(), or a worker's close()");
     hasWarned = true;
   };
-}
-
-/** Disables a part's `close` and returns the original. Libraries close the clients that they are given. */
-function takeClose<Part extends { close(): Promise<void> }>(part: Part, instead = stayOpen): Part["close"] {
-  const close = part.close.bind(part);
-  part.close = instead;
-  return close;
 }

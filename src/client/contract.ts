@@ -111,8 +111,8 @@ export interface ClientCore {
   onSession(handler: (change: SessionChange) => void): () => void;
   /** How long `close` waits for the cluster. */
   readonly closeMs?: number | undefined;
-  /** Rejects each later call of another machine with `Closed`. `close` must follow. */
-  refuseAllBut?(machine: string): void;
+  /** A new call rejects if this returns an error for its machine. Only shutdown.ts sets it. */
+  refusal?: ((machine: string) => Error | undefined) | undefined;
   /** Rejects all calls with `Closed` and disconnects, so that the session expires instead of ending. `close` must follow. */
   abandon?(): void;
   /** Ends the session and closes all connections, within `closeMs`. Calls in progress reject with `Closed`. */

@@ -25,7 +25,6 @@ import type {
 } from "./contract.ts";
 import { LEFT_TO_EXPIRE } from "./contract.ts";
 import { Engine, type EngineObserver } from "./engine.ts";
-import { closedError } from "./errors.ts";
 import { Handlers } from "./handlers.ts";
 import {
   type CalledMachine,
@@ -127,7 +126,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
   readonly #noticeHandlers = new Map<string, Handlers<[unknown, SessionId]>>();
   readonly #machines: ReadonlyMap<string, CalledMachine>;
   readonly #timeoutMs: number;
-  #onlyMachine: string | undefined;
+  refusal: ClientCore["refusal"];
   #closing: Promise<void> | undefined;
 
   constructor(
@@ -244,10 +243,6 @@ export class PromiseClient implements AdminCore, EngineObserver {
     return this.#engine.closeMs;
   }
 
-  refuseAllBut(machine: string): void {
-    this.#onlyMachine = machine;
-  }
-
   abandon(): void {
     this.#engine.abandon?.(new ViewstampError("Closed", LEFT_TO_EXPIRE));
   }
@@ -265,9 +260,9 @@ export class PromiseClient implements AdminCore, EngineObserver {
 
   /** The event loop turns before the rejection, or a caller that retries at once would keep the process from stopping. */
   #refuses(machine: string, reject: (error: unknown) => void): boolean {
-    if (this.#onlyMachine === undefined || machine === this.#onlyMachine) return false;
-    this.environment.afterIteration(() => reject(closedError(false)));
-    return true;
+    const error = this.refusal?.(machine);
+    if (error !== undefined) this.environment.afterIteration(() => reject(error));
+    return error !== undefined;
   }
 
   #encode(machine: string, name: string, input: unknown): Uint8Array {

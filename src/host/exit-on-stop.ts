@@ -3,8 +3,7 @@
  * @module
  */
 import process from "node:process";
-import { claimsOf } from "../locks/client/client.ts";
-import { DEFAULT_GRACE_MS, type Drain } from "../locks/client/drain.ts";
+import { type AppShutdown, DEFAULT_GRACE_MS } from "../client/shutdown.ts";
 import { isClosed } from "../locks/client/errors.ts";
 import { hasCode } from "../protocol/errors.ts";
 import { systemClock, wait } from "../setup/clock.ts";
@@ -19,10 +18,10 @@ const SIGNALS: readonly NodeJS.Signals[] =
   process.platform === "win32" ? ["SIGTERM", "SIGINT", "SIGBREAK", "SIGHUP"] : ["SIGTERM", "SIGINT"];
 let hasLoggedError = false;
 
-type Handles = Map<Handle, { readonly stopServing: OpenOptions["exitOnStop"]; readonly drain: Drain }>;
+/** A handle may come from another copy of this package, so its shutdown is reached only through its methods. */
+type Handles = Map<Handle, { readonly stopServing: OpenOptions["exitOnStop"]; readonly shutdown: AppShutdown }>;
 
-/** `closed` resolves when the handle has closed. */
-export function exitOnStop(opening: Promise<Handle>, options: OpenOptions, closed: Promise<void>): void {
+export function exitOnStop(opening: Promise<Handle>, options: OpenOptions, shutdown: AppShutdown): void {
   const { handles, listeners, stop } = processWide("exitOnStop", () => {
     const handles: Handles = new Map();
     let isExiting = false;
@@ -50,8 +49,8 @@ export function exitOnStop(opening: Promise<Handle>, options: OpenOptions, close
   listen((name) => process.pid === 1 || process.listenerCount(name) > 0);
   void opening.then((app) => {
     listen(() => true);
-    handles.set(app, { stopServing: options.exitOnStop, drain: claimsOf(app.locks).drain });
-    void closed.then(() => {
+    handles.set(app, { stopServing: options.exitOnStop, shutdown });
+    void Promise.allSettled([shutdown.done]).then(() => {
       handles.delete(app);
       stopListening();
     });
@@ -71,7 +70,7 @@ async function closeAndExit(handles: Handles): Promise<void> {
   process.on("uncaughtException", keepClosing);
   // Node and Deno pass on to that listener only the rejections that would end the process. Bun passes on none.
   if (process.versions["bun"] !== undefined) process.on("unhandledRejection", keepClosing);
-  for (const { drain } of handles.values()) drain.expectStop(DEFAULT_GRACE_MS);
+  for (const { shutdown } of handles.values()) shutdown.stopServing(DEFAULT_GRACE_MS);
   const calls = [...new Set([...handles.values()].map(({ stopServing }) => stopServing))].map(async (stopServing) => {
     try {
       if (typeof stopServing === "function") await stopServing();
@@ -85,7 +84,7 @@ async function closeAndExit(handles: Handles): Promise<void> {
   // A handle may open while others close.
   while (handles.size > 0) {
     const graceMs = Math.max(0, end - systemClock.now());
-    for (const { drain } of handles.values()) drain.expectStop(graceMs);
+    for (const { shutdown } of handles.values()) shutdown.stopServing(graceMs);
     const closing = [...handles.keys()];
     await Promise.allSettled(closing.map((app) => app.close({ graceMs })));
     for (const app of closing) handles.delete(app);

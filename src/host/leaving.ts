@@ -3,7 +3,8 @@
  * node waits: two that each saw a node to spare would end the majority together.
  * @module
  */
-import { type App, DRAINING_LOCK } from "../app/app.ts";
+import type { App } from "../app/app.ts";
+import { DRAINING_LOCK } from "../client/shutdown.ts";
 import { hasCode } from "../protocol/errors.ts";
 import { systemClock } from "../setup/clock.ts";
 import type { RunningNode } from "./contract.ts";

@@ -4,13 +4,13 @@
  */
 
 import type { ClientCore } from "../client/contract.ts";
+import { Shutdown } from "../client/shutdown.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import { checkNumber, checkOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
-import { requested } from "./client/callback.ts";
-import { claimsOf, endWaits, LockClient, whenReturned } from "./client/client.ts";
-import { DEFAULT_GRACE_MS } from "./client/drain.ts";
-import { isClosed } from "./client/errors.ts";
+import { refuseUnknown } from "../protocol/option-checks.ts";
+import { type Ending, requested } from "./client/callback.ts";
+import { LockClient, whenReturned } from "./client/client.ts";
+import { closedError, isClosed } from "./client/errors.ts";
 import { type LockClientOptions, readLockSpec } from "./client/options.ts";
 import { Changes, type ChangesOptions } from "./recipes/changes.ts";
 import { Election, type ElectOptions } from "./recipes/election.ts";
@@ -20,9 +20,6 @@ import { type OnceResult, type RunOnceOptions, runOnceWith } from "./recipes/onc
 import { type SingleFlightOptions, SingleFlights } from "./recipes/single-flight.ts";
 
 let coreIn: (locks: ClusterLocks) => ClientCore;
-
-/** The first half of `close({ drainLocks: true })`, which `close` must follow. Requests for `spared` go on waiting. */
-export let drainOf: (locks: ClusterLocks, graceMs: number, spared: string) => Promise<void> | undefined;
 
 /** @internal */
 export interface LockCloseOptions {
@@ -50,23 +47,19 @@ export interface LockCloseOptions {
 export class ClusterLocks extends LockClient {
   static {
     coreIn = (locks) => locks.#core;
-    drainOf = (locks, graceMs, spared) => locks.#drain(graceMs, spared);
   }
 
   readonly #core: ClientCore;
-  /** Aborts when closing begins, which ends all waits. */
-  readonly #end: AbortController = new AbortController();
-  /** Aborts when the locks are given up. Only a drain separates that from `#end`. */
-  readonly #closed: AbortController = new AbortController();
+  readonly #shutdown: Shutdown;
   #flights: SingleFlights | undefined;
-  #closedAfterDrain: Promise<void> | undefined;
 
   /**
    * Wraps a client core and takes ownership of it: closing this client closes the core.
    * @throws {ViewstampError} `InvalidOptions`
    */
-  constructor(core: ClientCore, options: LockClientOptions = {}) {
-    super(core, options);
+  constructor(core: ClientCore, options: LockClientOptions = {}, shutdown: Shutdown = new Shutdown(core.environment)) {
+    super(core, options, shutdown);
+    this.#shutdown = shutdown;
     this.#core = core;
   }
 
@@ -105,12 +98,9 @@ export class ClusterLocks extends LockClient {
       this.acquire(wanted, { ...lockOptions, ...how });
     const trouble = () => this.#core.trouble;
     const returned = () => whenReturned(this, text);
-    const isStopping = () => claimsOf(this).drain.isDue;
-    return new Election(
-      { environment, ended: this.#end.signal, acquire, returned, trouble, isStopping },
-      text,
-      options,
-    );
+    const { ended } = this.#shutdown;
+    const isStopping = () => this.#shutdown.keepsLeaders;
+    return new Election({ environment, ended, acquire, returned, trouble, isStopping }, text, options);
   }
 
   /**
@@ -127,7 +117,7 @@ export class ClusterLocks extends LockClient {
    * @throws the errors of `elect`
    */
   observe(name: string, options: ObserveOptions = {}): AsyncGenerator<Leader | undefined, void, undefined> {
-    return observeLeader(this.#core, this.#end.signal, readLockSpec(name, undefined).name, options);
+    return observeLeader(this.#core, this.#shutdown.ended, readLockSpec(name, undefined).name, options);
   }
 
   /**
@@ -153,10 +143,9 @@ export class ClusterLocks extends LockClient {
    * `outcomeUnknown` is set the key may be claimed.
    */
   runOnce<T>(key: string, options: RunOnceOptions, callback: () => T): Promise<OnceResult<Awaited<T>>> {
-    return quietOnClose(() => [
-      this.#refusal() ?? runOnceWith(this.#core, claimsOf(this).drain, key, options, callback),
-      this.#end.signal,
-    ]);
+    return requested((ending) =>
+      this.#run(ending, () => runOnceWith(this.#core, this.#shutdown.drain, key, options, callback)),
+    );
   }
 
   /**
@@ -180,13 +169,9 @@ export class ClusterLocks extends LockClient {
    * `Forbidden`, `QuotaExceeded`
    */
   singleFlight<T>(key: string, options: SingleFlightOptions, callback: (run: FlightRun) => T): Promise<Awaited<T>> {
-    return quietOnClose(() => {
-      this.#flights ??= new SingleFlights(this.#core, {
-        ended: this.#end.signal,
-        closed: this.#closed.signal,
-        drain: claimsOf(this).drain,
-      });
-      return [this.#refusal() ?? this.#flights.call(key, options, callback), this.#end.signal];
+    return requested((ending) => {
+      const flights = (this.#flights ??= new SingleFlights(this.#core, this.#shutdown));
+      this.#run(ending, () => flights.call(key, options, callback));
     });
   }
 
@@ -205,68 +190,19 @@ export class ClusterLocks extends LockClient {
   override close(): Promise<void>;
   override close(options?: LockCloseOptions): Promise<void> {
     // Programs pass `close` as a listener, so an argument without `drainLocks` may be anything.
-    return options?.drainLocks === undefined ? this.#close() : this.#closeWith(options);
+    return this.#shutdown.close(options?.drainLocks === undefined ? { drainLocks: false } : options);
   }
 
-  async #closeWith(options: LockCloseOptions): Promise<void> {
-    refuseUnknown(options, ["drainLocks", "graceMs"], "close");
-    const { drainLocks, graceMs = DEFAULT_GRACE_MS } = options;
-    checkOption(typeof drainLocks === "boolean", "drainLocks", "true or false", drainLocks);
-    checkNumber("graceMs", graceMs, 0, MAX_TIMEOUT_MS);
-    if (drainLocks) void this.#drain(graceMs);
-    await this.#close();
-  }
-
-  #refusal(): Promise<never> | undefined {
-    const { drain } = claimsOf(this);
-    return drain.over === undefined ? undefined : new Promise((_, reject) => drain.refuse(reject));
-  }
-
-  #drain(graceMs: number, spared?: string): Promise<void> | undefined {
-    const claims = claimsOf(this);
-    if (claims.drain.over === undefined && !this.#end.signal.aborted) {
-      endWaits(this);
-      claims.beginDrain(graceMs, spared);
-      this.#end.abort();
-    }
-    return claims.drain.over;
-  }
-
-  #close(): Promise<void> {
-    const { over } = claimsOf(this).drain;
-    if (over !== undefined) return (this.#closedAfterDrain ??= over.then(() => this.#closeDrained()));
-    endWaits(this);
-    this.#end.abort();
-    this.#closed.abort();
-    return super.close();
-  }
-
-  async #closeDrained(): Promise<void> {
-    const claims = claimsOf(this);
-    const released = claims.releaseUnlessCutOff();
-    if (released !== undefined) await claims.drain.sent(released);
-    this.#closed.abort();
-    if (released !== undefined) {
-      claims.close();
-      this.#core.abandon?.();
-    }
-    await super.close();
-  }
-}
-
-/**
- * A rejection that `close` causes is intended, so it is not reported as unhandled. `start` runs inside the promise, so a
- * method that was detached from its client rejects instead of throwing.
- */
-function quietOnClose<T>(start: () => readonly [call: Promise<T>, closing: AbortSignal]): Promise<T> {
-  return requested(({ resolve, reject, markHandled }) => {
-    const [call, closing] = start();
-    call.then(resolve, (error: unknown) => {
+  /** Treats a recipe like a lock request: a drain refuses it, and a rejection by `close` is not reported as unhandled. */
+  #run<T>({ resolve, reject, markHandled }: Ending<T>, start: () => Promise<T>): void {
+    const fail = (error: unknown): void => {
       const isClosing = error instanceof ViewstampError && (error.code === "Closed" || isClosed(error));
-      if (closing.aborted && isClosing) markHandled();
+      if (this.#shutdown.ended.aborted && isClosing) markHandled();
       reject(error);
-    });
-  });
+    };
+    if (this.#shutdown.hasDrainBegun) this.#core.environment.afterIteration(() => fail(closedError()));
+    else start().then(resolve, fail);
+  }
 }
 
 /** The client's clock and timers, for adapters. */

@@ -9,7 +9,7 @@ import { parseSecrets } from "../auth/secrets.ts";
 import type { SessionChange } from "../client/contract.ts";
 import { startCore } from "../client/core.ts";
 import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../client/options.ts";
-import { DEFAULT_GRACE_MS } from "../locks/client/drain.ts";
+import { DEFAULT_GRACE_MS } from "../client/shutdown.ts";
 import { type LockClientOptions, readClientOptions } from "../locks/client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { ViewstampError } from "../protocol/errors.ts";

@@ -2,8 +2,8 @@
 import { appOn, calledMachines, reservedSlots } from "../../src/app/app.ts";
 import { builtInMachines } from "../../src/cli/built-in.ts";
 import { startCore } from "../../src/client/core.ts";
+import { AppShutdown } from "../../src/client/shutdown.ts";
 import { withSystem } from "../../src/gateway/system.ts";
-import { claimsOf } from "../../src/locks/client/client.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { tally } from "../harness/tally.ts";
 import { Stage } from "../simulation/scenarios/stage.ts";
@@ -24,8 +24,9 @@ export function startStage(seed = 1, nodes = 1) {
 /** `signal` tells the handle of the signal of `exitOnStop`, and `die` ends its process. */
 export function instanceOn(stage, { graceMs = 8000, cache = {}, node = undefined } = {}) {
   const visitor = stage.visitor();
-  const app = appOn(visitor.core, { machines: [], lockOptions: { cache }, node, defaultGraceMs: graceMs });
-  return { app, signal: () => claimsOf(app.locks).drain.expectStop(graceMs), die: () => visitor.die() };
+  const shutdown = new AppShutdown(visitor.core.environment);
+  const app = appOn(visitor.core, { machines: [], lockOptions: { cache }, node, shutdown, defaultGraceMs: graceMs });
+  return { app, signal: () => shutdown.stopServing(graceMs), die: () => visitor.die() };
 }
 
 export const aborted = ({ signal }) => new Promise((resolve) => signal.addEventListener("abort", resolve));

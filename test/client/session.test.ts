@@ -4,7 +4,6 @@ import * as assert from "uvu/assert";
 import type { SessionChange } from "../../src/client/contract.ts";
 import type { AdminCore } from "../../src/client/core.ts";
 import type { ClientOptions } from "../../src/client/options.ts";
-import { Drain } from "../../src/locks/client/drain.ts";
 import { runOnceWith } from "../../src/locks/recipes/once.ts";
 import { encodeNotice, encodeReply } from "../../src/protocol/calls.ts";
 import {
@@ -202,7 +201,7 @@ test("a wall clock that was set back does not make the session live longer", asy
 test("a wall clock that was set back hides no later sleep from who waits for a claim to run something once", async () => {
   const { world, a, client } = await opened({ sessionTtlMs: 3000, machines: [{ name: "locks", version: 1 }] });
   a.answer = onlySessions;
-  const once = watch(runOnceWith(client, new Drain(client), "job", { ttlMs: 2000 }, () => "ran"));
+  const once = watch(runOnceWith(client, { add() {}, remove() {} }, "job", { ttlMs: 2000 }, () => "ran"));
   await world.settle();
   const [claim] = a.requests();
   world.wallAhead = -100_000;

@@ -2,7 +2,7 @@
 import process from "node:process";
 import { isMainThread, parentPort, workerData } from "node:worker_threads";
 import { open } from "../../mod.ts";
-import { DRAINING_LOCK } from "../../src/app/app.ts";
+import { DRAINING_LOCK } from "../../src/client/shutdown.ts";
 import { until } from "../harness/until.ts";
 
 const [data, mode] = isMainThread ? process.argv.slice(2) : [workerData];

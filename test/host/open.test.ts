@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, startReplica } from "../../mod.ts";
-import { DRAINING_LOCK } from "../../src/app/app.ts";
+import { DRAINING_LOCK } from "../../src/client/shutdown.ts";
 import { waitForDrainingCopies } from "../../src/host/leaving.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { startApp } from "../../src/setup/app-client.ts";

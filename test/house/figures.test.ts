@@ -55,7 +55,7 @@ const CLAIMS = {
   ],
   "reference/open": [
     says`| dataWaitMs | ${src("host/settings")("DATA_WAIT_MS")} |`,
-    says`finish for up to ${src("locks/client/drain")("DEFAULT_GRACE_MS")},`,
+    says`finish for up to ${src("client/shutdown")("DEFAULT_GRACE_MS")},`,
     says`It waits ${src("host/leaving")("SKEW_MS")} for`,
   ],
   "internals/edits": [

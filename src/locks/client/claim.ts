@@ -10,7 +10,6 @@ import type { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { LockMode } from "../machine/messages.ts";
 import { shownName } from "../machine/names.ts";
-import type { Drain } from "./drain.ts";
 import { lossOf, releasedError } from "./errors.ts";
 import { showFields } from "./inspect.ts";
 import type { LockSpec } from "./options.ts";
@@ -62,7 +61,7 @@ export type ClaimState = "acquiring" | "locked" | "free" | "releasing" | "none";
 
 /** What claims and uses need from `Claims`. */
 export interface ClaimOwner {
-  readonly drain: Drain;
+  readonly drain: { finish(use: Use, hasThrown: boolean): Promise<void>; remove(use: Use): void };
   /** Whether the claim's session is certainly still alive. Reads the clock. */
   isTrusted(claim: Claim): boolean;
   /** Until when the claim's session can be relied on. Reads the clock. */
@@ -245,8 +244,9 @@ export class Use implements AcquiredLock {
 
   assertHeld(): void {
     this.checkExpiry();
-    const reason = this.loss ?? this.#stopError;
-    if (reason !== undefined) throw reason;
+    // A real loss comes before a shutdown here, because another holder may already be at work.
+    const worstReason = this.loss ?? this.#stopError;
+    if (worstReason !== undefined) throw worstReason;
     if (this.isOver) throw releasedError(this.#claim.name, this.token);
   }
 
@@ -304,10 +304,10 @@ export class Use implements AcquiredLock {
   }
 
   notifyLoss(): void {
-    const reason = this.loss ?? this.#stopError;
-    if (reason === undefined) return;
-    this.#controller?.abort(reason);
-    this.#lossListener?.(reason);
+    const worstReason = this.loss ?? this.#stopError;
+    if (worstReason === undefined) return;
+    this.#controller?.abort(worstReason);
+    this.#lossListener?.(worstReason);
   }
 
   moveTo(claim: Claim): void {
@@ -320,7 +320,8 @@ export class Use implements AcquiredLock {
    */
   #check(): void {
     this.checkExpiry();
-    const reason = this.#stopError ?? this.loss;
-    if (reason !== undefined) this.#controller?.abort(reason);
+    // A signal keeps its first reason, even if it is created late. A lost lock is never told to stop.
+    const firstReason = this.#stopError ?? this.loss;
+    if (firstReason !== undefined) this.#controller?.abort(firstReason);
   }
 }

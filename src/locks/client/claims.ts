@@ -23,14 +23,13 @@ import type { LockCache } from "./cache/lock-cache.ts";
 import { Claim, type ClaimOwner, type ClaimWaiter, type Use } from "./claim.ts";
 import type { ClaimTable } from "./claim-table.ts";
 import type { CommandQueue } from "./command-queue.ts";
-import { Drain } from "./drain.ts";
 import { closedError, type LossReason, lossOf, refusalOf } from "./errors.ts";
 import { InquiryTimeouts } from "./inquiry-timeouts.ts";
 import type { CommonOptions, GroupSpec, LockSpec } from "./options.ts";
 import { type ClaimContext, endUses, type Releases } from "./releases.ts";
 
 export class Claims implements ClaimOwner {
-  readonly drain: Drain;
+  readonly drain: ClaimOwner["drain"];
   readonly #core: ClientCore;
   readonly #owner: string;
   readonly #commands: CommandQueue;
@@ -42,8 +41,9 @@ export class Claims implements ClaimOwner {
   readonly #undo: readonly (() => void)[];
 
   /** `onAnswer` is called when more is known about a request, so that the requests behind it may go on. */
-  constructor({ core, owner, table, commands, releases }: ClaimContext, cache: LockCache, onAnswer: () => void) {
-    this.drain = new Drain(core);
+  constructor(context: ClaimContext, cache: LockCache, drain: ClaimOwner["drain"], onAnswer: () => void) {
+    const { core, owner, table, commands, releases } = context;
+    this.drain = drain;
     this.#core = core;
     this.#owner = owner;
     this.#table = table;
@@ -223,40 +223,9 @@ export class Claims implements ClaimOwner {
     this.#lose(use.claim, "session");
   }
 
-  /**
-   * For a grace that has ended before the drain could begin: the running work under a lock delay is cut off, even if
-   * it ends before that. Notifies no holder.
-   */
-  cutOffDelayed(): void {
-    for (const use of this.#table.all().flatMap(({ delayMs, uses }) => (delayMs > 0 ? uses : []))) {
-      if (!use.hasCallback) continue;
-      use.stop();
-      this.drain.keep(use);
-    }
-  }
-
-  /** Rejects the waiters, but not those of the lock `spared`, and tells the holders to stop. Their locks stay held. */
-  beginDrain(graceMs: number, spared: string | undefined): void {
+  cancelWaiting(spared: string | undefined): void {
     for (const claim of this.#table.all())
       if (claim.state === "acquiring" && claim.name !== spared) this.#fail(claim, closedError());
-    const uses = this.#table.all().flatMap((claim) => claim.uses);
-    const running = uses.filter((use) => use.hasCallback);
-    for (const use of uses) use.stop();
-    this.drain.begin(running, graceMs);
-    for (const use of uses) use.notifyLoss();
-  }
-
-  /**
-   * The cluster applies a lock delay only when a session expires. So if the drain has cut work off, the session must
-   * not be ended: this releases all other locks, and resolves when that is confirmed. Otherwise it returns `undefined`.
-   */
-  releaseUnlessCutOff(): Promise<unknown> | undefined {
-    const claims = this.#table.all();
-    if (!claims.some((claim) => this.drain.isCutOff(claim))) return undefined;
-    const others = claims.filter((claim) => !this.drain.isCutOff(claim) && claim.state !== "releasing");
-    for (const claim of others) void this.#releases.release(claim);
-    endUses(others, "closed");
-    return Promise.all([this.#releases.arrived(), this.drain.leaveAll()]);
   }
 
   /** Declares all locks lost and rejects all waiters, because the client is closing. */

@@ -5,6 +5,7 @@
 
 import type { ClientCore } from "../../client/contract.ts";
 import { tracked } from "../../client/scopes.ts";
+import { Shutdown } from "../../client/shutdown.ts";
 import { tracing } from "../../client/tracing.ts";
 import { shownName } from "../machine/names.ts";
 import { CachedLocks } from "./cache/cached-locks.ts";
@@ -13,6 +14,7 @@ import type { Use } from "./claim.ts";
 import { ClaimTable } from "./claim-table.ts";
 import { Claims } from "./claims.ts";
 import { CommandQueue } from "./command-queue.ts";
+import { Drain } from "./drain.ts";
 import { closedError, isOfEndedSession } from "./errors.ts";
 import { GroupRequest } from "./group.ts";
 import { HeldLocks } from "./held-locks.ts";
@@ -48,9 +50,6 @@ import type {
 } from "./types.ts";
 
 let returnedIn: (locks: LockClient, name: string) => Promise<void>;
-let endWaitsIn: (locks: LockClient) => void;
-/** For the drain, which spans the locks and the recipes. */
-export let claimsOf: (locks: LockClient) => Claims;
 
 /**
  * A client for the locks of a cluster, created by `connectLocks`. `request` and `query` follow the Web Locks API.
@@ -82,12 +81,6 @@ export class LockClient {
       cache.withdrawAll([name]);
       return claims.returned(name);
     };
-    claimsOf = (locks) => locks.#context.claims;
-    endWaitsIn = (locks) => {
-      const { cache, scheduler } = locks.#context;
-      scheduler.close();
-      for (const request of cache.clear()) request.failed(closedError());
-    };
   }
 
   readonly #core: ClientCore;
@@ -98,16 +91,26 @@ export class LockClient {
    * Wraps a client core and takes ownership of it: closing this client closes the core.
    * @throws {ViewstampError} `InvalidOptions`
    */
-  constructor(core: ClientCore, options: LockClientOptions = {}) {
+  constructor(core: ClientCore, options: LockClientOptions = {}, shutdown: Shutdown = new Shutdown(core.environment)) {
     const { owner, cache: limits } = readClientOptions(options);
     this.#core = core;
     const table = new ClaimTable();
     const commands = new CommandQueue(core);
     const context = { core, owner, table, commands, releases: new Releases(table, commands) };
     const cache = new CachedLocks(context, limits);
-    const claims: Claims = new Claims(context, cache, () => scheduler.answered());
-    const scheduler = new Scheduler(core, claims, cache);
+    const drain = new Drain(context, shutdown);
+    const claims: Claims = new Claims(context, cache, drain, () => scheduler.answered());
+    const scheduler = new Scheduler(core, claims, cache, shutdown);
     this.#context = { environment: core.environment, claims, cache, scheduler };
+    shutdown.drain = drain;
+    shutdown.locks = {
+      endWaits() {
+        scheduler.close();
+        for (const request of cache.clear()) request.failed(closedError());
+      },
+      cancel: (spared) => claims.cancelWaiting(spared),
+      close: (session) => (this.#closed ??= this.#close(session)),
+    };
   }
 
   /**
@@ -313,7 +316,7 @@ export class LockClient {
    * Resolves when the cluster has confirmed, or after a bounded time if it is unreachable.
    */
   close(): Promise<void> {
-    this.#closed ??= this.#close();
+    this.#closed ??= this.#close("end");
     return this.#closed;
   }
 
@@ -322,9 +325,10 @@ export class LockClient {
     return this.close();
   }
 
-  #close(): Promise<void> {
+  #close(session: "end" | "leaveToExpire"): Promise<void> {
     this.#context.scheduler.close();
     this.#context.claims.close();
+    if (session === "leaveToExpire") this.#core.abandon?.();
     return this.#core.close();
   }
 
@@ -448,12 +452,4 @@ function isPlain({ how, signal, permits, lockDelayMs, owner }: LockSpec): boolea
  */
 export function whenReturned(locks: LockClient, name: string): Promise<void> {
   return returnedIn(locks, name);
-}
-
-/**
- * For recipes that release locks while closing: rejects all waiting requests first, so that none gets a lock only to
- * lose it.
- */
-export function endWaits(locks: LockClient): void {
-  endWaitsIn(locks);
 }

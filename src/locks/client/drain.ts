@@ -4,58 +4,32 @@
  * @module
  */
 import { sleep } from "../../client/aborts.ts";
-import type { ClientCore } from "../../client/contract.ts";
-import type { Environment } from "../../protocol/environment.ts";
-import { closedError, quoted } from "./errors.ts";
+import type { Closing, DrainSteps } from "../../client/shutdown.ts";
+import type { Use } from "./claim.ts";
+import { quoted } from "./errors.ts";
+import { type ClaimContext, endUses } from "./releases.ts";
 
-/** Docker kills a process 10 s after SIGTERM. */
-export const DEFAULT_GRACE_MS = 8000;
 const MAX_LOGGED_NAMES = 10;
 
 /** What the drain waits for: a `Use` whose callback runs, or a run of `runOnce` or `singleFlight`. */
-export interface Work {
+interface Work {
   readonly name: string;
   /** Releases what the work holds besides a claim. */
   leave?(): Promise<unknown>;
 }
 
-/** What the drain needs of a `Use` of claim.ts. */
-interface Use extends Work {
-  readonly claim: { readonly delayMs: number };
-  readonly isOver: boolean;
-  letGo(): Promise<void> | undefined;
-}
-
-export class Drain {
-  /** Whether a graceful stop has begun. The drain itself follows once the server and the jobs have stopped. */
-  isDue = false;
-  /** When the grace of `exitOnStop` ends, once its signal has come. */
-  stopEnd: number | undefined;
-  /** Set when the drain begins. Resolves when all work has ended, or the grace has. */
-  over: Promise<void> | undefined;
-  readonly #environment: Environment;
-  readonly #closeMs: number;
+export class Drain implements DrainSteps {
+  readonly #context: ClaimContext;
+  readonly #shutdown: Closing;
   /** Uses join only when the drain begins, which keeps this map off the path of a request. */
   readonly #works: Map<Work, "running" | "releasing"> = new Map();
   /** The uses with a lock delay that may not be released yet. Those that remain at the end were cut off. */
   readonly #delayed: Set<Use> = new Set();
   readonly #end: AbortController = new AbortController();
-  #deadline = 0;
 
-  constructor({ environment, closeMs = 1000 }: Pick<ClientCore, "environment" | "closeMs">) {
-    this.#environment = environment;
-    this.#closeMs = closeMs;
-  }
-
-  /** Tells of the signal of `exitOnStop`. */
-  expectStop(graceMs: number): void {
-    this.isDue = true;
-    this.stopEnd ??= this.#environment.now() + graceMs;
-  }
-
-  /** For a call made during the drain. The event loop turns first, or retrying at once would starve the callbacks. */
-  refuse(reject: (error: unknown) => void): void {
-    this.#environment.afterIteration(() => reject(closedError()));
+  constructor(context: ClaimContext, shutdown: Closing) {
+    this.#context = context;
+    this.#shutdown = shutdown;
   }
 
   add(work: Work): void {
@@ -64,27 +38,31 @@ export class Drain {
 
   remove(work: Work): void {
     this.#works.delete(work);
-    if (this.over !== undefined && this.#works.size === 0) this.#end.abort();
+    if (this.#shutdown.hasDrainBegun && this.#works.size === 0) this.#end.abort();
   }
 
-  /** Keeps the lock of a use with a delay from being released, unless `finish` finds that safe. */
-  keep(use: Use): void {
-    this.#delayed.add(use);
-  }
-
-  /** `uses` are those whose callbacks run. */
-  begin(uses: readonly Use[], graceMs: number): void {
-    for (const use of uses) {
-      this.add(use);
-      if (use.claim.delayMs > 0) this.keep(use);
+  /** Keeps the locks with a delay whose callbacks run, even if those end before the drain begins. Notifies no holder. */
+  cutOffDelayed(): void {
+    for (const use of this.#context.table.all().flatMap(({ uses }) => uses)) {
+      if (!use.hasCallback || use.claim.delayMs === 0) continue;
+      use.stop();
+      this.#delayed.add(use);
     }
-    this.isDue = true;
-    this.#deadline = this.#environment.now() + graceMs;
-    if (this.#works.size === 0 || graceMs === 0) this.#end.abort();
-    this.over = sleep(this.#environment, graceMs, this.#end.signal).then(() => {
-      this.#end.abort();
-      this.#logRunning();
-    });
+  }
+
+  /** Tells the holders to stop. Resolves when all work has ended, or the grace period has. */
+  run(): Promise<void> {
+    const { leftMs } = this.#shutdown;
+    const uses = this.#context.table.all().flatMap(({ uses }) => uses);
+    this.cutOffDelayed();
+    for (const use of uses) {
+      use.stop();
+      if (use.hasCallback) this.add(use);
+    }
+    if (this.#works.size === 0 || leftMs === 0) this.#end.abort();
+    const over = sleep(this.#context.core.environment, leftMs, this.#end.signal).then(() => this.#stopWaiting());
+    for (const use of uses) use.notifyLoss();
+    return over;
   }
 
   /**
@@ -98,8 +76,8 @@ export class Drain {
     this.#works.set(use, "releasing");
     const delayMs = hasThrown && !use.isOver ? use.claim.delayMs : 0;
     if (delayMs > 0) {
-      if (this.#environment.now() + delayMs >= this.#deadline) return this.remove(use);
-      await sleep(this.#environment, delayMs, signal);
+      if (delayMs >= this.#shutdown.leftMs) return this.remove(use);
+      await sleep(this.#context.core.environment, delayMs, signal);
       if (signal.aborted) return;
     }
     this.#delayed.delete(use);
@@ -111,19 +89,22 @@ export class Drain {
   sent(release: Promise<unknown> | undefined): Promise<void> {
     const confirmed = new AbortController();
     void Promise.allSettled([release]).then(() => confirmed.abort());
-    return sleep(this.#environment, this.#closeMs, confirmed.signal);
+    return sleep(this.#context.core.environment, this.#context.core.closeMs ?? 1000, confirmed.signal);
   }
 
-  /** Whether the next holder of this claim's lock must wait out its delay. Valid once the drain is over. */
-  isCutOff({ uses }: { readonly uses: readonly Use[] }): boolean {
-    return uses.some((use) => this.#delayed.has(use));
+  /** If work was cut off, releases all other locks, and resolves as `sent` does. Otherwise it returns `undefined`. */
+  releaseUnlessCutOff(): Promise<void> | undefined {
+    const { table, releases } = this.#context;
+    const free = table.all().filter(({ uses }) => !uses.some((use) => this.#delayed.has(use)));
+    if (free.length === table.size) return undefined;
+    const others = free.filter(({ state }) => state !== "releasing");
+    for (const claim of others) void releases.release(claim);
+    endUses(others, "closed");
+    return this.sent(Promise.all([releases.arrived(), ...[...this.#works.keys()].map((work) => work.leave?.())]));
   }
 
-  leaveAll(): Promise<unknown> {
-    return Promise.all([...this.#works.keys()].map((work) => work.leave?.()));
-  }
-
-  #logRunning(): void {
+  #stopWaiting(): void {
+    this.#end.abort();
     const names = [...new Set([...this.#works].flatMap(([{ name }, state]) => (state === "running" ? [name] : [])))];
     if (names.length === 0) return;
     const more = names.length > MAX_LOGGED_NAMES ? ` and ${names.length - MAX_LOGGED_NAMES} more` : "";

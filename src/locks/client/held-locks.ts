@@ -109,8 +109,9 @@ export class HeldLocks implements AcquiredLocks {
 
   #check(): void {
     this.checkExpiry();
-    const reason = this.loss ?? this.stopError;
-    if (reason !== undefined) this.#controller?.abort(reason);
+    // In a group either may have come first, so a signal that is created after both reports the real loss.
+    const worstReason = this.loss ?? this.stopError;
+    if (worstReason !== undefined) this.#controller?.abort(worstReason);
   }
 
   #lost(loss: ViewstampError): void {

@@ -8,6 +8,7 @@
 import { Backoff } from "../../client/connection/backoff.ts";
 import type { ClientCore } from "../../client/contract.ts";
 import { isTransient } from "../../client/retry.ts";
+import type { Closing } from "../../client/shutdown.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
@@ -23,6 +24,7 @@ import { type QueuedRequest, RequestQueue } from "./queue.ts";
 export class Scheduler {
   readonly #core: ClientCore;
   readonly #claims: Claims;
+  readonly #shutdown: Closing;
   readonly #cache: LockCache;
   readonly #backoff: Backoff;
   readonly #waiting: RequestQueue = new RequestQueue();
@@ -37,9 +39,10 @@ export class Scheduler {
   isClosed = false;
   #openError: ViewstampError | undefined;
 
-  constructor(core: ClientCore, claims: Claims, cache: LockCache) {
+  constructor(core: ClientCore, claims: Claims, cache: LockCache, shutdown: Closing) {
     this.#core = core;
     this.#claims = claims;
+    this.#shutdown = shutdown;
     this.#cache = cache;
     this.#backoff = new Backoff(core.environment);
   }
@@ -120,9 +123,9 @@ export class Scheduler {
   rejoin(request: QueuedRequest): void {
     if (request.isOver) return;
     if (this.isClosed) {
-      const { drain } = this.#claims;
-      if (drain.over === undefined) request.failed(closedError());
-      else drain.refuse((error) => request.failed(error));
+      // During a drain the event loop turns first, or a caller that retries at once would starve the callbacks.
+      if (this.#shutdown.hasDrainBegun) this.#core.environment.afterIteration(() => request.failed(closedError()));
+      else request.failed(closedError());
       return;
     }
     this.#waiting.add(request);

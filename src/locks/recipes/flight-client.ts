@@ -6,11 +6,11 @@
 import { offAbort, onAbort, sleep, unlessAborted } from "../../client/aborts.ts";
 import type { ClientCore } from "../../client/contract.ts";
 import { isTransient } from "../../client/retry.ts";
+import type { Closing } from "../../client/shutdown.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import { hasCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { backoffMs } from "../../util/backoff.ts";
-import type { Drain } from "../client/drain.ts";
 import { closedError, lossOf, quoted } from "../client/errors.ts";
 import {
   type FlightNotice,
@@ -38,15 +38,6 @@ export interface FlightSpec {
 /** `failure` describes the error to other callers. It is present only if this caller's function has run. */
 export type FlightOutcome = { readonly value: Uint8Array } | { readonly error: unknown; readonly failure?: string };
 
-/** The stages in which the lock client closes. */
-export interface Closing {
-  /** Aborts when waits end, and runs are told to stop. */
-  readonly ended: AbortSignal;
-  /** Aborts when the runs lose their locks. */
-  readonly closed: AbortSignal;
-  readonly drain: Drain;
-}
-
 /** A caller's membership of a flight, which lasts no longer than one session. */
 interface Membership {
   readonly request: { readonly name: string; readonly xid: number };
@@ -57,22 +48,18 @@ interface Membership {
 
 export class FlightClient {
   readonly #core: ClientCore;
-  readonly #ended: AbortSignal;
-  readonly #closed: AbortSignal;
-  readonly #drain: Drain;
+  readonly #shutdown: Closing;
   readonly #listeners: Map<number, (status: FlightStatus) => void> = new Map();
   #lastXid = 0;
 
-  constructor(core: ClientCore, { ended, closed, drain }: Closing) {
+  constructor(core: ClientCore, shutdown: Closing) {
     this.#core = core;
-    this.#ended = ended;
-    this.#closed = closed;
-    this.#drain = drain;
+    this.#shutdown = shutdown;
     const stop = core.onNotice("locks", (value) => {
       const notice = value as FlightNotice | undefined;
       if (notice?.type === "flight") this.#listeners.get(notice.xid)?.(notice);
     });
-    onAbort(ended, stop);
+    onAbort(shutdown.ended, stop);
   }
 
   /** Never rejects. `signal` ends the wait, but not a run. */
@@ -102,7 +89,7 @@ export class FlightClient {
     const lost = new AbortController();
     const lose = (): void => lost.abort(new ViewstampError("SessionExpired", "the session has ended"));
     const stopWatching = this.#core.onSession((change) => change.type === "lost" && change.id === session && lose());
-    onAbort(this.#closed, lose);
+    onAbort(this.#shutdown.closed, lose);
     const member: Membership = { request: { name, xid: ++this.#lastXid }, session, lost: lost.signal };
     const work = { name, leave: () => this.#leave(member, undefined) };
     let outcome: FlightOutcome | undefined;
@@ -116,7 +103,7 @@ export class FlightClient {
       signal.throwIfAborted();
       // Reading the session checks its deadline, which matters in a process that has just been paused.
       if (state.status === "running" && this.#core.session?.id === session) {
-        this.#drain.add(work);
+        this.#shutdown.drain.add(work);
         outcome = await this.#run(member, spec, state.token);
       }
       return outcome;
@@ -125,12 +112,12 @@ export class FlightClient {
       throw error;
     } finally {
       stopWatching();
-      offAbort(this.#closed, lose);
+      offAbort(this.#shutdown.closed, lose);
       this.#listeners.delete(member.request.xid);
       const left = this.#leave(member, outcome !== undefined && "error" in outcome ? outcome.failure : undefined);
       // The process may exit as soon as a drained run has rejected.
-      if (outcome !== undefined && this.#drain.over !== undefined) await this.#drain.sent(left);
-      this.#drain.remove(work);
+      if (outcome !== undefined && this.#shutdown.hasDrainBegun) await this.#shutdown.drain.sent(left);
+      this.#shutdown.drain.remove(work);
     }
   }
 
@@ -151,7 +138,7 @@ export class FlightClient {
     const held = new AbortController();
     /** The run is awaited until this aborts. During a drain, that is later than its own signal. */
     const lost = new AbortController();
-    const stop = (): void => held.abort(lossOf(name, token, this.#ended.aborted ? "closed" : "session"));
+    const stop = (): void => held.abort(lossOf(name, token, this.#shutdown.ended.aborted ? "closed" : "session"));
     const lose = (): void => {
       stop();
       lost.abort();
@@ -160,7 +147,7 @@ export class FlightClient {
       held.abort(lossOf(name, token, "maxHoldMs"));
       lost.abort();
     };
-    onAbort(this.#ended, stop);
+    onAbort(this.#shutdown.ended, stop);
     onAbort(member.lost, lose);
     const timer = maxHoldMs === undefined ? undefined : this.#core.environment.setTimer(maxHoldMs, expire);
     try {
@@ -177,7 +164,7 @@ export class FlightClient {
       return failed(held.signal.aborted ? held.signal.reason : error);
     } finally {
       timer?.cancel();
-      offAbort(this.#ended, stop);
+      offAbort(this.#shutdown.ended, stop);
       offAbort(member.lost, lose);
     }
   }
@@ -189,20 +176,20 @@ export class FlightClient {
 
   /** Repeats a command until it is done or the session ends, which bounds the attempts during an outage. */
   async #repeat({ request, session }: Membership, command: string, input: object): Promise<unknown> {
-    for (let attempts = 0; this.#core.session?.id === session && !this.#closed.aborted; attempts++) {
+    for (let attempts = 0; this.#core.session?.id === session && !this.#shutdown.closed.aborted; attempts++) {
       try {
         return await this.#core.execute("locks", command, { ...request, ...input }, { session });
       } catch (error) {
         // The commands are idempotent, and an expired credential may be renewed while the session lasts.
         if (!isTransient(error, { Unauthorized: true })) throw error;
-        await sleep(this.#core.environment, backoffMs(10, attempts, { maxMs: 1000 }), this.#closed);
+        await sleep(this.#core.environment, backoffMs(10, attempts, { maxMs: 1000 }), this.#shutdown.closed);
       }
     }
     return undefined;
   }
 
   async #read(lookup: { name: string; flight?: number }, signal: AbortSignal): Promise<Uint8Array | undefined> {
-    if (this.#ended.aborted) throw closedError();
+    if (this.#shutdown.ended.aborted) throw closedError();
     return (await this.#core.ask("locks", "flightResult", lookup, { signal })) as Uint8Array | undefined;
   }
 }

@@ -5,9 +5,9 @@
 
 import type { ClientCore } from "../../client/contract.ts";
 import { SuspendAwareClock, Trust } from "../../client/session/trust.ts";
+import type { DrainSteps } from "../../client/shutdown.ts";
 import { hasCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { checkNumber, refuseUnknown } from "../../protocol/option-checks.ts";
-import type { Drain } from "../client/drain.ts";
 import { quoted } from "../client/errors.ts";
 import { checkKey, readCallback } from "../client/options.ts";
 import { MAX_ONCE_TTL_MS, type OnceClaim } from "../machine/messages.ts";
@@ -35,7 +35,7 @@ export type OnceResult<T> =
 
 export async function runOnceWith<T>(
   core: ClientCore,
-  drain: Drain,
+  drain: Pick<DrainSteps, "add" | "remove">,
   key: string,
   options: RunOnceOptions,
   callback: () => T,

@@ -5,9 +5,9 @@
 import { type App, appOn, calledMachines, type OwnNode, reservedSlots } from "../../../src/app/app.ts";
 import type { ClientCore } from "../../../src/client/contract.ts";
 import { startCore } from "../../../src/client/core.ts";
+import { DEFAULT_GRACE_MS } from "../../../src/client/shutdown.ts";
 import { PermanentError } from "../../../src/jobs/client/failures.ts";
 import type { DurableJob } from "../../../src/jobs/client/work-types.ts";
-import { DEFAULT_GRACE_MS } from "../../../src/locks/client/drain.ts";
 import { hasCode } from "../../../src/protocol/errors.ts";
 import type { WorkKind } from "../../../src/rsm/handler-turns.ts";
 import type { Violated } from "../../../src/simulator/workload/contract.ts";

@@ -4,8 +4,8 @@
  */
 
 import { ClientLink } from "../../../src/client/connection/link.ts";
+import { DEFAULT_GRACE_MS } from "../../../src/client/shutdown.ts";
 import { waitForDrainingCopies } from "../../../src/host/leaving.ts";
-import { DEFAULT_GRACE_MS } from "../../../src/locks/client/drain.ts";
 import { encodeCall } from "../../../src/protocol/calls.ts";
 import { hasCode } from "../../../src/protocol/errors.ts";
 import type { Core } from "../../../src/rsm/core.ts";

@@ -1,0 +1,187 @@
+/**
+ * The shutdown of a handle, in order: start at `AppShutdown.run`. The lock client's two phases are in a base class,
+ * so that `connectLocks` is bundled without the rest.
+ * @module
+ */
+import type { Environment } from "../protocol/environment.ts";
+import { checkNumber, checkOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
+import type { ClientCore } from "./contract.ts";
+import { closedError } from "./errors.ts";
+
+/** Docker kills a process 10 s after SIGTERM. */
+export const DEFAULT_GRACE_MS = 8000;
+/** Every closing handle holds this lock, shared, until its session ends. A stopping node waits for the holders. */
+export const DRAINING_LOCK = "~viewstamp/draining";
+
+type Phase =
+  | "open"
+  | "stopServing" // host/exit-on-stop.ts awaits the program's function. All calls work, and workers take jobs.
+  | "finishJobs" // Workers take no more jobs, and `work` throws `Closed`. Other calls work.
+  | "drainCallbacks" // Signals abort and lock requests reject, but locks stay held. For other calls, see `Way`.
+  | "endSession" // The locks are released, and then all calls reject with `Closed`.
+  | "stopNode";
+
+type Way =
+  | "atOnce" // Skips the drain, so locks are released under running callbacks.
+  | "drainLocks" // During the drain, calls to keys, jobs and the user's machines work.
+  | "exitOnStop"; // During the drain, they reject with `Closed`. The drain's time counts from the signal.
+
+type Options = { readonly graceMs?: number | undefined; readonly drainLocks?: boolean | undefined };
+
+/** The wait for running callbacks, in locks/client/drain.ts. */
+export interface DrainSteps {
+  add(work: { readonly name: string }): void;
+  remove(work: { readonly name: string }): void;
+  sent(release: Promise<unknown>): Promise<void>;
+  cutOffDelayed(): void;
+  run(): Promise<void>;
+  releaseUnlessCutOff(): Promise<void> | undefined;
+}
+
+interface LockSteps {
+  /** Rejects the requests that wait in this client, and all later ones. */
+  endWaits(): void;
+  /** Rejects the requests that wait at the cluster, except for the lock `spared`. */
+  cancel(spared?: string): void;
+  close(session: "end" | "leaveToExpire"): Promise<void>;
+}
+
+export interface JobSteps {
+  finish(graceMs: number): Promise<unknown>;
+  isBusy(): boolean;
+  /** Aborts the handlers, and returns their jobs to the queues. */
+  handBack(): Promise<unknown>;
+  flush(): void;
+  /** Rejects the job client's calls, and hands back any jobs that it still has. */
+  close(): Promise<void>;
+}
+
+interface AppParts {
+  readonly core: ClientCore;
+  readonly node: { stop(graceMs: number): Promise<void> } | undefined;
+  /** Requests `DRAINING_LOCK`. */
+  announce(): void;
+}
+
+/** What the parts of the lock client, and its recipes, see of the shutdown. */
+export type Closing = Pick<Shutdown, "drain" | "ended" | "closed" | "hasDrainBegun" | "leftMs">;
+
+export class Shutdown {
+  /** The lock client sets these two when it is built. */
+  locks!: LockSteps;
+  drain!: DrainSteps;
+  protected phase: Phase = "open";
+  protected way: Way | undefined;
+  /** Unlike `way`, this also follows a signal that comes after `close`. */
+  protected lastAsked: Way = "atOnce";
+  protected deadline: number = Infinity;
+  protected readonly clock: Environment;
+  readonly #ended = new AbortController();
+  readonly #closed = new AbortController();
+  #settle!: (running: Promise<void>) => void;
+  /** Aborts when the recipes must stop waiting, and tell their callbacks to stop. */
+  readonly ended: AbortSignal = this.#ended.signal;
+  /** Aborts when the locks are given up. Only a drain separates that from `ended`. */
+  readonly closed: AbortSignal = this.#closed.signal;
+  readonly done: Promise<void> = new Promise((resolve) => (this.#settle = resolve));
+
+  constructor(clock: Environment) {
+    this.clock = clock;
+  }
+
+  /** Whether a closed election keeps its lock until its loop's body has ended. */
+  get keepsLeaders(): boolean {
+    return this.lastAsked !== "atOnce";
+  }
+
+  get hasDrainBegun(): boolean {
+    return this.way !== "atOnce" && (this.phase === "drainCallbacks" || this.ended.aborted);
+  }
+
+  get leftMs(): number {
+    return Math.max(0, this.deadline - this.clock.now());
+  }
+
+  /** The first call chooses the way, and later ones wait for it. Without `drainLocks`, the signal's choice stands. */
+  async close(options: Options, defaultGraceMs: number = DEFAULT_GRACE_MS): Promise<void> {
+    refuseUnknown(options, ["graceMs", "drainLocks"], "close");
+    const { graceMs = defaultGraceMs, drainLocks } = options;
+    checkOption(drainLocks === undefined || typeof drainLocks === "boolean", "drainLocks", "true or false", drainLocks);
+    checkNumber("graceMs", graceMs, 0, MAX_TIMEOUT_MS);
+    if (this.phase === "open" || this.phase === "stopServing") {
+      if (drainLocks !== undefined) this.way = this.lastAsked = drainLocks ? "drainLocks" : "atOnce";
+      this.#settle(this.run(graceMs));
+    }
+    await this.done;
+  }
+
+  protected async run(graceMs: number): Promise<void> {
+    if (this.way === "drainLocks") await this.drainCallbacks(graceMs);
+    await this.endSession();
+  }
+
+  protected drainCallbacks(graceMs: number, spared?: string): Promise<void> {
+    this.phase = "drainCallbacks";
+    this.deadline = this.clock.now() + graceMs;
+    this.locks.endWaits();
+    this.locks.cancel(spared);
+    const drained = this.drain.run();
+    this.#ended.abort();
+    return drained;
+  }
+
+  protected async endSession(): Promise<void> {
+    this.phase = "endSession";
+    // The waiters go first, or one would get the lock of an election that ends, only to lose it.
+    this.locks.endWaits();
+    this.#ended.abort();
+    // The cluster applies a lock delay only when a session expires, so the session must outlive work that was cut off.
+    const released = this.drain.releaseUnlessCutOff();
+    if (released !== undefined) await released;
+    this.#closed.abort();
+    await this.locks.close(released === undefined ? "end" : "leaveToExpire");
+  }
+}
+
+export class AppShutdown extends Shutdown {
+  /** The handle and its job client set these when they are built. After `stopJobs`, no more workers start. */
+  app!: AppParts;
+  stopJobs!: () => JobSteps;
+
+  /** For the signal of `exitOnStop`, which may come from another copy of this package. */
+  stopServing(graceMs: number): void {
+    this.lastAsked = "exitOnStop";
+    if (this.way !== undefined) return;
+    this.phase = "stopServing";
+    this.way = "exitOnStop";
+    this.deadline = this.clock.now() + graceMs;
+  }
+
+  protected override async run(graceMs: number): Promise<void> {
+    const { core, node, announce } = this.app;
+    const end = this.clock.now() + graceMs;
+    this.way ??= "atOnce";
+    this.deadline = this.way === "exitOnStop" ? Math.min(this.deadline, end) : end;
+
+    this.phase = "finishJobs";
+    announce();
+    const jobs = this.stopJobs();
+    if (graceMs > 0) await jobs.finish(graceMs);
+
+    if (this.way !== "atOnce") {
+      // An aborted handler would otherwise release its locks without their delay.
+      if (jobs.isBusy()) this.drain.cutOffDelayed();
+      await jobs.handBack();
+      jobs.flush();
+      // This program has not asked for a drain. If it skips work that the abort fails, it must not store that as done.
+      if (this.way === "exitOnStop") core.refusal = (machine) => (machine === "locks" ? undefined : closedError(false));
+      await this.drainCallbacks(this.leftMs, DRAINING_LOCK);
+    }
+    await jobs.close();
+    await this.endSession();
+
+    this.phase = "stopNode";
+    this.deadline = end;
+    await node?.stop(this.leftMs);
+  }
+}
