@@ -10,6 +10,8 @@ import { closedError } from "./errors.ts";
 
 /** Docker kills a process 10 s after SIGTERM. */
 export const DEFAULT_GRACE_MS = 8000;
+/** If the jobs have used up the grace period, a callback that ends on its signal must still not count as cut off. */
+const MIN_DRAIN_MS = 100;
 /** Every closing handle holds this lock, shared, until its session ends. A stopping node waits for the holders. */
 export const DRAINING_LOCK = "~viewstamp/draining";
 
@@ -175,7 +177,7 @@ export class AppShutdown extends Shutdown {
       jobs.flush();
       // This program has not asked for a drain. If it skips work that the abort fails, it must not store that as done.
       if (this.way === "exitOnStop") core.refusal = (machine) => (machine === "locks" ? undefined : closedError(false));
-      await this.drainCallbacks(this.leftMs, DRAINING_LOCK);
+      await this.drainCallbacks(Math.max(this.leftMs, Math.min(graceMs, MIN_DRAIN_MS)), DRAINING_LOCK);
     }
     await jobs.close();
     await this.endSession();

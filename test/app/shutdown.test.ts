@@ -121,4 +121,14 @@ for (const [events, isKept] of [
     assert.is(await isHeld(stage, instanceOn(stage).app), isKept);
   });
 
+test("a leader that ends on its signal is not cut off by a job that uses up the grace period", async () => {
+  const stage = startStage();
+  const { app, signal } = instanceOn(stage);
+  await lead(stage, app.locks.elect("a", { lockDelayMs: 5000 }), aborted);
+  await startJob(stage, app, aborted);
+  signal();
+  await stage.within("the close", app.close(), 8500);
+  assert.not(await isHeld(stage, instanceOn(stage).app));
+});
+
 test.run();
