@@ -131,4 +131,18 @@ test("a leader that ends on its signal is not cut off by a job that uses up the 
   assert.not(await isHeld(stage, instanceOn(stage).app));
 });
 
+test("assertLeading throws once the election is closed, although the shutdown keeps its lock", async () => {
+  const stage = startStage();
+  const { app, signal } = instanceOn(stage);
+  const election = app.locks.elect("a");
+  const term = await lead(stage, election, never);
+  signal();
+  term.assertLeading();
+  await election.close();
+  assert.throws(
+    () => term.assertLeading(),
+    ({ code }) => code === "LockLost",
+  );
+});
+
 test.run();

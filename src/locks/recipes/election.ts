@@ -272,6 +272,8 @@ class Term implements Leadership {
 
   assertLeading(): void {
     this.#lock.assertHeld();
+    // During a shutdown, a closed election ends the term but keeps the lock.
+    if (this.signal.aborted) throw this.signal.reason;
   }
 
   /** An earlier loss keeps its own reason. */
