@@ -154,7 +154,7 @@ export class AppShutdown extends Shutdown {
   stopServing(graceMs: number): void {
     this.lastAsked = "exitOnStop";
     if (this.way !== undefined) return;
-    this.phase = "stopServing";
+    if (this.phase === "open") this.phase = "stopServing";
     this.way = "exitOnStop";
     this.deadline = this.clock.now() + graceMs;
   }
@@ -162,15 +162,17 @@ export class AppShutdown extends Shutdown {
   protected override async run(graceMs: number): Promise<void> {
     const { core, node, announce } = this.app;
     const end = this.clock.now() + graceMs;
-    this.way ??= "atOnce";
-    this.deadline = this.way === "exitOnStop" ? Math.min(this.deadline, end) : end;
+    // Deno cannot prepend a signal's listener, so the program's own listener may close just before `stopServing`.
+    const chooseWay = (): Way => (this.way ??= "atOnce");
+    void Promise.resolve().then(chooseWay);
 
     this.phase = "finishJobs";
     announce();
     const jobs = this.stopJobs();
     if (graceMs > 0) await jobs.finish(graceMs);
 
-    if (this.way !== "atOnce") {
+    if (chooseWay() !== "atOnce") {
+      this.deadline = this.way === "exitOnStop" ? Math.min(this.deadline, end) : end;
       // An aborted handler would otherwise release its locks without their delay.
       if (jobs.isBusy()) this.drain.cutOffDelayed();
       await jobs.handBack();

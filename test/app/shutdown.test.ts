@@ -145,4 +145,15 @@ test("assertLeading throws once the election is closed, although the shutdown ke
   );
 });
 
+test("a plain close drains if the signal follows it before any microtask, as in Deno's order of listeners", async () => {
+  const stage = startStage();
+  const { app, signal } = instanceOn(stage);
+  await lead(stage, app.locks.elect("a"), never);
+  const closed = app.close({ graceMs: 60_000 });
+  signal();
+  await stage.passes(7000);
+  assert.ok(await isHeld(stage, instanceOn(stage).app));
+  await stage.within("the close", closed, 1500);
+});
+
 test.run();

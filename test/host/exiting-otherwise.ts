@@ -23,11 +23,8 @@ const PROGRAMS = {
     }
   },
   async "closes the handle itself"() {
-    // Deno calls a signal's listeners in the order in which they were added, prepended or not.
-    const listen = () => process.once("SIGTERM", () => app.close().then(() => process.exit()));
-    if (!("deno" in process.versions)) listen();
+    process.once("SIGTERM", () => app.close().then(() => process.exit()));
     const app = await open({ data, exitOnStop: true });
-    if ("deno" in process.versions) listen();
     await app.locks.request("a", async (lock) => {
       tell("ready");
       await aborted(lock);
