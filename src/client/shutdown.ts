@@ -4,9 +4,9 @@
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";
+import { ViewstampError } from "../protocol/errors.ts";
 import { checkNumber, checkOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
 import type { ClientCore } from "./contract.ts";
-import { closedError } from "./errors.ts";
 
 /** Docker kills a process 10 s after SIGTERM. */
 export const DEFAULT_GRACE_MS = 8000;
@@ -177,8 +177,7 @@ export class AppShutdown extends Shutdown {
       if (jobs.isBusy()) this.drain.cutOffDelayed();
       await jobs.handBack();
       jobs.flush();
-      // This program has not asked for a drain. If it skips work that the abort fails, it must not store that as done.
-      if (this.way === "exitOnStop") core.refusal = (machine) => (machine === "locks" ? undefined : closedError(false));
+      if (this.way === "exitOnStop") core.refusal = refuseUnlessLocks;
       await this.drainCallbacks(Math.max(this.leftMs, Math.min(graceMs, MIN_DRAIN_MS)), DRAINING_LOCK);
     }
     await jobs.close();
@@ -188,4 +187,12 @@ export class AppShutdown extends Shutdown {
     this.deadline = end;
     await node?.stop(this.leftMs);
   }
+}
+
+/** The program has not asked for a drain. If it skips work that the abort fails, it must not store that as done. */
+function refuseUnlessLocks(machine: string): Error | undefined {
+  const remedy = "In a loop under a lock, call lock.assertHeld() before each item, outside any try";
+  return machine === "locks"
+    ? undefined
+    : new ViewstampError("Closed", `the client is closed for a shutdown. ${remedy}`);
 }

@@ -156,4 +156,18 @@ test("a plain close drains if the signal follows it before any microtask, as in 
   await stage.within("the close", closed, 1500);
 });
 
+test("a call that the drain of exitOnStop refuses names the remedy", async () => {
+  const stage = startStage();
+  const { app, signal } = instanceOn(stage);
+  const term = await lead(stage, app.locks.elect("a"), never);
+  signal();
+  void app.close();
+  await stage.within("the abort", aborted(term));
+  const calls = [app.kv.put({ key: "k", value: "" }), app.jobs.add("q", 0)];
+  for (const { reason } of await stage.within("the calls", Promise.allSettled(calls))) {
+    assert.equal([reason.code, reason.outcomeUnknown], ["Closed", false]);
+    assert.match(reason.message, /^the client is closed.*assertHeld\(\) before each item/);
+  }
+});
+
 test.run();

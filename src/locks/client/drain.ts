@@ -110,7 +110,7 @@ export class Drain implements DrainSteps {
     const more = names.length > MAX_LOGGED_NAMES ? ` and ${names.length - MAX_LOGGED_NAMES} more` : "";
     console.warn(
       `viewstamp: the grace is over, but callbacks still run under ${names.slice(0, MAX_LOGGED_NAMES).map(quoted).join(", ")}${more}. ` +
-        "End a callback when its signal aborts, or close with a longer graceMs. To hold a lock for life, use acquire",
+        "End a callback when its signal aborts, or close with drainLocks and a longer graceMs. To hold a lock for life, use acquire",
     );
   }
 }
