@@ -1,8 +1,9 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { readdirSync, rmSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
+import ts from "typescript";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { open as openClient } from "../../src/entry/app.ts";
@@ -12,6 +13,7 @@ import { commandFor } from "../harness/program.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { samplesIn } from "../house/samples.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { closeAll, newDirectory, opened } from "./support.ts";
 
@@ -180,6 +182,34 @@ withSignals("with drainLocks in the program's own close, a callback still writes
   assert.is((await stopped("asks for the drain", data)).code, 0);
   assert.is((await (await opened({ data })).kv.get("k"))?.value, "under the lock");
 });
+
+withSignals("drainLocks: false in the function releases a lock under its callback, without its delay", async () => {
+  const data = newDirectory();
+  const { code, complaints } = await stopped("opts out of the drain", data);
+  assert.is(code, 0);
+  assert.not.match(complaints, "callbacks still run");
+  assert.equal((await (await opened({ data })).locks.query()).held, []);
+});
+
+for (const [title, edit, sent] of [
+  ["the guide's batch repeats only the mail that was being sent", (code) => code, "a b c ready"],
+  [
+    "without assertHeld, the guide's batch repeats all later mails",
+    (code) => code.replace("lock.assertHeld();", ""),
+    "a b c ready d e f",
+  ],
+])
+  withSignals(title, async () => {
+    const page = join(root, "docs/guides/shutdown.md");
+    const sample = samplesIn(page, readFileSync(page, "utf8")).find(({ name }) => name === "outbox.ts");
+    const data = join(newDirectory(), "data");
+    mkdirSync(data, { recursive: true });
+    writeFileSync(`${data}.mjs`, ts.transpile(edit(sample.code), { target: "es2022", module: "es2022" }));
+    const { code, events } = await stopped("sends the guide's batch", data);
+    assert.equal([code, events.join(" ")], [0, sent]);
+    const { entries } = await (await opened({ data })).kv.list({ prefix: "outbox/" });
+    assert.is(entries.map(({ value }) => value).join(" "), "c d e f");
+  });
 
 withSignals("a signal during open ends a process that has another listener for it", async () => {
   const data = newDirectory();

@@ -1,6 +1,7 @@
 // Programs with `exitOnStop` that get their signal during `open` or under a lock.
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
+import { pathToFileURL } from "node:url";
 import { open } from "../../mod.ts";
 
 const [data, mode] = process.argv.slice(2);
@@ -78,6 +79,25 @@ const PROGRAMS = {
       tell("ready");
       await aborted(lock);
       await app.commit({ holding: [lock], writes: [{ key: "k", value: "under the lock" }] });
+    });
+  },
+  async "opts out of the drain"() {
+    const app = await open({ data, exitOnStop: () => void app.close({ drainLocks: false }) });
+    await app.locks.request("a", { lockDelayMs: 60_000 }, () => {
+      tell("ready");
+      return new Promise(() => {});
+    });
+  },
+  async "sends the guide's batch"() {
+    const { sendBatch } = await import(pathToFileURL(`${data}.mjs`).href);
+    const app = await open({ data, exitOnStop: true });
+    const draining = aborted(await app.locks.acquire("other"));
+    await Promise.all([..."abcdef"].map((value) => app.kv.put({ key: `outbox/${value}`, value })));
+    await sendBatch(app, async (mail) => {
+      tell(mail);
+      if (mail !== "c") return;
+      tell("ready");
+      await draining;
     });
   },
   async "is cut off"() {

@@ -55,7 +55,11 @@ const CLAIMS = {
   ],
   "reference/open": [
     says`| dataWaitMs | ${src("host/settings")("DATA_WAIT_MS")} |`,
-    says`finish for up to ${src("client/shutdown")("DEFAULT_GRACE_MS")},`,
+    says`| graceMs | ${src("client/shutdown")("DEFAULT_GRACE_MS")} |`,
+  ],
+  "guides/shutdown": [
+    says`graceMs, by default ${src("client/shutdown")("DEFAULT_GRACE_MS")} |`,
+    says`callbacks still get ${src("client/shutdown")("MIN_DRAIN_MS")}.`,
     says`It waits ${src("host/leaving")("SKEW_MS")} for`,
   ],
   "internals/edits": [
