@@ -56,6 +56,11 @@ export const RELEASES = {
     fixture: join(root, "test/compat/fixture-0.9.0"),
     expected: join(root, "test/compat/expected-0.9.0.json"),
   },
+  "0.10.0": {
+    commit: "76d1751",
+    fixture: join(root, "test/compat/fixture-0.10.0"),
+    expected: join(root, "test/compat/expected-0.10.0.json"),
+  },
 } as const;
 
 export type ReleaseName = keyof typeof RELEASES;
