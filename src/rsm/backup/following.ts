@@ -32,6 +32,8 @@ export class Following {
   #matched = 0;
   /** The end of the primary's log when the view began; `undefined` until the primary has sent it. */
   #start: number | undefined;
+  /** The end of this log when this role began. After a restart within a view, that is beyond `#start`. */
+  readonly #inherited: number;
   /** The last seqno acknowledged. It was durable and at most `#matched`. */
   #acked = 0;
   /** An `invoke` has arrived since the last acknowledgement. */
@@ -55,6 +57,7 @@ export class Following {
     this.#node = node;
     this.view = view;
     this.#receiver = receiver;
+    this.#inherited = node.log.end;
   }
 
   /** Whether the view is known to be active and this node has the log that the view started with. */
@@ -277,12 +280,13 @@ export class Following {
 
   /**
    * A backup that executes more slowly than the view commits withholds its acknowledgements, which slows the primary down. The
-   * entries that the view started with do not count: withholding for their sake would only cost this node its membership.
+   * entries that the view or this process started with do not count: withholding for their sake would stop all writes for
+   * the whole replay, or cost this node its membership.
    */
   #isExecutionBehind(): boolean {
     const { log, state, options, results } = this.#node;
     if (results.differs) return false;
-    return log.commit - Math.max(state.appliedSeqno, this.#start ?? 0) > options.maxPendingEntries;
+    return log.commit - Math.max(state.appliedSeqno, this.#start ?? 0, this.#inherited) > options.maxPendingEntries;
   }
 
   /**
