@@ -17,8 +17,9 @@ export class InheritedSessions {
   constructor(node: Dependencies) {
     this.#node = node;
     for (let seqno = node.state.appliedSeqno + 1; seqno <= node.log.end; seqno++) {
-      const { kind, session } = node.log.entry(seqno);
-      if (kind === "end") this.#ending.add(session.seqno);
+      // Reading `session` decodes a stored entry. Decoding them all would silence this primary until it is replaced.
+      const entry = node.log.entry(seqno);
+      if (entry.kind === "end") this.#ending.add(entry.session.seqno);
     }
   }
 
