@@ -27,7 +27,7 @@ export interface LogStorageOptions {
   readonly randomId: () => string;
   /** Calls back soon, but not before it has returned. */
   readonly defer: (callback: () => void) => void;
-  /** The size at which a new segment begins; 16 MiB by default. */
+  /** The size at which a new segment begins; 4 MiB by default. */
   readonly segmentBytes?: number;
   /** How many zeros are appended ahead of the log at a time, which makes syncs cheaper; none by default. */
   readonly paddingBytes?: number;
@@ -35,7 +35,8 @@ export interface LogStorageOptions {
   readonly keepsPrevious?: boolean;
 }
 
-const SEGMENT_BYTES = 16 << 20;
+/** A start reads whole segments, including their compacted entries. Each new segment delays writes by three syncs. */
+const SEGMENT_BYTES = 4 << 20;
 
 export function logStorage(options: LogStorageOptions): NodeStorage {
   return new LogStorage(options);

@@ -20,10 +20,13 @@ import { Corruption, OtherKind, Unreadable } from "./errors.ts";
 import { errorOf } from "./steps.ts";
 
 /**
- * How much is read and parsed in one step, which bounds the pause. A full block of short entries is slightly over 64
- * KiB. A block longer than this is read again by itself.
+ * How much is read to find one block. A full block of short entries is slightly over 64 KiB. A block longer than this
+ * is read again by itself.
  */
 const PIECE_BYTES = 80 << 10;
+
+/** How much a scan reads and parses in one step, which bounds the pause. The block that a piece cuts is read twice. */
+const SCAN_BYTES = 4 * PIECE_BYTES;
 
 /** A file whose blocks are read from `from` to `limit`. */
 export interface Range {
@@ -114,7 +117,7 @@ export function scanBlocks(
   done: Callback<number>,
 ): void {
   let offset = from;
-  let atOnce = PIECE_BYTES;
+  let atOnce = SCAN_BYTES;
 
   const read = (needed: number, had: number): void => {
     disk.read(name, offset, Math.max(needed, Math.min(atOnce, limit - offset)), (error, piece) => {
