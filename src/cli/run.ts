@@ -1,7 +1,6 @@
 import { VERSION } from "../protocol/release.ts";
 import { nearest } from "../util/spelling.ts";
 import { parseArguments } from "./arguments.ts";
-import { withDirectory } from "./by-directory.ts";
 import { type Command, definitions, helpOf, usageOf } from "./command.ts";
 import { dataOption } from "./connection.ts";
 import { exitCode, exitCodeOf, exitCodeTable, messageOf, UsageError } from "./exit-codes.ts";
@@ -22,8 +21,9 @@ export async function runCli(
     if (command === undefined) return runWithoutCommand(name, rest, commands, terminal);
     if (asksForHelp(rest)) return print(helpOf(command), terminal);
     const given = parseArguments(rest, command, variables);
-    const isClient = command.options["data"] === dataOption;
-    return await command.run(isClient ? await withDirectory(given, terminal) : given, terminal);
+    if (command.options["data"] !== dataOption) return await command.run(given, terminal);
+    const { withDirectory } = await import("./by-directory.ts");
+    return await command.run(await withDirectory(given, terminal), terminal);
   } catch (error) {
     return report(error, command, terminal);
   }
