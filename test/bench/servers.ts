@@ -12,6 +12,7 @@ import { root } from "../runtimes.ts";
 const IDS = ["a", "b", "c"];
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-bench-"));
 const running = new Set<ChildProcess>();
+const directories = new WeakMap<ChildProcess, string>();
 symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
 process.on("exit", () => {
   for (const child of running) child.kill("SIGKILL");
@@ -39,8 +40,11 @@ export function startServer([program, ...args]: readonly string[], cwd = newDire
   const child = spawn(program!, args, { cwd, stdio: ["ignore", log, log, ipc ? "ipc" : "ignore"] });
   closeSync(log);
   running.add(child);
+  directories.set(child, cwd);
   return child.on("exit", () => running.delete(child));
 }
+
+export const directoryOf = (server: ChildProcess): string => directories.get(server)!;
 
 export async function stopServers(servers: readonly ChildProcess[]): Promise<void> {
   await Promise.all(servers.map((child) => running.has(child) && child.kill("SIGKILL") && once(child, "exit")));

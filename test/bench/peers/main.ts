@@ -6,13 +6,15 @@
 //   npm install --prefix FOLDER etcd3@1.1.2 node-zookeeper-client@1.1.3 ioredis@6.0.0 @sesamecare-oss/redlock@1.4.0
 //
 //   --peers=FOLDER              has the clients; its subfolder `root` may have the Debian packages, unpacked with `dpkg -x`
-//   --tables=quiet,loaded,gap   what to measure; add `jobs` for the rows of ../jobs.ts, beside BullMQ
+//   --tables=quiet,loaded,gap   what to measure; add `jobs` for the rows of ../jobs.ts, beside BullMQ, and `restarts` for
+//                               those of restarts.ts, which need git history
 //   --rows=put,task             only these quiet and loaded rows, of: put, get, lock, handOver, task, idle
 //   --warm-calls=20000          the calls of each row before the second quiet table
 //   --rounds=9                  the slices of each product for each row
 //   --ms=400                    the length of a slice; a quiet one is twice as long
 //   --warm-ms=8000              the warm-up of each loaded row; a third of it with 8 or more calls in flight
-//   --kills=3                   how often the primary of a new cluster is killed, and how often paused
+//   --kills=3                   how often the primary of a new cluster is killed, and how often paused; the
+//                               restarts of each row
 import { execFileSync } from "node:child_process";
 import { resolve } from "node:path";
 import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
@@ -21,6 +23,7 @@ import { quantile } from "../rates.ts";
 import { exactCpuMs } from "../resources.ts";
 import { printTable, retrying, stopServers } from "../servers.ts";
 import { type Client, type Cluster, installedProducts, type Product } from "./products.ts";
+import { restartRows } from "./restarts.ts";
 
 const { values: options } = parseArgs({
   options: {
@@ -100,7 +103,7 @@ const handOver: Work = {
 };
 
 const WORKS = { put, get, lock, handOver, task };
-const tables = selected(options.tables, ["quiet", "loaded", "gap", "jobs"]);
+const tables = selected(options.tables, ["quiet", "loaded", "gap", "jobs", "restarts"]);
 const rowNames = selected(options.rows, [...Object.keys(WORKS), "idle"]);
 const isSelected = (work: Work): boolean => rowNames.some((name) => WORKS[name] === work);
 
@@ -292,6 +295,10 @@ for (const signal of wants("gap") ? ["SIGKILL", "SIGSTOP"] : []) {
     rows.push([product.name, ...[median(gaps), Math.min(...gaps), Math.max(...gaps)].map(shown)]);
   }
   printTable(`The longest gap between puts after ${signal} of the primary`, rows);
+}
+if (wants("restarts")) {
+  const etcd = products.filter(({ name }) => name === "etcd");
+  printTable("Seconds from a restart to a new client's first lock", await restartRows(etcd, Number(options.kills)));
 }
 if (wants("jobs")) {
   const program = [resolve(import.meta.dirname, "../jobs.ts"), `--rounds=${options.rounds}`];

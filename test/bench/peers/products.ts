@@ -18,11 +18,14 @@ export interface Client {
   lock?(name: string, contended: boolean): Promise<() => Promise<unknown>>;
   /** Takes a free lock, and under it writes a key and adds a job, then unlocks. Without jobs, a second key stands for one. */
   task?(name: string, key: string, value: string): Promise<unknown>;
+  /** Adds a job of three steps, works it, and awaits its result. */
+  job?(data: string): Promise<unknown>;
   close(): unknown;
 }
 
 export interface Cluster {
   readonly servers: readonly ChildProcess[];
+  readonly urls?: string[];
   /** With `timeoutMs`, calls are expected to fail, and the client is tuned to recover quickly. */
   connect(timeoutMs?: number): Promise<Client>;
   /** The index of the primary, if the product has a fail-over. */
@@ -68,8 +71,7 @@ function indexOfPrimary(isPrimary: (index: number) => Promise<boolean>): Promise
   });
 }
 
-function viewstamp(): Product {
-  const cli = bundle("src/cli/main.ts");
+export function viewstamp(cli = bundle("src/cli/main.ts")): Product {
   const client = import(bundle("test/bench/peers/viewstamp-client.ts"));
   return {
     name: "viewstamp",
@@ -83,6 +85,7 @@ function viewstamp(): Product {
       };
       return {
         servers,
+        urls,
         connect: async () => (await client).connectViewstamp(urls),
         primary: () => indexOfPrimary(isPrimary),
       };
@@ -107,7 +110,7 @@ function etcd(program: string, load: NodeRequire): Product {
         return leader === header.member_id;
       });
     await primary();
-    return { servers, primary, connect: (timeoutMs) => etcdClient(load, urls.slice(0, 3), timeoutMs) };
+    return { servers, urls, primary, connect: (timeoutMs) => etcdClient(load, urls.slice(0, 3), timeoutMs) };
   }
   return { name: "etcd", hasFailOver: true, version: versionIn([program, "--version"]), start };
 }
