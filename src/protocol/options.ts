@@ -114,7 +114,8 @@ export interface TuningOptions {
   readonly maxSessionTtlMs: number;
   /**
    * A snapshot is taken when the log has grown by this much; each view and vote counts as 256 bytes. Keep it far above what is
-   * written in one round trip, because each snapshot restarts a learner's transfer.
+   * written in one round trip, because each snapshot restarts a learner's transfer. Unless this or `snapshotEveryEntries` is
+   * set, a small state is saved sooner and a large one later.
    * @default 33_554_432 (32 MiB)
    */
   readonly snapshotEveryBytes: number;
@@ -140,7 +141,7 @@ export interface TuningOptions {
 export interface CoreOptions extends TuningOptions {
   /** New views keep a majority of their acceptors as members. True unless the user has set `minCopies`. */
   readonly keepsMajority?: boolean;
-  /** A large state lengthens the interval between snapshots. True unless the user has set that interval. */
+  /** The interval between snapshots follows the size of the state. True unless the user has set that interval. */
   readonly scalesSnapshots?: boolean;
   /** Saves users' machines at pauses and stops, and checks their tables. Off in `simulate`, whose seeds keep their runs. */
   readonly guardsEdits?: boolean;

@@ -104,6 +104,7 @@ class Saving {
   readonly #options: SnapshotsOptions;
   readonly #writer: SnapshotWriter;
   #pauseMs: number;
+  #busyMs: number;
   #written = 0;
   /** The time spent on encoding chunks in this event-loop iteration. */
   #iterationMs = 0;
@@ -119,6 +120,7 @@ class Saving {
     this.#chunks = chunks;
     this.#options = options;
     this.#pauseMs = pauseMs;
+    this.#busyMs = pauseMs;
     this.#writer = options.storage.writeSnapshot(at);
     this.#waitForIteration();
   }
@@ -182,7 +184,9 @@ class Saving {
       this.#options.accept({ type: "snapshotFailed", reason });
       return undefined;
     } finally {
-      this.#iterationMs += environment.now() - began;
+      const tookMs = environment.now() - began;
+      this.#busyMs += tookMs;
+      this.#iterationMs += tookMs;
       this.#pauseMs = Math.max(this.#pauseMs, this.#iterationMs);
     }
   }
@@ -211,7 +215,7 @@ class Saving {
     }
     this.#over = true;
     const snapshot = { at: this.#at, chunks: this.#written };
-    this.#options.accept({ type: "snapshotSaved", snapshot, pauseMs: this.#pauseMs });
+    this.#options.accept({ type: "snapshotSaved", snapshot, pauseMs: this.#pauseMs, busyMs: this.#busyMs });
   }
 
   #failed({ message }: Error): void {

@@ -334,10 +334,10 @@ export class Core {
         return installed && this.#follower?.onInstalled(installed.isRepair);
       }
       case "snapshotSaved":
-        snapshots.saved(event.snapshot, event.pauseMs);
+        snapshots.saved(event.snapshot, event, now);
         return this.#joinAndLeave.snapshotEnded(now);
       case "snapshotFailed":
-        snapshots.policy.failed(event.reason);
+        snapshots.failed(event.reason);
         return this.#joinAndLeave.snapshotEnded(now);
       case "rowsReported":
         return this.#node.rows.settle();

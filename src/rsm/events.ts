@@ -23,6 +23,14 @@ export type ViewMessage = Exclude<PeerMessage, ConfigMessage | { type: "confirm"
  */
 export type StateWork = "restore" | "copy";
 
+/** What a snapshot has taken of the event loop. */
+export interface SaveCost {
+  /** The most in one iteration. */
+  readonly pauseMs: number;
+  /** The sum over all iterations. */
+  readonly busyMs: number;
+}
+
 export type CoreEvent =
   /** The outgoing connection to a peer has completed its handshake. It replaces any older one. */
   | { readonly type: "linkUp"; readonly peer: Identity }
@@ -58,7 +66,7 @@ export type CoreEvent =
   /** The storage has abandoned the snapshot being received, for example because the disk is full. */
   | { readonly type: "receptionFailed"; readonly at: Viewstamp; readonly reason: string }
   /** The answer to `saveSnapshot`: it is durable and the newest. */
-  | { readonly type: "snapshotSaved"; readonly snapshot: SnapshotInfo; readonly pauseMs: number }
+  | ({ readonly type: "snapshotSaved"; readonly snapshot: SnapshotInfo } & SaveCost)
   /** The answer to `saveSnapshot` if a machine failed to produce its snapshot. */
   | { readonly type: "snapshotFailed"; readonly reason: string }
   /** The process that opened this session is known to have ended, so the session need not wait for its TTL. */

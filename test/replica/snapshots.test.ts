@@ -38,7 +38,9 @@ test("a snapshot is drained into the storage and reported with its longest pause
   await stage.clock.advance(100);
   assert.is(stage.disk.chunks.length, 20);
   const pauseMs = DRIVER_LIMITS.sliceMs;
-  assert.equal(stage.core.of("snapshotSaved"), [{ type: "snapshotSaved", snapshot: { at, chunks: 20 }, pauseMs }]);
+  assert.equal(stage.core.of("snapshotSaved"), [
+    { type: "snapshotSaved", snapshot: { at, chunks: 20 }, pauseMs, busyMs: 20 },
+  ]);
 });
 
 test("other work runs between two slices", async () => {
@@ -129,7 +131,9 @@ test("a snapshot that commits while another is incoming is still reported to the
   await perform(stage, { type: "receiveSnapshot", at: { vid: 2, seqno: 9 } });
   commits[0]?.(undefined);
   await stage.clock.advance(50);
-  assert.equal(stage.core.of("snapshotSaved"), [{ type: "snapshotSaved", snapshot: { at, chunks: 3 }, pauseMs: 3 }]);
+  assert.equal(stage.core.of("snapshotSaved"), [
+    { type: "snapshotSaved", snapshot: { at, chunks: 3 }, pauseMs: 3, busyMs: 3 },
+  ]);
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 3, 1) });
   await perform(stage, { type: "receiveSnapshot", at: { vid: 2, seqno: 9 } });
   commits[1]?.(new Error("this snapshot was aborted"));

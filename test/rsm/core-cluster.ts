@@ -400,7 +400,7 @@ export class CoreCluster {
     const chunks: Uint8Array[] = [];
     for (let next = from.next(); next.done !== true; next = from.next()) chunks.push(next.value);
     node.disk.snapshot = { at, chunks };
-    this.#step(node, { type: "snapshotSaved", snapshot: { at, chunks: chunks.length }, pauseMs: 0 });
+    this.#step(node, { type: "snapshotSaved", snapshot: { at, chunks: chunks.length }, pauseMs: 0, busyMs: 0 });
   }
 
   #deliver(node: SimNode, effect: Effect): void {

@@ -114,7 +114,10 @@ const RAREST: readonly string[] = [
  */
 const NEVER: readonly string[] = ["path badSnapshotChunk", "path duplicateRecognised"];
 
-export const KNOWN_PATHS: readonly string[] = [...REQUIRED, ...RARER, ...RAREST, ...NEVER]
+/** Pinned seeds keep their plans, which lack these. gate.ts requires them of later seeds. */
+const OF_LATER_SEEDS: readonly string[] = ["path savedEarly"];
+
+export const KNOWN_PATHS: readonly string[] = [...OF_LATER_SEEDS, ...REQUIRED, ...RARER, ...RAREST, ...NEVER]
   .filter((kind) => kind.startsWith("path "))
   .map((kind) => kind.slice("path ".length));
 

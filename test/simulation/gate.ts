@@ -96,6 +96,11 @@ thorough("the rules catch the bugs that they are there for", async () => {
 
 test(`${FIXED} fixed seeds and those of earlier bugs find nothing`, () => run(1, FIXED, Object.values(REGRESSIONS)));
 
+test("a seed whose plan scales the interval saves early, and finds nothing", async () => {
+  await run(1798870000000001, 1);
+  assert.ok(all.counts["path savedEarly"] > 0);
+});
+
 if (FRESH > 0) test(`${FRESH} fresh seeds from ${firstFresh} find nothing`, () => run(firstFresh, FRESH));
 
 // Only the total counts: in a single seed the clients may give up before the cluster has bootstrapped.

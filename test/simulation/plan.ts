@@ -49,6 +49,9 @@ const LOAD_CHANCE = 1 / 12;
 /** Lower seeds are pinned in tests, or recorded for mutants, and keep their plans. Seeds from the clock are higher. */
 const FIRST_FRESH_SEED = 1_798_600_000_000_000;
 const GUARDS_EDITS_CHANCE = 0.5;
+/** Likewise. The seeds before this one have a fixed interval between snapshots. */
+const FIRST_SCALING_SEED = 1_798_870_000_000_000;
+const SCALING_CHANCE = 0.3;
 const JOBS_CHANCE = 0.15;
 const ADDED_MACHINE_CHANCE = 0.4;
 /** Large values make a snapshot longer than the window of chunks that is sent to a learner at once. */
@@ -58,9 +61,16 @@ const LARGE_VALUES_CHANCE = 0.02;
 const MIN_VALUES_PER_SNAPSHOT = 20;
 
 export function campaignPlan(seed: number, overrides: CampaignOverrides = {}): CampaignPlan {
-  const plan = workloadPlan(seed, overrides);
+  const plan = withScaling(workloadPlan(seed, overrides));
   const guardsEdits = seed >= FIRST_FRESH_SEED && new Random(seed).fork("edits").chance(GUARDS_EDITS_CHANCE);
   return guardsEdits ? { ...plan, options: { ...plan.options, guardsEdits } } : plan;
+}
+
+/** With eight times the interval, a small state is saved early about as often as it was saved otherwise. */
+function withScaling(plan: CampaignPlan): CampaignPlan {
+  if (plan.seed < FIRST_SCALING_SEED || !new Random(plan.seed).fork("scaling").chance(SCALING_CHANCE)) return plan;
+  const snapshotEveryBytes = 8 * plan.options.snapshotEveryBytes;
+  return { ...plan, options: { ...plan.options, scalesSnapshots: true, snapshotEveryBytes } };
 }
 
 function workloadPlan(seed: number, overrides: CampaignOverrides): CampaignPlan {

@@ -6,9 +6,10 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { SnapshotInfo } from "../../protocol/storage.ts";
 import { ORIGIN } from "../../protocol/view.ts";
 import type { Context } from "../context.ts";
-import type { StateWork } from "../events.ts";
+import type { SaveCost, StateWork } from "../events.ts";
 import type { ReplicatedLog } from "../log/replicated-log.ts";
 import type { ReplicatedState } from "../state/state.ts";
+import { EarlySaves } from "./early-saves.ts";
 import { PauseSaves } from "./pause-saves.ts";
 import { type Need, SnapshotPolicy } from "./policy.ts";
 
@@ -23,7 +24,10 @@ export class SnapshotManager {
   readonly longestPauseMs: Record<StateWork, number>;
   readonly #node: Dependencies;
   readonly #pauses: PauseSaves;
+  readonly #early: EarlySaves;
   #newest: SnapshotInfo | undefined;
+  /** Why the last snapshot was begun. */
+  #need: Need = "required";
   /** The index of the last snapshot that was begun to keep the log from edited handlers. */
   #savedForEdits = 0;
   /** `policy.shrunkAt` when the storage last dropped its previous snapshot. */
@@ -36,6 +40,7 @@ export class SnapshotManager {
       () => machineBytes() + node.state.sessions.replyBytes,
       () => node.state.machine.memory?.measure() ?? [],
     );
+    this.#early = new EarlySaves(node.options);
     this.longestPauseMs = { copy: 0, restore: restorePauseMs };
     this.#node = node;
     this.#newest = newest;
@@ -62,10 +67,33 @@ export class SnapshotManager {
     if (policy.isLogTooLarge || log.base.seqno < policy.shrunkAt) log.compact(at);
     this.#dropDeleted(at.seqno);
     if (policy.isDue(at.seqno)) return this.save();
-    if (!this.guardsEdits || policy.isSaving) return;
-    const isCaughtUp = state.appliedSeqno === log.commit;
-    if (isCaughtUp && this.#pauses.take(state.machine.lastUserCommand ?? 0, at.seqno, now))
-      this.saveForEdits("optional");
+    if (policy.isSaving) return;
+    if (this.#early.isDue(policy.replayBytes, policy.stateBytes, now)) return this.#saveEarly();
+    if (!this.guardsEdits || state.appliedSeqno < log.commit) return;
+    // An early snapshot may leave its commands in the log, so it cannot stand in for the save at a pause.
+    const covered = this.#need === "early" || this.#need === "earlyKeepingLog" ? log.base : at;
+    if (this.#pauses.take(state.machine.lastUserCommand ?? 0, covered.seqno, now)) this.saveForEdits("optional");
+  }
+
+  /** A node that catches up from a snapshot lacks the history that watchers need, so the log is kept while one is away. */
+  #saveEarly(): void {
+    const { log, output } = this.#node;
+    output.path("savedEarly");
+    this.save(this.#isNodeAway && this.policy.isLogShort(log.end - log.base.seqno) ? "earlyKeepingLog" : "early");
+  }
+
+  get #isNodeAway(): boolean {
+    const { view } = this.#node.config;
+    return view === undefined || view.members.length < view.acceptors.length;
+  }
+
+  /**
+   * Whether the log retains the entries since the previous snapshot, although every start reads them. A node that is
+   * away may need them, and a single node rebuilds a corrupt snapshot from them. Members have them already.
+   */
+  get #retainsInterval(): boolean {
+    const { options, config } = this.#node;
+    return options.scalesSnapshots !== true || this.#isNodeAway || config.view?.members.length === 1;
   }
 
   /** Such a snapshot also replaces the log for learners, whose handlers may be edited. */
@@ -81,30 +109,37 @@ export class SnapshotManager {
     this.#node.output.push({ type: "dropPrevious" });
   }
 
-  save(need?: Need): void {
+  save(need: Need = "required"): void {
     const { log, state, output } = this.#node;
     const at = this.#newest?.at ?? ORIGIN;
     this.policy.compacting();
     // Nothing was executed since the newest snapshot, so only view records have grown the log.
     if (state.appliedSeqno === at.seqno) return log.compact(at);
+    this.#need = need;
     this.policy.saving(need);
     try {
       output.push({ type: "saveSnapshot", at: state.applied, chunks: state.snapshot() });
     } catch (error) {
       if (!(error instanceof ViewstampError) || error.code !== "MachineFailed") throw error;
-      this.policy.failed(error.message);
+      this.failed(error.message);
     }
   }
 
-  /** The log retains the entries since the previous snapshot, so a node that was briefly away needs no snapshot. */
-  saved(snapshot: SnapshotInfo, pauseMs: number): void {
-    this.measured("copy", pauseMs);
+  failed(reason: string): void {
+    this.policy.failed(reason);
+    this.#early.failed();
+  }
+
+  saved(snapshot: SnapshotInfo, cost: SaveCost, now: number): void {
+    this.measured("copy", cost.pauseMs);
+    this.#early.saved(cost, now);
     const previous = this.#newest?.at ?? ORIGIN;
     const isNewest = snapshot.at.seqno > previous.seqno;
     this.policy.saved(isNewest);
     if (!isNewest) return;
     this.#newest = snapshot;
-    this.#node.log.compact(snapshot.at.seqno === this.#savedForEdits ? snapshot.at : previous);
+    if (snapshot.at.seqno === this.#savedForEdits || !this.#retainsInterval) this.#node.log.compact(snapshot.at);
+    else if (this.#need !== "earlyKeepingLog") this.#node.log.compact(previous);
     this.#dropDeleted(snapshot.at.seqno);
   }
 

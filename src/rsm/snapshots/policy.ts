@@ -29,8 +29,13 @@ const SHRUNK_FOR_MS = 5000;
 const SAMPLE_MS = 1000;
 const SAMPLE_INTERVALS = 1 / 32;
 
-/** The failure of an optional snapshot neither makes the node unhealthy nor postpones the next required one. */
-export type Need = "required" | "optional";
+/**
+ * Why a snapshot is taken. Only the failure of a `required` one makes the node unhealthy, and postpones the next.
+ * - `optional`: users' commands have paused.
+ * - `early`: it shortens the replay.
+ * - `earlyKeepingLog`: the same, but no entry is dropped, because a node that is away may need it.
+ */
+export type Need = "required" | "optional" | "early" | "earlyKeepingLog";
 
 export class SnapshotPolicy {
   readonly #options: CoreOptions;
@@ -47,14 +52,14 @@ export class SnapshotPolicy {
   /** `#sinceSnapshot` when the snapshot in progress began. */
   #beforeSaving = 0;
   #grownWhileSaved = 0;
-  /** The bytes of all executed entries, and their sum when each of the last two snapshots began. */
+  /** The bytes of all executed entries, and their sum at the log's base and when the last snapshot began. */
   #executedBytes = 0;
-  #executedBefore: readonly [previous: number, last: number] = [0, 0];
+  #executedBefore: readonly [base: number, last: number] = [0, 0];
   /** `output.otherRecords` when the last snapshot or compaction began. */
   #otherRecordsBefore = 0;
   #isSaving = false;
-  /** If the snapshot in progress is optional, `#executedBefore` as it was until then. */
-  #beforeOptional: readonly [previous: number, last: number] | undefined;
+  /** If the snapshot in progress is not required, `#executedBefore` as it was until then. */
+  #beforeOptional: readonly [base: number, last: number] | undefined;
   #failure = "";
   /** A snapshot that covers this seqno is due, however short the log is. */
   #dueThrough = 0;
@@ -91,6 +96,26 @@ export class SnapshotPolicy {
     if (scalesSnapshots !== true || this.#isSaving || intervals < 1 || intervals >= MAX_INTERVALS) return false;
     const logBytes = this.#executedBytes - this.#executedBefore[1];
     return logBytes < Math.min(maxLogBytes, this.#sample.stateBytes * LOG_PER_STATE_BYTE);
+  }
+
+  /** The size of the entries that a restart would execute. */
+  get replayBytes(): number {
+    return Math.min(this.#sinceSnapshot, this.#executedBytes - this.#executedBefore[1]);
+  }
+
+  /** The size of the state when it was last read. */
+  get stateBytes(): number {
+    return this.#sample.stateBytes;
+  }
+
+  /**
+   * Whether a log of so many entries is shorter than an interval, so that it can grow by another without a compaction.
+   * Its bytes are known only after this process's first snapshot.
+   */
+  isLogShort(entries: number): boolean {
+    const { snapshotEveryBytes, snapshotEveryEntries = Infinity } = this.#options;
+    const [base, last] = this.#executedBefore;
+    return last > 0 && this.#executedBytes - base < snapshotEveryBytes && entries < snapshotEveryEntries;
   }
 
   get isSaving(): boolean {
@@ -164,10 +189,11 @@ export class SnapshotPolicy {
     this.#otherRecordsBefore = this.#output.otherRecords;
   }
 
-  saving(need: Need = "required"): void {
-    this.#beforeOptional = need === "optional" ? this.#executedBefore : undefined;
+  saving(need: Need): void {
+    const [base, last] = this.#executedBefore;
+    this.#beforeOptional = need === "required" ? undefined : this.#executedBefore;
     this.#isSaving = true;
-    this.#executedBefore = [this.#executedBefore[1], this.#executedBytes];
+    this.#executedBefore = [need === "earlyKeepingLog" ? base : last, this.#executedBytes];
     this.#beforeSaving = this.#sinceSnapshot;
   }
 

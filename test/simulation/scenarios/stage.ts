@@ -22,6 +22,7 @@ const MAX_CLIENTS = 12;
 export interface StageOptions {
   readonly nodes: number;
   readonly core?: Partial<CoreOptions>;
+  readonly segmentBytes?: number;
   /** Bytes per millisecond of every link; default: 100 MB in a second. */
   readonly rate?: number;
   /** Of lock clients; default: with a cache or without one, as the seed has it. */
@@ -287,14 +288,17 @@ export function membersOf(view: View): string {
 }
 
 /** What a seed varies, beside delays and moments. */
-function generateOptions(random: Random, { nodes, core }: StageOptions): ConstructorParameters<typeof SimCluster>[1] {
+function generateOptions(
+  random: Random,
+  { nodes, core, segmentBytes }: StageOptions,
+): ConstructorParameters<typeof SimCluster>[1] {
   const snapshotEveryBytes = random.pick([3_000, CORE_DEFAULTS.snapshotEveryBytes]);
   return {
     nodes,
     clients: MAX_CLIENTS,
     options: { ...CORE_DEFAULTS, snapshotEveryBytes, ...core },
     iterationMs: random.pick([0, 0.2, 1]),
-    segmentBytes: random.pick([4_000, 1 << 20]),
+    segmentBytes: segmentBytes ?? random.pick([4_000, 1 << 20]),
     drift: MAX_DRIFT,
   };
 }

@@ -1,0 +1,40 @@
+/**
+ * Brings the snapshot of a small state forward, so that a restart has little to replay (docs/internals/storage.md). The
+ * log does not need such a snapshot, so it is taken only while snapshots are cheap and succeed.
+ * @module
+ */
+import type { CoreOptions } from "../../protocol/options.ts";
+import type { SaveCost } from "../events.ts";
+
+/** The log must have grown by this share of `snapshotEveryBytes`, and by this many times the size of the state. */
+const MIN_INTERVALS = 1 / 16;
+const LOG_PER_STATE_BYTE = 2;
+
+/** Every write waits for every member, so each may spend only a small share of its time on these snapshots. */
+const REST_FACTOR = 50;
+
+export class EarlySaves {
+  readonly #options: CoreOptions;
+  /** Infinite after a snapshot that failed or blocked the node, until one that is due for another reason does neither. */
+  #restsUntil = Number.NEGATIVE_INFINITY;
+
+  constructor(options: CoreOptions) {
+    this.#options = options;
+  }
+
+  /** `replayBytes` is the size of the entries that were executed since the newest snapshot. */
+  isDue(replayBytes: number, stateBytes: number, now: number): boolean {
+    const { scalesSnapshots, snapshotEveryBytes } = this.#options;
+    if (scalesSnapshots !== true || now < this.#restsUntil) return false;
+    return replayBytes >= Math.max(MIN_INTERVALS * snapshotEveryBytes, LOG_PER_STATE_BYTE * stateBytes);
+  }
+
+  /** A pause of more than a heartbeat comes close to the silence that causes a view change. */
+  saved({ pauseMs, busyMs }: SaveCost, now: number): void {
+    this.#restsUntil = pauseMs > this.#options.heartbeatMs ? Number.POSITIVE_INFINITY : now + REST_FACTOR * busyMs;
+  }
+
+  failed(): void {
+    this.#restsUntil = Number.POSITIVE_INFINITY;
+  }
+}

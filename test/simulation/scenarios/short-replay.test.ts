@@ -1,0 +1,261 @@
+// The law: with default options, a restart executes at most a sixteenth of the interval between snapshots or twice the
+// state, plus what arrived during a save. That replay holds up no write on a backup, and makes no node seem dead.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import { startCore } from "../../../src/client/core.ts";
+import { watch } from "../../../src/kv/client/watch.ts";
+import { kv } from "../../../src/kv/machine.ts";
+import { command, defineMachine } from "../../../src/machine/define.ts";
+import { replicated } from "../../../src/machine/replicated.ts";
+import { coreOptionsOf } from "../../../src/setup/core-options.ts";
+import { LazyEntry } from "../../../src/storage/lazy-entry.ts";
+import { tally } from "../../harness/tally.ts";
+import { Stage } from "./stage.ts";
+import { PARTS } from "./visitor.ts";
+
+const INTERVAL = 320_000;
+const FLOOR = INTERVAL / 16;
+const VALUE_BYTES = 2000;
+
+/** `costs` are those of the machine `own`, in simulated time. Its command is free on node a. */
+async function start(seed, { nodes = 3, ...options } = {}) {
+  const costs = { commandMs: 0, snapshotMs: 0, throws: false };
+  const machinesOn = (id) => {
+    const block = (ms) => id !== undefined && ms > 0 && stage.node(id).host.proc.block(ms);
+    const own = defineMachine({
+      name: "own",
+      version: 1,
+      init: () => ({}),
+      commands: { work: command(v.null(), () => void (id !== "a" && block(costs.commandMs))) },
+      snapshot() {
+        if (costs.throws && id !== undefined) throw new Error("no snapshot");
+        block(costs.snapshotMs);
+        return [0].values();
+      },
+      restore: () => ({ chunk() {}, finish: () => ({}) }),
+    });
+    return replicated([tally, kv, own]);
+  };
+  const { rules: _, ...parts } = PARTS;
+  const core = { scalesSnapshots: true, snapshotEveryBytes: INTERVAL, minCopies: Math.min(nodes, 2), ...options };
+  const segmentBytes = core.snapshotEveryBytes / 8;
+  const stage = new Stage(seed, { nodes, core, segmentBytes }, false, {
+    ...parts,
+    machine: (_, id) => machinesOn(id),
+    replay: () => machinesOn(undefined),
+    connect: (transport, environment, cluster) => startCore({ cluster, transport, environment, machines: [tally, kv] }),
+  });
+  await stage.begin();
+  const client = stage.visitor().core;
+  const call = (...parts) => stage.within("a reply", client.execute(...parts), 10_000);
+  const put = (key, bytes) => call("kv", "put", { key, value: "v".repeat(bytes) });
+  /** Grows the log by a little more than `bytes`, and leaves the state small. */
+  const write = async (bytes) => {
+    for (let left = bytes; left > 0; left -= VALUE_BYTES) await put("k", VALUE_BYTES);
+  };
+  const count = (path) => stage.world.trace.counts().get(`path ${path}`) ?? 0;
+  return { stage, costs, client, call, put, write, count, segmentBytes };
+}
+
+/** Kills and restarts all nodes. Returns the most bytes that one had to execute, and the most that one read of its log. */
+async function restartAll(stage) {
+  stage.kill(stage.ids);
+  const costs = stage.cluster.nodes.map(({ disk }) => {
+    const cost = { replayed: undefined, read: 0 };
+    disk.for = (proc) => {
+      const own = Object.getPrototypeOf(disk).for.call(disk, proc);
+      const ends = new Map();
+      const read = (name, offset, length, done) =>
+        own.read(name, offset, length, (error, bytes) => {
+          if (name.startsWith("log-")) ends.set(name, Math.max(ends.get(name) ?? 0, offset + bytes.length));
+          cost.read = [...ends.values()].reduce((sum, end) => sum + end, 0);
+          done(error, bytes);
+        });
+      return { ...own, read };
+    };
+    return cost;
+  });
+  stage.restart(stage.ids);
+  await stage.until("all have started", () => {
+    for (const [at, { core }] of stage.cluster.nodes.entries())
+      costs[at].replayed ??= core?.log
+        .slice((core.snapshot?.at.seqno ?? 0) + 1, Infinity)
+        .reduce((sum, { bytes }) => sum + bytes.length, 0);
+    return costs.every(({ replayed }) => replayed !== undefined);
+  });
+  await stage.writableView(stage.ids);
+  const most = (name) => Math.max(...costs.map((cost) => cost[name]));
+  return { replayed: most("replayed"), read: most("read") };
+}
+
+for (const calls of [100, 1000])
+  test(`after generated histories of ${calls} calls, a restart executes and reads little, and needs one view`, async () => {
+    for (let seed = 1; seed <= 6; seed++) {
+      const { stage, client, call, put, count, segmentBytes } = await start(seed, { nodes: [3, 1, 5][seed % 3] });
+      const { random } = stage;
+      const keys = random.pick([1, 10, 30]);
+      const sizes = new Map();
+      let stateBytes = 0;
+      for (let round = 0; round < 2; round++) {
+        for (let n = random.integer(calls / 2, calls); n > 0; n--) {
+          const key = `k${random.integer(1, keys)}`;
+          sizes.set(key, random.chance(0.1) ? 0 : random.integer(1, VALUE_BYTES));
+          await (sizes.get(key) === 0 ? call("kv", "delete", key) : put(key, sizes.get(key)));
+          stateBytes = Math.max(
+            stateBytes,
+            [...sizes.values()].reduce((sum, bytes) => sum + bytes + 300, 0),
+          );
+          if (random.chance(0.01)) await stage.passes(random.between(0, 1500));
+        }
+        const { vid } = stage.newest;
+        const { replayed, read } = await restartAll(stage);
+        // A backup executes its entries in batches of 16, and a few more arrive during a save.
+        const bound = Math.max(FLOOR, 2 * stateBytes) + 20 * VALUE_BYTES;
+        assert.ok(replayed <= bound, `seed ${seed}: ${replayed} bytes were replayed`);
+        assert.ok(read <= 2 * bound + segmentBytes, `seed ${seed}: ${read} bytes were read`);
+        assert.is(stage.newest.vid, vid + 1);
+        for (const [key, bytes] of sizes)
+          assert.is((await stage.within("a read", client.ask("kv", "get", key)))?.value.length ?? 0, bytes);
+      }
+      assert.ok(count("savedEarly") > 0);
+    }
+  });
+
+for (const [title, given, isEarly] of [
+  ["with the real defaults, a restart executes less than 3 MiB", {}, true],
+  ["a set snapshotEveryBytes turns early snapshots off", { snapshotEveryBytes: 32 << 20 }, false],
+  ["a set snapshotEveryEntries turns early snapshots off", { snapshotEveryEntries: 100_000 }, false],
+])
+  test(title, async () => {
+    const { stage, put, count } = await start(1, coreOptionsOf(given, 3, 2 ** 30, 2 ** 31));
+    for (let n = 0; n < 180; n++) await put("k", 32 << 10);
+    assert.is(count("savedEarly"), isEarly ? 2 * 3 : 0);
+    assert.is((await restartAll(stage)).replayed < 3 << 20, isEarly);
+  });
+
+for (const fault of ["a throwing hook", "a full disk"])
+  test(`with ${fault}, one early snapshot is tried, and the node is healthy until the required one fails`, async () => {
+    const { stage, costs, write, count } = await start(1, { nodes: 1 });
+    const { core, disk } = stage.node("a");
+    const setFault = (isOn) => (fault === "a full disk" ? (disk.fullForSnapshots = isOn) : (costs.throws = isOn));
+    setFault(true);
+    await write(0.9 * INTERVAL);
+    assert.equal([count("savedEarly"), core.status().trouble], [1, ""]);
+    await write(0.5 * INTERVAL);
+    assert.match(core.status().trouble, "cannot take a snapshot");
+    assert.is(count("savedEarly"), 1);
+    setFault(false);
+    await write(INTERVAL);
+    assert.is(core.status().trouble, "");
+    assert.ok(count("savedEarly") > 3, "early snapshots resume after the required one");
+  });
+
+test("a snapshot that blocks the node for more than a heartbeat is not taken early again", async () => {
+  const { stage, costs, write, count } = await start(1);
+  costs.snapshotMs = 150;
+  for (let n = 0; n < 5; n++) await write(INTERVAL / 2).then(() => stage.passes(20_000));
+  assert.is(count("savedEarly"), 3);
+  stage.hadViews("Abc");
+});
+
+test("early snapshots take at most a fiftieth of a node's time", async () => {
+  const { stage, costs, write, count } = await start(1, { nodes: 1 });
+  costs.snapshotMs = 20;
+  const began = stage.world.now;
+  for (let n = 0; n < 40; n++) await write(FLOOR).then(() => stage.passes(200));
+  const saves = count("savedEarly");
+  assert.ok(saves > 2 && (saves - 1) * costs.snapshotMs <= (stage.world.now - began) / 50, `${saves} snapshots`);
+});
+
+test("a node that has missed less than an interval catches up from the log, and the log that waits for it is bounded", async () => {
+  const { stage, write, count } = await start(1);
+  const { core } = stage.node("a");
+  for (const [missed, installed] of [
+    [0.7 * INTERVAL, 0],
+    [5 * INTERVAL, 1],
+  ]) {
+    await write(3 * FLOOR);
+    assert.equal(core.log.base, core.snapshot.at, "members need no entry that a snapshot covers");
+    stage.kill("c");
+    await write(missed);
+    assert.ok((core.log.end - core.snapshot.at.seqno) * VALUE_BYTES < 2 * FLOOR);
+    assert.ok((core.log.end - core.log.base.seqno) * VALUE_BYTES < INTERVAL + 2 * FLOOR);
+    stage.restart("c");
+    await stage.writableView("abc", { withinMs: 10_000 });
+    assert.is(count("snapshotInstalled"), installed);
+  }
+});
+
+test("a watcher that lags by several early snapshots gets only changes through a rolling restart", async () => {
+  const { stage, client, write } = await start(1);
+  const batches = watch(client, { prefix: "k" });
+  const next = async () => (await stage.within("a batch", batches.next())).value;
+  const catchUp = async () => {
+    const { version } = await stage.within("a read", client.ask("kv", "get", "k"));
+    for (let batch = {}; batch.version !== version; assert.is(batch.type, "changes")) batch = await next();
+  };
+  assert.is((await next()).type, "snapshot");
+  await write(3 * FLOOR);
+  await catchUp();
+  for (const id of "cba") {
+    await stage.stop(id);
+    await write(3 * FLOOR);
+    stage.restart(id);
+    await stage.writableView("abc", { withinMs: 10_000 });
+    // The watcher reads nothing from the stop of b until b is the primary.
+    if (id !== "b") await catchUp();
+  }
+});
+
+test("an early snapshot does not keep the save at a pause from dropping a user's commands", async () => {
+  const { stage, call, write, count } = await start(1, { nodes: 1, guardsEdits: true });
+  await call("own", "work", null);
+  const { log } = stage.node("a").core;
+  const { end } = log;
+  await write(1.5 * FLOOR);
+  assert.equal([count("savedEarly"), log.base.seqno], [1, 0]);
+  await stage.passes(1000);
+  assert.ok(log.base.seqno >= end);
+});
+
+test("restarted backups acknowledge during their replay, until maxPendingEntries new entries wait", async () => {
+  const { stage, costs, call } = await start(1, { scalesSnapshots: false, maxPendingEntries: 10 });
+  for (let n = 0; n < 1000; n++) await call("own", "work", null);
+  const { end } = stage.node("a").core.log;
+  const applied = () => Math.max(...[..."bc"].map((id) => stage.node(id).core.applied));
+  stage.kill("bc");
+  costs.commandMs = 4;
+  stage.restart("bc");
+  for (let n = 0; n < 10; n++) await call("own", "work", null);
+  assert.ok(applied() < end / 2, `the writes waited for the replay of ${applied()} entries`);
+  stage.hadViews("Abc");
+  for (let n = 0; n < 30; n++) await call("own", "work", null);
+  assert.ok(applied() >= end, "further writes wait");
+});
+
+test("a new primary that replays for long is not silenced by decoding its log", async () => {
+  const { stage, costs, call } = await start(1, { scalesSnapshots: false });
+  for (let n = 0; n < 1500; n++) await call("own", "work", null);
+  const session = Object.getOwnPropertyDescriptor(LazyEntry.prototype, "session");
+  let [decoded, most] = [0, 0];
+  stage.world.afterEach(() => ([decoded, most] = [0, Math.max(most, decoded)]));
+  Object.defineProperty(LazyEntry.prototype, "session", {
+    get() {
+      decoded++;
+      return session.get.call(this);
+    },
+  });
+  try {
+    stage.kill("abc");
+    costs.commandMs = 4;
+    stage.restart("bc");
+    await stage.writableView("bc", { withinMs: 20_000 });
+  } finally {
+    Object.defineProperty(LazyEntry.prototype, "session", session);
+  }
+  assert.ok(most < 200, `one step decoded ${most} entries`);
+  assert.is(stage.newest.vid, 2);
+});
+
+test.run();
