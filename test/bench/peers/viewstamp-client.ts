@@ -20,7 +20,7 @@ export async function connectViewstamp(cluster: string[]): Promise<Client> {
       await commit({ holding, writes: [{ key, value }], jobs: [{ queue: "tasks", data: value }], release: true });
     },
     async job(data) {
-      worker ??= jobs.work("steps", threeSteps, { concurrency: 256 });
+      if (worker === undefined) worker = jobs.work("steps", threeSteps, { concurrency: 256 });
       await jobs.result("steps", (await jobs.add("steps", data)).id);
     },
     close,
