@@ -14,6 +14,7 @@ const PAGES = {
   "grace period": "shutdown",
   drain: "shutdown",
   failover: "concepts",
+  handover: "glossary",
   idempotency: "job-retries",
   transaction: "commit",
 };
@@ -21,6 +22,8 @@ const PAGES = {
 /** For the browser and for the check. VitePress sends a function as its text, so it can use no other name. */
 export const searchOptions = {
   fuzzy: 0.2,
+  // With two edits, "handover" would match "handler".
+  maxFuzzy: 1,
   prefix: true,
   boost: { title: 4, text: 2, titles: 1 },
   // A guide answers more questions than a type or a page of the internals that has the same word.

@@ -18,13 +18,24 @@ function renderCode(markdown) {
   markdown.renderer.rules.code_inline = (...args) => code_inline(...args).replace("<code", "<code v-pre");
 }
 
-/** `details` is the only HTML that a page may have, since GitHub has no other way to fold text. */
+/** A page may have `details` as HTML, since GitHub has no other way to fold text. */
 function renderFolds(markdown) {
   markdown.core.ruler.before("block", "folds", (state) => {
     state.src = state.src.replaceAll(
       /^<details>\n<summary>(.*?)<\/summary>$(.*?)^<\/details>$/gms,
       "::: details $1$2:::",
     );
+  });
+}
+
+/** The only other HTML is the empty `a` that keeps the old anchor of a renamed heading. */
+function renderFormerAnchors(markdown) {
+  markdown.inline.ruler.push("former_anchor", (state, isSilent) => {
+    const [anchor] = state.src.slice(state.pos).match(/^<a id="[\w-]+"><\/a>/) ?? [];
+    if (anchor === undefined) return false;
+    if (!isSilent) state.push("html_inline", "", 0).content = anchor;
+    state.pos += anchor.length;
+    return true;
   });
 }
 
@@ -43,7 +54,7 @@ export default {
     html: false,
     attrs: { disable: true },
     anchor: { slugify },
-    config: (markdown) => markdown.use(renderCode).use(renderFolds),
+    config: (markdown) => markdown.use(renderCode).use(renderFolds).use(renderFormerAnchors),
   },
   // Mermaid is large, and only pages with a diagram load it.
   shouldPreload: (link) => /\/(framework|theme)\.|\.md\./.test(link),
