@@ -7,7 +7,7 @@ import { pages, read, root, writePage } from "./paths.mjs";
 
 /** The index begins with this many paths, which the navigation shows open. */
 const PATHS = 3;
-const LANGUAGES = { ".ts": "ts", ".json": "json", ".yaml": "yaml", ".yml": "yaml", ".service": "ini" };
+const LANGUAGES = { ".ts": "ts", ".mjs": "js", ".json": "json", ".yaml": "yaml", ".yml": "yaml", ".service": "ini" };
 
 function filesUnder(folder) {
   return readdirSync(join(root, folder), { withFileTypes: true })
