@@ -165,7 +165,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
   {
     name: "election: two leaders, as one does not look whether its term is over",
     rules: [12, 13],
-    patches: [{ file: ELECTION, find: "this.#lock.assertHeld();", replace: "" }],
+    patches: [{ file: ELECTION, find: "assertLeading(): void {", replace: "assertLeading(): void { return;" }],
     why: "a leader has to outlive its session",
     overrides: { nodes: 1, clients: 3, faults: ["client cut off", "client unheard"] },
   },
