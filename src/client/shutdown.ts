@@ -19,8 +19,8 @@ type Phase =
   | "open"
   | "stopServing" // host/exit-on-stop.ts awaits the program's function. All calls work, and workers take jobs.
   | "finishJobs" // Workers take no more jobs, and `work` throws `Closed`. Other calls work.
-  | "drainCallbacks" // Signals abort and lock requests reject, but locks stay held. For other calls, see `Way`.
-  | "endSession" // The locks are released, and then all calls reject with `Closed`.
+  | "drainCallbacks" // Lock signals abort, and lock requests reject with `Closed`. For other calls, see `Way`.
+  | "endSession" // Calls reject with `Closed`, even those in progress. Locks are released, or left to expire.
   | "stopNode";
 
 type Way =
@@ -30,7 +30,7 @@ type Way =
 
 type Options = { readonly graceMs?: number | undefined; readonly drainLocks?: boolean | undefined };
 
-/** The wait for running callbacks, in locks/client/drain.ts. */
+/** In locks/client/drain.ts. Keeps each lock until its callback ends, but does not wait for a lock from `acquire`. */
 export interface DrainSteps {
   add(work: { readonly name: string }): void;
   remove(work: { readonly name: string }): void;
@@ -74,7 +74,7 @@ export class Shutdown {
   drain!: DrainSteps;
   protected phase: Phase = "open";
   protected way: Way | undefined;
-  /** Unlike `way`, this also follows a signal that comes after `close`. */
+  /** Unlike `way`, this also becomes `exitOnStop` if the process gets its signal after `close`. */
   protected lastAsked: Way = "atOnce";
   protected deadline: number = Infinity;
   protected readonly clock: Environment;
@@ -104,7 +104,7 @@ export class Shutdown {
     return Math.max(0, this.deadline - this.clock.now());
   }
 
-  /** The first call chooses the way, and later ones wait for it. Without `drainLocks`, the signal's choice stands. */
+  /** The first call chooses the way, and later ones wait for it. After `stopServing`, the default is `exitOnStop`. */
   async close(options: Options, defaultGraceMs: number = DEFAULT_GRACE_MS): Promise<void> {
     refuseUnknown(options, ["graceMs", "drainLocks"], "close");
     const { graceMs = defaultGraceMs, drainLocks } = options;
@@ -137,7 +137,7 @@ export class Shutdown {
     // The waiters go first, or one would get the lock of an election that ends, only to lose it.
     this.locks.endWaits();
     this.#ended.abort();
-    // The cluster applies a lock delay only when a session expires, so the session must outlive work that was cut off.
+    // A callback that threw or still runs is cut off. The cluster applies its lock delay only if the session expires.
     const released = this.drain.releaseUnlessCutOff();
     if (released !== undefined) await released;
     this.#closed.abort();
@@ -189,7 +189,7 @@ export class AppShutdown extends Shutdown {
   }
 }
 
-/** The program has not asked for a drain. If it skips work that the abort fails, it must not store that as done. */
+/** A loop may skip the items that fail on its aborted signal. It must not then store that they are done. */
 function refuseUnlessLocks(machine: string): Error | undefined {
   const remedy = "In a loop under a lock, call lock.assertHeld() before each item, outside any try";
   return machine === "locks"
