@@ -6,9 +6,8 @@
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { SaveCost } from "../events.ts";
 
-/** The log must have grown by this share of `snapshotEveryBytes`, and by this many times the size of the state. */
+/** The log must have grown by this share of `snapshotEveryBytes`, and by the size of the state. */
 const MIN_INTERVALS = 1 / 16;
-const LOG_PER_STATE_BYTE = 2;
 
 /** Every write waits for every member, so each may spend only a small share of its time on these snapshots. */
 const REST_FACTOR = 50;
@@ -26,7 +25,7 @@ export class EarlySaves {
   isDue(replayBytes: number, stateBytes: number, now: number): boolean {
     const { scalesSnapshots, snapshotEveryBytes } = this.#options;
     if (scalesSnapshots !== true || now < this.#restsUntil) return false;
-    return replayBytes >= Math.max(MIN_INTERVALS * snapshotEveryBytes, LOG_PER_STATE_BYTE * stateBytes);
+    return replayBytes >= Math.max(MIN_INTERVALS * snapshotEveryBytes, stateBytes);
   }
 
   /** A pause of more than a heartbeat comes close to the silence that causes a view change. */

@@ -1,4 +1,4 @@
-// The law: with default options, a restart executes at most a sixteenth of the interval between snapshots or twice the
+// The law: with default options, a restart executes at most a sixteenth of the interval between snapshots or the size of the
 // state, plus what arrived during a save. That replay holds up no write on a backup, and makes no node seem dead.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -111,7 +111,7 @@ for (const calls of [100, 1000])
         const { vid } = stage.newest;
         const { replayed, read } = await restartAll(stage);
         // A backup executes its entries in batches of 16, and a few more arrive during a save.
-        const bound = Math.max(FLOOR, 2 * stateBytes) + 20 * VALUE_BYTES;
+        const bound = Math.max(FLOOR, stateBytes) + 20 * VALUE_BYTES;
         assert.ok(replayed <= bound, `seed ${seed}: ${replayed} bytes were replayed`);
         assert.ok(read <= 2 * bound + segmentBytes, `seed ${seed}: ${read} bytes were read`);
         assert.is(stage.newest.vid, vid + 1);
