@@ -162,7 +162,7 @@ export class AppShutdown extends Shutdown {
   protected override async run(graceMs: number): Promise<void> {
     const { core, node, announce } = this.app;
     const end = this.clock.now() + graceMs;
-    // Deno cannot prepend a signal's listener, so the program's own listener may close just before `stopServing`.
+    // A listener of `Deno.addSignalListener` can run before ours, and so may close just before `stopServing`.
     const chooseWay = (): Way => (this.way ??= "atOnce");
     void Promise.resolve().then(chooseWay);
 

@@ -21,6 +21,13 @@ let hasLoggedError = false;
 /** A handle may come from another copy of this package, so its shutdown is reached only through its methods. */
 type Handles = Map<Handle, { readonly stopServing: OpenOptions["exitOnStop"]; readonly shutdown: AppShutdown }>;
 
+function listenFirst(name: NodeJS.Signals, listener: () => void): void {
+  // Deno calls a signal's listeners in the order in which they were added, even after `prependListener`.
+  const earlier = process.versions["deno"] === undefined ? [] : (process.rawListeners(name) as (() => void)[]);
+  process.prependListener(name, listener);
+  for (const other of earlier) process.off(name, other).on(name, other);
+}
+
 export function exitOnStop(opening: Promise<Handle>, options: OpenOptions, shutdown: AppShutdown): void {
   const { handles, listeners, stop } = processWide("exitOnStop", () => {
     const handles: Handles = new Map();
@@ -37,7 +44,7 @@ export function exitOnStop(opening: Promise<Handle>, options: OpenOptions, shutd
     for (const [name, openings] of listeners) {
       if (!isWanted(name)) continue;
       // The program's own listeners may close the handle, and must find the stop begun.
-      if (openings.size === 0) process.prependListener(name, stop);
+      if (openings.size === 0) listenFirst(name, stop);
       openings.add(opening);
     }
   };

@@ -165,6 +165,11 @@ withSignals("a plain close in the program's own listener drains the locks too", 
   assert.equal([code, events], [0, ["ready", "ended"]]);
 });
 
+withSignals("an election that the program's own listener closes keeps the lead until its body ends", async () => {
+  const { code, events } = await stopped("closes its election itself");
+  assert.equal([code, events], [0, ["ready", "ended"]]);
+});
+
 withSignals("a callback cannot store as done what the abort of its signal has failed", async () => {
   const data = newDirectory();
   const { code, events } = await stopped("skips what fails", data);

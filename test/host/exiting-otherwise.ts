@@ -33,6 +33,17 @@ const PROGRAMS = {
       tell("ended");
     });
   },
+  async "closes its election itself"() {
+    process.once("SIGTERM", () => election.close());
+    const app = await open({ data, exitOnStop: true });
+    const election = app.locks.elect("a");
+    for await (const term of election) {
+      tell("ready");
+      await aborted(term);
+      await sleep(500);
+      tell("ended");
+    }
+  },
   async "skips what fails"() {
     const app = await open({ data, exitOnStop: true });
     await app.locks.request("a", async (lock) => {
