@@ -125,6 +125,11 @@ test("a machine that has its own snapshot or turns the check off draws no warnin
     assert.equal(await warningsOfTest(hall(withGetter, undefined, more)), []);
 });
 
+test("a date that fake timers have made draws no warning after they are removed", async () => {
+  class FakeDate extends Date {}
+  assert.equal(await warningsOfTest(hall(Object, (state) => void Object.assign(state, { at: new FakeDate(0) }))), []);
+});
+
 test("a value that throws when it is examined does not fail the close", async () => {
   const { proxy, revoke } = Proxy.revocable({}, {});
   revoke();
