@@ -125,7 +125,7 @@ for (const kind of ["request", "requestAll", "elect"])
   test(`beside a late job, a callback of ${kind} that polls its signal cannot write after it, and is not cut off`, async () => {
     const stage = startStage();
     const { app, signal } = instanceOn(stage);
-    let outcome;
+    let outcome = "waiting";
     const poll = async (held) => {
       outcome = "running";
       while (!held.signal.aborted) await app.kv.put({ key: "k", value: "" }).catch(() => {});
