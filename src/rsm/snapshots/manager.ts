@@ -90,10 +90,12 @@ export class SnapshotManager {
   /**
    * Whether the log retains the entries since the previous snapshot, although every start reads them. A node that is
    * away may need them, and a single node rebuilds a corrupt snapshot from them. Members have them already.
+   * After an early snapshot a single node has them only as spare files, so that its disk fills no sooner.
    */
   get #retainsInterval(): boolean {
     const { options, config } = this.#node;
-    return options.scalesSnapshots !== true || this.#isNodeAway || config.view?.members.length === 1;
+    if (options.scalesSnapshots !== true || this.#isNodeAway) return true;
+    return config.view?.members.length === 1 && this.#need !== "early";
   }
 
   /** Such a snapshot also replaces the log for learners, whose handlers may be edited. */

@@ -151,6 +151,13 @@ for (const fault of ["a throwing hook", "a full disk"])
     assert.ok(count("savedEarly") > 3, "early snapshots resume after the required one");
   });
 
+test("a single node's first early snapshot frees the log that it covers", async () => {
+  const { stage, write } = await start(1, { nodes: 1 });
+  await write(1.5 * FLOOR);
+  const { log, snapshot } = stage.node("a").core;
+  assert.equal(log.base, snapshot.at);
+});
+
 test("a snapshot that blocks the node for more than a heartbeat is not taken early again", async () => {
   const { stage, costs, write, count } = await start(1);
   costs.snapshotMs = 150;
@@ -209,12 +216,14 @@ test("a watcher that lags by several early snapshots gets only changes through a
 });
 
 test("an early snapshot does not keep the save at a pause from dropping a user's commands", async () => {
-  const { stage, call, write, count } = await start(1, { nodes: 1, guardsEdits: true });
+  const { stage, call, write } = await start(1, { guardsEdits: true });
+  stage.kill("c");
+  await stage.writableView("ab");
   await call("own", "work", null);
   const { log } = stage.node("a").core;
   const { end } = log;
   await write(1.5 * FLOOR);
-  assert.equal([count("savedEarly"), log.base.seqno], [1, 0]);
+  assert.equal([stage.node("a").core.snapshot.at.seqno > end, log.base.seqno], [true, 0]);
   await stage.passes(1000);
   assert.ok(log.base.seqno >= end);
 });
