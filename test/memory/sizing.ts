@@ -70,7 +70,7 @@ export function sizingTables() {
       "one of these",
       ITEMS.map(([title, roomFor, add]) => [title, ...countsOf(roomFor, add)]),
     ),
-    table("room for", [
+    table("capacity for", [
       ["data on the heap", ...inMiB((node) => node.maxStateBytes)],
       ["or long values", ...inMiB((node) => node.maxOutsideBytes * LONG_VALUES_SHARE)],
       ["or jobs", ...inMiB((node) => node.maxOutsideBytes)],
