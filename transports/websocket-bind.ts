@@ -12,7 +12,7 @@ import { lookUp, lookUpFailure } from "./websocket-dns.ts";
 /** A Kubernetes pod's name resolves within seconds to a minute. A name that takes this long is probably mistyped. */
 const MAX_DNS_WAIT_MS = 300_000;
 const WARN_EVERY_MS = 30_000;
-/** After a fail-over all clients dial at once, and a dropped SYN costs a second or more. The kernel may cap this. */
+/** After a failover all clients dial at once, and a dropped SYN costs a second or more. The kernel may cap this. */
 const BACKLOG = 16_384;
 
 /** @throws {ViewstampError} `AddressInUse`, `InvalidOptions`, or `Closed` if `options.signal` ends the wait for DNS */

@@ -160,7 +160,7 @@ export class WebSocketConnection implements Connection {
     this.#handler.opened();
   }
 
-  /** The jitter spreads out the pings of connections that opened together, as after a fail-over. */
+  /** The jitter spreads out the pings of connections that opened together, as after a failover. */
   #pingLater(socket: WebSocket): void {
     if (this.#phase !== "open") return;
     const { probeMs } = this.#limits;

@@ -1,5 +1,5 @@
 /**
- * DNS look-ups for dials. A slow resolver delays the first connection to a host, but not a reconnection or a fail-over.
+ * DNS look-ups for dials. A slow resolver delays the first connection to a host, but not a reconnection or a failover.
  * @module
  */
 import type { LookupAddress } from "node:dns";

@@ -53,7 +53,7 @@ const pausedHolder = ({ clients }: ClusterState): ClusterState["clients"][number
 
 export const SCENES: readonly Scene[] = [
   {
-    title: "A fail-over",
+    title: "A failover",
     steps: [
       begin(
         (now) =>

@@ -34,7 +34,7 @@ export interface ClientTuning {
   readonly credential?: ClientCredential | undefined;
   /**
    * The cluster ends the session, and releases its locks, after this many milliseconds without a keep-alive. Default 10 000.
-   * Nodes accept 500 to 600 000 unless they set `minSessionTtlMs` or `maxSessionTtlMs`. The session must outlast a fail-over,
+   * Nodes accept 500 to 600 000 unless they set `minSessionTtlMs` or `maxSessionTtlMs`. The session must outlast a failover,
    * so raise it if `suspectMs` is above 1000. Use 180 000 or more in a browser, which may wake a hidden page only once a minute.
    */
   readonly sessionTtlMs?: number;

@@ -32,7 +32,7 @@ export interface EdgeClientOptions {
 export interface EdgeLockOptions extends Pick<LockOptions, "mode" | "ifAvailable" | "steal" | "signal" | "owner"> {
   /** Rejects with `Timeout` if the lock is not granted within this many milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
-  /** The cluster frees the lock this many milliseconds after the last renewal. Default 10 000. It must outlast a fail-over. */
+  /** The cluster frees the lock this many milliseconds after the last renewal. Default 10 000. It must outlast a failover. */
   readonly ttlMs?: number;
 }
 

@@ -50,7 +50,7 @@ const optionNames: readonly string[] = ["cluster", "machine", "machines", "trans
 
 /**
  * Connects to a cluster, and resolves once a node has accepted the client, or at once with `lazy`. The client finds the
- * primary and follows it through fail-overs. Its methods and their types come from the machine.
+ * primary and follows it through failovers. Its methods and their types come from the machine.
  * It keeps the process alive until it is closed.
  *
  * @example

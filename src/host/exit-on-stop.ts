@@ -11,7 +11,7 @@ import type { OpenOptions } from "../setup/open-options.ts";
 import type { Handle } from "./handles.ts";
 import { processWide } from "./process-wide.ts";
 
-/** A server with an open stream may never close, and the jobs need the rest of the grace. */
+/** A server with an open stream may never close, and the jobs need the rest of the grace period. */
 const STOP_SERVING_MS = DEFAULT_GRACE_MS / 2;
 /** Windows has no SIGTERM to send. It reports Ctrl-Break as SIGBREAK, and the closing of the console as SIGHUP. */
 const SIGNALS: readonly NodeJS.Signals[] =

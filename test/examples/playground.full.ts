@@ -48,8 +48,8 @@ async function screenshot(name: string): Promise<void> {
 
 const badges = (text: string) => page.locator(".badge", { hasText: text }).count();
 
-test("a fail-over", async () => {
-  await step("A fail-over", /is the primary/);
+test("a failover", async () => {
+  await step("A failover", /is the primary/);
   await step("Kill the primary", /leads view/);
   assert.equal([await badges("killed"), await badges("primary")], [1, 1]);
   await step("Restart it", /is a backup in view/);

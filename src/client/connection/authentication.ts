@@ -217,7 +217,7 @@ export class Authentication {
       this.#accepted(link);
       return;
     }
-    // A fail-over must not present the credential that was just refused.
+    // A failover must not present the credential that was just refused.
     this.#credential = link.credential;
     this.#expiresAt = link.credentialExpiresAt;
     const text = `${link.url} refused the credential that the credential function returned: ${message.text}`;

@@ -8,7 +8,7 @@ import { backoffMs } from "../../util/backoff.ts";
 import { Backoff, MAX_BACKOFF_MS } from "./backoff.ts";
 
 /**
- * The first this many failed dials in a row are delayed only by `Backoff`. A fail-over needs no more dials than that.
+ * The first this many failed dials in a row are delayed only by `Backoff`. A failover needs no more dials than that.
  */
 const QUICK_DIALS = 6;
 /** A short outage is over within this many further dials. */

@@ -7,7 +7,7 @@ import type { ViewstampError } from "../../protocol/errors.ts";
 import { Handlers } from "../handlers.ts";
 import type { ClientOptions, ClientTuning } from "../options.ts";
 
-/** A fail-over takes less time than this, so it is not reported. */
+/** A failover takes less time than this, so it is not reported. */
 const REPORT_AFTER_MS = 2000;
 const CHECK_EVERY_MS = 500;
 const WARN_AFTER_MS = 10_000;

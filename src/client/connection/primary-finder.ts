@@ -57,7 +57,7 @@ export interface PrimaryFinderOptions {
 /** The limit from the dial to the first cluster info. It allows for TLS over a long distance. */
 const HELLO_MS = 4000;
 /**
- * The limit for one dial to each address. After a fail-over it may be queued behind all other clients, and a new dial
+ * The limit for one dial to each address. After a failover it may be queued behind all other clients, and a new dial
  * would start at the back. Further dials keep their short limits, in case that one was lost.
  */
 const KEPT_DIAL_MS = 30_000;
@@ -249,7 +249,7 @@ export class PrimaryFinder implements LinkOwner {
 
   /**
    * Listens at another node while the primary is slow to answer. Nodes push each new view to their clients, so the client
-   * learns of a fail-over as it happens, and keeps its connection to a primary that is only slow.
+   * learns of a failover as it happens, and keeps its connection to a primary that is only slow.
    */
   overdue(link: ClientLink): void {
     const { addresses, environment } = this.#options;

@@ -11,7 +11,7 @@ import type { ClientLink } from "../connection/link.ts";
 import type { PullOptions } from "../contract.ts";
 import { FINAL_REFUSALS, refusedError } from "../errors.ts";
 
-/** After this many heartbeats without an answer, `onTrouble` is called. A fail-over usually takes less. */
+/** After this many heartbeats without an answer, `onTrouble` is called. A failover usually takes less. */
 const OUTAGE_BEATS = 4;
 const MIN_HEARTBEAT_MS = 20;
 const MAX_HEARTBEAT_MS = 5000;

@@ -17,7 +17,7 @@ import { EventFeed } from "./event-feed.ts";
 import { dialLoopback } from "./loopback.ts";
 import { RequestMemory } from "./request-memory.ts";
 
-/** How long a request waits for the cluster. It covers a fail-over many times. */
+/** How long a request waits for the cluster. It covers a failover many times. */
 export const TIMEOUT_MS = 10_000;
 /** The waiters of a dead node stay in their queues for this long. */
 const SESSION_TTL_MS = 5000;

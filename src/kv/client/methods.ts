@@ -11,7 +11,7 @@ import { type KvWatchBatch, type KvWatchOptions, watch } from "./watch.ts";
 export interface KvMethods {
   /**
    * Yields a snapshot of the keys under a prefix, then their changes: in order, each once, without gaps, and never part
-   * of a transaction. The watch resumes by itself after a reconnect or fail-over. A watcher that falls too far behind
+   * of a transaction. The watch resumes by itself after a reconnect or failover. A watcher that falls too far behind
    * gets a new snapshot. The iteration ends when the signal aborts or the client closes. As in other calls, `signal` and
    * `timeoutMs` may be in the second argument.
    *

@@ -1,6 +1,6 @@
 /**
  * The wait of `close({ drainLocks: true })`: a lock is not handed on while its callback runs, for as long as the grace
- * lasts (docs/internals/lock-protocol.md).
+ * period lasts (docs/internals/lock-protocol.md).
  * @module
  */
 import { sleep } from "../../client/aborts.ts";

@@ -44,7 +44,7 @@ export interface LockOptions {
    * If the session expires while it holds the lock, the lock stays unavailable for this many milliseconds (at most
    * 60,000), so that writes in flight can finish or fail. Only for exclusive requests. A steal ignores the delay. A
    * lock with a delay is never cached. A graceful stop applies the delay too, if the callback throws after its signal
-   * has aborted or outlasts the grace. Default 0.
+   * has aborted or outlasts the grace period. Default 0.
    */
   readonly lockDelayMs?: number;
   /**

@@ -120,7 +120,7 @@ export class LockTable {
   readonly #sessionCounts: SortedNames<number[]> = new SortedNames();
   #held = 0;
   #waiters = 0;
-  /** Counts the changes of locks. Version 2 replicates it, so a subscriber can compare it across a fail-over. */
+  /** Counts the changes of locks. Version 2 replicates it, so a subscriber can compare it across a failover. */
   revision = 0;
 
   /** The number of locks and semaphores that have a holder. Cached locks count. */

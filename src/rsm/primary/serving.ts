@@ -512,7 +512,7 @@ export class Serving {
       this.#exports.begin(read.client, read.xid);
       return 0;
     }
-    // Queries run at the present time, because the last entry may be old. But only the log's time survives a fail-over,
+    // Queries run at the present time, because the last entry may be old. But only the log's time survives a failover,
     // so a query never runs past a machine's deadline before the log does. Otherwise an expired key could come back.
     const { state, time, log } = this.#node;
     const present = time.at(now);
