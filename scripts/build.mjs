@@ -53,7 +53,7 @@ const modules = { absWorkingDir: root, outdir: "dist", bundle: true, splitting: 
  * For the builds that repeat the ES modules. Every name stays and the lines are short, so a stack trace still shows each
  * function, which can be read in the ES modules.
  */
-const COMPACT = { minifyWhitespace: true, minifySyntax: true, lineLimit: 100 };
+const COMPACT = { minifyWhitespace: true, minifySyntax: true, lineLimit: 120 };
 
 function ownCode(entryPoints, bundled = []) {
   return {
