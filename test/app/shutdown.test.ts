@@ -162,8 +162,10 @@ test("assertLeading throws once the election is closed, although the shutdown ke
   await election.close();
   assert.throws(
     () => term.assertLeading(),
-    ({ code }) => code === "LockLost",
+    // With any other reason, an uncaught `LockLost` makes `exitOnStop` exit with 1.
+    ({ code, data }) => code === "LockLost" && data.reason === "closed",
   );
+  assert.is(term.signal.reason.data.reason, "closed");
 });
 
 test("a plain close drains if the signal follows it before any microtask, as in Deno's order of listeners", async () => {

@@ -9,7 +9,7 @@ import { type CheckedController, checkedController } from "../../client/checked-
 import type { Environment } from "../../protocol/environment.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import { Use } from "../client/claim.ts";
-import { releasedError } from "../client/errors.ts";
+import { lossOf, releasedError } from "../client/errors.ts";
 import { showFields } from "../client/inspect.ts";
 import type { AcquiredLock } from "../client/types.ts";
 import { isFinal } from "./observer.ts";
@@ -203,7 +203,7 @@ export class Election implements AsyncIterable<Leadership> {
     const { signal } = this.#stop;
     const term = new Term(lock);
     const resign = (): void => {
-      if (this.#isKeptForBody) term.abort();
+      if (this.#isKeptForBody) term.abort(lossOf(term.name, term.term, "closed"));
       else if (!term.isDraining) void term.resign();
     };
     this.#term = term;
@@ -277,13 +277,13 @@ class Term implements Leadership {
   }
 
   /** An earlier loss keeps its own reason. */
-  abort(): void {
-    if (!this.signal.aborted) this.#controller.abort(releasedError(this.name, this.term));
+  abort(reason: Error): void {
+    if (!this.signal.aborted) this.#controller.abort(reason);
   }
 
   resign(): Promise<void> {
     // The signal aborts before the release, so the leader knows before the next term begins.
-    this.abort();
+    this.abort(releasedError(this.name, this.term));
     this.#returned ??= this.#lock.release();
     this.#settle(this.#returned.catch(() => {}));
     return this.#returned;
