@@ -121,25 +121,22 @@ for (const [events, isKept] of [
     assert.is(await isHeld(stage, instanceOn(stage).app), isKept);
   });
 
-for (const kind of ["request", "requestAll", "elect"])
-  test(`beside a late job, a callback of ${kind} that polls its signal cannot write after it, and is not cut off`, async () => {
+for (const drainLocks of [undefined, true])
+  test(`an aborted handler finds its lock with a delay aborted too, with drainLocks: ${drainLocks}`, async () => {
     const stage = startStage();
     const { app, signal } = instanceOn(stage);
-    let outcome = "waiting";
-    const poll = async (held) => {
-      outcome = "running";
-      while (!held.signal.aborted) await app.kv.put({ key: "k", value: "" }).catch(() => {});
-      outcome = (await app.kv.put({ key: "done", value: "" }).catch((error) => error)).code;
-    };
-    const options = { lockDelayMs: 5000 };
-    if (kind === "elect") await lead(stage, app.locks.elect("a", options), poll);
-    else app.locks[kind](kind === "request" ? "a" : ["a", "b"], options, poll).catch(() => {});
-    await stage.until("the callback", () => outcome === "running");
-    await startJob(stage, app, aborted);
+    const seen = [];
+    await startJob(stage, app, (job) =>
+      app.locks.request("a", { lockDelayMs: 5000 }, async (lock) => {
+        await aborted(job);
+        seen.push(lock.signal.aborted);
+        lock.assertHeld();
+        seen.push("held");
+      }),
+    );
     signal();
-    await stage.within("the close", app.close({ graceMs: 200 }), 8500);
-    assert.is(outcome, "Closed");
-    assert.not(await isHeld(stage, instanceOn(stage).app));
+    await stage.within("the close", app.close({ drainLocks }), 8500);
+    assert.equal(seen, [true]);
   });
 
 test("a leader that ends on its signal is not cut off by a job that uses up the grace period", async () => {

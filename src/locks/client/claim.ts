@@ -167,7 +167,6 @@ export class Use implements AcquiredLock {
   /** The number of callbacks that run under this lock. Several loops may iterate over one election. */
   #callbacks = 0;
   #stopError: ViewstampError | undefined = undefined;
-  #stopReason: ViewstampError | undefined = undefined;
 
   /** Takes the claim's next token. `now` is by `environment.now()`. */
   constructor(claim: Claim, mode: LockMode, now: number) {
@@ -219,21 +218,16 @@ export class Use implements AcquiredLock {
     return typeof this.#end === "object" ? this.#end : undefined;
   }
 
-  /** Set once a shutdown keeps this lock, so that only the drain may release it. */
+  /** Set once the client drains: the holder is told of a loss, but the lock is still held. */
   get stopError(): ViewstampError | undefined {
     return this.#stopError;
-  }
-
-  /** `stopError`, once the drain has begun. A holder that saw it sooner could skip its work and still record it as done. */
-  get stopReason(): ViewstampError | undefined {
-    return this.#stopReason;
   }
 
   get hasCallback(): boolean {
     return this.#callbacks > 0;
   }
 
-  /** Makes a drain wait for `endCallback`. Must not be called once `stopReason` is set. */
+  /** Makes a drain wait for `endCallback`. Must not be called once `stopError` is set. */
   beginCallback(): void {
     this.#callbacks++;
   }
@@ -251,7 +245,7 @@ export class Use implements AcquiredLock {
   assertHeld(): void {
     this.checkExpiry();
     // A real loss comes before a shutdown here, because another holder may already be at work.
-    const worstReason = this.loss ?? this.#stopReason;
+    const worstReason = this.loss ?? this.#stopError;
     if (worstReason !== undefined) throw worstReason;
     if (this.isOver) throw releasedError(this.#claim.name, this.token);
   }
@@ -304,17 +298,13 @@ export class Use implements AcquiredLock {
     if (this.#stopError !== undefined && how !== "released") this.#claim.keeper.drain.remove(this);
   }
 
-  keep(): ViewstampError {
-    return (this.#stopError ??= lossOf(this.#claim.name, this.token, "closed"));
-  }
-
-  /** Records that the client drains, without calling a listener. */
+  /** Records that the client drains, without notifying anyone. */
   stop(): void {
-    this.#stopReason = this.keep();
+    this.#stopError ??= lossOf(this.#claim.name, this.token, "closed");
   }
 
   notifyLoss(): void {
-    const worstReason = this.loss ?? this.#stopReason;
+    const worstReason = this.loss ?? this.#stopError;
     if (worstReason === undefined) return;
     this.#controller?.abort(worstReason);
     this.#lossListener?.(worstReason);
@@ -331,7 +321,7 @@ export class Use implements AcquiredLock {
   #check(): void {
     this.checkExpiry();
     // A signal keeps its first reason, even if it is created late. A lost lock is never told to stop.
-    const firstReason = this.#stopReason ?? this.loss;
+    const firstReason = this.#stopError ?? this.loss;
     if (firstReason !== undefined) this.#controller?.abort(firstReason);
   }
 }

@@ -45,7 +45,7 @@ export class Drain implements DrainSteps {
   cutOffDelayed(): void {
     for (const use of this.#context.table.all().flatMap(({ uses }) => uses)) {
       if (!use.hasCallback || use.claim.delayMs === 0) continue;
-      use.keep();
+      use.stop();
       this.#delayed.add(use);
     }
   }

@@ -110,7 +110,7 @@ export class HeldLocks implements AcquiredLocks {
   #check(): void {
     this.checkExpiry();
     // In a group either may have come first, so a signal that is created after both reports the real loss.
-    const worstReason = this.loss ?? this.#uses.find(({ stopReason }) => stopReason !== undefined)?.stopReason;
+    const worstReason = this.loss ?? this.stopError;
     if (worstReason !== undefined) this.#controller?.abort(worstReason);
   }
 
