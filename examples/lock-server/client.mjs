@@ -25,6 +25,8 @@ try {
   // A shutdown or an expired session causes a ViewstampError, and a steal causes an AbortError.
   if (!(error instanceof ViewstampError) && error.name !== "AbortError") throw error;
   say(`I give up: ${error.message}`);
+  const isShutdown = error.code === "Closed" || error.data?.reason === "closed";
+  if (!isShutdown) process.exitCode = 1;
 } finally {
   await close();
 }

@@ -17,7 +17,7 @@ for (const runtime of ["node", "bun", "deno"] as const) {
     assert.ok(isShownBy(shown, printed), printed);
   });
 
-  test(`servers and clients exit with 0 and leave no lock behind, on ${runtime}`, async () => {
+  test(`a shutdown exits with 0 and leaves no lock behind, and a lost lock exits with 1, on ${runtime}`, async () => {
     using example = await copyLockServer(project, runtime);
     const [a, ...backups] = ["a", "b", "c"].map((id) => example.start("server.mjs", id));
     async function startClient(owner: string, state: string) {
@@ -39,7 +39,7 @@ for (const runtime of ["node", "bun", "deno"] as const) {
 
     const preempted = await startClient("eve", "holding");
     example.cli("steal", "printer");
-    assert.is(await preempted.exited(), 0);
+    assert.is(await preempted.exited(), 1);
 
     const finishing = await startClient("joe", "holding");
     finishing.stdin.write("\n");
