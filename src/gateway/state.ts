@@ -96,7 +96,7 @@ export class GatewayState {
   }
 
   /** Once the budget is used up, only a subject that holds less than an equal share of it may store more. */
-  hasRoomFor(subject: string, budgetBytes: number | undefined): boolean {
+  hasCapacityFor(subject: string, budgetBytes: number | undefined): boolean {
     const total = this.#answerBytes;
     const own = this.#subjectBytes.get(subject) ?? 0;
     if (budgetBytes === undefined) return total < MAX_ANSWER_BYTES && own < MAX_SUBJECT_BYTES;

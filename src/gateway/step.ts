@@ -88,7 +88,7 @@ export class GatewayStep {
     if (origin.key === undefined) return undefined;
     const answer = this.#state.answers.get(answerId(origin));
     if (answer === undefined)
-      return this.#state.hasRoomFor(origin.subject, origin.key.budgetBytes) ? undefined : refused("~TooManyKeys");
+      return this.#state.hasCapacityFor(origin.subject, origin.key.budgetBytes) ? undefined : refused("~TooManyKeys");
     return answer.fingerprint === origin.key.fingerprint ? answer.reply : refused("~KeyReused");
   }
 

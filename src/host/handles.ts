@@ -11,7 +11,7 @@ import type { Transport } from "../protocol/transport.ts";
 import { type AppOptions, type DirectoryNode, startApp } from "../setup/app-client.ts";
 import type { AppNode } from "../setup/open-options.ts";
 import type { NodeSettings, RunningNode, Takeover } from "./contract.ts";
-import { waitForDrainingCopies } from "./leaving.ts";
+import { waitForDrainingInstances } from "./leaving.ts";
 import { offerOf } from "./offer.ts";
 import { credentialFrom, routesOf } from "./reach.ts";
 import { noteSession } from "./session-notes.ts";
@@ -115,7 +115,7 @@ async function release(
 ): Promise<void> {
   if (share === undefined || !share.release()) return;
   const connect = (): App => startApp({ ...client, onTrouble: () => {} });
-  await waitForDrainingCopies(share.node, connect, graceMs, replica.suspectMs ?? CORE_DEFAULTS.suspectMs);
+  await waitForDrainingInstances(share.node, connect, graceMs, replica.suspectMs ?? CORE_DEFAULTS.suspectMs);
   await share.node.stop();
 }
 

@@ -15,7 +15,7 @@ const POLL_MS = 50;
 /** A cluster that is silent for this many times `suspectMs` may have lost its majority. */
 const SILENT_TIMEOUTS = 3;
 
-export async function waitForDrainingCopies(
+export async function waitForDrainingInstances(
   node: Pick<RunningNode, "url" | "status">,
   connect: () => App,
   graceMs: number,

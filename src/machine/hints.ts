@@ -13,8 +13,8 @@ import type { Command, CommandContext } from "./definition.ts";
 export interface Hints<State> {
   /** Whether the commit is not urgent, so that it can share a sync with the next command. */
   readonly canWait?: (state: State, input: unknown) => boolean;
-  /** See `ReplicatedMachine.sessionRoom`. */
-  readonly sessionRoom?: (state: State, input: unknown, session: SessionId) => number | undefined;
+  /** See `ReplicatedMachine.freeInSession`. */
+  readonly freeInSession?: (state: State, input: unknown, session: SessionId) => number | undefined;
   /** For a batch: about how much memory it adds beyond that of its input. */
   readonly overhead?: (state: State, input: unknown) => number;
   /** The input is valid. */

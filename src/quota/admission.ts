@@ -5,8 +5,8 @@
 import type { CallAccess } from "../protocol/access.ts";
 import { RESERVES, SHORTAGE } from "../protocol/heap-shares.ts";
 import type { Claim, MachineMemory } from "../protocol/machine-memory.ts";
-import { areIdsLarger, roomForClients, roomForJobs, roomForWrites, roomInReserve, type Usage } from "./room.ts";
-import { roomForFirstRecords } from "./shortage.ts";
+import { areIdsLarger, freeForClients, freeForJobs, freeForWrites, freeInReserve, type Usage } from "./free-quota.ts";
+import { freeForFirstRecords } from "./shortage.ts";
 
 /** The kinds of commands that take room. Each is refused at another level. */
 export type Kind = "jobs" | "writes" | "countedWrites" | "work" | "firstRecord" | "worker" | "follow" | "locks";
@@ -26,26 +26,26 @@ export function kindOf(
   return isCounted ? "countedWrites" : "writes";
 }
 
-export function roomFor(
+export function freeFor(
   kind: Kind,
   { reserve }: CallAccess,
   claim: Claim | undefined,
   usage: Usage,
   bytes: number,
 ): number {
-  if (kind === "firstRecord") return roomForFirstRecords(usage, bytes);
-  if (kind === "worker" || kind === "follow") return roomForClients(usage, kind);
-  if (reserve !== undefined) return roomInReserve(usage, reserve);
+  if (kind === "firstRecord") return freeForFirstRecords(usage, bytes);
+  if (kind === "worker" || kind === "follow") return freeForClients(usage, kind);
+  if (reserve !== undefined) return freeInReserve(usage, reserve);
   // Any write of an undo's session has its claim, and keys stay. They must leave room for commits and messages.
   const kept = usage.quota * RESERVES.work * SHORTAGE.slack;
-  return claim === "undo" ? roomInReserve(usage, "work") - kept : roomForWrites(usage);
+  return claim === "undo" ? freeInReserve(usage, "work") - kept : freeForWrites(usage);
 }
 
 /**
  * The room for the jobs of a call. It is `undefined` if the call adds none, or if accepted jobs could deadlock without it.
  * Such a call is work that is under way.
  */
-export function roomForAddedJobs(
+export function freeForAddedJobs(
   usage: Usage,
   memory: MachineMemory,
   access: CallAccess,
@@ -66,7 +66,7 @@ export function roomForAddedJobs(
   const isClaimed = claim === "undo" ? backlog < reserve : claim !== undefined;
   if ((drains || isClaimed) && !fillsWithIds) return undefined;
   // Clients may keep a queue full, so a commit has the room of an empty one.
-  return roomForJobs(usage, addsFrom === undefined ? backlog : 0, keepsIds);
+  return freeForJobs(usage, addsFrom === undefined ? backlog : 0, keepsIds);
 }
 
 /** Jobs are counted and need no measurement, and waiting for one would hold up the handlers that share the session. */

@@ -5,18 +5,18 @@
 import { assert } from "../protocol/errors.ts";
 import { RESERVES, SHORTAGE } from "../protocol/heap-shares.ts";
 import type { Shortage, Work } from "../protocol/machine-memory.ts";
-import { leastRoomForJobs, roomForSteps, roomForWrites, type Usage } from "./room.ts";
+import { freeForSteps, freeForWrites, leastFreeForJobs, type Usage } from "./free-quota.ts";
 
 /** Room is short from the first threshold, at which one queue with the whole backlog would take no more jobs. */
 export function shortageOf(usage: Usage, { begunBytes, shortage: logged }: Work): Shortage | undefined {
   const reserve = usage.quota * RESERVES.work;
-  if (leastRoomForJobs(usage, false) > (logged ? reserve * SHORTAGE.slack : 0)) return undefined;
-  const asSteps = (room: number): number => Math.floor(room / usage.outsideWeight);
+  if (leastFreeForJobs(usage, false) > (logged ? reserve * SHORTAGE.slack : 0)) return undefined;
+  const asSteps = (free: number): number => Math.floor(free / usage.outsideWeight);
   const reserveBytes = asSteps(reserve);
   // Other data that overshoots, or a node with a smaller quota, must not take the reserve from jobs that have begun.
   const promised = Math.min(logged?.maxBegunBytes ?? Infinity, begunBytes + reserveBytes);
-  const maxBegunBytes = Math.max(promised, begunBytes + asSteps(roomForSteps(usage)));
-  return { freeBytes: Math.max(0, asSteps(roomForWrites(usage))), reserveBytes, maxBegunBytes };
+  const maxBegunBytes = Math.max(promised, begunBytes + asSteps(freeForSteps(usage)));
+  return { freeBytes: Math.max(0, asSteps(freeForWrites(usage))), reserveBytes, maxBegunBytes };
 }
 
 export function isAlike(a: Shortage | undefined, b: Shortage | undefined): boolean {
@@ -25,7 +25,7 @@ export function isAlike(a: Shortage | undefined, b: Shortage | undefined): boole
   return a.reserveBytes === b.reserveBytes && change <= a.reserveBytes * SHORTAGE.slack;
 }
 
-export function roomForFirstRecords({ counted: { work }, outsideWeight }: Usage, recordBytes: number): number {
+export function freeForFirstRecords({ counted: { work }, outsideWeight }: Usage, recordBytes: number): number {
   assert(work?.shortage !== undefined, "first records are ordinary writes until room is short");
   const { shortage, begunBytes } = work;
   // The record itself must fit too, but waiting can free no more than the begun jobs hold.

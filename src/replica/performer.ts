@@ -51,7 +51,7 @@ export function performWith(options: PerformerOptions): (effect: Effect, stepped
         return;
       }
       case "announce":
-        return durability.send(clients.everyone, effect.news, effect.after);
+        return durability.send(clients.everyone, effect.clusterInfo, effect.after);
       case "recordResult":
         return storage.recordResult?.(effect.record, effect.sync, resultRecorded);
       case "recordRows":

@@ -25,7 +25,7 @@ export interface RelayOptions {
   readonly maxQueuedBytes: number;
   readonly unread: UnreadBudget;
   /** What the node knows of the cluster now. */
-  readonly news: () => ClusterInfo;
+  readonly clusterInfo: () => ClusterInfo;
 }
 
 /** The time that the primary has to answer the hello. A client waits 4 s, which leaves time to serve it here instead. */
@@ -56,8 +56,8 @@ export class Relay {
    */
   admit(hello: Hello, connection: Connection, control: ConnectionControl, serveHere: () => void): Endpoint | undefined {
     if (hello.relay !== true) return undefined;
-    const { environment, listed, news, self } = this.options;
-    const { primary, primaryUrl, clusterId } = news();
+    const { environment, listed, clusterInfo, self } = this.options;
+    const { primary, primaryUrl, clusterId } = clusterInfo();
     this.#follow(primary);
     if (primary === "" || primary === self || environment.now() < this.#pausedUntil) return undefined;
     const url = (this.#usesListedAddress ? findById(listed, primary)?.url : undefined) ?? primaryUrl;
@@ -70,7 +70,7 @@ export class Relay {
 
   /** Ends the connections to a node that is no longer the primary. A dead primary would never end them itself. */
   followView(): void {
-    if (this.#tunnels.size > 0) this.#follow(this.options.news().primary);
+    if (this.#tunnels.size > 0) this.#follow(this.options.clusterInfo().primary);
   }
 
   forget(tunnel: Tunnel): void {

@@ -94,7 +94,7 @@ export type Effect =
   /** Send to a client once all writes through `after` are durable; dropped if its connection is gone. */
   | { readonly type: "answer"; readonly client: number; readonly message: ServerMessage; readonly after: number }
   /** Once write `after` is durable, send this to every connected client and to each client that connects later. */
-  | { readonly type: "announce"; readonly news: ClusterInfo; readonly after: number }
+  | { readonly type: "announce"; readonly clusterInfo: ClusterInfo; readonly after: number }
   /** Give this to the storage's `recordResult`. Nothing waits for it. */
   | { readonly type: "recordResult"; readonly record: RecordedResult; readonly sync: boolean }
   | { readonly type: "recordRows"; readonly record: RecordedRows; readonly sync: boolean }

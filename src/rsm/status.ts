@@ -10,7 +10,7 @@ import type { MemoryUse } from "../protocol/machine-memory.ts";
 import { versionOf, versionsOf, withoutPassive, withoutSystem } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import { primaryOf } from "../protocol/view.ts";
-import { quotaGauges } from "../quota/room.ts";
+import { quotaGauges } from "../quota/free-quota.ts";
 import type { SnapshotReceiver } from "./backup/snapshot-receiver.ts";
 import type { Components } from "./components.ts";
 import { divergedText } from "./results/texts.ts";

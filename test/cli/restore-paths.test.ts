@@ -362,7 +362,7 @@ places("recover reports both a dry run and a real run as JSON", async () => {
   assert.is(look.code, 1);
   const found = JSON.parse(look.out);
   assert.equal(
-    [found.of, found.vid, found.through, found.isMember, found.damage, found.wasAside, found.clusterId],
+    [found.of, found.vid, found.through, found.isMember, found.damage, found.wasQuarantined, found.clusterId],
     ["c1", 5, { vid: 5, seqno: 59 }, false, null, false, undefined],
   );
   const directory = fresh("restored");

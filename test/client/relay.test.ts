@@ -183,7 +183,7 @@ async function tunnel(prepare = () => {}, hello = clientHello({ credential: "min
     listed: [],
     maxQueuedBytes: 2 ** 20,
     unread: new UnreadBudget(2 ** 24, environment),
-    news: () => seen.news,
+    clusterInfo: () => seen.news,
   });
   const connection = { queuedBytes: 0, send: (frame) => seen.frames.push(frame) };
   const seat = { end: () => seen.events.push("end"), cutOff: () => seen.events.push("cutOff") };

@@ -7,7 +7,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, startReplica } from "../../mod.ts";
 import { DRAINING_LOCK } from "../../src/client/shutdown.ts";
-import { waitForDrainingCopies } from "../../src/host/leaving.ts";
+import { waitForDrainingInstances } from "../../src/host/leaving.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { startApp } from "../../src/setup/app-client.ts";
 import { fileStorage } from "../../src/storage/file.ts";
@@ -170,7 +170,7 @@ test("a stopping node stays for a copy whose session and request for the lock it
     const real = await node.status();
     return polls < 15 ? { ...real, applied: 0, sessions: 0 } : real;
   };
-  await waitForDrainingCopies({ ...node, status }, () => startApp({ cluster: node.url }), 30_000, 10_000);
+  await waitForDrainingInstances({ ...node, status }, () => startApp({ cluster: node.url }), 30_000, 10_000);
   assert.ok(polls >= 18, `it left after ${polls} polls`);
 });
 

@@ -8,7 +8,7 @@ import { snapshotOf } from "../../src/kv/state-snapshot.ts";
 import { packed } from "../../src/kv/values.ts";
 import { defineMachine } from "../../src/machine/define.ts";
 import { measureValue } from "../../src/protocol/machine-memory.ts";
-import { quotaGauges } from "../../src/quota/room.ts";
+import { quotaGauges } from "../../src/quota/free-quota.ts";
 import { Slice } from "../../src/rsm/scheduler.ts";
 import { StateMeter } from "../../src/rsm/state/state-meter.ts";
 import { coreOptionsOf } from "../../src/setup/core-options.ts";

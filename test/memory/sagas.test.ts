@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { open } from "../../mod.ts";
 import { builtInMachines } from "../../src/cli/built-in.ts";
-import { lackOfRoomIn } from "../../src/jobs/client/steps/room-wait.ts";
+import { quotaRefusalIn } from "../../src/jobs/client/steps/quota-wait.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { Cluster } from "../http/cluster.ts";
@@ -33,7 +33,7 @@ test("a worker tells the three refusals apart, by a text that released workers s
     await refusalOf(() => app.jobs.add("q", TEXT)),
     await refusalOf((key) => app.kv.put({ key, value: TEXT })),
   ];
-  assert.equal(refusals.map(lackOfRoomIn), ["limit", "jobs", "state"]);
+  assert.equal(refusals.map(quotaRefusalIn), ["limit", "jobs", "state"]);
   assert.match(refusals[2].message, "the cluster's state has reached its");
 });
 

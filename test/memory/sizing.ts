@@ -2,7 +2,7 @@
 
 import { RESERVES } from "../../src/protocol/heap-shares.ts";
 import { NOTHING_COUNTED } from "../../src/protocol/machine-memory.ts";
-import { LONG_VALUES_SHARE, roomForJobs, roomForWrites, roomInReserve, usageOf } from "../../src/quota/room.ts";
+import { freeForJobs, freeForWrites, freeInReserve, LONG_VALUES_SHARE, usageOf } from "../../src/quota/free-quota.ts";
 import { coreOptionsOf } from "../../src/setup/core-options.ts";
 import { constantsOf } from "../house/figures.ts";
 import { Driver } from "./driver.ts";
@@ -18,19 +18,19 @@ const NODES = [512, 4096].flatMap((mib) =>
 );
 
 const lock = { mode: "exclusive", how: "wait", owner: "", keep: false, ageMs: 0 };
-const forJobs = (usage) => roomForJobs(usage, usage.counted.backlogBytes, true);
+const forJobs = (usage) => freeForJobs(usage, usage.counted.backlogBytes, true);
 const job = (bytes: number) => (driver, id) =>
   driver.call("viewstampJobs.add", { queue: "mail", id, data: "v".repeat(bytes), delayMs: 1e9 });
 const key = (bytes: number) => (driver, key) => driver.call("kv.put", { key, value: "v".repeat(bytes) });
 const ITEMS = [
   ["jobs with 100 bytes of data", forJobs, job(100)],
   ["jobs with 2 KiB of data", forJobs, job(2048)],
-  ["keys with values of 100 bytes", roomForWrites, key(100)],
-  ["keys with values of 2 KiB", roomForWrites, key(2048)],
-  ["keys with values of 60 KiB", roomForWrites, key(60 * 1024)],
+  ["keys with values of 100 bytes", freeForWrites, key(100)],
+  ["keys with values of 2 KiB", freeForWrites, key(2048)],
+  ["keys with values of 60 KiB", freeForWrites, key(60 * 1024)],
   [
     "held locks",
-    (usage) => roomInReserve(usage, "lockRequests"),
+    (usage) => freeInReserve(usage, "lockRequests"),
     (driver, name) => driver.call("locks.acquire", { name, xid: Number(name), ...lock }),
   ],
 ];

@@ -137,7 +137,7 @@ test("answers and cluster info wait for the disk too, also for clients that conn
   const stage = new Stage();
   await stage.start();
   const client = await visit(stage);
-  const news = {
+  const clusterInfo = {
     type: "news",
     vid: 7,
     clusterId: "c1",
@@ -152,7 +152,7 @@ test("answers and cluster info wait for the disk too, also for clients that conn
       ? [
           { type: "write", write: 1, records: [record] },
           { type: "answer", client: event.client, message: status(1), after: 1 },
-          { type: "announce", news, after: 1 },
+          { type: "announce", clusterInfo, after: 1 },
         ]
       : [];
   client.ask(1);

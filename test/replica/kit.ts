@@ -270,7 +270,7 @@ export class Script implements CoreLike {
     return mustBeDurable ? this.id : (this.newId ?? this.id);
   }
 
-  news(): ClusterInfo {
+  clusterInfo(): ClusterInfo {
     return NEWS;
   }
 

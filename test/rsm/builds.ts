@@ -20,11 +20,11 @@ export function replace(world: CoreCluster, id: string, versions: readonly numbe
 export function upgrade(world: CoreCluster, id: string, versions: readonly number[] = BOTH): void {
   replace(world, id, versions);
   world.until(`${id} is back`, () => IDS.every((one) => world.members(one) === "abc"), 5000);
-  world.until("requests are taken", () => IDS.some((one) => world.node(one).core.isTaking));
+  world.until("requests are taken", () => IDS.some((one) => world.node(one).core.acceptsRequests));
 }
 
 export function primary(world: CoreCluster): string {
-  return IDS.find((id) => world.node(id).up && world.node(id).core.isTaking) ?? "none";
+  return IDS.find((id) => world.node(id).up && world.node(id).core.acceptsRequests) ?? "none";
 }
 
 /** The commands that `id` has executed, with what migrations said among them. */

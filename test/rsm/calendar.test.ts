@@ -50,7 +50,7 @@ function cluster({ ids = "abc", skews = {}, options = {}, machine = alarm, level
     replicated(withSystem(build.machine, build.level)),
   );
   Object.assign(world.wallSkews, skews);
-  const primary = () => [...ids].find((id) => world.node(id).up && world.node(id).core.isTaking) as string;
+  const primary = () => [...ids].find((id) => world.node(id).up && world.node(id).core.acceptsRequests) as string;
   const serves = () => world.until("a primary serves", () => primary() !== undefined, 10_000);
   serves();
   const session = open(world, primary(), 600_000);

@@ -70,7 +70,7 @@ export class Chaos {
         list.map((one) => one.incarnation).join(" ");
       const place = `end ${core.log.end} commit ${core.commit}`;
       const shape = `v${view?.vid ?? 0} [${ids(view?.members)} | ${ids(view?.acceptors)}] by ${view?.primary}`;
-      return `${member.incarnation}${up ? "" : " down"} ${core.role}${core.isTaking ? " taking" : ""} ${shape} ${place}`;
+      return `${member.incarnation}${up ? "" : " down"} ${core.role}${core.acceptsRequests ? " taking" : ""} ${shape} ${place}`;
     });
     return lines.join("; ");
   }
@@ -190,7 +190,7 @@ export class Chaos {
       if (!node.up || this.#paused.has(node)) continue;
       const session = this.#session;
       if (session === undefined) {
-        if (node.core.isTaking) this.#world.client(id, { type: "open", xid: this.#xid++, ttlMs: TTL_MS });
+        if (node.core.acceptsRequests) this.#world.client(id, { type: "open", xid: this.#xid++, ttlMs: TTL_MS });
         continue;
       }
       const acknowledgedThrough = this.#next - 1;

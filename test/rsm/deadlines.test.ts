@@ -135,7 +135,7 @@ test("a sleeping primary wakes for a deadline that a command has just set", () =
   for (const phase of PHASES) {
     let deadline: number | undefined;
     const world = new CoreCluster([..."abc"], {}, undefined, {}, () => ({ ...tally(), nextDeadline: () => deadline }));
-    world.until("a serves", () => world.node("a").core.isTaking);
+    world.until("a serves", () => world.node("a").core.acceptsRequests);
     const { send, msUntil } = settled({}, world);
     const { log } = world.node("a").core;
     world.run(phase);
@@ -156,7 +156,7 @@ test("a sleeping primary wakes to run a subscribed query that reads the time", (
   };
   const access = () => ({ needs: [], grows: false });
   const world = new CoreCluster([..."abc"], {}, undefined, {}, () => ({ ...tally(), query, access }));
-  world.until("a serves", () => world.node("a").core.isTaking);
+  world.until("a serves", () => world.node("a").core.acceptsRequests);
   settled({}, world);
   const message = { type: "subscribe", xid: 99, known: fingerprintOf(new Uint8Array(1)), body: new Uint8Array(1) };
   world.step("a", { type: "client", client: 1, message });

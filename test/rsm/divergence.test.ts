@@ -60,7 +60,7 @@ function cluster(options: Partial<CoreOptions> = {}) {
     return replicated(withSystem(stock(build)));
   };
   const world = new CoreCluster(IDS, options, undefined, {}, machine);
-  const primary = () => IDS.find((id) => world.node(id).up && world.node(id).core.isTaking);
+  const primary = () => IDS.find((id) => world.node(id).up && world.node(id).core.acceptsRequests);
   const serves = () => world.until("a primary serves", () => primary() !== undefined, 5000);
   serves();
   world.run(100);

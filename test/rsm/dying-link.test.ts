@@ -24,7 +24,7 @@ test("a member whose connection breaks on every entry is removed from the view",
     isBroken = false;
   }
   assert.is(world.members("a"), "ab");
-  world.until("a takes requests", () => world.node("a").core.isTaking, suspectMs);
+  world.until("a takes requests", () => world.node("a").core.acceptsRequests, suspectMs);
   request(world, "a", session, 1);
   assert.is(text(answer(world, "a", "reply").body), "1");
 });

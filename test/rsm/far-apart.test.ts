@@ -49,7 +49,7 @@ for (const [delayMs, diskMs] of [
     world.run(2000);
     assert.is(vidOf(world, "a"), 1, "nothing has failed");
     world.kill("a");
-    const leads = (id: string): boolean => world.node(id).up && world.node(id).core.isTaking;
+    const leads = (id: string): boolean => world.node(id).up && world.node(id).core.acceptsRequests;
     world.until("another leads", () => leads("b") || leads("c"), 10_000);
     world.restart("a");
     const isWhole = (): boolean => ["b", "c"].some((id) => leads(id) && world.members(id) === "abc");
@@ -70,7 +70,7 @@ test("a distant member stays in the view under any write load", () => {
     }
     pass(1000);
     assert.is(vidOf(world, "a"), 1);
-    assert.ok(world.node("a").core.isTaking);
+    assert.ok(world.node("a").core.acceptsRequests);
     assert.is(world.node("c").core.commit, world.node("a").core.commit);
   }
 });
@@ -121,7 +121,7 @@ test("earlier short silences of a member do not delay the detection of its crash
   assert.is(vidOf(world, "a"), vid, "it was never replaced");
   world.run(100);
   world.kill("c");
-  world.until("the others serve", () => world.members("a") === "ab" && world.node("a").core.isTaking, 1000);
+  world.until("the others serve", () => world.members("a") === "ab" && world.node("a").core.acceptsRequests, 1000);
 });
 
 test.run();

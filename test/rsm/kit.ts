@@ -17,7 +17,7 @@ export function start(
   programs: Programs = {},
 ): CoreCluster {
   const world = new CoreCluster(ids, options, undefined, programs);
-  world.until("the founder is active", () => world.node(ids[0] as string).core.isTaking);
+  world.until("the founder is active", () => world.node(ids[0] as string).core.acceptsRequests);
   world.until("all know view 1", () => ids.every((id) => world.members(id) === ids.join("")));
   return world;
 }
@@ -77,5 +77,5 @@ export function versionAt(world: CoreCluster, id: string): number | undefined {
 export function loseNode(world: CoreCluster, lost: string, primary: string, members: string): void {
   world.kill(lost);
   world.until(`view ${members}`, () => [...members].every((id) => world.members(id) === members));
-  world.until(`${primary} takes requests`, () => world.node(primary).core.isTaking);
+  world.until(`${primary} takes requests`, () => world.node(primary).core.acceptsRequests);
 }

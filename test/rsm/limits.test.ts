@@ -35,7 +35,7 @@ const own = defineMachine({
 
 function start(options: Partial<CoreOptions> = { maxStateBytes: QUOTA }) {
   const world = new CoreCluster(["a", "b", "c"], options, undefined, {}, () => replicated([kv, locks, own]));
-  world.until("a is active", () => world.node("a").core.isTaking);
+  world.until("a is active", () => world.node("a").core.acceptsRequests);
   return world;
 }
 
@@ -177,7 +177,7 @@ test("a tick that throws is reported by every node, and does not fill the log", 
     tick: fail,
   });
   const world = new CoreCluster(["a", "b", "c"], {}, undefined, {}, () => replicated(broken));
-  world.until("a is active", () => world.node("a").core.isTaking);
+  world.until("a is active", () => world.node("a").core.acceptsRequests);
   world.run(6000);
   for (const id of ["a", "b", "c"]) {
     const { trouble, applied } = world.node(id).core.status();
@@ -225,7 +225,7 @@ test("a duplicate of a refused command is refused after room was made", () => {
 test("the quota holds on a new primary and after a restart from a snapshot", () => {
   const world = start({ maxStateBytes: QUOTA, snapshotEveryBytes: 300_000 });
   sessionAt(world, "a").fill("kv.put", put);
-  const primary = () => ["a", "b", "c"].find((id) => world.node(id).up && world.node(id).core.isTaking);
+  const primary = () => ["a", "b", "c"].find((id) => world.node(id).up && world.node(id).core.acceptsRequests);
   world.kill("a");
   world.until("a new primary", () => primary() !== undefined, 5000);
   assert.is(sessionAt(world, primary()!).call("kv.put", put(30)), "QUOTA_EXCEEDED");
@@ -282,7 +282,7 @@ for (const [title, bytes, options, min, max] of [
     });
     const all = { snapshotEveryEntries: 16, scalesSnapshots: true, ...options };
     const world = new CoreCluster(["a", "b", "c"], all, undefined, {}, () => replicated([packed]));
-    world.until("a is active", () => world.node("a").core.isTaking);
+    world.until("a is active", () => world.node("a").core.acceptsRequests);
     const client = sessionAt(world, "a");
     const { log } = world.node("a").core;
     for (let round = 0; round < 140 && log.base.seqno === 0; round++) client.call("packed.ignore", "x".repeat(1000));
@@ -321,7 +321,7 @@ for (const when of ["the first", "a later"])
       const world = new CoreCluster(["a", "b", "c"], { maxStateBytes: QUOTA }, undefined, {}, () =>
         replicated([kv, own, rows]),
       );
-      world.until("a is active", () => world.node("a").core.isTaking);
+      world.until("a is active", () => world.node("a").core.acceptsRequests);
       stall();
       const [user, client] = [1, 2].map(() => sessionAt(world, "a"));
       let number = 1;

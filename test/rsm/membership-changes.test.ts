@@ -35,7 +35,11 @@ test("a change is refused as busy while another may still be decided", () => {
   assert.is(answer(world, "a", "declined").code, "BUSY");
   world.drop = () => false;
   for (const id of ["b", "c"]) world.restart(id);
-  world.until("c is removed after all", () => world.members("a") === "ab" && world.node("a").core.isTaking, 9000);
+  world.until(
+    "c is removed after all",
+    () => world.members("a") === "ab" && world.node("a").core.acceptsRequests,
+    9000,
+  );
   world.client("a", { type: "change", xid: 3, action: "lift", id: "c", url: "" });
   world.until("c is back", () => world.members("a") === "abc", 9000);
 });

@@ -14,7 +14,7 @@ function copyOf(disk: Disk): Disk {
 }
 
 const isWhole = (world: CoreCluster): boolean =>
-  world.node("b").core.isTaking && IDS.every((id) => [...world.members(id)].sort().join("") === "abc");
+  world.node("b").core.acceptsRequests && IDS.every((id) => [...world.members(id)].sort().join("") === "abc");
 
 /** A cluster whose members have executed `c1` to `c30`, and `a` has on its disk what it had after `c1`. */
 function withOldPrimary(isCompacted: boolean): CoreCluster {
@@ -26,7 +26,7 @@ function withOldPrimary(isCompacted: boolean): CoreCluster {
   const changeView = (): void => {
     loseNode(world, "c", "a", "ab");
     world.restart("c");
-    world.until("c is back", () => world.members("a") === "abc" && world.node("a").core.isTaking);
+    world.until("c is back", () => world.members("a") === "abc" && world.node("a").core.acceptsRequests);
   };
   changeView();
   for (let number = 2; number <= 30; number++) {

@@ -126,7 +126,7 @@ test("a learner is admitted despite an accepted value whose acceptor is gone", (
   assert.ok(pathCount(world, "a", "acceptedValueMet") > 0, "a met what c had accepted");
   letThemJoin();
   world.until("d or e is a member", () => /d|e/.test(world.members("a")), 10_000);
-  world.until("a takes requests", () => world.node("a").core.isTaking);
+  world.until("a takes requests", () => world.node("a").core.acceptsRequests);
 });
 
 test("a stopping backup asks to be left out before it stops", () => {
@@ -137,7 +137,7 @@ test("a stopping backup asks to be left out before it stops", () => {
   assert.ok(world.sent.some(({ from, message }) => from === "c" && message.type === "leaving"));
   world.until("c has stopped", () => world.node("c").stopped, 200);
   assert.is(world.members("a"), "ab");
-  assert.ok(world.node("a").core.isTaking);
+  assert.ok(world.node("a").core.acceptsRequests);
 });
 
 test("a member that the primary cannot reach is removed, even if its own messages arrive", () => {
@@ -147,7 +147,7 @@ test("a member that the primary cannot reach is removed, even if its own message
   world.step("a", { type: "linkDown", id: "c", refused: false });
   world.run(100);
   request(world, "a", session, 1);
-  world.until("c is left out", () => world.members("a") === "ab" && world.node("a").core.isTaking);
+  world.until("c is left out", () => world.members("a") === "ab" && world.node("a").core.acceptsRequests);
   request(world, "a", session, 1);
   world.run(50);
   assert.is(answer(world, "a", "reply").number, 1);
@@ -176,7 +176,7 @@ test("a founder that crashed between storing its cluster id and its view forms t
   world.kill("a");
   for (const record of torn.slice(0, 2)) world.node("a").disk.write(record);
   world.restart("a");
-  world.until("the cluster is founded", () => world.node("a").core.isTaking, 5000);
+  world.until("the cluster is founded", () => world.node("a").core.acceptsRequests, 5000);
   world.until("with all its nodes", () => ["a", "b", "c"].every((id) => world.members(id) === "abc"));
 });
 
@@ -205,7 +205,7 @@ function compacted(requests: number): { world: CoreCluster; load: (count: number
   let number = 0;
   const load = (count: number): void => {
     for (let i = 0; i < count; i++) {
-      world.until("a takes requests", () => world.node("a").core.isTaking);
+      world.until("a takes requests", () => world.node("a").core.acceptsRequests);
       request(world, "a", session, ++number);
       world.run(10);
     }
@@ -306,7 +306,7 @@ test("a stall during an admission leaves no request without an answer", () => {
 test("a deposed primary does not say that a session of a later view is over", () => {
   const world = start(["a", "b", "c"]);
   world.drop = (from, to) => from === "a" || to === "a";
-  world.until("b leads", () => world.node("b").core.isTaking, 5000);
+  world.until("b leads", () => world.node("b").core.acceptsRequests, 5000);
   const session = open(world, "b", 60_000);
   request(world, "a", session, 1);
   assert.is(answer(world, "a", "requestRefused").code, "BUSY");
@@ -328,7 +328,7 @@ test("a learner whose disk hangs does not block the cluster", () => {
   let busyMs = 0;
   for (let ms = 0; ms < 20_000; ms += 5) {
     world.run(5);
-    if (!world.node("a").core.isTaking) busyMs += 5;
+    if (!world.node("a").core.acceptsRequests) busyMs += 5;
   }
   assert.ok(busyMs < 1000, `requests were not taken for ${busyMs} of 20000 ms`);
 });
@@ -357,8 +357,8 @@ test("no node announces that a primary accepts requests before its view is activ
   world.kill("a");
   world.run(5000);
   assert.is(world.node("b").core.role, "primary");
-  assert.not(world.node("b").core.isTaking);
-  assert.not(world.node("c").core.news().active);
+  assert.not(world.node("b").core.acceptsRequests);
+  assert.not(world.node("c").core.clusterInfo().active);
   world.client("c", { type: "open", xid: 5, ttlMs: 10_000 });
   assert.is(answer(world, "c", "declined").code, "BUSY");
 });
@@ -399,7 +399,7 @@ test("a node whose id another node used briefly becomes a member again", () => {
   world.drop = () => false;
   world.step("a", { type: "inboundDown", id: "b" });
   world.step("a", { type: "inboundUp", peer: world.node("b").member });
-  world.until("b is a member again", () => allKnow(world, "abc") && world.node("a").core.isTaking, 10_000);
+  world.until("b is a member again", () => allKnow(world, "abc") && world.node("a").core.acceptsRequests, 10_000);
   assert.is(world.node("a").core.view?.acceptors[1]?.incarnation, "b1");
 });
 
@@ -418,10 +418,10 @@ test("a node is not removed if the remaining acceptors would have no live majori
   world.run(1000);
   assert.is(answer(world, "a", "declined").code, "INVALID");
   assert.match(answer(world, "a", "declined").text, "d e");
-  assert.ok(world.node("a").core.isTaking);
+  assert.ok(world.node("a").core.acceptsRequests);
   change(world, "a", "remove", "d");
   change(world, "a", "remove", "e");
-  world.until("all three are left", () => allKnow(world, "abc") && world.node("a").core.isTaking);
+  world.until("all three are left", () => allKnow(world, "abc") && world.node("a").core.acceptsRequests);
 });
 
 test("a node that needs an operator to admit it reports that once", () => {

@@ -10,7 +10,7 @@ test("a pause of the whole host makes no node suspect another", () => {
   world.now += 60_000;
   world.run(3000);
   assert.is(world.node("a").core.view?.vid, vid);
-  assert.ok(world.node("a").core.isTaking);
+  assert.ok(world.node("a").core.acceptsRequests);
   for (const { happened } of world.nodes.values()) assert.not(happened.some(({ event }) => event === "suspected"));
 });
 
@@ -31,7 +31,7 @@ test("a backup that was paused does not hold its own pause against its primary",
     if (id === "c" && event.type !== "tick") held.push(event);
     return id === "c";
   };
-  world.until("a and b go on", () => world.members("a") === "ab" && world.node("a").core.isTaking);
+  world.until("a and b go on", () => world.members("a") === "ab" && world.node("a").core.acceptsRequests);
   world.run(2000);
   world.intercept = () => false;
   world.step("c", { type: "tick" });
@@ -60,7 +60,7 @@ test("replicated time advances while idle and across failovers, and is never ahe
   const began = world.now - world.node("a").core.state.time;
   world.run(100_000);
   world.kill("a");
-  world.until("b leads", () => world.node("b").core.isTaking);
+  world.until("b leads", () => world.node("b").core.acceptsRequests);
   open(world, "b");
   const { time } = world.node("b").core.state;
   assert.ok(time >= 100_000, `${time} ms`);
@@ -74,12 +74,12 @@ test("replicated time between two entries never exceeds the elapsed time, whatev
   // a forgets the ten seconds, which no entry tells of; b has been told of them.
   world.kill("a");
   world.restart("a");
-  world.until("a leads again", () => world.node("a").core.isTaking, 5000);
+  world.until("a leads again", () => world.node("a").core.acceptsRequests, 5000);
   open(world, "a");
   const { time } = world.node("a").core.state;
   const stampedAt = world.now;
   world.kill("a");
-  world.until("b leads", () => world.node("b").core.isTaking, 5000);
+  world.until("b leads", () => world.node("b").core.acceptsRequests, 5000);
   open(world, "b");
   const passed = world.node("b").core.state.time - time;
   assert.ok(passed <= world.now - stampedAt + 50, `${passed} of ${world.now - stampedAt} ms`);
@@ -92,7 +92,7 @@ test("while a machine has a deadline, a restart of all nodes loses little replic
   world.run(25 * 60_000);
   for (const id of ids) world.kill(id);
   for (const id of ids) world.restart(id);
-  world.until("somebody leads", () => ids.some((id) => world.node(id).core.isTaking));
+  world.until("somebody leads", () => ids.some((id) => world.node(id).core.acceptsRequests));
   const kinds = world.node("a").disk.entries.map(({ kind }) => kind);
   assert.equal(kinds.slice(2), ["end", "tick", "tick"]);
   assert.ok(world.node("a").core.state.time >= 20 * 60_000);

@@ -61,7 +61,7 @@ function assertWithin(ms: number, least: number, most: number): void {
 test("a fast backup that pauses is removed after 200 ms, and writes go on", () => {
   const s = story();
   assertWithin(removalMs(s), 200, 240);
-  s.world.until("a takes requests", () => s.world.node("a").core.isTaking, 20);
+  s.world.until("a takes requests", () => s.world.node("a").core.acceptsRequests, 20);
 });
 
 test("the limit is at least minSuspectMs and two heartbeats, and at most suspectMs", () => {
@@ -181,7 +181,7 @@ test("a backup that was removed for a pause has suspectMs when it is back", () =
   s.world.run(300);
   assert.is(s.world.members("a"), "ab");
   resume();
-  s.world.until("c is back", () => s.world.members("a") === "abc" && s.world.node("a").core.isTaking, 5000);
+  s.world.until("c is back", () => s.world.members("a") === "abc" && s.world.node("a").core.acceptsRequests, 5000);
   s.write(20);
   assertWithin(removalMs(s), 500, 560);
 });
@@ -205,7 +205,7 @@ test("a refused redial starts the view change without waiting for a tick", () =>
     world.kill(killed);
     world.until(
       "the new view serves",
-      () => world.members(proposer) === members && world.node(proposer).core.isTaking,
+      () => world.members(proposer) === members && world.node(proposer).core.acceptsRequests,
       50,
     );
   }

@@ -40,7 +40,7 @@ test("no entry is appended after an admission's accept is sent, however long the
   }
   assert.is(answers(world, "a", "requestRefused").length, 40);
   world.drop = () => false;
-  world.until("c is a member", () => world.members("a") === "abc" && world.node("a").core.isTaking);
+  world.until("c is a member", () => world.members("a") === "abc" && world.node("a").core.acceptsRequests);
 });
 
 test("an admission that cannot be proposed is given up, and requests are taken again", () => {
@@ -48,8 +48,8 @@ test("an admission that cannot be proposed is given up, and requests are taken a
   world.drop = (from, _to, { type }) => from === "c" && type === "leveled";
   world.restart("c");
   world.until("the learner is asked", () => wasSent(world, "a", "level"));
-  assert.not(world.node("a").core.isTaking);
-  world.until("it is given up", () => world.node("a").core.isTaking, 1000);
+  assert.not(world.node("a").core.acceptsRequests);
+  world.until("it is given up", () => world.node("a").core.acceptsRequests, 1000);
   assert.is(pathCount(world, "a", "admitGivenUp"), 1);
 });
 
@@ -98,7 +98,7 @@ test("a chosen view that no live node has learned is recovered from its acceptor
     ["ab", "ab", "ab"],
   );
   world.drop = () => false;
-  world.until("c leads again", () => world.node("c").core.isTaking && world.members("c").includes("d"), 20_000);
+  world.until("c leads again", () => world.node("c").core.acceptsRequests && world.members("c").includes("d"), 20_000);
   assert.ok(["c", "d", "e"].some((id) => pathCount(world, id, "orphanFinished") > 0));
 });
 
@@ -127,7 +127,7 @@ test("a query is answered only after a majority has confirmed", () => {
   world.drop = (from, to) => from === "a" || to === "a";
   ask(world, "a", 5);
   world.run(300);
-  assert.ok(world.node("a").core.isTaking, "a does not know yet that nobody hears it");
+  assert.ok(world.node("a").core.acceptsRequests, "a does not know yet that nobody hears it");
   assert.is(answers(world, "a", "answer").length, 0);
   world.run(700);
   assert.is(answer(world, "a", "declined").xid, 5);
@@ -183,7 +183,7 @@ test("a backup truncates the old primary's entries that the new primary's log la
   world.run(10);
   assert.is(world.node("c").disk.end, world.node("b").disk.end + 3);
   world.kill("a");
-  world.until("b leads", () => world.node("b").core.isTaking && world.members("c") === "bc");
+  world.until("b leads", () => world.node("b").core.acceptsRequests && world.members("c") === "bc");
   world.run(50);
   assert.is(world.node("c").core.log.end, world.node("b").core.log.end);
   assert.is(pathCount(world, "c", "staleTailDropped"), 1);
@@ -271,11 +271,11 @@ test("a view with fewer than minCopies members takes no requests and answers no 
   world.until("b is left alone", () => world.members("b") === "b", 3000);
   world.run(1000);
   assert.is(world.node("b").core.role, "primary");
-  assert.not(world.node("b").core.isTaking);
+  assert.not(world.node("b").core.acceptsRequests);
   ask(world, "b", 5);
   assert.is(answer(world, "b", "declined").code, "BUSY");
   world.drop = () => false;
-  world.until("others are admitted", () => world.members("b") === "abc" && world.node("b").core.isTaking, 6000);
+  world.until("others are admitted", () => world.members("b") === "abc" && world.node("b").core.acceptsRequests, 6000);
 });
 
 test("the log reaches back to the previous snapshot, so a briefly absent node needs no transfer", () => {
@@ -356,7 +356,7 @@ test("a value that was accepted and not decided does not keep queries waiting fo
   world.drop = (_from, _to, { type }) => type === "join";
   world.run(300);
   for (let xid = 5; xid < 25; xid++) {
-    const primary = [...world.nodes.values()].find(({ core }) => core.isTaking)?.member.id ?? "a";
+    const primary = [...world.nodes.values()].find(({ core }) => core.acceptsRequests)?.member.id ?? "a";
     ask(world, primary, xid);
     world.run(200);
   }
@@ -367,7 +367,7 @@ test("a killed primary is replaced in milliseconds, because its connections clos
   const world = start(["a", "b", "c"]);
   world.run(1000);
   world.kill("a");
-  world.until("b takes requests", () => world.node("b").core.isTaking, 60);
+  world.until("b takes requests", () => world.node("b").core.acceptsRequests, 60);
 });
 
 test("an acceptor that hears its primary does not help to replace it", () => {
@@ -421,7 +421,7 @@ test("a member that answers but does not log is left out", () => {
   const session = open(world, "a");
   world.drop = (from, _to, { type }) => from === "c" && type === "invoked";
   request(world, "a", session, 1);
-  world.until("c is left out", () => world.members("a") === "ab" && world.node("a").core.isTaking, 1500);
+  world.until("c is left out", () => world.members("a") === "ab" && world.node("a").core.acceptsRequests, 1500);
   request(world, "a", session, 1);
   assert.is(text(answer(world, "a", "reply").body), "1");
 });
@@ -431,7 +431,7 @@ test("a primary whose disk hangs says so, and is replaced", () => {
   const session = open(world, "a");
   world.intercept = (id, event) => id === "a" && event.type === "durable";
   request(world, "a", session, 1);
-  world.until("b leads", () => world.node("b").core.isTaking, 3000);
+  world.until("b leads", () => world.node("b").core.acceptsRequests, 3000);
   assert.is(world.members("b"), "bc");
   assert.is(answer(world, "a", "requestRefused").code, "BUSY");
 });

@@ -64,7 +64,7 @@ function scene(bytesPerMs: number): Scene {
   world.restart("c");
   let ms = 0;
   const pass = (everyMs: number): void => {
-    if (ms++ % everyMs === 0 && world.node("a").core.isTaking) write();
+    if (ms++ % everyMs === 0 && world.node("a").core.acceptsRequests) write();
     wait();
   };
   const { log } = world.node("a").core;
@@ -110,7 +110,7 @@ function joining({ writeMs, saveMs, slowMs, isSlow }: Paces): { members: string;
   const { core } = world.node("a");
   const pass = (everyMs: number, ms: number): void => {
     const next = (core.state.sessions.get(session)?.lastNumber ?? 0) + 1;
-    if (ms % everyMs === 0 && core.isTaking) request(world, "a", session, next, BODY);
+    if (ms % everyMs === 0 && core.acceptsRequests) request(world, "a", session, next, BODY);
     world.run(10);
   };
   for (let ms = 0; ms < 6000; ms += 10) pass(10, ms);
@@ -153,7 +153,7 @@ test("a learner is admitted however many writes are constantly in flight", () =>
     for (let ms = 0; ms < 2000 && world.members("a") !== "abc"; ms++) {
       for (const session of sessions) {
         const next = (state.sessions.get(session)?.lastNumber ?? 0) + 1;
-        if (asked.get(session) === next || !world.node("a").core.isTaking) continue;
+        if (asked.get(session) === next || !world.node("a").core.acceptsRequests) continue;
         asked.set(session, next);
         request(world, "a", session, next, "x".repeat(1000 * kilobytes));
       }

@@ -23,7 +23,7 @@ function cluster(ids = "abc", options: Partial<CoreOptions> = {}, builds = [...i
     world.writeMs = syncMs[id] ?? 2;
     step();
   };
-  const primary = () => [...ids].find((id) => world.node(id).up && world.node(id).core.isTaking);
+  const primary = () => [...ids].find((id) => world.node(id).up && world.node(id).core.acceptsRequests);
   const serves = () => world.until("a primary serves", () => primary() !== undefined, 3000);
   serves();
   world.run(200);
@@ -98,7 +98,7 @@ for (const fault of ["killed", "cut off"]) {
     if (fault === "killed") world.kill("a");
     else world.drop = (from, to) => from === "a" || to === "a";
     const { core } = world.node("b");
-    world.until("b serves", () => core.isTaking, fault === "killed" ? 800 : 1300);
+    world.until("b serves", () => core.acceptsRequests, fault === "killed" ? 800 : 1300);
     assert.equal([core.view?.vid, world.members("b")], [4, "bc"]);
   });
 }
@@ -158,7 +158,7 @@ for (const [lost, left] of [
     write(10_000);
     const { slow } = status();
     world.kill(lost);
-    world.until("they serve", () => world.members(left) === `${left}c` && world.node(left).core.isTaking, 6000);
+    world.until("they serve", () => world.members(left) === `${left}c` && world.node(left).core.acceptsRequests, 6000);
     assert.is(slow?.[0]?.id, "c");
   });
 }

@@ -16,8 +16,8 @@ for (const minCopies of [2, 3]) {
     world.run(300);
     world.wipe("b", "wrong");
     const isMember = (wanted: string): boolean => {
-      const { view, isTaking } = world.node("a").core;
-      return isTaking && view?.members.some(({ incarnation }) => incarnation === wanted) === true;
+      const { view, acceptsRequests } = world.node("a").core;
+      return acceptsRequests && view?.members.some(({ incarnation }) => incarnation === wanted) === true;
     };
     world.until("the wrong data is part of it", () => isMember("wrong"), 10_000);
     world.kill("b");
@@ -40,7 +40,7 @@ test("a node that an operator adds replaces a dead one when the cluster is stuck
   world.client("a", { type: "change", xid: 9, action: "add", id: "d", url: "memory://d" });
   world.until("it is added", () => answers(world, "a", "changed").length === 1, 5000);
   world.add("d");
-  world.until("it is a member", () => world.members("a") === "ad" && world.node("a").core.isTaking, 10_000);
+  world.until("it is a member", () => world.members("a") === "ad" && world.node("a").core.acceptsRequests, 10_000);
   assert.is(answers(world, "a", "declined").length, 0);
 });
 
@@ -52,7 +52,7 @@ test("a primary that no node can dial is replaced, even right after all have res
     (event.type === "linkUp" && event.peer.id === "a") || (event.type === "inboundUp" && id === "a");
   world.drop = (_from, to) => to === "a";
   for (const id of ["a", "b", "c"]) world.restart(id);
-  world.until("the others serve", () => world.members("b") === "bc" && world.node("b").core.isTaking, 5000);
+  world.until("the others serve", () => world.members("b") === "bc" && world.node("b").core.acceptsRequests, 5000);
 });
 
 test("a node that has lost its disk votes before it has caught up, so another may then lose its disk", () => {
@@ -73,7 +73,7 @@ test("a node that has lost its disk votes before it has caught up, so another ma
   world.run(100);
   world.wipe("b", "b2");
   world.drop = () => false;
-  world.until("all are members", () => world.members("a") === "abc" && world.node("a").core.isTaking, 20_000);
+  world.until("all are members", () => world.members("a") === "abc" && world.node("a").core.acceptsRequests, 20_000);
 });
 
 test("a node that dies for good soon after it came back without its data is forgotten, too", () => {
@@ -111,7 +111,7 @@ test("a failed member leaves the view before an operator's change that it would 
   request(world, "a", session, 1);
   world.run(50);
   world.client("a", { type: "change", xid: 5, action: "remove", id: "b", url: "" });
-  world.until("they go on", () => world.members("a") === "ab" && world.node("a").core.isTaking, 2000);
+  world.until("they go on", () => world.members("a") === "ab" && world.node("a").core.acceptsRequests, 2000);
   world.client("a", { type: "change", xid: 6, action: "remove", id: "b", url: "" });
   world.run(50);
   const [first, second] = answers(world, "a", "declined");
@@ -135,22 +135,26 @@ test("a primary that hears a majority and reaches a minority is replaced", () =>
   const world = start(["a", "b", "c"]);
   open(world, "a");
   cut(world, "ab", "ca");
-  world.until("the others serve", () => world.node("b").core.isTaking || world.node("c").core.isTaking, 5000);
+  world.until(
+    "the others serve",
+    () => world.node("b").core.acceptsRequests || world.node("c").core.acceptsRequests,
+    5000,
+  );
   const four = start(["a", "b", "c", "d"]);
   open(four, "a");
   cut(four, "ab", "ad");
-  four.until("the others serve", () => four.members("b") === "bcd" && four.node("b").core.isTaking, 5000);
+  four.until("the others serve", () => four.members("b") === "bcd" && four.node("b").core.acceptsRequests, 5000);
 });
 
 test("the only node connected to all others becomes primary, and view changes stop", () => {
   const world = start(["a", "b", "c", "d", "e"]);
   open(world, "a");
   cut(world, ...["ab", "ac", "ad", "bc", "bd", "cd", "ba", "ca", "da", "cb", "db", "dc"]);
-  world.until("e serves", () => world.node("e").core.isTaking, 10_000);
+  world.until("e serves", () => world.node("e").core.acceptsRequests, 10_000);
   world.run(2000);
   const { vid } = world.node("e").core.view!;
   world.run(20_000);
-  assert.equal([world.node("e").core.view!.vid, world.node("e").core.isTaking], [vid, true]);
+  assert.equal([world.node("e").core.view!.vid, world.node("e").core.acceptsRequests], [vid, true]);
 });
 
 test.run();

@@ -14,7 +14,7 @@ test("a restarted primary that only sends requests for views, as with a hung dis
     for (const id of ["b", "c"]) world.step(id, { type: "message", from, message: { type: "fetch", vid: 1 } });
   }
   assert.is(world.members("b"), "bc");
-  assert.ok(world.node("b").core.isTaking);
+  assert.ok(world.node("b").core.acceptsRequests);
 });
 
 test.run();

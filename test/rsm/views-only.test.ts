@@ -20,7 +20,7 @@ test("view changes alone do not grow the log without bound", () => {
   }
   assert.is(core.applied, written, "nothing was written");
   assert.is(disk.base.seqno, written, "the segments that hold the views are needed no more");
-  world.until("a takes requests", () => core.isTaking);
+  world.until("a takes requests", () => core.acceptsRequests);
   const before = pathCount(world, "a", "logCompacted");
   request(world, "a", session, 21, "after it all");
   world.run(100);

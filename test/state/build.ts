@@ -25,7 +25,10 @@ const ENTRY = `
 `;
 
 /** Releases have these files of the jobs machine in different folders. */
-const MOVED = { "starting.ts": "nextJob, roomOf", "journal.ts": "Journal", "rows.ts": "keyOf" };
+const MOVED = { "starting.ts": "nextJob, freeSlotsOf", "journal.ts": "Journal", "rows.ts": "keyOf" };
+
+/** The names that releases up to 0.11.0 have for what the checks call. */
+const RENAMED = { roomOf: "freeSlotsOf", sessionRoom: "freeInSession" };
 
 /** The result has a second build as `small`, with the small limits. `edit` may change the text of each source file. */
 export async function buildOf(folder = root, edit = (text: string) => text) {
@@ -34,6 +37,7 @@ export async function buildOf(folder = root, edit = (text: string) => text) {
   const opened = ({ path }) => ({
     loader: "ts",
     contents: edit(readFileSync(path, "utf8"))
+      .replaceAll(new RegExp(`\\b(${Object.keys(RENAMED).join("|")})\\b`, "g"), (name) => RENAMED[name])
       .replaceAll(/(?<=[\s.*])#(?=[a-z])/g, "$")
       .replaceAll(/^((?:export )?const (\w+)(?:: number)? = )(\d.*);$/gm, (line, head, name, value) => {
         if (!(name in SMALL_LIMITS && MACHINE_SOURCE.test(path))) return line;

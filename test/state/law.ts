@@ -164,7 +164,7 @@ function admissionOf(replica: Replica, { kind, body, session }: Entry) {
     access,
     refusal: machine.refusal(body),
     canWait: machine.canWait(body),
-    sessionRoom: machine.sessionRoom(body, session),
+    freeInSession: machine.freeInSession(body, session),
     expectedBytes: machine.memory.expectedBytes(body),
     claim: machine.memory.claimOf(body, session),
   };

@@ -7,7 +7,7 @@ export function checkWaking({ router, build, machine }: Replica, { now, calendar
   const { state } = router.find(JOBS);
   for (const [name, queue] of state.queues) {
     const { idle, woken } = queue.workers;
-    if (idle.size === 0 || woken.size > 0 || build.roomOf(queue, now + calendarOffset) <= 0) continue;
+    if (idle.size === 0 || woken.size > 0 || build.freeSlotsOf(queue, now + calendarOffset) <= 0) continue;
     // A full state limits the running jobs of all queues together. When one ends, only its own queue is woken.
     if (state.shortage?.freeBytes <= state.shortage?.reserveBytes / 4 && queue.ready.held > 0) continue;
     if ([...idle].some(([, worker]) => build.nextJob(state, queue, worker)))

@@ -19,9 +19,9 @@ export function watchOutages(
 ): OutageWatch | undefined {
   if (onTrouble !== undefined) return new OutageWatch(environment, cause, REPORT_AFTER_MS, onTrouble);
   if (warn === undefined) return undefined;
-  return new OutageWatch(environment, cause, WARN_AFTER_MS, (trouble) => {
-    if (trouble !== undefined)
-      warn(`still waiting for the cluster after ${WARN_AFTER_MS / 1000} s: ${trouble.message}`);
+  return new OutageWatch(environment, cause, WARN_AFTER_MS, (problem) => {
+    if (problem !== undefined)
+      warn(`still waiting for the cluster after ${WARN_AFTER_MS / 1000} s: ${problem.message}`);
   });
 }
 

@@ -16,7 +16,7 @@ export const TIMEOUTS = {
   /** The same while other jobs need the concurrency slot. */
   patienceInBacklogMs: 100,
   /** For room for the jobs that a handler leaves behind, before the job runs again. */
-  roomMs: 300_000,
+  quotaWaitMs: 300_000,
   /** The most for the children of a job whose replay would take longer. */
   lingerMs: 250,
 } as const;

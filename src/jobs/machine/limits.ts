@@ -68,8 +68,8 @@ export const MAX_FAN_OUT_DELAY_MS: number = HOUR_MS;
 /** A job whose handler may have been busy when it was suspended is replayed once after this time. */
 export const RECHECK_MS = 60_000;
 /** A parent that waits for room runs again after a quarter of the time that it has waited, within these bounds. */
-export const MIN_ROOM_RETRY_MS = 1000;
-export const MAX_ROOM_RETRY_MS = 60_000;
+export const MIN_QUOTA_RETRY_MS = 1000;
+export const MAX_QUOTA_RETRY_MS = 60_000;
 /** The jobs that fill a queue may all wait to commit into it, so every this many postponements use an attempt. */
 export const MAX_CROWDED_RUNS = 60;
 

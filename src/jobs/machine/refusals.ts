@@ -41,7 +41,7 @@ export function checkResult(result: unknown): void {
 }
 
 /** `planned` is the number of other queues that the entry will create. */
-export function checkRoomForQueue({ queues }: Tables, queue: string, planned: number = 0): void {
+export function checkQueueLimit({ queues }: Tables, queue: string, planned: number = 0): void {
   if (queues.size + planned >= MAX_QUEUES && !queues.has(queue))
     throw refusal({ code: "TooManyQueues", max: MAX_QUEUES });
 }

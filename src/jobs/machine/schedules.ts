@@ -10,7 +10,7 @@ import { insert } from "./adding.ts";
 import type { Added, DueSchedule, FireInput, ScheduleInput, ScheduleRef, Timing } from "./calls.ts";
 import type { Execution } from "./execution.ts";
 import { FIRE_TIMEOUT_MS, MAX_SCHEDULES, MISSED_AFTER_MS, WAKE_TIMEOUT_MS } from "./limits.ts";
-import { checkData, checkRoomForQueue, refusal } from "./refusals.ts";
+import { checkData, checkQueueLimit, refusal } from "./refusals.ts";
 import { firstOf, firstRows } from "./state/indexes.ts";
 import { defined, isRetained, type Schedule } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
@@ -33,7 +33,7 @@ export function schedule(execution: Execution, input: ScheduleInput): number {
   if (!isAsExpected) throw refusal({ code: "ScheduleChanged" });
   if (old === undefined && tables.schedules.size >= MAX_SCHEDULES)
     throw refusal({ code: "TooManySchedules", max: MAX_SCHEDULES });
-  checkRoomForQueue(tables, queue);
+  checkQueueLimit(tables, queue);
 
   const keepsSlot = old !== undefined && isSameTiming(old, input);
   const firstSlot = everyMs === undefined ? (input.nextAt as number) : multipleUpTo(date, everyMs) + everyMs;

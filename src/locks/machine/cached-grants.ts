@@ -46,7 +46,7 @@ export function settle(table: LockTable, session: SessionId, settlement: Settlem
 }
 
 /** How many more requests the session could make after this `settle`; `undefined` if the command adds none. */
-export function roomAfterSettling(table: LockTable, input: unknown, session: SessionId): number | undefined {
+export function freeAfterSettling(table: LockTable, input: unknown, session: SessionId): number | undefined {
   const { uses } = Object(input) as Partial<Record<keyof Settlement, unknown>>;
   if (!Array.isArray(uses) || uses.length <= 1) return undefined;
   return MAX_REQUESTS_PER_SESSION - table.requestsOf(session) - (uses.length - 1);

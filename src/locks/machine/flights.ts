@@ -91,9 +91,9 @@ export class FlightTable {
     if (known !== undefined && known.name !== name) throw new MachineError("NumberInUse", { xid });
     if (known !== undefined) return known.state;
     const current = this.#current(name, now);
-    checkRoom("session", this.#counts.get(session), MAX_REQUESTS_PER_SESSION);
-    if (current === undefined) checkRoom("cluster", this.size, MAX_FLIGHTS);
-    else checkRoom("key", this.#counts.get(current.id), MAX_CALLERS_PER_FLIGHT);
+    checkLimit("session", this.#counts.get(session), MAX_REQUESTS_PER_SESSION);
+    if (current === undefined) checkLimit("cluster", this.size, MAX_FLIGHTS);
+    else checkLimit("key", this.#counts.get(current.id), MAX_CALLERS_PER_FLIGHT);
     const flight = current ?? { name, id: viewstamp.seqno };
     if (current === undefined) this.putFlight(flight);
     const joined: FlightStatus = flight.result ? { status: "done", flight: flight.id } : { status: "waiting" };
@@ -234,7 +234,7 @@ function noticeOf({ name, xid, state }: FlightCaller): FlightNotice {
   return { type: "flight", name, xid, ...state };
 }
 
-function checkRoom(scope: "session" | "key" | "cluster", count: number | undefined, limit: number): void {
+function checkLimit(scope: "session" | "key" | "cluster", count: number | undefined, limit: number): void {
   if ((count ?? 0) >= limit) throw new MachineError("TooManyFlights", { scope, limit });
 }
 

@@ -15,7 +15,7 @@ const BYTES_PER_REQUEST = 128;
 
 export function listPage(table: LockTable, from: ListCursor, ctx: QueryContext): ListPage {
   const requests: Listed[] = [];
-  let room = PAGE_BYTES;
+  let free = PAGE_BYTES;
   for (const [name, { holders, queue, barred }] of readableFrom(table, from.name, ctx)) {
     // Oldest use first. For a settled grant `since` is the start of the use, not the time at which the lock was cached.
     const uses = [...holders].sort((a, b) => a.since - b.since);
@@ -23,10 +23,10 @@ export function listPage(table: LockTable, from: ListCursor, ctx: QueryContext):
     const waiting = waitingIn(queue);
     const count = holding.length + waiting.length;
     for (let index = name === from.name ? from.index : 0; index < count; index++) {
-      if (room <= 0 || requests.length === from.limit) return { requests, next: { name, index } };
+      if (free <= 0 || requests.length === from.limit) return { requests, next: { name, index } };
       const listed = listedOf(name, holding[index] ?? waiting.at(index - holding.length)!, ctx.now);
       requests.push(listed);
-      room -= BYTES_PER_REQUEST + 3 * (name.length + listed.owner.length);
+      free -= BYTES_PER_REQUEST + 3 * (name.length + listed.owner.length);
     }
   }
   return { requests };

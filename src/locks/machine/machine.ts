@@ -10,7 +10,7 @@ import type { Command, CommandDeclaration, Machine, Query, StepContext } from ".
 import { withHints } from "../../machine/hints.ts";
 import { withShortcut } from "../../machine/input.ts";
 import { type Operations, withOperations } from "../../machine/participants.ts";
-import { outstandingNotices, refill, roomAfterSettling, settle, survey } from "./cached-grants.ts";
+import { freeAfterSettling, outstandingNotices, refill, settle, survey } from "./cached-grants.ts";
 import { grantHeld, releaseAll } from "./commit.ts";
 import { isGrantId, isPlainAcquisition } from "./fast-validation.ts";
 import type { FlightFinish, FlightJoin, FlightLeave, FlightLookup, FlightStatus } from "./flight-messages.ts";
@@ -224,7 +224,7 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
         }),
         // A client whose `settle` is refused must take the lock from its holders. The quota's reserve prevents that
         // when the cluster is full.
-        { sessionRoom: roomAfterSettling, reserve: "heldLocks" },
+        { freeInSession: freeAfterSettling, reserve: "heldLocks" },
       ),
       refill: command(grantIdSchema, (table, grant, ctx) => refill(table, ctx.session, grant, at(ctx)), CONTINUES),
       survey: command(surveySchema, (table, grants, ctx) => survey(table, grants, at(ctx)), {

@@ -56,7 +56,7 @@ export function acquire(table: LockTable, session: SessionId, wanted: Acquisitio
   const known = table.mayHave(session, name, wanted.xid) ? statusOf(lock, session, wanted.xid) : undefined;
   if (known !== undefined) return known;
   const waiter = waiterOf(session, wanted, at);
-  checkRoom(table, session, 1);
+  checkRequestLimit(table, session, 1);
   checkPermits(name, lock, waiter);
   if (how === "steal") return stealLock(table, name, waiter, at);
   if (lock.queue.length === 0 && isCompatible(lock, waiter)) return grantNow(table, name, waiter, at);
@@ -92,7 +92,7 @@ export function acquireAll(
   if (known.some((one) => one !== undefined)) return groupStatus(known);
   // A second group with the same number would overwrite the lock names of the first.
   if (table.groups.names(session, xid).length > 0) throw new MachineError("NumberInUse", { xid });
-  checkRoom(table, session, names.length);
+  checkRequestLimit(table, session, names.length);
   const waiters = names.map((_, index) => {
     return { ...waiterOf(session, wanted, at), xid: xid + index, group: names.length > 1 ? xid : 0 };
   });
@@ -115,7 +115,7 @@ export function acquireAll(
 }
 
 /** @throws {MachineError} `TooManyRequests` */
-function checkRoom(table: LockTable, session: SessionId, count: number): void {
+function checkRequestLimit(table: LockTable, session: SessionId, count: number): void {
   if (table.requestsOf(session) + count <= MAX_REQUESTS_PER_SESSION) return;
   throw new MachineError("TooManyRequests", { limit: MAX_REQUESTS_PER_SESSION });
 }

@@ -8,14 +8,14 @@ const SLICE_BYTES = 32 * 1024;
 
 export function* inSlices<Row>(rows: Iterable<Row>, bytesOf: (row: Row) => number): Generator<Row[], void> {
   let slice: Row[] = [];
-  let room = SLICE_BYTES;
+  let free = SLICE_BYTES;
   for (const row of rows) {
     slice.push(row);
-    room -= bytesOf(row);
-    if (room > 0) continue;
+    free -= bytesOf(row);
+    if (free > 0) continue;
     yield slice;
     slice = [];
-    room = SLICE_BYTES;
+    free = SLICE_BYTES;
   }
   if (slice.length > 0) yield slice;
 }

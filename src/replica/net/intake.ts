@@ -60,7 +60,7 @@ export class Intake {
   /** Returns false, and drops the command, if too many wait already. */
   offer(client: number, message: Ordered): boolean {
     const command: Command = { type: "client", client, message };
-    if (this.#waiting.size === 0 && this.#hasRoom) {
+    if (this.#waiting.size === 0 && this.#hasCapacity) {
       this.#pass(command);
       return true;
     }
@@ -89,14 +89,14 @@ export class Intake {
   iterationEnded(): void {
     if (this.#options.saving?.isUnderWay() !== true) this.#aheadOfSnapshot = 0;
     this.#passedInIteration = 0;
-    if (this.#waiting.size === 0 || this.#isResuming || !this.#hasRoom) return;
+    if (this.#waiting.size === 0 || this.#isResuming || !this.#hasCapacity) return;
     this.#isResuming = true;
     this.#options.nextIteration(() => this.#resume());
   }
 
   #resume(): void {
     this.#isResuming = false;
-    while (this.#waiting.size > 0 && this.#hasRoom) {
+    while (this.#waiting.size > 0 && this.#hasCapacity) {
       const command = this.#waiting.shift() as Command;
       this.#bytes -= bytesOf(command);
       this.#pass(command);
@@ -111,7 +111,7 @@ export class Intake {
     this.#options.accept(command);
   }
 
-  get #hasRoom(): boolean {
+  get #hasCapacity(): boolean {
     const { maxPerIteration, maxBacklog, backlog, saving } = this.#options;
     if (saving !== undefined && this.#aheadOfSnapshot > saving.burstBytes) return false;
     return this.#passedInIteration < maxPerIteration && backlog() < maxBacklog;

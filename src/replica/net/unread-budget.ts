@@ -31,7 +31,7 @@ export class UnreadBudget {
   }
 
   /** Whether a further long answer may be queued. */
-  hasRoom(): boolean {
+  hasCapacity(): boolean {
     this.#enforce();
     return this.#bytes <= this.maxBytes / 2;
   }

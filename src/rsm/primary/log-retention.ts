@@ -21,7 +21,7 @@ const RETAINED_SNAPSHOT_INTERVALS = 4;
 const RETAINED_PER_LOADED_BYTE = 2;
 
 /** The growth is bounded, because a learner that receives more slowly than the cluster writes would never catch up. */
-export function retainsLog(node: Dependencies, followers: Iterable<Progress>, now: number): boolean {
+export function renewLogRetention(node: Dependencies, followers: Iterable<Progress>, now: number): boolean {
   const { policy } = node.snapshots;
   const { suspectMs, snapshotEveryBytes } = node.options;
   for (const progress of followers) {

@@ -9,22 +9,22 @@ import { ANY_QUEUE, type CallAccess } from "../../protocol/access.ts";
 import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { RESERVES } from "../../protocol/heap-shares.ts";
-import type { Callee, MemoryUse, RoomTick } from "../../protocol/machine-memory.ts";
+import type { Callee, MemoryUse, QuotaTick } from "../../protocol/machine-memory.ts";
 import { ID_ADVICE, isReadable, largestUseText, STATE_IS_FULL } from "../../protocol/memory-uses.ts";
 import {
   FirstRecordWait,
+  freeFor,
+  freeForAddedJobs,
   isRefusedAtOnce,
   type Kind,
   kindOf,
-  roomFor,
-  roomForAddedJobs,
 } from "../../quota/admission.ts";
-import { areIdsLarger, leastRoomForJobs, roomForWrites, type Usage } from "../../quota/room.ts";
+import { areIdsLarger, freeForWrites, leastFreeForJobs, type Usage } from "../../quota/free-quota.ts";
 import { Queue } from "../../util/queue.ts";
 import type { Uses } from "../components.ts";
 import { retainedBytes } from "../state/sessions.ts";
 import type { LiveSession } from "./live-sessions.ts";
-import { RoomTicks } from "./room-ticks.ts";
+import { QuotaTicks } from "./quota-ticks.ts";
 import { UnmeasuredCommands } from "./unmeasured-commands.ts";
 
 type Dependencies = Uses<"state" | "meter" | "log">;
@@ -41,7 +41,7 @@ const REPLY_DECAY = 15 / 16;
 interface PendingCommand {
   readonly callee: Callee | undefined;
   readonly inputBytes: number;
-  readonly allowance: number;
+  readonly budget: number;
 }
 
 export interface Refusal {
@@ -73,7 +73,7 @@ export class MemoryLimits {
   /** The first command that this view appended. `#inputs` does not cover earlier ones. */
   #firstSeqno: number | undefined;
   #expectedReplyBytes = 0;
-  readonly #ticks: RoomTicks;
+  readonly #ticks: QuotaTicks;
   #now = 0;
   readonly #wait: FirstRecordWait = new FirstRecordWait();
   /** Listing the uses visits every queue, so refusals share the list while the usage stays the same. */
@@ -84,7 +84,7 @@ export class MemoryLimits {
 
   constructor(node: Dependencies) {
     this.#node = node;
-    this.#ticks = new RoomTicks(node);
+    this.#ticks = new QuotaTicks(node);
   }
 
   /** Why the request must not be appended now, if there is a reason. */
@@ -112,12 +112,12 @@ export class MemoryLimits {
     const { options, state, meter } = this.#node;
     const callee = state.machine.memory?.calleeOf(entry.body);
     if (callee?.isCounted !== true) live.lastUncountedAt = entry.seqno;
-    const allowance = meter.allowanceOf(callee);
+    const budget = meter.budgetOf(callee);
     const bytes = options.maxStateBytes === undefined ? 0 : (state.machine.memory?.expectedBytes(entry.body) ?? 0);
     this.#firstSeqno ??= entry.seqno;
-    this.#inputs.push({ callee, inputBytes: bytes, allowance });
+    this.#inputs.push({ callee, inputBytes: bytes, budget });
     this.#pending.commands++;
-    this.#pending.bytes += bytes + allowance;
+    this.#pending.bytes += bytes + budget;
     if (this.#checked === undefined) return;
     this.#wait.appended(this.#checked, entry.body.length);
     this.#unmeasuredOf(this.#checked).add(entry.seqno, bytes);
@@ -125,15 +125,15 @@ export class MemoryLimits {
 
   executed(entry: Entry, reply: Uint8Array | undefined): void {
     if (entry.kind !== "command" || this.#firstSeqno === undefined || entry.seqno < this.#firstSeqno) return;
-    const { callee, inputBytes, allowance } = this.#inputs.shift() as PendingCommand;
+    const { callee, inputBytes, budget } = this.#inputs.shift() as PendingCommand;
     this.#pending.commands--;
-    this.#pending.bytes -= inputBytes + allowance;
+    this.#pending.bytes -= inputBytes + budget;
     this.#node.meter.correct(entry, callee, inputBytes);
     this.#expectedReplyBytes = Math.max(reply?.length ?? 0, this.#expectedReplyBytes * REPLY_DECAY);
   }
 
   /** A tick about memory that must be appended now. */
-  takeTick(now: number): RoomTick | undefined {
+  takeTick(now: number): QuotaTick | undefined {
     const usage = this.#node.meter.usage(this.#node.config.view);
     this.#now = now;
     return usage && this.#ticks.take(usage);
@@ -147,7 +147,7 @@ export class MemoryLimits {
     const overReplies = this.#replyRefusal(live, request);
     // No command has less room than a job for the longest queue. Well below that, the input need not be decoded.
     const fitsAny =
-      usage === undefined || (isMeasured && growth + usage.quota * OWN_SHARE < leastRoomForJobs(usage, true));
+      usage === undefined || (isMeasured && growth + usage.quota * OWN_SHARE < leastFreeForJobs(usage, true));
     this.#checked = undefined;
     if (fitsAny && overReplies === undefined) return undefined;
     const access = state.machine.access("command", request.body);
@@ -157,22 +157,22 @@ export class MemoryLimits {
     const callee = memory?.calleeOf(request.body);
     const isCounted = callee?.isCounted === true;
     const claim = access.invalid === undefined ? memory?.claimOf(request.body, live.session.id) : undefined;
-    const jobRoom = memory && access.grows ? roomForAddedJobs(usage, memory, access, claim) : undefined;
+    const freeJobBytes = memory && access.grows ? freeForAddedJobs(usage, memory, access, claim) : undefined;
     // A user's command changes its own machine too, so its growth is estimated as that of any write.
     const kind =
-      jobRoom === undefined || access.addsFrom === ANY_QUEUE ? kindOf(access, claim, usage, isCounted) : "jobs";
+      freeJobBytes === undefined || access.addsFrom === ANY_QUEUE ? kindOf(access, claim, usage, isCounted) : "jobs";
     this.#checked = kind;
     if (kind === undefined) return ifItFits;
     if (kind === "writes" && !isMeasured) return MEASURING;
     // What a counted command adds is known once it is executed, so it waits only for pending commands.
     this.#unmeasuredOf(kind).measured(isCounted && kind !== "locks" ? state.appliedSeqno : meter.through);
-    const room = jobRoom ?? roomFor(kind, access, claim, usage, request.body.length);
-    if ((isCounted ? this.#pending.bytes : growth) < room) return ifItFits;
+    const free = freeJobBytes ?? freeFor(kind, access, claim, usage, request.body.length);
+    if ((isCounted ? this.#pending.bytes : growth) < free) return ifItFits;
     meter.hurry();
-    if (this.#fitsOwnShare(kind, access, usage.quota, room, meter.allowanceOf(callee))) return ifItFits;
+    if (this.#fitsOwnShare(kind, access, usage.quota, free, meter.budgetOf(callee))) return ifItFits;
     if (this.#wait.letsPass(kind, request.body.length, this.#now)) return ifItFits;
     // The estimate of the growth may be too high, so it only makes the client wait.
-    if (room > 0) return MEASURING;
+    if (free > 0) return MEASURING;
     // The session's last command may have been a delete that made room.
     const isCurrent = state.appliedSeqno >= live.lastCommandAt && meter.through >= live.lastUncountedAt;
     return isRefusedAtOnce(kind, usage) || isCurrent ? this.#quotaExceeded(request, access) : MEASURING;
@@ -186,10 +186,10 @@ export class MemoryLimits {
    * Deletes, results and locks go on during a measurement, so the growth assumed for all commands may never fall below
    * the room. A command therefore waits only for those of its own kind.
    */
-  #fitsOwnShare(kind: Kind, { reserve }: CallAccess, quota: number, room: number, allowance: number): boolean {
+  #fitsOwnShare(kind: Kind, { reserve }: CallAccess, quota: number, free: number, budget: number): boolean {
     const own = this.#unmeasuredOf(kind);
-    if (reserve !== undefined && kind !== "jobs") return own.growth(0) < Math.min(room, quota * RESERVES[reserve]);
-    return own.growth(allowance) < Math.min(room, quota * OWN_SHARE);
+    if (reserve !== undefined && kind !== "jobs") return own.growth(0) < Math.min(free, quota * RESERVES[reserve]);
+    return own.growth(budget) < Math.min(free, quota * OWN_SHARE);
   }
 
   /**
@@ -197,14 +197,14 @@ export class MemoryLimits {
    */
   #sessionRefusal({ session }: LiveSession, { body, number }: Request): Refusal | undefined {
     const { state, log } = this.#node;
-    let room = state.machine.sessionRoom?.(body, session.id);
-    if (room === undefined) return undefined;
-    if (number === session.lastNumber + 1) return room < 0 ? SESSION_FULL : undefined;
-    for (let seqno = state.applied.seqno + 1; seqno <= log.end && room >= 0; seqno++) {
+    let free = state.machine.freeInSession?.(body, session.id);
+    if (free === undefined) return undefined;
+    if (number === session.lastNumber + 1) return free < 0 ? SESSION_FULL : undefined;
+    for (let seqno = state.applied.seqno + 1; seqno <= log.end && free >= 0; seqno++) {
       const entry = log.entry(seqno);
-      if (entry.session.seqno === session.opened.seqno) room -= entry.body.length;
+      if (entry.session.seqno === session.opened.seqno) free -= entry.body.length;
     }
-    return room < 0 ? SESSION_MAYBE_FULL : undefined;
+    return free < 0 ? SESSION_MAYBE_FULL : undefined;
   }
 
   #quotaExceeded({ scope }: Request, { reserve, addsTo, keepsIds }: CallAccess): Refusal {
@@ -216,7 +216,7 @@ export class MemoryLimits {
     const isAutomatic = usage !== undefined && usage.outsideWeight < 1;
     const quota = isAutomatic ? "quota" : `quota of ${meter.quota(config.view)} bytes`;
     let cause = `${STATE_IS_FULL} ${quota}${reserve ? ` and the ${reserve === "work" ? "jobs" : "locks"}' reserve` : ""}: ${largest}; delete data`;
-    if (addsTo !== undefined && usage !== undefined && roomForWrites(usage) > 0)
+    if (addsTo !== undefined && usage !== undefined && freeForWrites(usage) > 0)
       cause =
         keepsIds && areIdsLarger(usage)
           ? `the ids of finished jobs have reached their part of the ${quota}: ${largest}; ${ID_ADVICE}`

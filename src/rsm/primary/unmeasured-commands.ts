@@ -24,7 +24,7 @@ export class UnmeasuredCommands {
   }
 
   /** How much they may have added, if each adds `allowance` beyond its input. */
-  growth(allowance: number): number {
-    return this.#bytes + this.#commands.length * allowance;
+  growth(budget: number): number {
+    return this.#bytes + this.#commands.length * budget;
   }
 }

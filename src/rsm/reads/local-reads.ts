@@ -30,7 +30,7 @@ export class LocalReads {
 
   asked(client: number, { xid, body, scope }: Query): void {
     const { output, config } = this.#node;
-    if (!this.#backlog.hasRoom(client, body.length))
+    if (!this.#backlog.hasCapacity(client, body.length))
       return output.decline(client, xid, "OVERLOADED", this.#backlog.refusal);
     if (config.view === undefined) return output.decline(client, xid, "BUSY", "this node has not joined a cluster yet");
     if (this.#awaitsUpgrade(body)) return output.decline(client, xid, "BUSY", UPGRADING);

@@ -40,7 +40,7 @@ export class ReadBacklog {
   }
 
   /** A client with nothing waiting always has room for one small read, so busy clients cannot shut it out. */
-  hasRoom(client: number, bytes: number): boolean {
+  hasCapacity(client: number, bytes: number): boolean {
     const { maxPendingEntries, maxPendingBytes } = this.#options;
     if (this.#size < maxPendingEntries && this.#bytes + bytes <= maxPendingBytes) return true;
     return bytes <= SMALL_QUERY_BYTES && !this.#byClient.has(client);

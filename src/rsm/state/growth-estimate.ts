@@ -9,7 +9,7 @@ import type { Callee } from "../../protocol/machine-memory.ts";
  * A measurement that finds no unexplained growth divides an allowance by the number of commands that it covers, and at
  * least by this.
  */
-const ALLOWANCE_DECAY = 8;
+const BUDGET_DECAY = 8;
 
 /** Entries, and the memory that their inputs take. */
 interface Growth {
@@ -18,7 +18,7 @@ interface Growth {
 }
 
 interface Tally extends Growth {
-  allowance: number;
+  budget: number;
   /** The part that the running measurement covers. */
   covered: Growth;
 }
@@ -27,30 +27,30 @@ export class GrowthEstimate {
   /** At most one for each command of this build, and one for all other entries. */
   readonly #tallies: Map<Callee | undefined, Tally> = new Map();
   /** The allowance of a handler that has not run yet. */
-  #firstAllowance: number;
+  #firstBudget: number;
   /** The entries that no finished measurement covers. */
   commands = 0;
   /** What they may have added to the machines that do not count their memory. */
   bytes = 0;
 
-  constructor(firstAllowance: number) {
-    this.#firstAllowance = firstAllowance;
+  constructor(firstBudget: number) {
+    this.#firstBudget = firstBudget;
   }
 
-  allowanceOf(callee: Callee | undefined): number {
-    return this.#tallies.get(callee)?.allowance ?? this.#firstAllowance;
+  budgetOf(callee: Callee | undefined): number {
+    return this.#tallies.get(callee)?.budget ?? this.#firstBudget;
   }
 
   add(callee: Callee | undefined, commands: number, bytes: number): void {
     let tally = this.#tallies.get(callee);
     if (tally === undefined) {
-      tally = { commands: 0, bytes: 0, allowance: this.#firstAllowance, covered: { commands: 0, bytes: 0 } };
+      tally = { commands: 0, bytes: 0, budget: this.#firstBudget, covered: { commands: 0, bytes: 0 } };
       this.#tallies.set(callee, tally);
     }
     tally.commands += commands;
     tally.bytes += bytes;
     this.commands += commands;
-    if (callee?.isCounted !== true) this.bytes += bytes + commands * tally.allowance;
+    if (callee?.isCounted !== true) this.bytes += bytes + commands * tally.budget;
   }
 
   measuring(): void {
@@ -64,12 +64,12 @@ export class GrowthEstimate {
     const commands = sum(({ covered }) => covered.commands);
     if (commands === 0) return;
     const beyondInputs = grownBytes - sum(({ covered }) => covered.bytes);
-    const allowed = sum(({ covered, allowance }) => covered.commands * allowance);
-    const decay = 1 / Math.max(ALLOWANCE_DECAY, commands);
+    const allowed = sum(({ covered, budget }) => covered.commands * budget);
+    const decay = 1 / Math.max(BUDGET_DECAY, commands);
     const factor = beyondInputs >= allowed ? 1 : Math.max(decay, beyondInputs / allowed);
     const excess = Math.max(0, beyondInputs - allowed) / commands;
-    for (const tally of ran) tally.allowance = Math.floor(tally.allowance * factor + excess);
-    this.#firstAllowance = Math.floor(this.#firstAllowance * decay);
+    for (const tally of ran) tally.budget = Math.floor(tally.budget * factor + excess);
+    this.#firstBudget = Math.floor(this.#firstBudget * decay);
     this.#dropCovered();
   }
 
@@ -79,10 +79,10 @@ export class GrowthEstimate {
    */
   measuredFirst(stateBytes: number, entries: number): void {
     if (entries === 0) return;
-    const lowered = (allowance: number): number =>
-      Math.floor(Math.max(Math.min(stateBytes / entries, allowance), allowance / Math.max(ALLOWANCE_DECAY, entries)));
-    for (const tally of this.#tallies.values()) tally.allowance = lowered(tally.allowance);
-    this.#firstAllowance = lowered(this.#firstAllowance);
+    const lowered = (budget: number): number =>
+      Math.floor(Math.max(Math.min(stateBytes / entries, budget), budget / Math.max(BUDGET_DECAY, entries)));
+    for (const tally of this.#tallies.values()) tally.budget = lowered(tally.budget);
+    this.#firstBudget = lowered(this.#firstBudget);
     this.#dropCovered();
   }
 
@@ -92,7 +92,7 @@ export class GrowthEstimate {
       this.commands -= tally.covered.commands;
       tally.commands -= tally.covered.commands;
       tally.bytes -= tally.covered.bytes;
-      if (callee?.isCounted !== true) this.bytes += tally.bytes + tally.commands * tally.allowance;
+      if (callee?.isCounted !== true) this.bytes += tally.bytes + tally.commands * tally.budget;
     }
   }
 }

@@ -17,7 +17,7 @@ import {
 import { hasFeature } from "../../protocol/machine-versions.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { NodeId, View } from "../../protocol/view.ts";
-import { roomForWrites, type Usage, usageOf } from "../../quota/room.ts";
+import { freeForWrites, type Usage, usageOf } from "../../quota/free-quota.ts";
 import type { Slice } from "../scheduler.ts";
 import { GrowthEstimate } from "./growth-estimate.ts";
 import type { ReplicatedState } from "./state.ts";
@@ -121,8 +121,8 @@ export class StateMeter {
   }
 
   /** How much a command is assumed to add beyond its input. It starts high and follows the measurements. */
-  allowanceOf(callee: Callee | undefined): number {
-    return this.#unmeasured.allowanceOf(callee);
+  budgetOf(callee: Callee | undefined): number {
+    return this.#unmeasured.budgetOf(callee);
   }
 
   /** The smallest quota among the nodes of the view, including those that are down for now. */
@@ -205,12 +205,12 @@ export class StateMeter {
     if (enforced === undefined || restedMs < tookMs - QUICK_MS) return false;
     // Commands that count their own memory need a measurement only to adjust their allowances.
     if (this.growth === 0 && !this.#isAwaited && restedMs < QUICK_MS) return false;
-    const room = roomForWrites(usageOf(enforced, this.#outsideWeight, last.counted, last));
+    const free = freeForWrites(usageOf(enforced, this.#outsideWeight, last.counted, last));
     // Locks go on in a full cluster, and must not keep its primary measuring all the time.
-    const margin = room > 0 ? room : enforced * RESERVES.lockRequests;
+    const margin = free > 0 ? free : enforced * RESERVES.lockRequests;
     if (this.#isAwaited || 2 * this.growth >= margin) return true;
     const isRested = restedMs >= EARLY_REST_FACTOR * (tookMs - QUICK_MS);
-    return isRested && (room <= 0 || this.#unmeasured.commands >= MIN_COMMANDS + last.work / VISIT_WORK);
+    return isRested && (free <= 0 || this.#unmeasured.commands >= MIN_COMMANDS + last.work / VISIT_WORK);
   }
 
   #begin(startedAt: number): Measurement {

@@ -52,7 +52,7 @@ export class Inode {
   append(bytes: Uint8Array): void {
     const at = this.#length;
     this.#length += bytes.length;
-    this.#bytes = roomFor(this.#length, this.#bytes);
+    this.#bytes = withCapacity(this.#length, this.#bytes);
     this.#write(at, bytes);
   }
 
@@ -81,7 +81,7 @@ export class Inode {
   synced(covered: Covered): void {
     // After a truncation during the sync it is unclear what was saved, so only the next sync counts.
     if (covered.truncations !== this.#truncations) return;
-    this.#saved = roomFor(covered.length, this.#saved);
+    this.#saved = withCapacity(covered.length, this.#saved);
     this.#saved.fill(0, Math.min(this.#shortest, covered.length), covered.length);
     for (const { from, to } of covered.ranges) this.#saved.set(this.#bytes.subarray(from, to), from);
     this.#savedLength = covered.length;
@@ -170,7 +170,7 @@ export class Inode {
 }
 
 /** Returns a buffer of at least `length` bytes that begins with `bytes`. */
-function roomFor(length: number, bytes: Uint8Array): Uint8Array {
+function withCapacity(length: number, bytes: Uint8Array): Uint8Array {
   if (length <= bytes.length) return bytes;
   const grown = pool.take(Math.max(length, 4 * bytes.length));
   grown.set(bytes);

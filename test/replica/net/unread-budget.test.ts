@@ -19,10 +19,10 @@ function setUp() {
 test("above half of the budget long answers are refused, until the queues drain", () => {
   const { clock, budget, cut, queue } = setUp();
   const readers = [queue(300), queue(300)];
-  assert.not(budget.hasRoom());
+  assert.not(budget.hasCapacity());
   readers[0]!.queuedBytes = 0;
   clock.at += 10;
-  assert.ok(budget.hasRoom());
+  assert.ok(budget.hasCapacity());
   assert.equal(cut, []);
 });
 
@@ -36,7 +36,7 @@ test("connections that never read cannot keep long answers from the others", () 
   const { clock, budget, cut, queue } = setUp();
   for (const bytes of [200, 210, 220]) queue(bytes);
   clock.at += 5001;
-  assert.ok(budget.hasRoom());
+  assert.ok(budget.hasCapacity());
   assert.equal(cut, [220]);
 });
 

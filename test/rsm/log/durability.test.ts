@@ -58,7 +58,7 @@ for (const ids of [["a"], ["a", "b", "c"]])
       for (let number = 1; number <= 100; number++) {
         request(world, "a", session, number, "c", 0);
         world.run(70);
-        assert.ok(world.node("a").core.isTaking, `after request ${number}`);
+        assert.ok(world.node("a").core.acceptsRequests, `after request ${number}`);
         assert.is(world.node("a").core.status().trouble, "");
       }
       world.run(1000);

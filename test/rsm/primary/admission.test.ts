@@ -15,7 +15,7 @@ test("a promise for an abandoned attempt does not count for the next, which asks
   world.restart("c");
   const asked = (): Level[] => world.sent.flatMap(({ message }) => (message.type === "level" ? [message] : []));
   world.until("c is asked", () => asked().length > 0);
-  world.until("that is given up", () => world.node("a").core.isTaking);
+  world.until("that is given up", () => world.node("a").core.acceptsRequests);
   request(world, "a", session, 1);
   const [first] = asked() as [Level];
   const isMore = ({ through }: Level): boolean => through.seqno > first.through.seqno;
@@ -48,11 +48,11 @@ test("requests do not wait for a learner that has only just started", () => {
   world.restart("c");
   const { core } = world.node("a");
   let longest = 0;
-  for (let number = 0, stopped = 0; world.members("a") !== "abc" || !core.isTaking; world.run(1)) {
+  for (let number = 0, stopped = 0; world.members("a") !== "abc" || !core.acceptsRequests; world.run(1)) {
     if (!isBusy()) for (const event of inbox.splice(0)) world.step("c", event);
-    stopped = core.isTaking ? 0 : stopped + 1;
+    stopped = core.acceptsRequests ? 0 : stopped + 1;
     longest = Math.max(longest, stopped);
-    if (core.isTaking) request(world, "a", session, ++number);
+    if (core.acceptsRequests) request(world, "a", session, ++number);
   }
   assert.ok(longest < 30, `requests waited for ${longest} ms`);
 });
@@ -103,7 +103,7 @@ test("with slow disks, a node that keeps returning has at most one failed attemp
     world.kill("c");
     world.run(2500);
     world.restart("c");
-    world.until("it is back", () => world.members("a") === "abc" && world.node("a").core.isTaking, 10_000);
+    world.until("it is back", () => world.members("a") === "abc" && world.node("a").core.acceptsRequests, 10_000);
   }
   assert.is(pathCount(world, "a", "admitGivenUp"), 1);
 });
@@ -132,7 +132,7 @@ test("a node that is needed is admitted without back-off", () => {
   assert.is(world.members("a"), "ab", "it waits");
   world.kill("b");
   world.until("it takes the place of the other", () => world.members("a") === "ac", 3000);
-  world.until("requests are taken", () => world.node("a").core.isTaking);
+  world.until("requests are taken", () => world.node("a").core.acceptsRequests);
 });
 
 test.run();

@@ -20,7 +20,7 @@ function withoutC(minCopies = 2): Loaded {
   let number = 0;
   const load = (count: number): void => {
     for (let left = count; left > 0; left--) {
-      const primary = IDS.find((id) => world.node(id).up && world.node(id).core.isTaking);
+      const primary = IDS.find((id) => world.node(id).up && world.node(id).core.acceptsRequests);
       if (primary !== undefined) request(world, primary, session, ++number);
       world.run(10);
     }
@@ -30,7 +30,7 @@ function withoutC(minCopies = 2): Loaded {
 }
 
 function isWhole(world: CoreCluster): boolean {
-  return IDS.every((id) => world.members(id) === "abc") && IDS.some((id) => world.node(id).core.isTaking);
+  return IDS.every((id) => world.members(id) === "abc") && IDS.some((id) => world.node(id).core.acceptsRequests);
 }
 
 const MACHINE = 2;

@@ -31,7 +31,7 @@ function measured(seqno: number) {
       meter.executed({ kind, seqno: ++state.applied.seqno, body: new Uint8Array(20).fill(callee) });
   };
   const hasRoomFor = (commands: number, callee = 0) =>
-    meter.usage().bytes + meter.growth + commands * meter.allowanceOf(CALLEES[callee]) < QUOTA;
+    meter.usage().bytes + meter.growth + commands * meter.budgetOf(CALLEES[callee]) < QUOTA;
   advance(0);
   return Object.assign(self, { meter, advance, execute, hasRoomFor });
 }

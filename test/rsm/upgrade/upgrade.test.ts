@@ -115,7 +115,10 @@ test("a fresh node that returns with an older build than it announced halts, and
   assert.equal([disk.view, disk.machines, disk.entries], [undefined, undefined, []]);
   world.programs.set("b", BOTH);
   world.restart("b");
-  world.until("all are members", () => world.members("b") === "abc" && IDS.some((id) => world.node(id).core.isTaking));
+  world.until(
+    "all are members",
+    () => world.members("b") === "abc" && IDS.some((id) => world.node(id).core.acceptsRequests),
+  );
   assert.is(versionAt(world, "b"), 2);
 });
 
@@ -303,10 +306,10 @@ test("a member that retries an upgrade after a restart does not downgrade the cl
   world.saveMs = 10_000;
   for (const id of ["b", "a"]) {
     replace(world, id);
-    world.until("both serve", () => ["a", "b"].some((one) => world.node(one).core.isTaking), 9000);
+    world.until("both serve", () => ["a", "b"].some((one) => world.node(one).core.acceptsRequests), 9000);
   }
   world.until("both switched", () => ["a", "b"].every((id) => versionAt(world, id) === 2), 9000);
-  const leads = world.node("a").core.isTaking ? "a" : "b";
+  const leads = world.node("a").core.acceptsRequests ? "a" : "b";
   const other = leads === "a" ? "b" : "a";
   for (const ms of [60, 600]) {
     world.kill(other);
@@ -326,7 +329,7 @@ test("a new view does not go back to the old version that a replaying member has
   world.saveMs = 10_000;
   for (const id of ["b", "a"]) {
     replace(world, id);
-    world.until("both serve", () => ["a", "b"].some((one) => world.node(one).core.isTaking), 9000);
+    world.until("both serve", () => ["a", "b"].some((one) => world.node(one).core.acceptsRequests), 9000);
   }
   // Both die before they have stored the outcome of the upgrade, so each restarts with a dry run.
   world.writeMs = 200;

@@ -5,7 +5,7 @@
 
 import { ClientLink } from "../../../src/client/connection/link.ts";
 import { DEFAULT_GRACE_MS } from "../../../src/client/shutdown.ts";
-import { waitForDrainingCopies } from "../../../src/host/leaving.ts";
+import { waitForDrainingInstances } from "../../../src/host/leaving.ts";
 import { encodeCall } from "../../../src/protocol/calls.ts";
 import { hasCode } from "../../../src/protocol/errors.ts";
 import type { Core } from "../../../src/rsm/core.ts";
@@ -155,7 +155,7 @@ async function closing(stretch: Stretch): Promise<void> {
             }),
           ),
       };
-      await waitForDrainingCopies(own, () => appOf(stretch.connect(proc)), graceMs, plan.options.suspectMs, proc);
+      await waitForDrainingInstances(own, () => appOf(stretch.connect(proc)), graceMs, plan.options.suspectMs, proc);
       node.autoRestart = false;
       node.stop();
     };

@@ -5,7 +5,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const STARTING = "src/jobs/machine/workers/starting.ts";
-const TICKS = "src/rsm/primary/room-ticks.ts";
+const TICKS = "src/rsm/primary/quota-ticks.ts";
 
 function mutant(name: string, file: string, find: string, replace: string, rules = [39]): Mutant {
   const why = "Few runs of the default mix have a quota.";

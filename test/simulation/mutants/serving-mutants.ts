@@ -151,7 +151,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
         file: SERVING,
         find: "const live = this.#liveSession(message.session);",
         replace:
-          "let live = this.#liveSession(message.session);\nif (live === undefined && !this.#mayBeNewer(message.session) && this.isTaking)\nlive = this.#live.add(Object.assign(new Session(message.session, 1000), { lastNumber: message.number - 1 }), now);",
+          "let live = this.#liveSession(message.session);\nif (live === undefined && !this.#mayBeNewer(message.session) && this.acceptsRequests)\nlive = this.#live.add(Object.assign(new Session(message.session, 1000), { lastNumber: message.number - 1 }), now);",
       },
     ],
     why: "a late repetition of a request whose session has ended is executed again",
@@ -173,7 +173,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
         file: SERVING,
         find: "if (message.number <= session.lastNumber) return this.#replyAgain(client, message, session);",
         replace: `if (message.number <= session.lastNumber) {
-      if (this.isTaking) this.#append("command", message.body, now, message.session, message);
+      if (this.acceptsRequests) this.#append("command", message.body, now, message.session, message);
       return undefined;
     }`,
       },

@@ -82,7 +82,7 @@ export class Journal {
     return this.#store.find(this.#ref, name);
   }
 
-  hasRoomFor(bytes: number): boolean {
+  hasCapacityFor(bytes: number): boolean {
     return (this.#ref?.bytes ?? 0) + bytes <= MAX_JOURNAL_BYTES;
   }
 
@@ -131,7 +131,7 @@ export class Journal {
   append(record: JournalRecord, isReserved: boolean = false): boolean {
     const { name, kind, state, at, until, value, error } = record;
     let bytes = bytesOf(record);
-    const isFull = (value ?? error) !== undefined && !isReserved && !this.hasRoomFor(bytes.length);
+    const isFull = (value ?? error) !== undefined && !isReserved && !this.hasCapacityFor(bytes.length);
     if (isFull)
       bytes = bytesOf(
         state === "open" ? { name, kind, state, at, until } : { name, kind, state: "failed", at, fault: "full" },

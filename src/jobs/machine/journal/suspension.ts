@@ -8,14 +8,14 @@ import type { Execution } from "../execution.ts";
 import {
   FAN_OUT,
   MAX_FAN_OUT_DELAY_MS,
-  MAX_ROOM_RETRY_MS,
+  MAX_QUOTA_RETRY_MS,
   MIN_FAN_OUT_DELAY_MS,
-  MIN_ROOM_RETRY_MS,
+  MIN_QUOTA_RETRY_MS,
   PROMPT_CHILDREN,
   RECHECK_MS,
   RESERVED_RESULT_BYTES,
 } from "../limits.ts";
-import { hasRoomForUndoable, isOutOfRoom, OUT_OF_ROOM, resumeAt } from "../quota/thresholds.ts";
+import { hasQuotaForUndoable, isOutOfQuota, OUT_OF_QUOTA, resumeAt } from "../quota/thresholds.ts";
 import { decode, lengthOf } from "../state/encoded.ts";
 import { defined, holderOf, isFinished, isUndoing, type Job, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
@@ -41,7 +41,7 @@ export function suspend(
   const isBehind = (waits === undefined && lacksRoom !== true) || (journal?.length ?? 0) !== seen;
   // If the handler was in fact busy, and its process dies before it can say so, nothing else might wake the job.
   const recheckAt = isUnsure && previous?.seen !== seen ? date + RECHECK_MS : Infinity;
-  const retryAt = lacksRoom === true ? date + roomRetryMs(execution, job) : Infinity;
+  const retryAt = lacksRoom === true ? date + quotaRetryMs(execution, job) : Infinity;
   const at = isBehind ? date : Math.min(waits?.dueAt ?? Infinity, recheckAt, retryAt);
   const wasClosed = previous?.seen === seen ? previous.wasClosed : undefined;
   const suspension = { seen, token: holderOf(job).token, ...defined({ awaits, wasClosed }) };
@@ -49,10 +49,10 @@ export function suspend(
 }
 
 /** Only the primary knows whether there is room for a child, so the parent must run to ask. */
-function roomRetryMs({ tables, date }: Execution, job: Job): number {
+function quotaRetryMs({ tables, date }: Execution, job: Job): number {
   const journal = new Journal(tables, job);
   const since = journal.length === 0 ? job.addedAt : journal.head(journal.length - 1).at;
-  return Math.min(MAX_ROOM_RETRY_MS, Math.max(MIN_ROOM_RETRY_MS, Math.ceil((date - since) / 4)));
+  return Math.min(MAX_QUOTA_RETRY_MS, Math.max(MIN_QUOTA_RETRY_MS, Math.ceil((date - since) / 4)));
 }
 
 /** The handler of a suspended run has moved on, so it was waiting for something other than its open waits. */
@@ -177,13 +177,13 @@ export function endChild(execution: Execution, link: ParentLink, ref: JobRef, ch
   // Reports of workers are never refused, so this is the only bound on the results that parents collect.
   const bytes = lengthOf(child?.result);
   const hasUndo = undoOf(journal, link.name)?.child !== undefined;
-  const smallBytes = rules.endsSagasAtQuota ? RESERVED_RESULT_BYTES : OUT_OF_ROOM.length;
+  const smallBytes = rules.endsSagasAtQuota ? RESERVED_RESULT_BYTES : OUT_OF_QUOTA.length;
   const isTooLarge =
     child !== undefined &&
     (hasUndo
-      ? !hasRoomForUndoable(tables, parent.queue, bytes)
-      : bytes > smallBytes && isOutOfRoom(tables, parent.queue));
-  const ending = endingOf(isTooLarge ? { ...child, error: OUT_OF_ROOM } : child, date);
+      ? !hasQuotaForUndoable(tables, parent.queue, bytes)
+      : bytes > smallBytes && isOutOfQuota(tables, parent.queue));
+  const ending = endingOf(isTooLarge ? { ...child, error: OUT_OF_QUOTA } : child, date);
   journal.end(open, ending.fault === undefined ? ending : { ...ending, child: open.child });
   if (hasUndo) endCall(journal, link.name, date, child);
   let { extras } = parent;

@@ -2,7 +2,7 @@ import type { NextRun, StepValue } from "../control-calls.ts";
 import type { Execution } from "../execution.ts";
 import { stateAt } from "../lifecycle.ts";
 import { MAX_STEP_BYTES, MAX_STEPS } from "../limits.ts";
-import { failIfOutOfRoom } from "../quota/shortage.ts";
+import { failIfOutOfQuota } from "../quota/shortage.ts";
 import { checkData, refusal } from "../refusals.ts";
 import { decode } from "../state/encoded.ts";
 import { type Checkpoint, checkpointsSize, defined, type Job, withExtras } from "../state/rows.ts";
@@ -12,9 +12,9 @@ export function recordStep(execution: Execution, job: Job, input: StepValue): vo
   const { tables, date } = execution;
   const record = recordOf(input, date);
   if (isIn(job.extras.steps, input.name)) throw refusal({ code: "StepRecorded", name: input.name });
-  if (!hasRoomForStep(job, record)) throw refusal({ code: "TooManySteps", max: MAX_STEPS, maxBytes: MAX_STEP_BYTES });
+  if (!fitsStepLimits(job, record)) throw refusal({ code: "TooManySteps", max: MAX_STEPS, maxBytes: MAX_STEP_BYTES });
   // Refuse with `Fenced`, because only old workers send this command, and they do not know `JobOutOfRoom`.
-  if (failIfOutOfRoom(execution, job)) throw refusal({ code: "Fenced", queue: job.queue, id: job.id });
+  if (failIfOutOfQuota(execution, job)) throw refusal({ code: "Fenced", queue: job.queue, id: job.id });
   tables.writeJob(withStep(job, record));
 }
 
@@ -27,7 +27,7 @@ export function suspendedAtCheckpoint(
   const { name } = next;
   const { steps, messages = [] } = job.extras;
   if (isIn(steps, name)) return `the job already has a step named ${JSON.stringify(name)}`;
-  if (!hasRoomForStep(job, { name, at }))
+  if (!fitsStepLimits(job, { name, at }))
     return `the job has reached ${MAX_STEPS} steps or ${MAX_STEP_BYTES} bytes of them`;
   if (next.type === "sleep") return { ...withStep(job, { name, at: date }), state: stateAt(at, date), at };
   const message = messages.find((one) => one.name === name);
@@ -50,7 +50,7 @@ export function withStep(job: Job, record: Checkpoint): Job {
 }
 
 /** A message that is received counts without its value here, so the steps can exceed their limit by one message. */
-function hasRoomForStep({ extras: { steps = [] } }: Job, record: Checkpoint): boolean {
+function fitsStepLimits({ extras: { steps = [] } }: Job, record: Checkpoint): boolean {
   return steps.length < MAX_STEPS && checkpointsSize(steps) + checkpointsSize([record]) <= MAX_STEP_BYTES;
 }
 

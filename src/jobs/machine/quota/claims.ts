@@ -10,7 +10,7 @@ import type { AddInput, JobRef, WorkInput } from "../calls.ts";
 import type { JournalInput } from "../journal/calls.ts";
 import { hasBegun, workerKey } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
-import { QUEUE_MEMORY, SETTINGS_MEMORY } from "./tariffs.ts";
+import { QUEUE_MEMORY, SETTINGS_MEMORY } from "./costs.ts";
 
 /** Typical sizes. They only divide a reserve, and the account has the real ones. */
 const WORKER_BYTES = 1500;

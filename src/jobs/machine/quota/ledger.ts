@@ -8,7 +8,7 @@ import type { Rules } from "../rules.ts";
 import { isRetained, type Job, type Position } from "../state/rows.ts";
 import { JobIndex, type JobStore } from "../store/job-store.ts";
 import type { Handle } from "../store/records.ts";
-import { hasGeneratedId, type Tariff } from "./tariffs.ts";
+import { type CostModel, hasGeneratedId } from "./costs.ts";
 
 /** The account of one queue, or of all. */
 export class Balance {
@@ -39,7 +39,7 @@ export class Ledger extends Balance {
   idBytes = 0;
   /** What the unfinished children of each queue's jobs take in other queues. */
   readonly childBytes: Map<string, number> = new Map();
-  readonly #tariff: Tariff;
+  readonly #costs: CostModel;
   readonly #store: JobStore;
   readonly #queues: Map<string, QueueBalance> = new Map();
   /** Done and cancelled jobs give way first, then the diagnostics of unfinished jobs, and failed jobs last. */
@@ -49,9 +49,9 @@ export class Ledger extends Balance {
   /** What those can free, less what the other done and cancelled jobs can. */
   #bareSurplus = 0;
 
-  constructor(store: JobStore, tariff: Tariff) {
+  constructor(store: JobStore, costs: CostModel) {
     super();
-    this.#tariff = tariff;
+    this.#costs = costs;
     this.#store = store;
     this.#bareRows = new JobIndex(store, store.byDrop);
     this.#droppable = [store.byDrop, store.byOrder, store.byDrop].map((order) => new JobIndex(store, order));
@@ -75,7 +75,7 @@ export class Ledger extends Balance {
   }
 
   countJob(job: Job, handle: Handle, change: 1 | -1): void {
-    const { bytes, outside, droppable, begun } = this.#tariff.job(job, this.#store.packedLengthOf(handle));
+    const { bytes, outside, droppable, begun } = this.#costs.job(job, this.#store.packedLengthOf(handle));
     const queue = this.#queue(job.queue);
     const groupBytes = isRetained(job) ? 0 : this.#countGroup(queue, job, change);
     this.#add(job.queue, queue, change * (bytes + groupBytes));
@@ -113,11 +113,11 @@ export class Ledger extends Balance {
   /** The group's bytes, if this is its first or last job. A delayed job counts, since nothing can refuse it when it is due. */
   #countGroup(queue: QueueBalance, job: Job, change: 1 | -1): number {
     const { group } = job.extras;
-    if (group === undefined || this.#tariff.group === undefined) return 0;
+    if (group === undefined || this.#costs.group === undefined) return 0;
     const before = (queue.groups ??= new Map()).get(group) ?? 0;
     if (before + change === 0) queue.groups.delete(group);
     else queue.groups.set(group, before + change);
-    return before === 0 || before + change === 0 ? this.#tariff.group(job) : 0;
+    return before === 0 || before + change === 0 ? this.#costs.group(job) : 0;
   }
 
   #queue(name: string): QueueBalance {

@@ -8,7 +8,7 @@ import { fail } from "../lifecycle.ts";
 import { holderOf, type Job, sessionOfWorker } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { wakeForJobs, wakeForLostAttempts } from "../workers/waking.ts";
-import { isOutOfRoom, OUT_OF_ROOM } from "./thresholds.ts";
+import { isOutOfQuota, OUT_OF_QUOTA } from "./thresholds.ts";
 
 export function workOf({ counts, begunBytes, shortage }: Tables): Work {
   return { unfinishedJobs: counts.waiting + counts.delayed + counts.blocked + counts.running, begunBytes, shortage };
@@ -28,9 +28,9 @@ export function setShortage(execution: Execution, shortage: Shortage | undefined
  * Fails a running job for good if `queue` may store no more. Its steps can then be dropped, so the next job has room.
  * Returns whether it did.
  */
-export function failIfOutOfRoom(execution: Execution, job: Job, queue: string = job.queue): boolean {
-  if (!isOutOfRoom(execution.tables, queue)) return false;
-  fail(execution, { ...job, holder: undefined, error: OUT_OF_ROOM });
+export function failIfOutOfQuota(execution: Execution, job: Job, queue: string = job.queue): boolean {
+  if (!isOutOfQuota(execution.tables, queue)) return false;
+  fail(execution, { ...job, holder: undefined, error: OUT_OF_QUOTA });
   wakeForLostAttempts(execution, sessionOfWorker(holderOf(job).worker));
   return true;
 }

@@ -14,7 +14,7 @@ import type { Tables } from "../state/tables.ts";
 const MAX_RUNNING_WHEN_FULL = 4096;
 
 /** Short enough to outlast `drop`. */
-export const OUT_OF_ROOM =
+export const OUT_OF_QUOTA =
   "JobOutOfRoom: begun jobs have used up the quota and its reserve; store less in steps, or add memory";
 
 /** A queue stops while its begun jobs could still double in size. Jobs without steps store nothing, and never stop it. */
@@ -45,21 +45,21 @@ export function holdsBackAllJobs({ shortage, counts }: Tables, { ready }: JobQue
 }
 
 /** A queue within its share of the reserve goes on, because failing its jobs would not free what other queues hold. */
-export function isOutOfRoom({ shortage, begunBytes, queues }: Tables, queue: string, newBytes = 0): boolean {
+export function isOutOfQuota({ shortage, begunBytes, queues }: Tables, queue: string, newBytes = 0): boolean {
   if (shortage === undefined || newBytes + begunBytes < shortage.maxBegunBytes) return false;
   return newBytes + (queues.get(queue)?.begunBytes ?? 0) > shortage.shareBytes;
 }
 
 /** An undo needs the result of its call, so that may use a second reserve. */
-export function hasRoomForUndoable(tables: Tables, queue: string, resultBytes: number): boolean {
+export function hasQuotaForUndoable(tables: Tables, queue: string, resultBytes: number): boolean {
   const { shortage, begunBytes } = tables;
-  if (resultBytes <= RESERVED_RESULT_BYTES || !isOutOfRoom(tables, queue)) return true;
+  if (resultBytes <= RESERVED_RESULT_BYTES || !isOutOfQuota(tables, queue)) return true;
   return begunBytes < shortage!.maxBegunBytes + shortage!.reserveBytes;
 }
 
 /** A result that no undo needs must leave the second reserve to those that one does. */
-export function hasRoomForOther(tables: Tables, queue: string, resultBytes: number): boolean {
-  return resultBytes <= RESERVED_RESULT_BYTES || !isOutOfRoom(tables, queue, resultBytes);
+export function hasQuotaForOther(tables: Tables, queue: string, resultBytes: number): boolean {
+  return resultBytes <= RESERVED_RESULT_BYTES || !isOutOfQuota(tables, queue, resultBytes);
 }
 
 /** The position of a job that wakes. If begun jobs took turns, all would grow before any ends, so the oldest goes first. */

@@ -9,17 +9,17 @@ import type { SessionId } from "../../../protocol/session.ts";
 import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
 import type { JobRef, JobState } from "../calls.ts";
 import { MAX_DATE, SHORT_JOURNAL } from "../limits.ts";
-import { Ledger } from "../quota/ledger.ts";
 import {
   CASCADE_MEMORY,
-  OBJECT_TARIFF,
-  PACKED_TARIFF,
+  OBJECT_COSTS,
+  PACKED_COSTS,
   QUEUE_MEMORY,
   SESSION_MEMORY,
   SETTINGS_MEMORY,
   scheduleMemory,
   workerMemory,
-} from "../quota/tariffs.ts";
+} from "../quota/costs.ts";
+import { Ledger } from "../quota/ledger.ts";
 import type { Rules } from "../rules.ts";
 import { JobIndex, JobStore } from "../store/job-store.ts";
 import { Journals } from "../store/journals.ts";
@@ -111,7 +111,7 @@ export class Tables {
    * The first is that of the running version. An older version also keeps the newest ledger, so that its migration need
    * not read every job in one step.
    */
-  #ledgers: readonly Ledger[] = [OBJECT_TARIFF, PACKED_TARIFF].map((tariff) => new Ledger(this.store, tariff));
+  #ledgers: readonly Ledger[] = [OBJECT_COSTS, PACKED_COSTS].map((costs) => new Ledger(this.store, costs));
   /** The delayed and the retained jobs. */
   readonly #jobTimers: JobIndex<Position> = new JobIndex(this.store, this.store.byDate);
   /** All other timers. */

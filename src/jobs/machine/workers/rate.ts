@@ -8,7 +8,7 @@ import type { Settings } from "../state/rows.ts";
 const BUCKETS_PER_WINDOW = 16;
 
 /** How many more attempts the rate lets start. */
-export function rateRoom(settings: Settings, date: number): number {
+export function startsWithinRate(settings: Settings, date: number): number {
   const { rate } = settings.limits;
   return rate ? rate.limit - sumOf(recentStarts(settings, date)) : Infinity;
 }

@@ -22,7 +22,7 @@ import {
   UNFOLLOW_COST,
 } from "../limits.ts";
 import { isHeldBack } from "../quota/thresholds.ts";
-import { checkRoomForQueue, refusal } from "../refusals.ts";
+import { checkQueueLimit, refusal } from "../refusals.ts";
 import { outcomeOf } from "../retention.ts";
 import { offerSchedules } from "../schedules.ts";
 import { decode, lengthOf, tryEncode } from "../state/encoded.ts";
@@ -45,7 +45,7 @@ import type { Tables } from "../state/tables.ts";
 import { beginAttempt, endAttempt, handBack, type Loss, loseAttempt } from "./attempts.ts";
 import { DETAIL_BYTES, detailsOf, takeUnreported } from "./hand-over.ts";
 import { withStarts } from "./rate.ts";
-import { nextJob, roomOf } from "./starting.ts";
+import { freeSlotsOf, nextJob } from "./starting.ts";
 import { wakeForJobs, wakeForLostAttempts } from "./waking.ts";
 
 /** As for locks, a token is the entry's seqno times 2^24, plus a number within the entry. */
@@ -56,7 +56,7 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
   const { queue, worker: number, leave = false, host, level } = input;
   const key = workerKey(session, number);
   const old = tables.workers.get(key);
-  if (old === undefined && !leave) checkRoomForWorker(tables, session, queue);
+  if (old === undefined && !leave) checkWorkerLimits(tables, session, queue);
   // The caller's rights were checked against `queue` only.
   if (old !== undefined && old.queue !== queue) throw refusal({ code: "WorkerOfOtherQueue" });
 
@@ -86,7 +86,7 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
     : [];
   const hasMore = (): boolean =>
     indexes !== undefined &&
-    roomOf(indexes, date) > 0 &&
+    freeSlotsOf(indexes, date) > 0 &&
     nextJob(tables, indexes, { session, host, level }) !== undefined;
   const isIdle = jobs.length < wanted && !hasMore();
   const state = isIdle ? "idle" : "busy";
@@ -159,7 +159,7 @@ function take(
   const { tables, date } = execution;
   const { host, level, maxBytes = MAX_REPLY_BYTES } = input;
   const worker = workerKey(session, input.worker);
-  const count = Math.min(wanted, roomOf(queue, date));
+  const count = Math.min(wanted, freeSlotsOf(queue, date));
   const taken: WorkReply["jobs"][number][] = [];
   for (let bytes = 0; taken.length < count; ) {
     const job = nextJob(tables, queue, { session, host, level });
@@ -237,12 +237,12 @@ function addFollower(execution: Execution, job: Job, session: SessionId): boolea
   const { tables } = execution;
   if (job.followers.includes(session)) return true;
   enrol(execution, session);
-  const hasRoom =
+  const hasCapacity =
     job.followers.length < MAX_FOLLOWERS_PER_JOB &&
     tables.follows < MAX_FOLLOWS &&
     tables.session(session).followed.size < MAX_FOLLOWS_PER_SESSION;
-  if (hasRoom) tables.growJob({ ...job, followers: job.followers.concat(session) });
-  return hasRoom;
+  if (hasCapacity) tables.growJob({ ...job, followers: job.followers.concat(session) });
+  return hasCapacity;
 }
 
 export function endSession(execution: Execution, session: SessionId, isLost: boolean): void {
@@ -291,8 +291,8 @@ function removeWorker(execution: Execution, worker: Worker, loss: Loss): void {
   wakeForJobs(execution, queue);
 }
 
-function checkRoomForWorker(tables: Tables, session: SessionId, queue: string): void {
-  checkRoomForQueue(tables, queue);
+function checkWorkerLimits(tables: Tables, session: SessionId, queue: string): void {
+  checkQueueLimit(tables, queue);
   if ((tables.sessions.get(session)?.workers.size ?? 0) >= MAX_WORKERS_PER_SESSION)
     throw refusal({ code: "TooManyWorkers", max: MAX_WORKERS_PER_SESSION });
 }

@@ -8,13 +8,13 @@ import { holdsBackAllJobs, holdsBackFreshJobs } from "../quota/thresholds.ts";
 import type { JobQueue } from "../state/queue.ts";
 import { type Job, levelOf, type Worker } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
-import { rateRoom } from "./rate.ts";
+import { startsWithinRate } from "./rate.ts";
 
 /** How many more attempts the limits of the whole queue allow now. */
-export function roomOf({ settings, ready }: JobQueue, date: number): number {
+export function freeSlotsOf({ settings, ready }: JobQueue, date: number): number {
   if (settings === undefined) return Infinity;
   if (settings.isPaused) return 0;
-  return Math.min((settings.limits.concurrency ?? Infinity) - ready.held, rateRoom(settings, date));
+  return Math.min((settings.limits.concurrency ?? Infinity) - ready.held, startsWithinRate(settings, date));
 }
 
 /** The job that the worker would take next, if the queue has room. */

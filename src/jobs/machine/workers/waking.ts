@@ -11,7 +11,7 @@ import { isHeldBack } from "../quota/thresholds.ts";
 import { firstRows } from "../state/indexes.ts";
 import type { JobQueue } from "../state/queue.ts";
 import { type Worker, workerKey } from "../state/rows.ts";
-import { nextJob, roomOf } from "./starting.ts";
+import { freeSlotsOf, nextJob } from "./starting.ts";
 
 /**
  * Wakes one idle worker for each job that may start, the longest idle first. Every log entry that may let a job start calls
@@ -53,7 +53,7 @@ function wakeQueue(execution: Execution, name: string): void {
   const { tables, date } = execution;
   const queue = tables.queues.get(name);
   if (queue === undefined || queue.workers.idle.size === 0) return;
-  const count = Math.min(queue.ready.startable, roomOf(queue, date)) - queue.workers.woken.size;
+  const count = Math.min(queue.ready.startable, freeSlotsOf(queue, date)) - queue.workers.woken.size;
   for (const worker of idleTakers(execution, queue, count)) wakeWorker(execution, worker);
   if (!isHeldBack(tables, queue)) return;
   // The reply to a worker's next call tells it why it gets no job.
@@ -74,6 +74,6 @@ function wakeWorker({ tables, date, notify }: Execution, worker: Worker): void {
 export function onWakeTimeout(execution: Execution, worker: Worker): void {
   execution.tables.writeWorker(worker, { ...worker, state: "busy" });
   const queue = execution.tables.queueOf(worker);
-  if (roomOf(queue, execution.date) > 0)
+  if (freeSlotsOf(queue, execution.date) > 0)
     for (const idle of idleTakers(execution, queue, Infinity)) wake(execution, idle);
 }

@@ -4,15 +4,15 @@
  * @module
  */
 import { SHORTAGE } from "../../protocol/heap-shares.ts";
-import type { RoomTick } from "../../protocol/machine-memory.ts";
+import type { QuotaTick } from "../../protocol/machine-memory.ts";
 import { hasFeature } from "../../protocol/machine-versions.ts";
-import { droppableLimits, type Usage } from "../../quota/room.ts";
+import { droppableLimits, type Usage } from "../../quota/free-quota.ts";
 import { isAlike, shortageOf } from "../../quota/shortage.ts";
 import type { Uses } from "../components.ts";
 
 type Dependencies = Uses<"state" | "meter" | "log">;
 
-export class RoomTicks {
+export class QuotaTicks {
   readonly #node: Dependencies;
   /** The last tick of each kind that this view has appended. */
   #dropSeqno = 0;
@@ -23,11 +23,11 @@ export class RoomTicks {
   }
 
   /** A tick that must be the next entry. */
-  take(usage: Usage): RoomTick | undefined {
+  take(usage: Usage): QuotaTick | undefined {
     return this.#takeShortage(usage) ?? this.#takeDrop(usage);
   }
 
-  #takeShortage(usage: Usage): RoomTick | undefined {
+  #takeShortage(usage: Usage): QuotaTick | undefined {
     const { state, log } = this.#node;
     const { work } = usage.counted;
     if (work === undefined || this.#shortageSeqno > state.appliedSeqno) return undefined;
@@ -38,7 +38,7 @@ export class RoomTicks {
   }
 
   /** One such tick is in flight at a time, unless they fall behind; then one follows every other entry. */
-  #takeDrop(usage: Usage): RoomTick | undefined {
+  #takeDrop(usage: Usage): QuotaTick | undefined {
     const { state, log } = this.#node;
     const { maxBytes, reserveBytes } = droppableLimits(usage);
     const excess = usage.counted.droppableBytes - maxBytes;

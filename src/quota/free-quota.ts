@@ -1,6 +1,6 @@
 /**
  * The four thresholds of the quota (docs/internals/memory.md). As the state fills, new jobs are refused first, then other
- * writes, then work that is under way, and locks last. Each `roomFor` is in bytes of heap.
+ * writes, then work that is under way, and locks last. Each `freeFor` is in bytes of heap.
  * @module
  */
 import type { Reserve } from "../protocol/access.ts";
@@ -44,41 +44,41 @@ function weightOf(bytes: number, outsideBytes: number, outsideWeight: number): n
 }
 
 /** Other queues' backlogs count half, so the handlers of a full queue can still add to them. */
-export function roomForJobs(usage: Usage, ownBacklogBytes: number, keepsIds = false): number {
+export function freeForJobs(usage: Usage, ownBacklogBytes: number, keepsIds = false): number {
   const { backlogBytes, idBytes, failedBytes } = usage.counted;
   const bytes = (backlogBytes + failedBytes + ownBacklogBytes) / 2 + (keepsIds ? idBytes - failedBytes : 0);
-  return roomForWrites(usage) - Math.ceil((bytes * usage.jobWeight) / SHORTAGE.backlogPerFree);
+  return freeForWrites(usage) - Math.ceil((bytes * usage.jobWeight) / SHORTAGE.backlogPerFree);
 }
 
 /** The room of a queue that had the whole backlog. No queue has less. */
-export function leastRoomForJobs(usage: Usage, keepsIds: boolean): number {
-  return roomForJobs(usage, usage.counted.backlogBytes + usage.counted.failedBytes, keepsIds);
+export function leastFreeForJobs(usage: Usage, keepsIds: boolean): number {
+  return freeForJobs(usage, usage.counted.backlogBytes + usage.counted.failedBytes, keepsIds);
 }
 
-export function roomForWrites({ quota, charge }: Usage): number {
+export function freeForWrites({ quota, charge }: Usage): number {
   return quota - charge;
 }
 
 /** Locks that use their own reserve take nothing from this one. */
-export function roomForSteps({ quota, charge, lockBytes }: Usage): number {
+export function freeForSteps({ quota, charge, lockBytes }: Usage): number {
   const reserved = Math.min(Math.max(0, charge - quota), lockBytes, quota * RESERVES.heldLocks);
   return quota * (1 + RESERVES.work) - charge + reserved;
 }
 
 /** Workers and waits for results are counted apart, so that neither keeps out the other. */
-export function roomForClients(usage: Usage, kind: "worker" | "follow"): number {
-  return roomAbove(usage, "work", kind === "worker" ? usage.counted.workerBytes : usage.counted.followBytes);
+export function freeForClients(usage: Usage, kind: "worker" | "follow"): number {
+  return freeAbove(usage, "work", kind === "worker" ? usage.counted.workerBytes : usage.counted.followBytes);
 }
 
 /** Steps that have used up the reserve must not keep out the commits and messages that would end their jobs. */
-export function roomInReserve(usage: Usage, reserve: Reserve): number {
-  if (reserve !== "work") return roomAbove(usage, reserve, usage.lockBytes);
+export function freeInReserve(usage: Usage, reserve: Reserve): number {
+  if (reserve !== "work") return freeAbove(usage, reserve, usage.lockBytes);
   const begun = (usage.counted.work?.begunBytes ?? 0) * usage.jobWeight;
-  return roomForSteps(usage) + Math.min(begun, usage.quota * RESERVES.work);
+  return freeForSteps(usage) + Math.min(begun, usage.quota * RESERVES.work);
 }
 
 /** Other data counts only up to the quota, so data that overshoots it takes nothing from the reserve. */
-function roomAbove({ quota, charge }: Usage, reserve: Reserve, ownBytes: number): number {
+function freeAbove({ quota, charge }: Usage, reserve: Reserve, ownBytes: number): number {
   return quota * (1 + RESERVES[reserve]) - Math.min(charge - ownBytes, quota) - ownBytes;
 }
 
@@ -87,34 +87,37 @@ export function droppableLimits(usage: Usage): { readonly maxBytes: number; read
   const { droppableBytes, droppableOutsideBytes } = usage.counted;
   const weight = weightOf(droppableBytes, droppableOutsideBytes, usage.outsideWeight);
   const reserveBytes = (usage.quota * RESERVES.droppable) / weight;
-  return { maxBytes: Math.max(roomForWrites(usage) / weight, reserveBytes), reserveBytes };
+  return { maxBytes: Math.max(freeForWrites(usage) / weight, reserveBytes), reserveBytes };
 }
 
 /** Each limit is where its value would meet its threshold, if only more of the same were added. */
 export function quotaGauges(usage: Usage, longestBacklogBytes: number): Gauge[] {
   const { quota, bytes, charge, lockBytes, jobWeight, outsideWeight } = usage;
   const { backlogBytes, droppableBytes, idBytes, work } = usage.counted;
-  const within = (name: string, value: number, room: number): Gauge[] =>
-    value === 0 && room <= 0 ? [] : [{ name, value, limit: Math.max(0, Math.ceil(value + room)) }];
-  const asJobs = (room: number): number =>
-    (room / jobWeight) * (SHORTAGE.backlogPerFree / (SHORTAGE.backlogPerFree + 1));
-  const jobRoom = asJobs(roomForJobs(usage, longestBacklogBytes));
+  const within = (name: string, value: number, free: number): Gauge[] =>
+    value === 0 && free <= 0 ? [] : [{ name, value, limit: Math.max(0, Math.ceil(value + free)) }];
+  const asJobs = (free: number): number =>
+    (free / jobWeight) * (SHORTAGE.backlogPerFree / (SHORTAGE.backlogPerFree + 1));
+  const freeJobBytes = asJobs(freeForJobs(usage, longestBacklogBytes));
   const gauges = [
-    ...(work || backlogBytes > 0 ? within("backlog_bytes", backlogBytes, jobRoom) : []),
+    ...(work || backlogBytes > 0 ? within("backlog_bytes", backlogBytes, freeJobBytes) : []),
     { name: "state_bytes", value: bytes, limit: charge === bytes ? quota : Math.round((quota * bytes) / charge) },
   ];
   if (work !== undefined) {
     const { begunBytes, shortage, unfinishedJobs } = work;
-    const room = shortage ? shortage.maxBegunBytes - begunBytes : roomForSteps(usage) / outsideWeight;
-    gauges.push(...within("begun_bytes", begunBytes, room), { name: "room_is_short", value: shortage ? 1 : 0 });
+    const free = shortage ? shortage.maxBegunBytes - begunBytes : freeForSteps(usage) / outsideWeight;
+    gauges.push(...within("begun_bytes", begunBytes, free), { name: "room_is_short", value: shortage ? 1 : 0 });
     if (backlogBytes > 0)
-      gauges.push({ name: "jobs_that_fit", value: Math.max(0, Math.ceil((jobRoom * unfinishedJobs) / backlogBytes)) });
+      gauges.push({
+        name: "jobs_that_fit",
+        value: Math.max(0, Math.ceil((freeJobBytes * unfinishedJobs) / backlogBytes)),
+      });
   }
   return [
     ...gauges,
-    ...within("lock_bytes", lockBytes, roomInReserve(usage, "lockRequests")),
+    ...within("lock_bytes", lockBytes, freeInReserve(usage, "lockRequests")),
     ...(areIdsLarger(usage)
-      ? within("job_id_bytes", idBytes, asJobs(roomForJobs(usage, longestBacklogBytes, true)))
+      ? within("job_id_bytes", idBytes, asJobs(freeForJobs(usage, longestBacklogBytes, true)))
       : []),
     { name: "droppable_bytes", value: droppableBytes },
   ];

@@ -10,9 +10,9 @@ import { backOff } from "../connection.ts";
 import { TIMEOUTS } from "../timeouts.ts";
 
 /** Calls `retry` after each pause until it returns true, and returns whether it has. The time limit does not run in a pause. */
-export async function retryForRoom(attempt: AttemptControl, retry: () => Promise<boolean>): Promise<boolean> {
+export async function retryForQuota(attempt: AttemptControl, retry: () => Promise<boolean>): Promise<boolean> {
   const { connection } = attempt.owner;
-  const until = connection.timers.now() + TIMEOUTS.roomMs;
+  const until = connection.timers.now() + TIMEOUTS.quotaWaitMs;
   for (let retries = 0; attempt.isLive && connection.timers.now() < until; retries++) {
     attempt.stopTimeLimit();
     await backOff(connection, retries, attempt.job.signal);
@@ -26,7 +26,7 @@ export async function retryForRoom(attempt: AttemptControl, retry: () => Promise
  * What a refusal has met: a `limit` such as `maxWaiting`, the part of the quota for new `jobs`, or that of the whole
  * `state`. On the wire the last two differ only in their text.
  */
-export function lackOfRoomIn(error: unknown): "limit" | "jobs" | "state" | undefined {
+export function quotaRefusalIn(error: unknown): "limit" | "jobs" | "state" | undefined {
   if (!hasCode(error, "QuotaExceeded")) return undefined;
   if (Object(Object(error).data).max !== undefined) return "limit";
   return String(error).includes(STATE_IS_FULL) ? "state" : "jobs";

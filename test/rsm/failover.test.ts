@@ -7,7 +7,7 @@ test("three fresh nodes form a view with the smallest id as primary", () => {
   const world = start(["a", "b", "c"]);
   for (const id of ["a", "b", "c"]) assert.is(world.node(id).core.view?.primary, "a");
   assert.is(world.node("b").core.role, "backup");
-  const [told, ...others] = ["a", "b", "c"].map((id) => world.node(id).core.news().clusterId);
+  const [told, ...others] = ["a", "b", "c"].map((id) => world.node(id).core.clusterInfo().clusterId);
   assert.ok(told);
   assert.equal(others, [told, told]);
 });
@@ -28,12 +28,12 @@ test("a killed backup leaves the view and comes back", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   world.kill("c");
-  world.until("view ab", () => world.members("a") === "ab" && world.node("a").core.isTaking);
+  world.until("view ab", () => world.members("a") === "ab" && world.node("a").core.acceptsRequests);
   request(world, "a", session, 1);
   world.run(100);
   world.restart("c");
   world.until("view abc", () => ["a", "b", "c"].every((id) => world.members(id) === "abc"));
-  world.until("taking", () => world.node("a").core.isTaking);
+  world.until("taking", () => world.node("a").core.acceptsRequests);
   request(world, "a", session, 2);
   world.run(200);
   for (const id of ["a", "b", "c"]) assert.equal(world.node(id).machine.commands, ["c1", "c2"]);
@@ -46,7 +46,7 @@ test("the primary is killed: the next one answers a retry with the same reply", 
   world.run(100);
   world.kill("a");
   world.until("view bc", () => world.members("b") === "bc" && world.members("c") === "bc");
-  world.until("b takes requests", () => world.node("b").core.isTaking);
+  world.until("b takes requests", () => world.node("b").core.acceptsRequests);
   request(world, "b", session, 1);
   request(world, "b", session, 2);
   world.run(100);
@@ -66,7 +66,7 @@ test("the survivor of a two-member view does not continue alone, and resumes whe
     const world = start(["a", "b", "c"]);
     const session = open(world, "a");
     world.kill("c");
-    world.until("view ab", () => world.members("a") === "ab" && world.node("a").core.isTaking);
+    world.until("view ab", () => world.members("a") === "ab" && world.node("a").core.acceptsRequests);
     world.kill("b");
     world.run(5000);
     assert.is(world.members("a"), "ab");
@@ -74,7 +74,7 @@ test("the survivor of a two-member view does not continue alone, and resumes whe
     world.run(1000);
     assert.is(answer(world, "a", "requestRefused").code, "BUSY");
     world.restart(returning);
-    world.until("writable", () => world.node("a").core.isTaking, 3000);
+    world.until("writable", () => world.node("a").core.acceptsRequests, 3000);
     request(world, "a", session, 1);
     world.run(300);
     assert.equal(world.node(returning).machine.commands, ["c1"], returning);
@@ -86,12 +86,12 @@ test("the backup of a two-member view replaces its lost primary once the third n
   const session = open(world, "a");
   request(world, "a", session, 1);
   world.kill("c");
-  world.until("view ab", () => world.members("b") === "ab" && world.node("a").core.isTaking);
+  world.until("view ab", () => world.members("b") === "ab" && world.node("a").core.acceptsRequests);
   world.kill("a");
   world.run(1000);
   assert.is(world.members("b"), "ab");
   world.restart("c");
-  world.until("view bc", () => world.members("b") === "bc" && world.node("b").core.isTaking, 4000);
+  world.until("view bc", () => world.members("b") === "bc" && world.node("b").core.acceptsRequests, 4000);
   request(world, "b", session, 1);
   world.run(300);
   assert.equal(world.node("c").machine.commands, ["c1"]);
@@ -104,7 +104,7 @@ test("a restarted primary does not lead its old view", () => {
   const vid = world.node("a").core.view?.vid as number;
   world.run(20);
   world.until("a newer view", () => [...world.nodes.values()].every((n) => (n.core.view?.vid ?? 0) > vid));
-  world.until("someone takes requests", () => [...world.nodes.values()].some((n) => n.core.isTaking));
+  world.until("someone takes requests", () => [...world.nodes.values()].some((n) => n.core.acceptsRequests));
 });
 
 test("all nodes restart at once and nothing acknowledged is lost", () => {
@@ -114,7 +114,7 @@ test("all nodes restart at once and nothing acknowledged is lost", () => {
   world.run(100);
   for (const id of ["a", "b", "c"]) world.kill(id);
   for (const id of ["a", "b", "c"]) world.restart(id);
-  world.until("a takes requests", () => world.node("a").core.isTaking);
+  world.until("a takes requests", () => world.node("a").core.acceptsRequests);
   request(world, "a", session, 1);
   request(world, "a", session, 2);
   world.run(300);
@@ -148,7 +148,7 @@ test("a wiped member is removed and admitted as a new incarnation", () => {
 test("a stopped primary hands over within a few round trips", () => {
   const world = start(["a", "b", "c"]);
   world.step("a", { type: "stop" });
-  world.until("b leads", () => world.node("b").core.isTaking, 100);
+  world.until("b leads", () => world.node("b").core.acceptsRequests, 100);
   world.until("a has stopped", () => world.node("a").stopped, 100);
   assert.is(world.members("b"), "bc");
 });
@@ -157,14 +157,14 @@ test("a learner that needs compacted entries takes a snapshot", () => {
   const world = start(["a", "b", "c"], { snapshotEveryBytes: 2000 });
   const session = open(world, "a");
   world.kill("c");
-  world.until("view ab", () => world.members("a") === "ab" && world.node("a").core.isTaking);
+  world.until("view ab", () => world.members("a") === "ab" && world.node("a").core.acceptsRequests);
   for (let number = 1; number <= 200; number++) {
     request(world, "a", session, number);
     world.run(10);
   }
   assert.ok(world.node("a").core.log.base.seqno > 0, "the log was compacted");
   world.restart("c");
-  world.until("view abc", () => world.members("c") === "abc" && world.node("a").core.isTaking, 4000);
+  world.until("view abc", () => world.members("c") === "abc" && world.node("a").core.acceptsRequests, 4000);
   world.run(300);
   assert.is(world.node("c").machine.commands.length, 200);
   assert.is(world.node("c").core.state.hash, world.node("a").core.state.hash);
