@@ -2,16 +2,18 @@
  * Opens a node's storage, checks that this build may use the data, and restores the newest snapshot.
  * @module
  */
+
 import type { Entry } from "../protocol/entry.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { Restoration, SupportedVersions } from "../protocol/machine.ts";
 import { supportedVersionsText } from "../protocol/machine-versions.ts";
-import type { DurableState, Storage } from "../protocol/storage.ts";
+import type { DurableState, SnapshotInfo, Storage } from "../protocol/storage.ts";
 import type { Incarnation, NodeId, Viewstamp } from "../protocol/view.ts";
+import { type Call, call, run, type Steps } from "../storage/steps.ts";
 import { refuseForeign } from "./data-owner.ts";
 import { refuseData } from "./data-versions.ts";
-import { storageFailure } from "./failures.ts";
+import { brokenInvariant, storageFailure } from "./failures.ts";
 
 /** What a node starts with. */
 export interface Booted {
@@ -47,144 +49,109 @@ export interface BootOptions {
 export type BootDone = (error: ViewstampError | undefined, booted: Booted | undefined) => void;
 
 export function boot(options: BootOptions, done: BootDone): void {
-  const fail = (error: unknown): void => done(storageFailure(error), undefined);
-  const opened = (error: Error | undefined, durable: DurableState | undefined): void => {
+  options.storage.open((error, durable) => {
     options.opened(durable !== undefined);
-    if (durable === undefined) return fail(error);
-    const foreign = refuseForeign(options.id, durable);
-    if (foreign !== undefined) return done(foreign, undefined);
-    findUpgrades(options, durable, (upgrades) => {
-      const refusal = refuseData(options.supported, durable, upgrades);
-      if (refusal !== undefined) return done(refusal, undefined);
-      identify(options, durable, upgrades, (identifyError, booted) => {
-        if (booted === undefined) return fail(identifyError);
-        restore(options, booted, done);
-      });
-    });
-  };
-  options.storage.open(opened, options.failed);
+    if (durable === undefined) return done(storageFailure(error), undefined);
+    run(bootFrom(options, durable), (failure, booted) => done(failure && brokenInvariant(failure), booted));
+  }, options.failed);
+}
+
+/** Throws a `ViewstampError`. Anything else is a bug. */
+function* bootFrom(options: BootOptions, stored: DurableState): Steps<Booted> {
+  const foreign = refuseForeign(options.id, stored);
+  if (foreign !== undefined) throw foreign;
+  const upgrades = yield* findUpgrades(options.environment, stored.entries);
+  const refusal = refuseData(options.supported, stored, upgrades);
+  if (refusal !== undefined) throw refusal;
+  const identity = stored.identity ?? (yield* createIdentity(options, stored));
+  const restorePauseMs = stored.snapshot === undefined ? 0 : yield* restore(options, stored.snapshot);
+  const isNew = stored.identity === undefined;
+  const durable = isNew ? { ...stored, identity } : stored;
+  const mayBootstrap = stored.setAside === undefined;
+  return { durable, upgrades, incarnation: identity.incarnation, mayBootstrap, isNew, restorePauseMs };
 }
 
 /** The entries that are scanned in one event-loop iteration. */
 const SCAN_ENTRIES = 16_384;
 
 /** Scans the log in slices, because it may be long. */
-function findUpgrades(
-  { environment }: BootOptions,
-  { entries }: DurableState,
-  done: (found: readonly Entry[]) => void,
-): void {
+function* findUpgrades(environment: Environment, entries: readonly Entry[]): Steps<readonly Entry[]> {
   const found: Entry[] = [];
-  const scan = (from: number): void => {
-    const end = Math.min(from + SCAN_ENTRIES, entries.length);
-    for (let index = from; index < end; index++) {
-      const entry = entries[index] as Entry;
-      if (entry.kind === "upgrade") found.push(entry);
-    }
-    if (end < entries.length) environment.afterIteration(() => scan(end));
-    else done(found);
-  };
-  scan(0);
+  for (let index = 0; index < entries.length; index++) {
+    if (index > 0 && index % SCAN_ENTRIES === 0) yield nextIteration(environment);
+    const entry = entries[index] as Entry;
+    if (entry.kind === "upgrade") found.push(entry);
+  }
+  return found;
 }
-
-type Identified = (error: Error | undefined, booted: Booted | undefined) => void;
 
 /** Gives empty storage a new incarnation, which is durable before any peer learns of it. */
-function identify(
+function* createIdentity(
   { storage, environment }: BootOptions,
   durable: DurableState,
-  upgrades: readonly Entry[],
-  done: Identified,
-): void {
-  const mayBootstrap = durable.setAside === undefined;
-  if (durable.identity !== undefined) {
-    const { incarnation } = durable.identity;
-    done(undefined, { durable, upgrades, incarnation, mayBootstrap, isNew: false, restorePauseMs: 0 });
-    return;
-  }
+): Steps<NonNullable<DurableState["identity"]>> {
   const identity = { incarnation: environment.randomId(), clusterId: durable.setAside?.clusterId };
-  storage.write([{ kind: "identity", ...identity }], (error) => {
-    if (error !== undefined) return done(error, undefined);
-    const { incarnation } = identity;
-    const booted = { durable: { ...durable, identity }, upgrades, incarnation, mayBootstrap };
-    done(undefined, { ...booted, isNew: true, restorePauseMs: 0 });
-  });
+  try {
+    yield (done) => storage.write([{ kind: "identity", ...identity }], done);
+  } catch (error) {
+    throw storageFailure(error);
+  }
+  return identity;
 }
 
-function restore(
+/** Returns the longest pause. Each chunk is read while the previous one is restored. */
+function* restore(
   { storage, environment, supported, restore: begin, sliceMs }: BootOptions,
-  booted: Booted,
-  done: BootDone,
-): void {
-  const { snapshot } = booted.durable;
-  if (snapshot === undefined) {
-    done(undefined, booted);
-    return;
-  }
-  const { at, chunks } = snapshot;
+  { at, chunks }: SnapshotInfo,
+): Steps<number> {
   const restoration = begin(at);
-  let restorePauseMs = 0;
-  const attempt = (work: () => void): boolean => {
+  let longestMs = 0;
+  const timed = (work: () => void): void => {
     const began = environment.now();
     try {
       work();
-      restorePauseMs = Math.max(restorePauseMs, environment.now() - began);
-      return true;
     } catch (error) {
-      done(unrestored(at, supported, error), undefined);
-      return false;
+      throw unrestored(at, supported, error);
     }
+    longestMs = Math.max(longestMs, environment.now() - began);
   };
+  const readAhead = (index: number) => (index < chunks ? beginRead(storage, at, index) : undefined);
   let sliceBegan = environment.now();
-  const next = (index: number): void => {
-    if (environment.now() - sliceBegan < sliceMs) return take(index);
+  let reading = readAhead(0);
+  for (let next = 1; ; next++) {
     // In-memory storage returns each chunk synchronously, so yield to the event loop.
-    environment.afterIteration(() => {
+    if (environment.now() - sliceBegan >= sliceMs) {
+      yield nextIteration(environment);
       sliceBegan = environment.now();
-      take(index);
-    });
-  };
-  const read = readAhead(storage, at, chunks);
-  const take = (index: number): void => {
-    if (index === chunks) {
-      if (attempt(() => restoration.finish())) done(undefined, { ...booted, restorePauseMs });
-      return;
     }
-    read((error, chunk) => {
-      if (chunk === undefined) done(storageFailure(error), undefined);
-      else if (attempt(() => restoration.chunk(chunk))) next(index + 1);
-    });
-  };
-  next(0);
+    if (reading === undefined) break;
+    const [error, chunk]: ChunkRead = yield* call(reading);
+    reading = readAhead(next);
+    if (chunk === undefined) throw storageFailure(error);
+    timed(() => restoration.chunk(chunk));
+  }
+  timed(() => restoration.finish());
+  return longestMs;
 }
 
-type Chunk = Parameters<Parameters<Storage["readSnapshotChunk"]>[2]>;
+type ChunkRead = readonly [error: Error | undefined, chunk: Uint8Array | undefined];
 
-/** Returns a function that yields the chunks in order. Each chunk is read while the previous one is restored. */
-function readAhead(storage: Storage, at: Viewstamp, chunks: number): (take: (...chunk: Chunk) => void) => void {
-  let begun = 0;
-  let came: Chunk | undefined;
-  let waiting: ((...chunk: Chunk) => void) | undefined;
-  const begin = (): void => {
-    if (begun === chunks) return;
-    storage.readSnapshotChunk(at, begun++, (...chunk) => {
-      came = chunk;
-      give();
-    });
+/** Starts the read now, and returns the call that waits for it. */
+function beginRead(storage: Storage, at: Viewstamp, index: number): Call<ChunkRead> {
+  let outcome: ChunkRead | undefined;
+  let notify = (): void => {};
+  storage.readSnapshotChunk(at, index, (...read) => {
+    outcome = read;
+    notify();
+  });
+  return (done) => {
+    notify = () => done(undefined, outcome);
+    if (outcome !== undefined) notify();
   };
-  const give = (): void => {
-    if (came === undefined || waiting === undefined) return;
-    const [chunk, take] = [came, waiting];
-    came = undefined;
-    waiting = undefined;
-    begin();
-    take(...chunk);
-  };
-  begin();
-  return (take) => {
-    waiting = take;
-    give();
-  };
+}
+
+function nextIteration(environment: Environment): Call {
+  return (done) => environment.afterIteration(() => done(undefined));
 }
 
 function unrestored({ seqno }: Viewstamp, supported: readonly SupportedVersions[], cause: unknown): ViewstampError {
