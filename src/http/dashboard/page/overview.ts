@@ -161,7 +161,7 @@ function limitsPanel(status: NodeStatus | undefined): View {
       style: { width: `${100 * share}%` },
     });
     return [
-      el("dt", LIMIT_NAMES.get(name) ?? userText(name)),
+      el("dt", LIMIT_NAMES.get(name) ?? userText(name.replace(/^(.+)\.field_bytes$/, "Fields of $1"))),
       el("dd.meter", fill),
       el("dd.number", format(value), el("span.dim", ` of ${format(limit)}`)),
     ];
