@@ -178,6 +178,7 @@ const CLAIMS = {
     says`the same answer again for ${src("http/api/caller")("KEY_TTL_MS")},`,
     says`A key has 1 to ${src("http/api/answer-budget")("MAX_KEY_LENGTH")} characters`,
     says`list up to ${src("gateway/calls")("MAX_ACKS")} of their keys`,
+    says`the headers together exceed ${constantsOf("transports/websocket-listener.ts")("MAX_HEADER_BYTES")}.`,
     says`did not answer within ${src("http/api/upstream")("TIMEOUT_MS")}.`,
     says`stays open between requests for ${webSocket("idleTimeoutMs")} (`,
   ],
