@@ -11,7 +11,7 @@ import type { Done } from "../protocol/storage.ts";
 import type { ClusterId, Viewstamp } from "../protocol/view.ts";
 import { blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf } from "../storage/blocks.ts";
 import type { Callback, Disk, DiskFile, DiskReader } from "../storage/disk.ts";
-import { Corruption } from "../storage/errors.ts";
+import { Corruption, codeIn } from "../storage/errors.ts";
 import { temporaryName } from "../storage/names.ts";
 import { type Block, readBlock, readFileId, scanWhole } from "../storage/scan.ts";
 import { checkFreeSpace, SYNC_EVERY_BYTES } from "../storage/snapshot-writer.ts";
@@ -109,7 +109,7 @@ export class BackupWriter {
         (next) => this.#disk.rename(this.#temporary, this.#name, next),
         (next) => {
           this.#isMade = false;
-          this.#disk.syncDirectory(next);
+          syncBackupDirectory(this.#disk, next);
         },
       ],
       done,
@@ -182,4 +182,11 @@ export function readBackupChunk(disk: DiskReader, backup: Backup, index: number,
     const fault = error ?? (block === undefined ? new Corruption(`chunk ${index} of ${name} is corrupt`) : undefined);
     done(fault, block?.content);
   });
+}
+
+/** Some network shares cannot sync a directory, and a backup there is better than none. A data directory must fail instead. */
+export function syncBackupDirectory(disk: Disk, done: Done): void {
+  disk.syncDirectory((error) =>
+    done(/^(EINVAL|EBADF|ENOSYS|ENOTSUP|EOPNOTSUPP)$/.test(codeIn(error)) ? undefined : error),
+  );
 }

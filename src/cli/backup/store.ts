@@ -4,6 +4,7 @@
  */
 import { readdir, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
+import { syncBackupDirectory } from "../../offline/backup.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
 import { done } from "../promisify.ts";
 
@@ -30,7 +31,7 @@ export function directoryStore(directory: string): BackupStore {
     list: async (prefix) => (await readdir(directory)).filter((name) => name.startsWith(prefix)),
     add: async (name, file) => {
       await done((next) => disk.rename(basename(file), name, next));
-      await done((next) => disk.syncDirectory(next));
+      await done((next) => syncBackupDirectory(disk, next));
     },
     remove: (name) => rm(join(directory, name), { force: true }),
   };

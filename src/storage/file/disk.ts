@@ -202,8 +202,10 @@ class FileDisk implements Disk {
       if (found.blocks === 0) return done(new Error("the file system does not report its size"), undefined);
       // Some blocks are reserved for root.
       const blocks = process.getuid?.() === 0 ? found.bfree : found.bavail;
-      if (blocks * found.bsize < SPARE_RESERVE_BYTES && removePrevious(this.name)) return this.freeBytes(done);
-      done(undefined, blocks * found.bsize);
+      // Blocks are counted in `frsize`, which only newer runtimes give. On virtiofs, `bsize` is 256 times as large.
+      const bytes = blocks * ((found as { frsize?: number }).frsize || found.bsize);
+      if (bytes < SPARE_RESERVE_BYTES && removePrevious(this.name)) return this.freeBytes(done);
+      done(undefined, bytes);
     });
   }
 
