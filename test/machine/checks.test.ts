@@ -194,8 +194,14 @@ test("each check can be turned off by itself", () => {
       all.filter((one) => one !== off),
     );
   }
-  for (const checks of [false, { clocks: false }, { clock: 0 }])
-    throwsCode(() => box(handler, { checks }), "InvalidOptions", /checks/);
+  for (const checks of [false, { clock: 0 }]) throwsCode(() => box(handler, { checks }), "InvalidOptions", /checks/);
+});
+
+test("an unknown name in checks draws one warning, and the known ones still apply", () => {
+  assert.equal(
+    warningsOf(() => Math.random(), { checks: { clocks: false, randomness: false } }),
+    ['checks of machine "box" has the unknown name "clocks"; did you mean "clock"?'],
+  );
 });
 
 test("generated handlers are warned exactly if a table loses a change that a Map keeps", () => {

@@ -20,7 +20,8 @@ const hall = (init, change = (_state) => {}, more = {}) =>
 /** Everything that a handler could observe of a value. */
 function described(value) {
   if (Object(value) !== value || value instanceof Date) return String(value);
-  if (value instanceof Map || value instanceof Set || Array.isArray(value)) return [...value].map(described);
+  if ([Map, Set, Array, Uint8Array].some((type) => value instanceof type))
+    return [value.constructor.name, ...[...value].map(described)];
   return Reflect.ownKeys(value).map((key) => {
     const field = Object.getOwnPropertyDescriptor(value, key);
     return [String(key), field.enumerable, "value" in field && described(field.value)];
@@ -66,6 +67,7 @@ test("a generated state has a flaw exactly if it does not survive the codec", ()
     ...[withGetter(), { set a(_) {} }, Object.defineProperty({}, "a", { value: 1 }), { [Symbol("a")]: 1 }],
     ...[() => {}, Symbol("a"), /a/, new (class extends Map {})(), new Float64Array(1), 1n << 70_000n, cycle],
     ...[[new Table()], Object.create({ a: 1 }), nested(STATE_DEPTH - 2), nested(STATE_DEPTH - 3)],
+    ...[Buffer.from("ab"), new (class Digest extends Uint8Array {})(2), new (class Stack extends Array {})()],
   ];
   const outcomes = new Set();
   for (let seed = 1; seed <= 2000; seed++) {
@@ -145,6 +147,16 @@ test("the dry run of migrate warns of a getter, and the upgrade goes ahead", () 
   assert.match(warnings[0], /^after migrate, the state of version 2 .*state\.free is a getter/);
   assert.ok(host.machine.upgrade([{ name: "hall", version: 2 }]));
   assert.is(warnings.length, 1);
+});
+
+test("a Buffer is reported with its class, and a hidden symbol, as on a module's namespace, is not", async () => {
+  assert.equal(
+    [...flawsOf({ head: Buffer.from("ab") })],
+    ["state.head is an instance of Buffer, and comes back as a plain Uint8Array"],
+  );
+  const source = "data:text/javascript,export const maxSeats = 5;";
+  const table = Object.defineProperty({ port: 1 }, Symbol("type"), { value: Symbol("table") });
+  assert.equal(pathsOf({ settings: await import(source), table }), []);
 });
 
 test.run();

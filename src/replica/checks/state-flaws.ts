@@ -25,7 +25,7 @@ export function* flawsOf(state: unknown): Generator<string> {
   let examined = 0;
   for (const place of queue) {
     const entries = entriesOf(place.value);
-    const refusal = nestingFlaw(place) ?? (entries === undefined ? codecFlaw(place.value) : undefined);
+    const refusal = nestingFlaw(place) ?? (entries === undefined ? codecFlaw : subclassFlaw)(place.value);
     if (refusal !== undefined) yield `${pathOf(place)} ${refusal}`;
     if (refusal !== undefined || entries === undefined || examined >= MAX_EXAMINED_VALUES) continue;
     for (const [key, value, flaw] of entries) {
@@ -61,7 +61,11 @@ function* itemsOf(array: readonly unknown[]): Generator<Entry> {
 }
 
 function* fieldsOf(object: object): Generator<Entry> {
-  for (const key of Reflect.ownKeys(object)) yield propertyOf(object, key);
+  for (const key of Reflect.ownKeys(object)) {
+    // A hidden symbol is a library's mark and not data, as on a module's namespace or a table of parsed TOML.
+    if (typeof key === "string" || Object.prototype.propertyIsEnumerable.call(object, key))
+      yield propertyOf(object, key);
+  }
 }
 
 function* membersOf(collection: ReadonlyMap<unknown, unknown>, kind: "Map" | "Set"): Generator<Entry> {
@@ -86,6 +90,14 @@ function nestingFlaw({ value, parent }: Place): string | undefined {
     if (depth === STATE_DEPTH) return `cannot be encoded: more than ${STATE_DEPTH} levels`;
   }
   return undefined;
+}
+
+/** The codec accepts any array and any bytes, but does not record their class. */
+function subclassFlaw(value: unknown): string | undefined {
+  const base = Array.isArray(value) ? "Array" : isBytes(value as object) ? "Uint8Array" : undefined;
+  const prototype: object | null = Object.getPrototypeOf(value);
+  if (base === undefined || prototype === null || builtInName(prototype) === base) return undefined;
+  return `is an instance of ${prototype.constructor?.name || "a subclass"}, and comes back as a plain ${base}`;
 }
 
 function codecFlaw(value: unknown): string | undefined {
