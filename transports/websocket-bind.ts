@@ -29,6 +29,13 @@ export async function bind(server: Server, address: Address, options: ListenOpti
   });
 }
 
+/** `undefined` unless the server listens on a port. */
+export function boundAddress(server: Server): string | undefined {
+  const found = server.address();
+  if (typeof found !== "object" || found === null) return undefined;
+  return `${found.address.includes(":") ? `[${found.address}]` : found.address}:${found.port}`;
+}
+
 async function ownIp(address: Address, { signal, warn }: ListenOptions): Promise<string> {
   const url = formatAddress(address);
   const advice = `check the name, or listen at ${everyInterface(address)} (listen, --listen)`;

@@ -25,6 +25,8 @@ export interface UpgradeOptions extends ListenOptions {
   readonly settings: Settings;
   readonly accept: (connection: Connection) => ConnectionHandler;
   readonly limits: SocketLimits;
+  /** Called for each socket that is refused, or that ends before its handshake is done. */
+  readonly turnedAway?: () => void;
 }
 
 export class Upgrades {
@@ -46,6 +48,7 @@ export class Upgrades {
     const { limits } = this.#options;
     limits.awaitHandshake(socket);
     socket.once("close", () => limits.closed(socket));
+    if (refusal !== undefined) this.#options.turnedAway?.();
     if (refusal !== undefined) socket.once("finish", () => socket.destroy()).end(refusal);
     else this.#webSockets.handleUpgrade(request, socket, head, (webSocket) => this.#take(webSocket, request));
   }
@@ -65,6 +68,7 @@ export class Upgrades {
   #take(webSocket: WebSocket, { socket }: IncomingMessage): void {
     const { settings, accept, limits, handshake } = this.#options;
     const maxHandshakeBytes = handshake?.maxBytes ?? Number.POSITIVE_INFINITY;
+    let { turnedAway } = this.#options;
     let bytes = 0;
     const count = (chunk: Uint8Array): void => {
       bytes += chunk.byteLength;
@@ -75,10 +79,14 @@ export class Upgrades {
     const connection: WebSocketConnection = new WebSocketConnection(settings.limits, accept, {
       remoteAddress: socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, ""),
       handshakeDone: () => {
+        turnedAway = undefined;
         socket.off("data", count);
         limits.stopWaiting(socket);
       },
-      ended: () => this.#connections.delete(connection),
+      ended: () => {
+        this.#connections.delete(connection);
+        turnedAway?.();
+      },
     });
     countIncompleteFrames(webSocket, socket, limits.buffers);
     this.#connections.add(connection);

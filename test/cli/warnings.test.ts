@@ -5,6 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { eventLogger } from "../../src/cli/output/event-log.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
+import { webSocket } from "../../transports/websocket.ts";
 import type { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";
@@ -28,6 +29,20 @@ test("serve logs its absolute directory, as JSON and as text", async () => {
   const { terminal, messages } = recordingTerminal();
   eventLogger("a", false, terminal, data)(listening);
   assert.match(messages[1], `data directory "${data}"`);
+});
+
+test("a node logs the address that it has bound, unless its URL shows it", async () => {
+  const listening = await node.waitFor(({ event }) => event === "listening");
+  assert.is(`ws://${listening.bound}`, url);
+  const listener = await webSocket().listen("ws://localhost:0", assert.unreachable);
+  await listener.close();
+  assert.match(listener.bound, new RegExp(`^(127\\.0\\.0\\.1|\\[::1\\]):${new URL(listener.url).port}$`));
+  const { terminal, messages } = recordingTerminal();
+  for (const event of [listening, { ...listening, ...listener }]) eventLogger("a", false, terminal)(event);
+  assert.equal(
+    messages.map((line) => / a bound to (.*)/.exec(line)?.[1]),
+    [undefined, undefined, listener.bound],
+  );
 });
 
 needing(test, POSIX)("a schedule with an hour and no zone warns, unless the host is on UTC all year", () => {

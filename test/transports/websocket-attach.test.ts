@@ -4,6 +4,7 @@ import { createServer, request } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { WebSocket, WebSocketServer } from "ws";
 import { connect, memoryStorage, startReplica } from "../../mod.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
@@ -74,6 +75,34 @@ test("without a path, it takes only WebSockets at the root", async () => {
   afterwards(() => client.close());
   assert.is(await client.get("k"), undefined);
   assert.equal([await api.ok("GET /"), await api.ok("GET /status")], ["app", "app"]);
+});
+
+test("without a path, it warns once when it turns away a WebSocket that the app may expect", async () => {
+  for (const origin of [undefined, "https://chat.example"]) {
+    const { server, start } = await app();
+    const warnings: string[] = [];
+    const observer = ({ event, text }) => event === "warning" && /at the root/.test(text) && warnings.push(text);
+    const { url } = await start("", { observer });
+    const chat = (at: string) =>
+      new Promise((ended) => {
+        const socket = new WebSocket(at, { origin });
+        socket
+          .on("open", () => socket.send("hello"))
+          .on("error", ended)
+          .on("close", ended);
+      });
+    if (origin !== undefined) await chat(url);
+    new WebSocketServer({ server }).on("connection", (socket) => socket.close());
+    await (await connect({ cluster: url, machine: kv })).close();
+    await chat(`${url}/chat`);
+    assert.equal(warnings, []);
+    await Promise.all([chat(url), chat(url)]);
+    await until("a warning", () => warnings.length > 0, 30_000);
+    assert.equal(
+      warnings.map((text) => text.split(" ").at(-1)),
+      [`${url}/viewstamp`],
+    );
+  }
 });
 
 test("other upgrades reach the app as they did before, with or without a listener of its own", async () => {

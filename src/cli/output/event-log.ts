@@ -25,6 +25,8 @@ export function eventLogger(
     const text = hasListened || event.event !== "stopped" ? eventText(event, terminal.messageStyle) : undefined;
     if (text !== undefined) logText(id, text, terminal);
     if (event.event === "listening" && data !== undefined) logText(id, `data directory "${data}"`, terminal);
+    if (event.event === "listening" && event.bound !== undefined && !event.url.includes(`//${event.bound}`))
+      logText(id, `bound to ${event.bound}`, terminal);
   };
 }
 
