@@ -18,7 +18,7 @@ export class SocketLimits {
   readonly #maxSockets: number;
   /** Sockets that have neither sent an HTTP request nor finished a WebSocket handshake. */
   readonly #pending = new SocketDeadlines();
-  /** HTTP connections that wait for a further request, for more of a body, or for room to write. */
+  /** HTTP connections that wait for a further request, for more of a body, or for buffer space to write. */
   readonly #idle = new SocketDeadlines();
 
   constructor(options: ListenOptions, idleTimeoutMs: number) {

@@ -389,8 +389,8 @@ export class Config {
   }
 
   /**
-   * Asks all peers for a newer view, repeatedly. An answer can be lost, and nobody contacts a node that the newest view
-   * omits.
+   * Asks all peers for a newer view, repeatedly. An answer can be lost, and no peer contacts a node that the newest
+   * view omits.
    */
   #askForView(now: number): void {
     if (now - this.#askedAt < this.#options.suspectMs || !this.#mayBeBehind(now)) return;

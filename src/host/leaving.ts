@@ -1,6 +1,6 @@
 /**
- * Keeps a stopping node up while other copies drain, so that they can still record what their jobs did. Every stopping
- * node waits: two that each saw a node to spare would end the majority together.
+ * Keeps a stopping node up while other instances drain, so that they can still record what their jobs did. Every
+ * stopping node waits: two that each saw a node to spare would end the majority together.
  * @module
  */
 import type { App } from "../app/app.ts";
@@ -9,7 +9,7 @@ import { hasCode } from "../protocol/errors.ts";
 import { systemClock } from "../setup/clock.ts";
 import type { RunningNode } from "./contract.ts";
 
-/** Copies that are stopped together get their signals, and ask for the lock, within this time. */
+/** Instances that are stopped together get their signals, and ask for the lock, within this time. */
 const SKEW_MS = 500;
 const POLL_MS = 50;
 /** A cluster that is silent for this many times `suspectMs` may have lost its majority. */
@@ -34,7 +34,7 @@ export async function waitForDrainingInstances(
       const polledAt = clock.now();
       const haveAllAsked = polledAt - servingSince >= SKEW_MS;
       const { sessions, viewstamp, applied, acceptors } = await node.status();
-      // A copy that drains has a session, but a backup may not have executed its opening yet.
+      // An instance that drains has a session, but a backup may not have executed its opening yet.
       if (sessions === 0 && applied === viewstamp.seqno) return;
       if (haveAllAsked) lastRequest = Math.min(lastRequest, viewstamp.seqno);
       const timeoutMs = Math.max(1, Math.min(leftMs(), SILENT_TIMEOUTS * suspectMs));

@@ -44,7 +44,7 @@ export function showPresence(directory: string): () => void {
   };
 }
 
-/** Waits only for processes that it cannot see. If nobody is present, it removes the files. */
+/** Waits only for processes that it cannot see. If no process is present, it removes the files. */
 export async function isAnyonePresent(directory: string, watchMs: number = LOCK_TIMES.watchMs): Promise<boolean> {
   const before = new Map(sharersOf(directory).map(({ path, renewedAt }) => [path, renewedAt]));
   for (let waitedMs = 0; before.size > 0; waitedMs += POLL_MS) {

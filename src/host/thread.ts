@@ -224,7 +224,7 @@ class NodeThread {
   }
 
   async #handOver(next: Promise<Start>, error: ViewstampError): Promise<void> {
-    // If the second thread fails too, the first failure is the one to mend.
+    // If the second thread fails too, the first failure is the one to fix.
     const starting = next.catch(String).then((node) => (typeof node === "string" ? undefined : node));
     this.#successor = { starting };
     const node = await starting;

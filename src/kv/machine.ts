@@ -63,7 +63,7 @@ export type { KvList, KvPage, KvWanted } from "./pages.ts";
 export type { KvEntry, KvKept, KvLongText, KvPack, KvState, KvValue, KvVersioned } from "./values.ts";
 export { MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "./values.ts";
 
-/** Leaves room for the versions of a full batch within the default limit on a reply. */
+/** Leaves space for the versions of a full batch within the default limit on a reply. */
 const MAX_GET_MANY_BYTES = 224 * 1024;
 
 const kvVersion2 = defineMachine({

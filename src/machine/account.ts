@@ -21,7 +21,9 @@ export interface Account<State> {
   readonly drop?: (state: State, keepBytes: number, ctx: StepContext) => void;
   /** Whether the session is running an undo. See `Claim`. */
   readonly runsUndo?: (state: State, session: SessionId) => boolean;
-  /** A machine that counts `work` is told when room is short. Every replica runs `setShortage` at the same entry. */
+  /**
+   * A machine that counts `work` is told when free quota is short. Every replica runs `setShortage` at the same entry.
+   */
   readonly setShortage?: (state: State, shortage: Shortage | undefined, ctx: StepContext) => void;
 }
 

@@ -43,7 +43,10 @@ export interface Operations {
     completion(session: SessionId, outcome: unknown): (ctx: CommandContext) => void;
     /** The size of a queue's unfinished jobs, which is the same on every replica. */
     backlogBytes(queue: string): number;
-    /** The backlog from which a machine's ticks wait; `undefined` in a version that is not told when room is short. */
+    /**
+     * The backlog from which a machine's ticks wait; `undefined` in a version that is not told when free quota is
+     * short.
+     */
     maxBacklogBytes(): number | undefined;
   };
 }

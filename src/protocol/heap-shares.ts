@@ -9,11 +9,13 @@ type Shares<Name extends string> = Readonly<Record<Name, number>>;
 const WORK_UNDER_WAY = 1 / 16;
 
 /**
- * The thresholds of a shortage of room for jobs. "Reserve" is `RESERVES.work`. The jobs machine reads the first four in
- * execution, so a change to those needs a new version of it. Only the primary reads the others.
+ * The thresholds of a shortage of free quota for jobs. "Reserve" is `RESERVES.work`. The jobs machine reads the first
+ * four in execution, so a change to those needs a new version of it. Only the primary reads the others.
  */
 export const SHORTAGE = {
-  /** A backlog may take this many times the room that it leaves for its handlers. So may the ids of finished jobs. */
+  /**
+   * A backlog may take this many times the free quota that it leaves for its handlers. So may the ids of finished jobs.
+   */
   backlogPerFree: 3,
   /** A queue that is held back runs fresh jobs singly up to this backlog, at which other queues still take jobs. */
   backlogPerFreeRunningSingly: 4,
@@ -23,15 +25,18 @@ export const SHORTAGE = {
   slack: 0.25,
   /** The part of the reserve that first records leave to begun jobs. The rest lets jobs begin while keys fill the quota. */
   keptForBegunJobs: 0.5,
-  /** After this long, one first record passes without room. */
+  /** After this long, one first record passes without free quota. */
   firstRecordWaitMs: 5000,
 } as const;
 
-/** Room above the quota, as parts of the quota. The three reserves of the locks overlap, so they cost only the largest. */
+/**
+ * The reserves above the quota, as parts of the quota. The three reserves of the locks overlap, so they cost only the
+ * largest.
+ */
 export const RESERVES: Shares<Reserve | "droppable"> = {
   /** Steps, commits, messages and workers, without which a full cluster could not finish its jobs. */
   work: WORK_UNDER_WAY,
-  /** `runOnce` claims and single flights. They outlive their callers, so they must leave room for locks. */
+  /** `runOnce` claims and single flights. They outlive their callers, so they must leave memory for locks. */
   lockData: WORK_UNDER_WAY,
   /** Lock requests and leases. */
   lockRequests: 1 / 8,
@@ -69,11 +74,11 @@ export const HEAP_SHARES: {
   },
   /**
    * What a state of only very short keys or contended locks takes beyond `state` and `reserves`. The quota omits it,
-   * because stores that fitted in earlier releases must still fit. At this size it needs the room of the bursts, and a
-   * third of one of the shares for connections, sessions and subscriptions.
+   * because stores that fitted in earlier releases must still fit. At this size it needs the memory of the bursts, and
+   * a third of one of the shares for connections, sessions and subscriptions.
    */
   uncounted: 3 / 16,
-  /** These add up to 0.44. Any one fits beside the lasting shares; several need room that those leave unused. */
+  /** These add up to 0.44. Any one fits beside the lasting shares; several need memory that those leave unused. */
   bursts: {
     handshakes: 1 / 8,
     /** Sockets before their upgrade, and idle HTTP connections. The listener derives this from `socketBuffers`. */

@@ -1,5 +1,6 @@
 /**
- * Reports of what takes the room. The name of a queue is its users' data, so it is shown only to callers that may read it.
+ * Reports of what uses the quota. The name of a queue is its users' data, so it is shown only to callers that may read
+ * it.
  * @module
  */
 import { covers, type ReadScope } from "./access.ts";

@@ -8,7 +8,7 @@ import type { Claim, MachineMemory } from "../protocol/machine-memory.ts";
 import { areIdsLarger, freeForClients, freeForJobs, freeForWrites, freeInReserve, type Usage } from "./free-quota.ts";
 import { freeForFirstRecords } from "./shortage.ts";
 
-/** The kinds of commands that take room. Each is refused at another level. */
+/** The kinds of commands that use quota. Each is refused at another level. */
 export type Kind = "jobs" | "writes" | "countedWrites" | "work" | "firstRecord" | "worker" | "follow" | "locks";
 
 export function kindOf(
@@ -36,14 +36,14 @@ export function freeFor(
   if (kind === "firstRecord") return freeForFirstRecords(usage, bytes);
   if (kind === "worker" || kind === "follow") return freeForClients(usage, kind);
   if (reserve !== undefined) return freeInReserve(usage, reserve);
-  // Any write of an undo's session has its claim, and keys stay. They must leave room for commits and messages.
+  // Any write of an undo's session has its claim, and keys stay. They must leave quota for commits and messages.
   const kept = usage.quota * RESERVES.work * SHORTAGE.slack;
   return claim === "undo" ? freeInReserve(usage, "work") - kept : freeForWrites(usage);
 }
 
 /**
- * The room for the jobs of a call. It is `undefined` if the call adds none, or if accepted jobs could deadlock without it.
- * Such a call is work that is under way.
+ * The free quota for the jobs of a call. It is `undefined` if the call adds none, or if accepted jobs could deadlock
+ * without it. Such a call is work that is under way.
  */
 export function freeForAddedJobs(
   usage: Usage,
@@ -55,7 +55,7 @@ export function freeForAddedJobs(
   if (addsTo.length === 0) return undefined;
   const backlog = Math.max(...addsTo.map((queue) => memory.backlogOf(queue)));
   const reserve = (usage.quota * RESERVES.work) / usage.jobWeight;
-  // A short queue takes any commit. In a cycle the longest queue must go on, since only its own jobs can make room.
+  // A short queue takes any commit. In a cycle the longest queue must go on, since only its own jobs can free quota.
   const drains =
     addsFrom !== undefined &&
     (backlog < reserve ||
@@ -65,7 +65,7 @@ export function freeForAddedJobs(
   // The session of an undo may also be the one that floods a queue.
   const isClaimed = claim === "undo" ? backlog < reserve : claim !== undefined;
   if ((drains || isClaimed) && !fillsWithIds) return undefined;
-  // Clients may keep a queue full, so a commit has the room of an empty one.
+  // Clients may keep a queue full, so a commit has the free quota of an empty one.
   return freeForJobs(usage, addsFrom === undefined ? backlog : 0, keepsIds);
 }
 
@@ -75,15 +75,15 @@ export function isRefusedAtOnce(kind: Kind, { counted, bytes }: Usage): boolean 
 }
 
 /**
- * A job's first record waits for begun jobs to make room. It holds a slot that they may need, so the wait must end even
- * if no room appears. All first records share one wait, so that only one at a time passes without room.
+ * A job's first record waits for begun jobs to free quota. It holds a slot that they may need, so the wait must end
+ * even if none is freed. All first records share one wait, so that only one at a time passes without free quota.
  */
 export class FirstRecordWait {
   #since: number | undefined;
   /** The size of the record whose append ends the wait: the largest that waits, or the one that was let pass. */
   #awaitedBytes = 0;
 
-  /** Notes a command that finds no room, and returns whether it may pass all the same. */
+  /** Notes a command that finds no free quota, and returns whether it may pass all the same. */
   letsPass(kind: Kind, bytes: number, now: number): boolean {
     if (kind !== "firstRecord") return false;
     this.#since ??= now;
@@ -92,7 +92,9 @@ export class FirstRecordWait {
     return isOverdue;
   }
 
-  /** Room for a small record is no progress for a large one, so a stream of small ones must not restart its wait. */
+  /**
+   * Free quota for a small record is no progress for a large one, so a stream of small ones must not restart its wait.
+   */
   appended(kind: Kind, bytes: number): void {
     if (kind !== "firstRecord" || bytes < this.#awaitedBytes) return;
     this.#since = undefined;

@@ -50,7 +50,7 @@ export function freeForJobs(usage: Usage, ownBacklogBytes: number, keepsIds = fa
   return freeForWrites(usage) - Math.ceil((bytes * usage.jobWeight) / SHORTAGE.backlogPerFree);
 }
 
-/** The room of a queue that had the whole backlog. No queue has less. */
+/** The free quota of a queue that had the whole backlog. No queue has less. */
 export function leastFreeForJobs(usage: Usage, keepsIds: boolean): number {
   return freeForJobs(usage, usage.counted.backlogBytes + usage.counted.failedBytes, keepsIds);
 }

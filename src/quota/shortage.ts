@@ -1,5 +1,5 @@
 /**
- * The figures that the primary logs while room is short. `jobs/machine/quota` has the rules that read them.
+ * The figures that the primary logs while free quota is short. `jobs/machine/quota` has the rules that read them.
  * @module
  */
 import { assert } from "../protocol/errors.ts";
@@ -7,7 +7,7 @@ import { RESERVES, SHORTAGE } from "../protocol/heap-shares.ts";
 import type { Shortage, Work } from "../protocol/machine-memory.ts";
 import { freeForSteps, freeForWrites, leastFreeForJobs, type Usage } from "./free-quota.ts";
 
-/** Room is short from the first threshold, at which one queue with the whole backlog would take no more jobs. */
+/** Free quota is short from the first threshold, at which one queue with the whole backlog would take no more jobs. */
 export function shortageOf(usage: Usage, { begunBytes, shortage: logged }: Work): Shortage | undefined {
   const reserve = usage.quota * RESERVES.work;
   if (leastFreeForJobs(usage, false) > (logged ? reserve * SHORTAGE.slack : 0)) return undefined;
@@ -26,7 +26,7 @@ export function isAlike(a: Shortage | undefined, b: Shortage | undefined): boole
 }
 
 export function freeForFirstRecords({ counted: { work }, outsideWeight }: Usage, recordBytes: number): number {
-  assert(work?.shortage !== undefined, "first records are ordinary writes until room is short");
+  assert(work?.shortage !== undefined, "first records are ordinary writes until free quota is short");
   const { shortage, begunBytes } = work;
   // The record itself must fit too, but waiting can free no more than the begun jobs hold.
   const needed = begunBytes + Math.min(recordBytes, begunBytes);

@@ -73,7 +73,7 @@ export class HandlerWatch implements Stopwatch, HandlerTime {
 
   #report(machine: string, work: MachineWork, name: string | undefined, ms: number): void {
     const isUsers = this.#users?.includes(machine) ?? true;
-    // A built-in migration runs once and leaves nothing to mend. The `upgraded` event has its pause.
+    // A built-in migration runs once and leaves nothing to fix. The `upgraded` event has its pause.
     if (!isUsers && work === "migrate") return;
     // The name comes from a client, and need not be that of a handler.
     const what = `${work}${name === undefined ? "" : ` "${name.slice(0, 80).replace(/\p{C}/gu, "?")}"`} of machine "${machine}"`;

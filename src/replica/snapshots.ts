@@ -226,7 +226,7 @@ class Saving {
 }
 
 /**
- * A failed snapshot is not fatal, because the disk may still have room for the log. An empty write shows whether the
+ * A failed snapshot is not fatal, because the disk may still have space for the log. An empty write shows whether the
  * storage has failed.
  */
 function endIfStorageFailed({ storage, failed }: SnapshotsOptions): void {

@@ -21,7 +21,7 @@ export function flagNameOf(option: string): string {
   return CORE_OPTIONS[option as Name]?.flag ?? kebab(option);
 }
 
-/** Room in a frame for the headers around a body, an entry or a message. */
+/** Space in a frame for the headers around a body, an entry or a message. */
 const FRAME_OVERHEAD_BYTES = 16 * 1024;
 
 /** @throws {ViewstampError} `InvalidOptions` */

@@ -18,7 +18,7 @@ import type { SimNode } from "./world/node.ts";
 import type { Random } from "./world/random.ts";
 import { Spinning } from "./world/world.ts";
 
-/** An actor other than the clients, such as an operator who takes backups. */
+/** An actor other than the clients, such as an operator that takes backups. */
 export interface Operator {
   /** Called as the fault phase begins. */
   start(): void;

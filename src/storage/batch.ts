@@ -26,7 +26,7 @@ export class Batch {
 
   add(record: LogRecord): void {
     for (const part of partsOf(record)) {
-      this.#makeRoom();
+      this.#ensureCapacity();
       writeRecord(this.#writer, part);
     }
   }
@@ -44,7 +44,7 @@ export class Batch {
     return bytes;
   }
 
-  #makeRoom(): void {
+  #ensureCapacity(): void {
     const start = this.#starts.at(-1);
     if (start === undefined || this.#writer.length - start >= FULL_BYTES) this.#beginBlock();
   }

@@ -32,12 +32,12 @@ export class PaddedFile implements Pick<DiskFile, "append" | "sync" | "close"> {
   append(bytes: Uint8Array, done: Done): void {
     const file = this.#file;
     const at = this.#end;
-    const room = this.#size - at;
+    const padding = this.#size - at;
     this.#end += bytes.length;
-    if (room > 0 && bytes.length <= room) return file.overwrite(at, bytes, done);
+    if (padding > 0 && bytes.length <= padding) return file.overwrite(at, bytes, done);
     this.#size = this.#end;
-    const steps: Step[] = [(next) => file.append(bytes.subarray(room), next)];
-    if (room > 0) steps.unshift((next) => file.overwrite(at, bytes.subarray(0, room), next));
+    const steps: Step[] = [(next) => file.append(bytes.subarray(padding), next)];
+    if (padding > 0) steps.unshift((next) => file.overwrite(at, bytes.subarray(0, padding), next));
     if (bytes.length * MIN_APPENDS < this.#paddingBytes) steps.push((next) => this.#pad(next));
     inSequence(steps, done);
   }
@@ -60,7 +60,7 @@ export class PaddedFile implements Pick<DiskFile, "append" | "sync" | "close"> {
 
   #pad(done: Done): void {
     this.#size += this.#paddingBytes;
-    // A disk without room for the padding may still have room for the log.
+    // A disk without space for the padding may still have space for the log.
     this.#file.append(new Uint8Array(this.#paddingBytes), (error) => (isFull(error) ? this.trim(done) : done(error)));
   }
 }

@@ -22,7 +22,7 @@ for (const [how, io] of Object.entries({
   });
 
 rule(
-  "I/O that takes the signal may outlast the patience of the woken run",
+  "I/O that takes the signal may outlast the idle timeout of the woken run",
   async ({ app, run }) => {
     const answer = gate<string>();
     await run((job) => Promise.race([job.waitFor("never"), aborted(job), answer]), {}, 60_000);

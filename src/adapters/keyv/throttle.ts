@@ -1,6 +1,6 @@
 /**
- * Keyv takes a failed read for a miss, and Keyv 5 starts all calls of a batch at once. So calls wait here for room in
- * the client instead of failing with `Overloaded`.
+ * Keyv takes a failed read for a miss, and Keyv 5 starts all calls of a batch at once. So calls wait here for capacity
+ * in the client instead of failing with `Overloaded`.
  * @module
  */
 import { isTransient } from "../../client/retry.ts";
@@ -8,7 +8,7 @@ import { hasCode } from "../../protocol/errors.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import { Queue } from "../../util/queue.ts";
 
-/** A quarter of a client's default `maxOutstanding`, which leaves room for the program's other calls. */
+/** A quarter of a client's default `maxOutstanding`, which leaves capacity for the program's other calls. */
 const MAX_RUNNING = 256;
 /** With the delays below, a call gives up after about ten seconds in which no call succeeded. */
 const MAX_RETRIES = 20;

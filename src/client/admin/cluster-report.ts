@@ -41,7 +41,7 @@ const FAILURE_TEXTS: Partial<Record<ErrorCode, string>> = {
 };
 
 export interface ClusterReport {
-  /** One sentence for each problem that an operator should look at. Empty if all is well. */
+  /** One sentence for each problem that an operator should look at. Empty if the cluster is healthy. */
   readonly problems: readonly string[];
   /** Remarks that do not make the cluster unhealthy, such as a wall clock that is off. */
   readonly notes: readonly string[];
@@ -198,7 +198,7 @@ const atLimit: Readonly<Record<string, string>> = {
   "locks.once_claims": "new runOnce keys are refused until older claims expire",
 };
 
-/** For a gauge of the quota, a clause that says what takes the room. */
+/** For a gauge of the quota, a clause that says what uses the quota. */
 export function causeText(gauge: string, status: NodeStatus | undefined): string {
   const isOfQuota = THRESHOLDS.some(([name]) => name === gauge);
   return isOfQuota && status?.memory?.length ? `; ${largestUseText(status.memory)}` : "";

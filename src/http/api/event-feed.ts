@@ -106,7 +106,7 @@ export class SharedEvent implements EventHolder {
 
   /**
    * The size of a page is known only once it has arrived. A page that does not fit in memory is dropped, and read again
-   * when there is room.
+   * when there is capacity.
    */
   async #pullWithinMemory(core: ClientCore, call: Parameters<ClientCore["pull"]>): ReturnType<ClientCore["pull"]> {
     let wait: Promise<void> | undefined;

@@ -167,7 +167,7 @@ export interface JobDetail extends Omit<JobInfo<string | undefined, string>, "st
 
 export type JobRow = Omit<JobDetail, "result" | "failures" | "timeline" | "mayWrite">;
 
-export interface JobTroubles {
+export interface JobProblems {
   /** The first few queues that have unfinished jobs but no worker, and the number of such queues. */
   readonly unattended: { readonly total: number; readonly rows: readonly QueueInfo[] };
   /** The failed jobs in the queues that the caller may read. */
@@ -214,7 +214,7 @@ export interface Calls {
   readonly queue: [input: { readonly queue: string }, result: QueueDetail];
   readonly job: [input: JobRef, result: JobDetail | null];
   readonly step: [input: StepRef, result: { readonly json?: string | undefined }];
-  readonly troubles: [input: object, result: JobTroubles];
+  readonly troubles: [input: object, result: JobProblems];
   readonly act: [input: JobAction, result: { readonly isChanged: boolean; readonly remaining: number }];
   readonly steal: [input: Steal, result: { readonly isStolen: boolean }];
 }

@@ -26,9 +26,9 @@ import { invalidInput } from "../errors.ts";
 import {
   type JobAction,
   type JobDetail,
+  type JobProblems,
   type JobRow,
   type JobSearch,
-  type JobTroubles,
   PAGE_ROWS,
   type Page,
   type QueueDetail,
@@ -99,7 +99,7 @@ export async function listJobs(
 }
 
 /** The newest failed jobs can only be in the queues that failed last. */
-export async function listTroubles(caller: Caller): Promise<JobTroubles> {
+export async function listProblems(caller: Caller): Promise<JobProblems> {
   const queues: { readonly name: string; readonly at: number }[] = [];
   let total = 0;
   const unattended = { total: 0, rows: [] as QueueInfo[] };

@@ -13,7 +13,7 @@ import type { HttpNode } from "../../replica/monitor.ts";
 import { invalidInput } from "../errors.ts";
 import { type Calls, PAGE_ROWS } from "./api.ts";
 import { Caller } from "./caller.ts";
-import { actOnJobs, listJobs, listQueues, listSchedules, listTroubles, readJob, readQueue, readStep } from "./jobs.ts";
+import { actOnJobs, listJobs, listProblems, listQueues, listSchedules, readJob, readQueue, readStep } from "./jobs.ts";
 import { listKeys, readKey, writeKey } from "./keys.ts";
 import { searchLocks } from "./locks.ts";
 import { listMachines, listRows } from "./machines.ts";
@@ -21,7 +21,7 @@ import { Overviews } from "./overview.ts";
 import { listSessions } from "./sessions.ts";
 import { stealLock } from "./steal.ts";
 
-/** Room for the longest key and value, with every character escaped. */
+/** Space for the longest key and value, with every character escaped. */
 const MAX_BODY_BYTES = 512 * 1024;
 /** Counted apart from `maxClients`, because an operator needs the dashboard most when that limit is reached. */
 const MAX_RUNNING = 64;
@@ -90,7 +90,7 @@ export function dashboardRoutes(node: HttpNode): Hono {
   call("jobs", v.object({ queue, ...filter, after }), listJobs);
   call("job", v.object({ queue, id: v.string() }), readJob);
   call("step", v.object({ queue, id: v.string(), name }), readStep);
-  call("troubles", v.object({}), listTroubles);
+  call("troubles", v.object({}), listProblems);
   const action = v.variant("action", [
     v.object({ action: v.picklist(["retry", "retrySteps", "cancel", "stopUndoing"]), queue, id: v.string() }),
     v.object({ action: v.literal("send"), queue, id: v.string(), name, json: v.string() }),

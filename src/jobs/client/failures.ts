@@ -10,7 +10,7 @@ const MAX_FRAMES = 5;
 const MAX_CAUSES = 4;
 /** Bounds the search through errors that make up their causes when asked. */
 const MAX_CHAIN = 30_000;
-/** One long line must leave room for the others. */
+/** One long line must leave space for the others. */
 const MAX_LINE_LENGTH = 200;
 
 /**

@@ -49,7 +49,7 @@ export class Firing {
       if (connection.client.session === session) await backOff(connection, this.#retries++, this.#closing);
     }
     this.#names.delete(name);
-    // This schedule may still be due, and so may others that the reply had no room for.
+    // This schedule may still be due, and so may others that did not fit in the reply.
     this.#worker.wake();
   }
 }

@@ -57,7 +57,7 @@ export class SuspendedRuns {
     this.#timer = undefined;
     for (const [id, { until }] of this.#runs) {
       const leftMs = until - this.#timers.now();
-      // Making room for many at once keeps a busy worker from coming here for each job.
+      // Freeing capacity for many at once keeps a busy worker from coming here for each job.
       if (leftMs > 0 && this.#runs.size <= 0.9 * MAX_RUNS) {
         this.#timer = this.#timers.setTimer(Math.max(leftMs, TIMEOUTS.windDownMs), () => this.#expire(), true);
         return;

@@ -12,10 +12,10 @@ export const TIMEOUTS = {
   /** For a handler to end after its attempt and its last step have, before its open waits reject. */
   windDownMs: 1000,
   /** The least idle time before a run suspends, if the previous run was suspended too soon. */
-  patienceMs: 10_000,
+  minIdleMs: 10_000,
   /** The same while other jobs need the concurrency slot. */
-  patienceInBacklogMs: 100,
-  /** For room for the jobs that a handler leaves behind, before the job runs again. */
+  minIdleInBacklogMs: 100,
+  /** For free quota for the jobs that a handler leaves behind, before the job runs again. */
   quotaWaitMs: 300_000,
   /** The most for the children of a job whose replay would take longer. */
   lingerMs: 250,

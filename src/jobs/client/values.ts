@@ -45,7 +45,7 @@ function markOf(value: unknown): string | undefined {
   const digits = byteArraysIn(value, []).map((bytes) => (runtime.Buffer?.isBuffer(bytes) ? 1 : 0));
   if (!digits.includes(1)) return undefined;
   while (digits.at(-1) === digits.at(-2)) digits.pop();
-  // Where the mark has no room, `Buffer` is the safer guess, because it is a `Uint8Array` too.
+  // Where the mark does not fit, `Buffer` is the safer guess, because it is a `Uint8Array` too.
   return digits.length <= MAX_NOTE_LENGTH ? digits.join("") : `${digits.slice(0, MAX_NOTE_LENGTH - 1).join("")}1`;
 }
 

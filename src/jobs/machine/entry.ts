@@ -35,7 +35,7 @@ export function execute<Result>(
     return result;
   } finally {
     wakeParentQueues(execution);
-    // A refusal for lack of room has failed its job.
+    // A refusal at the quota has failed its job, so we run the wake-ups even if the change throws.
     runWakeUps(execution);
   }
 }

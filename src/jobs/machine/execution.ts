@@ -23,7 +23,7 @@ export interface Execution {
   budget: number;
 }
 
-/** Most entries wake nobody, so each set is made on first use. */
+/** Most entries wake no session, so each set is made on first use. */
 export interface WakeUps {
   /** By `workerKey`. */
   workers: Set<string> | undefined;

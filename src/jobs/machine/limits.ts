@@ -15,7 +15,7 @@ export const MAX_DATA_BYTES: number = 128 * KIB;
 export const MAX_RESULT_BYTES: number = 64 * KIB;
 /** Replies wrap data and results in further levels, and must stay within the 64 that can be encoded. */
 export const MAX_VALUE_DEPTH = 32;
-/** A reply stops growing at this size, which leaves room below the default `maxBodyBytes`. */
+/** A reply stops growing at this size, which leaves a margin below the default `maxBodyBytes`. */
 export const MAX_REPLY_BYTES: number = 192 * KIB;
 /** A larger result is left out of the notice, and the client asks for it. */
 export const MAX_NOTICE_RESULT_BYTES: number = 4 * KIB;
@@ -26,7 +26,7 @@ export const MAX_HOST_LENGTH = 100;
 export const MAX_NOTE_LENGTH = 600;
 export const MAX_PROGRESS_BYTES: number = KIB;
 export const KEPT_FAILURES = 3;
-/** What stays of an error when room is needed. */
+/** What stays of an error when free quota is short. */
 export const SHORT_ERROR_LENGTH = 100;
 export const MAX_PRIORITY = 1_000_000_000;
 /** The longest delay that a runtime's timer takes. */
@@ -51,7 +51,7 @@ export const MAX_RECORDS = 30_000;
 export const MAX_STEP_ATTEMPTS = 1000;
 /** With the default backoff, these tries take about a day. */
 export const DEFAULT_UNDO_ATTEMPTS = 36;
-/** An undo that is refused at the quota has this many, because only the end of its job may free any room. */
+/** An undo that is refused at the quota has this many, because only the end of its job may free any memory. */
 export const UNDO_ATTEMPTS_AT_QUOTA = 5;
 /** See `History.cleanup`. */
 export const MAX_CLEANUP_CALLS = 32;
@@ -67,7 +67,9 @@ export const MIN_FAN_OUT_DELAY_MS = 10;
 export const MAX_FAN_OUT_DELAY_MS: number = HOUR_MS;
 /** A job whose handler may have been busy when it was suspended is replayed once after this time. */
 export const RECHECK_MS = 60_000;
-/** A parent that waits for room runs again after a quarter of the time that it has waited, within these bounds. */
+/**
+ * A parent that waits for free quota runs again after a quarter of the time that it has waited, within these bounds.
+ */
 export const MIN_QUOTA_RETRY_MS = 1000;
 export const MAX_QUOTA_RETRY_MS = 60_000;
 /** The jobs that fill a queue may all wait to commit into it, so every this many postponements use an attempt. */

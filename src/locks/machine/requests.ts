@@ -40,7 +40,7 @@ import {
 
 /**
  * How long a `steal` waits for caching clients to answer, in replicated time. It covers many round trips, and is still
- * short for an operator who wants to free a lock whose holder hangs.
+ * short for an operator that wants to free a lock whose holder hangs.
  */
 const STEAL_TIMEOUT_MS = 1000;
 

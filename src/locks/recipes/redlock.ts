@@ -82,7 +82,7 @@ export type RedlockCallback<T> = (error: Error | null, result?: T) => void;
 
 /** Redlock 5's message for contention. Packages compare it, so it must not change. */
 const CONTENTION_MESSAGE = "The operation was unable to achieve a quorum during its retry window.";
-/** Allowance for a slow reply, on top of twice the last round trip. */
+/** The margin for a slow reply, on top of twice the last round trip. */
 const REPLY_SLACK_MS = 50;
 /** The time that the cluster gets to answer whether a lock is free. */
 const TRY_MS = 3000;

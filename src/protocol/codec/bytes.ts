@@ -233,8 +233,8 @@ export class Writer {
     const before = this.length;
     this.varuint(text.length * 2);
     this.#reserve(text.length);
-    const room = this.#buffer.subarray(this.length, this.length + text.length);
-    const isAscii = encoder.encodeInto(text, room).read === text.length;
+    const target = this.#buffer.subarray(this.length, this.length + text.length);
+    const isAscii = encoder.encodeInto(text, target).read === text.length;
     this.length = isAscii ? this.length + text.length : before;
     return isAscii;
   }

@@ -13,7 +13,7 @@ export interface ConnectionLimits {
   readonly maxOpenFiles?: number | undefined;
 }
 
-/** Room for a hello with the longest credential or the longest address. */
+/** Space for a hello with the longest credential or the longest address. */
 const MAX_HANDSHAKE_BYTES = 16 * 1024;
 
 /** File descriptors reserved for the runtime, the data directory, and operators' connections beyond `maxClients`. */

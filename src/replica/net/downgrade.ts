@@ -70,7 +70,7 @@ export function messageFor(protocol: number, message: ServerMessage): ServerMess
     case "requestRefused":
     case "declined":
       if (REFUSALS.has(message.code)) return message;
-      // Older releases report a full session table as OVERLOADED, which makes an old client wait for room.
+      // Older releases report a full session table as OVERLOADED, which makes an old client wait for a free entry.
       if (message.type === "declined" && message.code === "QUOTA_EXCEEDED") return { ...message, code: "OVERLOADED" };
       // INVALID is the only code that makes an old client fail the call at once and show the text.
       return { ...message, code: "INVALID" };

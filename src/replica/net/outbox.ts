@@ -7,7 +7,9 @@ import type { Storage } from "../../protocol/storage.ts";
 import type { Connection } from "../../protocol/transport.ts";
 import type { UnreadBudget } from "./unread-budget.ts";
 
-/** Answers up to this size are never refused for lack of room, and count against the budget only when they are sent. */
+/**
+ * Answers up to this size are never refused for lack of capacity, and count against the budget only when they are sent.
+ */
 export const SHORT_BYTES: number = 4 * 1024;
 
 /** Takes messages of one kind. */

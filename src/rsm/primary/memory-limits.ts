@@ -79,7 +79,7 @@ export class MemoryLimits {
   /** Listing the uses visits every queue, so refusals share the list while the usage stays the same. */
   #uses: { readonly usage: Usage | undefined; readonly list: readonly MemoryUse[] } = { usage: undefined, list: [] };
   readonly #unmeasured: Partial<Record<Kind, UnmeasuredCommands>> = {};
-  /** The kind of the command that was checked last, if it takes room and the state is near the quota. */
+  /** The kind of the command that was checked last, if it uses quota and the state is near the quota. */
   #checked: Kind | undefined;
 
   constructor(node: Dependencies) {
@@ -145,7 +145,7 @@ export class MemoryLimits {
     const isMeasured = meter.usage(config.view) !== undefined;
     const growth = meter.growth + this.#pending.bytes;
     const overReplies = this.#replyRefusal(live, request);
-    // No command has less room than a job for the longest queue. Well below that, the input need not be decoded.
+    // No command has less free quota than a job for the longest queue. Well below that, the input need not be decoded.
     const fitsAny =
       usage === undefined || (isMeasured && growth + usage.quota * OWN_SHARE < leastFreeForJobs(usage, true));
     this.#checked = undefined;
@@ -173,7 +173,7 @@ export class MemoryLimits {
     if (this.#wait.letsPass(kind, request.body.length, this.#now)) return ifItFits;
     // The estimate of the growth may be too high, so it only makes the client wait.
     if (free > 0) return MEASURING;
-    // The session's last command may have been a delete that made room.
+    // The session's last command may have been a delete that freed quota.
     const isCurrent = state.appliedSeqno >= live.lastCommandAt && meter.through >= live.lastUncountedAt;
     return isRefusedAtOnce(kind, usage) || isCurrent ? this.#quotaExceeded(request, access) : MEASURING;
   }
@@ -184,7 +184,7 @@ export class MemoryLimits {
 
   /**
    * Deletes, results and locks go on during a measurement, so the growth assumed for all commands may never fall below
-   * the room. A command therefore waits only for those of its own kind.
+   * the free quota. A command therefore waits only for those of its own kind.
    */
   #fitsOwnShare(kind: Kind, { reserve }: CallAccess, quota: number, free: number, budget: number): boolean {
     const own = this.#unmeasuredOf(kind);
@@ -229,7 +229,7 @@ export class MemoryLimits {
 
   /**
    * Refuses only a session that has more than its share, so one that never acknowledges cannot block the others. The
-   * request's own acknowledgement counts, because the client has no other way to make room.
+   * request's own acknowledgement counts, because the client has no other way to free memory.
    */
   #replyRefusal({ session, lastAppended }: LiveSession, { acknowledgedThrough }: Request): Refusal | undefined {
     const { maxRetainedReplyBytes: limit } = this.#node.options;

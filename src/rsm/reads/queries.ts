@@ -39,14 +39,14 @@ export class ReadBacklog {
     this.#options = options;
   }
 
-  /** A client with nothing waiting always has room for one small read, so busy clients cannot shut it out. */
+  /** A client with nothing waiting always has capacity for one small read, so busy clients cannot shut it out. */
   hasCapacity(client: number, bytes: number): boolean {
     const { maxPendingEntries, maxPendingBytes } = this.#options;
     if (this.#size < maxPendingEntries && this.#bytes + bytes <= maxPendingBytes) return true;
     return bytes <= SMALL_QUERY_BYTES && !this.#byClient.has(client);
   }
 
-  /** The text of the refusal when there is no room. */
+  /** The text of the refusal when there is no capacity. */
   get refusal(): string {
     const { maxPendingEntries, maxPendingBytes } = this.#options;
     return `too many reads are waiting (maxPendingEntries is ${maxPendingEntries}, maxPendingBytes is ${maxPendingBytes})`;

@@ -1,12 +1,12 @@
 /**
  * Estimates what the entries since the last measurement have added to the state. Each is assumed to keep its input, and
- * an allowance besides. Each handler has its own allowance, so a bulk load does not make cheap commands wait.
+ * a budget besides. Each handler has its own budget, so a bulk load does not make cheap commands wait.
  * @module
  */
 import type { Callee } from "../../protocol/machine-memory.ts";
 
 /**
- * A measurement that finds no unexplained growth divides an allowance by the number of commands that it covers, and at
+ * A measurement that finds no unexplained growth divides a budget by the number of commands that it covers, and at
  * least by this.
  */
 const BUDGET_DECAY = 8;
@@ -26,7 +26,7 @@ interface Tally extends Growth {
 export class GrowthEstimate {
   /** At most one for each command of this build, and one for all other entries. */
   readonly #tallies: Map<Callee | undefined, Tally> = new Map();
-  /** The allowance of a handler that has not run yet. */
+  /** The budget of a handler that has not run yet. */
   #firstBudget: number;
   /** The entries that no finished measurement covers. */
   commands = 0;
@@ -57,7 +57,7 @@ export class GrowthEstimate {
     for (const tally of this.#tallies.values()) tally.covered = { commands: tally.commands, bytes: tally.bytes };
   }
 
-  /** The allowances shrink in proportion if they were too high together. Growth beyond them is spread evenly. */
+  /** The budgets shrink in proportion if they were too high together. Growth beyond them is spread evenly. */
   measured(grownBytes: number): void {
     const ran = [...this.#tallies.values()].filter(({ covered }) => covered.commands > 0);
     const sum = (of: (tally: Tally) => number): number => ran.reduce((total, tally) => total + of(tally), 0);
@@ -74,7 +74,7 @@ export class GrowthEstimate {
   }
 
   /**
-   * A first measurement derives the allowances from the whole history. Otherwise a restarted node would assume the
+   * A first measurement derives the budgets from the whole history. Otherwise a restarted node would assume the
    * largest size for every command.
    */
   measuredFirst(stateBytes: number, entries: number): void {

@@ -203,7 +203,7 @@ export class StateMeter {
     const restedMs = now - last.startedAt - tookMs;
     if (restedMs >= Math.max(MIN_REST_MS, REST_FACTOR * tookMs)) return true;
     if (enforced === undefined || restedMs < tookMs - QUICK_MS) return false;
-    // Commands that count their own memory need a measurement only to adjust their allowances.
+    // Commands that count their own memory need a measurement only to adjust their budgets.
     if (this.growth === 0 && !this.#isAwaited && restedMs < QUICK_MS) return false;
     const free = freeForWrites(usageOf(enforced, this.#outsideWeight, last.counted, last));
     // Locks go on in a full cluster, and must not keep its primary measuring all the time.

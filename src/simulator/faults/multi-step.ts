@@ -231,7 +231,7 @@ function timeForgotten(ctx: FaultContext, random: Random, injected: () => void):
   });
 }
 
-/** Each of these takes most of the fault phase and leaves little room for others, so few runs have them. */
+/** Each of these takes most of the fault phase and leaves little time for others, so few runs have them. */
 export const LONG_FAULTS: Readonly<Record<string, Fault>> = {
   "misses a new primary": oneAtATime(missesNewPrimary),
   "time forgotten": oneAtATime(timeForgotten),

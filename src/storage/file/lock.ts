@@ -47,7 +47,7 @@ export interface DirectoryLock {
   release(done: Done): void;
 }
 
-/** What tells one lock from all others. Only those who may read the lock file know its `id`. */
+/** What tells one lock from all others. Only users that may read the lock file know its `id`. */
 export interface LockName {
   readonly number: number;
   readonly id: string;

@@ -1,5 +1,5 @@
 /**
- * Gives the files that root creates in a data directory to the directory's user, who could not open them otherwise.
+ * Gives the files that root creates in a data directory to the directory's user, which could not open them otherwise.
  * @module
  */
 import {

@@ -226,9 +226,9 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
       RUN,
       "this.#stopTimer(); this.#resume();",
       "this.#stopTimer();",
-      "outlast the patience",
+      "outlast the idle timeout",
     ],
-    ["a reaction to the signal wakes a job for ever", RUN, "phase.wasPatient &&", "false &&", "only reacts"],
+    ["a reaction to the signal wakes a job for ever", RUN, "phase.hadMinIdle &&", "false &&", "only reacts"],
     ["a close wakes no job", "src/jobs/client/worker.ts", "close(this.can.undo)", "close(false)", "a close wakes"],
     ["every close wakes a job", SUSPENSION, "isClose && suspension.wasClosed", "false", "a close wakes"],
     [

@@ -99,7 +99,7 @@ export class CheckpointRun extends Run implements StepRun {
         return await new Promise((resolve) => connection.scheduler.take(resolve));
       } catch (error) {
         if (hasCode(error, "SessionExpired")) this.#checkLive();
-        // The step's work is done, and failing for lack of room would repeat it.
+        // The step's work is done, and failing at the quota would repeat it.
         if (!isTransient(error, { QuotaExceeded: true })) throw error;
         owner.refused(error);
         await backOff(connection, retries, job.signal);

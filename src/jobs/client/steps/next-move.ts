@@ -20,7 +20,7 @@ export interface IdleRun {
   /** Whether the handler may have left its open waits behind. */
   readonly isUnsure: boolean;
   /** Set if the previous run was suspended too soon at this point. */
-  readonly patienceMs: number | undefined;
+  readonly minIdleMs: number | undefined;
   readonly records: number;
   readonly replayMs: number;
 }
@@ -51,7 +51,7 @@ export function nextMove(run: IdleRun): Move {
 
 function lingerMs(run: IdleRun, awaited: readonly Call[], wouldFail: boolean): number {
   if (wouldFail) return run.isUnsure ? TIMEOUTS.gapMs : 0;
-  if (run.patienceMs !== undefined) return run.patienceMs;
+  if (run.minIdleMs !== undefined) return run.minIdleMs;
   if (run.records < LONG_JOURNAL || !awaited.some(({ kind }) => kind === "child")) return 0;
   return Math.min(2 * run.replayMs, TIMEOUTS.lingerMs);
 }

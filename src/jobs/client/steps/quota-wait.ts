@@ -1,6 +1,7 @@
 /**
- * How a job waits for room for the jobs that it leaves behind. It keeps its attempt, because another run would repeat
- * the handler's effects. The wait is bounded, since that attempt may itself hold up the jobs that would make room.
+ * How a job waits for free quota for the jobs that it leaves behind. It keeps its attempt, because another run would
+ * repeat the handler's effects. The wait is bounded, since that attempt may itself hold up the jobs that would free
+ * some.
  * @module
  */
 import { hasCode } from "../../../protocol/errors.ts";

@@ -48,7 +48,7 @@ export function suspend(
   tables.writeJob(dueAt(execution, { ...released, extras: withExtras(released.extras, { suspension }) }, at));
 }
 
-/** Only the primary knows whether there is room for a child, so the parent must run to ask. */
+/** Only the primary knows whether there is free quota for a child, so the parent must run to ask. */
 function quotaRetryMs({ tables, date }: Execution, job: Job): number {
   const journal = new Journal(tables, job);
   const since = journal.length === 0 ? job.addedAt : journal.head(journal.length - 1).at;

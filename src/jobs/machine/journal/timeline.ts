@@ -47,15 +47,15 @@ export function withTimeline(tables: Tables, job: Job, info: JobInfo, maxBytes: 
   const entries = entriesOf(tables, job);
   const unread = job.extras.messages?.map(({ name, at }) => ({ name, at })) ?? [];
   if (entries.length + unread.length === 0) return info;
-  const room = Math.min(MAX_TIMELINE_BYTES, maxBytes - SPARE_BYTES - encodeShortLived([info, unread]).length);
-  if (room < 0) return info;
+  const freeBytes = Math.min(MAX_TIMELINE_BYTES, maxBytes - SPARE_BYTES - encodeShortLived([info, unread]).length);
+  if (freeBytes < 0) return info;
   const shown = new Set<TimelineEntry>();
   let bytes = 0;
   const notable = (wanted: string): TimelineEntry[] =>
     entries.filter(({ state, undo }) => state === wanted || undo?.state === wanted).slice(-SHOWN_STEPS);
   for (const entry of new Set([...notable("failed"), ...notable("open"), ...[...entries].reverse()])) {
     bytes += encodeShortLived(entry).length;
-    if (bytes > room) break;
+    if (bytes > freeBytes) break;
     shown.add(entry);
   }
   const added = defined({

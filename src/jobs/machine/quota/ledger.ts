@@ -1,6 +1,6 @@
 /**
- * The running account of the tables, by one tariff. Every figure is a sum over the rows, so a restored replica has the
- * same.
+ * The running account of the tables, by one cost model. Every figure is a sum over the rows, so a restored replica has
+ * the same.
  * @module
  */
 
@@ -22,7 +22,7 @@ export class Balance {
 }
 
 class QueueBalance extends Balance {
-  /** The number of unfinished jobs in each group that the tariff charges for. */
+  /** The number of unfinished jobs in each group that the cost model charges for. */
   groups: Map<string, number> | undefined;
 }
 
@@ -63,7 +63,7 @@ export class Ledger extends Balance {
 
   nextToDrop({ keepsFailedJobs }: Rules): Job | undefined {
     const [bare, whole] = [this.#bareRows.firstJob(), this.#droppable[0]!.firstJob()];
-    // Payloads go first, but bare rows must leave room for the newest results. Earlier versions go by age alone.
+    // Payloads go first, but bare rows must leave space for the newest results. Earlier versions go by age alone.
     const isSpared = keepsFailedJobs && this.#bareSurplus < 0;
     if (bare !== undefined && (whole === undefined || (!isSpared && bare.extras.droppedAt! < whole.order))) return bare;
     return this.#droppable.find(({ size }) => size > 0)?.firstJob();

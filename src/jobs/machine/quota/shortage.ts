@@ -1,5 +1,5 @@
 /**
- * What a shortage of room changes in the tables. `thresholds.ts` has the conditions.
+ * What a shortage of free quota changes in the tables. `thresholds.ts` has the conditions.
  * @module
  */
 import type { Shortage, Work } from "../../../protocol/machine-memory.ts";
@@ -25,7 +25,7 @@ export function setShortage(execution: Execution, shortage: Shortage | undefined
 }
 
 /**
- * Fails a running job for good if `queue` may store no more. Its steps can then be dropped, so the next job has room.
+ * Fails a running job for good if `queue` may store no more. Its steps can then be dropped, so the next job fits.
  * Returns whether it did.
  */
 export function failIfOutOfQuota(execution: Execution, job: Job, queue: string = job.queue): boolean {

@@ -1,6 +1,6 @@
 /**
- * How jobs run while room is short (docs/internals/memory.md). These functions read the shortage that the primary has logged,
- * and never this replica's memory.
+ * How jobs run while free quota is short (docs/internals/memory.md). These functions read the shortage that the primary
+ * has logged, and never this replica's memory.
  * @module
  */
 
@@ -29,7 +29,7 @@ export function holdsBackFreshJobs(tables: Tables, queue: JobQueue, running: num
   if (running > 0) return true;
   // The begun jobs may sleep for weeks, while the fresh ones would end at once and so end the shortage.
   if (backlogBytes + childBytes < SHORTAGE.backlogPerFreeRunningSingly * shortage.freeBytes) return false;
-  // A begun job may be blocked by the key of a fresh one, so those go on one at a time while writes still have room.
+  // A begun job may be blocked by the key of a fresh one, so those go on one at a time while writes still fit.
   return jobs.blocked.size === 0 || shortage.freeBytes <= shortage.reserveBytes;
 }
 

@@ -96,11 +96,11 @@ export class Tables {
   lastOrder = 0;
   /** Part of the idempotency keys of the jobs that were added after it came. */
   salt: { readonly text: string; readonly afterOrder: number } | undefined;
-  /** How many finished jobs have given up their data to make room. */
+  /** How many finished jobs have given up their data to free memory. */
   dropped = 0;
   /** Set by the migration. Idle workers learn of the new version only from a reply, so the next tick makes them call. */
   owesResync = false;
-  /** What the primary has last logged about the room that is left. */
+  /** What the primary has last logged about the free quota. */
   shortage: SharedShortage | undefined;
 
   readonly queues: VersionedMap<string, JobQueue> = new VersionedMap();

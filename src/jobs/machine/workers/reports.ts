@@ -38,7 +38,7 @@ export interface Suspend {
   readonly awaits?: string | undefined;
   /** Whether the handler may be busy with something that the worker cannot see. */
   readonly isUnsure: boolean;
-  /** From version 4. The run has children that were refused for lack of room, so it runs again after a while. */
+  /** From version 4. The run has children that were refused at the quota, so it runs again after a while. */
   readonly lacksRoom?: true | undefined;
 }
 

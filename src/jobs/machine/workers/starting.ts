@@ -17,7 +17,7 @@ export function freeSlotsOf({ settings, ready }: JobQueue, date: number): number
   return Math.min((settings.limits.concurrency ?? Infinity) - ready.held, startsWithinRate(settings, date));
 }
 
-/** The job that the worker would take next, if the queue has room. */
+/** The job that the worker would take next, if the queue has a free slot. */
 export function nextJob(
   tables: Tables,
   queue: JobQueue,

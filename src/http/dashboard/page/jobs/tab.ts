@@ -1,11 +1,11 @@
 /**
- * The tab for queues and schedules, and the overview's troubles with jobs.
+ * The tab for queues and schedules, and the overview's problems with jobs.
  * @module
  */
 import { h } from "preact";
 import { jobsWithoutWorker } from "../../../../jobs/client/describing.ts";
 import type { JobState, QueueInfo } from "../../../../jobs/machine/calls.ts";
-import type { JobRow, JobTroubles, ScheduleRow } from "../../api.ts";
+import type { JobProblems, JobRow, ScheduleRow } from "../../api.ts";
 import { call, usePoll } from "../api-client.ts";
 import { clock, count, duration } from "../format.ts";
 import { badge, el, elWith, NONE, notice, panel, userText, type View } from "../html.ts";
@@ -44,7 +44,7 @@ export function Troubles({ hasControls }: JobsProps): View {
   return [total > 0 && el("div.problems", rows.map(noWorkerNotice), more), failedPanel(data, hasControls)];
 }
 
-function failedPanel(data: JobTroubles, hasControls: boolean): View {
+function failedPanel(data: JobProblems, hasControls: boolean): View {
   if (data.rows.length === 0) return null;
   const columns: Column<JobRow>[] = [
     { label: "Job", style: ".mono", width: "18%", cell: jobLink },
