@@ -9,7 +9,7 @@ import type { NodeRow, Overview } from "../api.ts";
 import { Chart } from "./chart.ts";
 import { bytes, count, latency } from "./format.ts";
 import { badge, el, elWith, NONE, notice, panel, userText, type View } from "./html.ts";
-import { Troubles } from "./jobs/tab.ts";
+import { Problems } from "./jobs/tab.ts";
 import { gaugeOf, type Sample } from "./samples.ts";
 import { table } from "./table.ts";
 import { viewsPanel } from "./views.ts";
@@ -45,7 +45,7 @@ export function OverviewTab({ overview, wallMs, samples }: OverviewProps): View 
     problems(overview),
     figures(overview, status),
     nodesPanel(overview),
-    jobsVersion > 0 && h(Troubles, { hasControls: jobsVersion > 1 }),
+    jobsVersion > 0 && h(Problems, { hasControls: jobsVersion > 1 }),
     el(
       "div.pair",
       h(Chart, { title: "Commit rate", samples, lines: [{ label: "entries/s", field: "perSecond" }], format: count }),

@@ -36,7 +36,7 @@ export function JobsTab({ hasControls, query }: JobsProps & { readonly query: UR
   return h(QueuePage, { key: queue, queue, hasControls, state: STATES.find((one) => one === query.get("state")) });
 }
 
-export function Troubles({ hasControls }: JobsProps): View {
+export function Problems({ hasControls }: JobsProps): View {
   const { data } = usePoll("listing", "", () => call("troubles", {}));
   if (data === undefined) return null;
   const { total, rows } = data.unattended;
