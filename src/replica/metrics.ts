@@ -72,10 +72,13 @@ export class Metrics {
   /** The uncommitted entries of this view, oldest first, from index `#first` on. */
   #appended: Appended[] = [];
   #first = 0;
+  #commit = 0;
+  #committedAt = Number.NEGATIVE_INFINITY;
 
-  /** When the oldest entry that is not known to be committed was appended. */
+  /** Since when entries have waited without any commit. A slow cluster always has old entries, but it still serves. */
   get uncommittedSince(): number | undefined {
-    return this.#appended[this.#first]?.at;
+    const oldest = this.#appended[this.#first];
+    return oldest && Math.max(oldest.at, this.#committedAt);
   }
 
   /** Counts a refused request or handshake. `Unauthorized` and `UNAUTHORIZED` are one series. */
@@ -106,6 +109,8 @@ export class Metrics {
     if (logEnd < this.#logEnd) this.#forgetAppended(logEnd);
     if (logEnd > this.#logEnd) this.#appended.push({ through: logEnd, entries: logEnd - this.#logEnd, at: now });
     this.#logEnd = logEnd;
+    if (commit > this.#commit) this.#committedAt = now;
+    this.#commit = commit;
     const appended = this.#appended;
     for (; this.#first < appended.length && appended[this.#first]!.through <= commit; this.#first++) {
       const { at, entries } = appended[this.#first]!;

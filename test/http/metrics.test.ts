@@ -32,6 +32,17 @@ test("commit latency counts each entry from its own append, on the primary only 
   assert.equal(buckets.slice(1, 5).flat(), [0.5, 0, 1, 1, 2.5, 1, 5, 3]);
 });
 
+test("the wait for a commit counts from the oldest uncommitted entry, or from the last commit if that is later", () => {
+  const metrics = new Metrics();
+  const since = (end: number, commit: number, now: number) => {
+    metrics.stepped(primary(end, commit), turn, [], now);
+    return metrics.uncommittedSince;
+  };
+  assert.equal([since(1, 0, 100), since(2, 0, 200), since(3, 1, 800), since(4, 2, 1_300)], [100, 100, 800, 1_300]);
+  assert.equal([since(5, 2, 2_000), since(6, 2, 9_000)], [1_300, 1_300], "appends alone are no progress");
+  assert.equal([since(6, 6, 9_500), since(7, 6, 20_000)], [undefined, 20_000]);
+});
+
 test("refusals by the core and in handshakes share their codes", () => {
   const metrics = new Metrics();
   metrics.stepped(
