@@ -3,6 +3,7 @@
  * @module
  */
 import { calleeOf } from "../protocol/calls.ts";
+import type { Gauge } from "../protocol/machine.ts";
 import {
   type Callee,
   type Claim,
@@ -111,6 +112,10 @@ export class CombinedMemory implements MachineMemory {
       const bytes = account?.bytes(state) ?? this.#measuredBytes.get(machine);
       return bytes === undefined ? [] : { machine, bytes };
     });
+  }
+
+  kvGauges(): readonly Gauge[] {
+    return this.#router.find("kv")?.gauges(0, undefined) ?? [];
   }
 
   uses(): MemoryUse[] {

@@ -5,6 +5,7 @@
  */
 import { covers, type ReadScope } from "./access.ts";
 import type { NodeStatus } from "./client-messages.ts";
+import type { Gauge } from "./machine.ts";
 import type { MemoryUse } from "./machine-memory.ts";
 import { SYSTEM_MACHINE } from "./machine-versions.ts";
 
@@ -32,8 +33,11 @@ export function readableStatus(status: NodeStatus, scope: ReadScope | undefined)
   return status.memory ? { ...status, memory: status.memory.filter((use) => isReadable(use, scope)) } : status;
 }
 
-/** Names the largest machine and its largest queue. `uses` has the largest first. */
-export function largestUseText(uses: readonly MemoryUse[]): string {
+/** About what the fence of a deleted key takes, without the characters of its key. */
+const FENCE_BYTES = 140;
+
+/** Names the largest machine, and its largest queue or its many fences. `uses` has the largest first. */
+export function largestUseText(uses: readonly MemoryUse[], gauges: readonly Gauge[] = []): string {
   const [largest] = uses;
   if (largest === undefined) return "";
   const part = uses.find(({ machine, queue }) => machine === largest.machine && queue !== undefined);
@@ -41,7 +45,12 @@ export function largestUseText(uses: readonly MemoryUse[]): string {
     largest.machine === SYSTEM_MACHINE ? "the HTTP API (leases and stored answers)" : `machine ${largest.machine}`;
   const queue =
     part === undefined ? "" : `, of which queue ${JSON.stringify(part.queue)} takes ${sizeText(part.bytes)}`;
-  return `${name} takes ${sizeText(largest.bytes)}${queue}`;
+  const count = gauges.find((gauge) => gauge.name === "kv.deleted_fences")?.value ?? 0;
+  const fences =
+    largest.machine === "kv" && count * FENCE_BYTES > largest.bytes / 4
+      ? `, much of it for the fences of ${count} deleted or expired keys (kv.forgetFences(prefix) removes them; call it once no former holder can still write)`
+      : "";
+  return `${name} takes ${sizeText(largest.bytes)}${queue}${fences}`;
 }
 
 /** Removes the queue from a refusal that quotes `largestUseText`. A refusal has no other field than its text. */

@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { join, relative } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { open } from "../../mod.ts";
 import { eventLogger } from "../../src/cli/output/event-log.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { webSocket } from "../../transports/websocket.ts";
@@ -12,7 +13,7 @@ import { commandFor } from "../harness/program.ts";
 import { PROCESS_START_MS } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
-import { cleanUp, folder, piped, serve } from "./support.ts";
+import { cleanUp, folder, piped, serve, viewstamp } from "./support.ts";
 
 const data = join(folder, "data");
 let url: string;
@@ -43,6 +44,25 @@ test("a node logs the address that it has bound, unless its URL shows it", async
     messages.map((line) => / a bound to (.*)/.exec(line)?.[1]),
     [undefined, undefined, listener.bound],
   );
+});
+
+test("at the quota, the refusal and status name forgetFences only if fences take much of the space", async () => {
+  for (const [fences, isNamed] of [
+    [2000, true],
+    [100, false],
+  ] as const) {
+    const [cluster] = await serve("--memory", "--max-state-bytes", "500000");
+    await using app = await open({ cluster });
+    const keys = (prefix, length) => Array.from({ length }, (_, index) => `${prefix}/${index}`);
+    for (let round = 0; round < fences / 100; round++)
+      await app.kv.transact({ writes: keys(round, 100).map((key) => ({ key, delete: true, fence: 1n })) });
+    let refusal: Error | undefined;
+    for (let key = 0; refusal === undefined; key++)
+      await app.kv.put({ key: `${key}`, value: "x".repeat(20_000) }).catch((error) => (refusal = error));
+    assert.match(refusal.message, /the cluster's state has reached its quota .*; delete data/);
+    for (const text of [refusal.message, (await viewstamp("status", "--cluster", cluster)).out])
+      assert.is(text.includes(`fences of ${fences} deleted or expired keys (kv.forgetFences(prefix)`), isNamed, text);
+  }
 });
 
 needing(test, POSIX)("a schedule with an hour and no zone warns, unless the host is on UTC all year", () => {

@@ -80,7 +80,7 @@ function memory({ nodes, primary }: ClusterReport): string[] {
   const dropped = gauges.find(({ name }) => name === "viewstampJobs.dropped")?.value ?? 0;
   const isNotable = quota !== undefined && total >= quota * NOTABLE_SHARE;
   return [
-    ...(isNotable ? ["", ...thresholds(gauges), largestUseText(uses)] : []),
+    ...(isNotable ? ["", ...thresholds(gauges), largestUseText(uses, gauges)] : []),
     ...(dropped > 0 ? [`finished jobs that gave up their data and results to make room: ${dropped}`] : []),
   ];
 }

@@ -201,7 +201,7 @@ const atLimit: Readonly<Record<string, string>> = {
 /** For a gauge of the quota, a clause that says what uses the quota. */
 export function causeText(gauge: string, status: NodeStatus | undefined): string {
   const isOfQuota = THRESHOLDS.some(([name]) => name === gauge);
-  return isOfQuota && status?.memory?.length ? `; ${largestUseText(status.memory)}` : "";
+  return isOfQuota && status?.memory?.length ? `; ${largestUseText(status.memory, status.gauges)}` : "";
 }
 
 function jobNotes(primary: NodeStatus | undefined): string[] {

@@ -211,7 +211,10 @@ export class MemoryLimits {
     const { meter, config, state } = this.#node;
     const usage = meter.knownUsage(config.view);
     if (this.#uses.usage !== usage) this.#uses = { usage, list: state.machine.memory?.uses() ?? [] };
-    const largest = largestUseText(this.#uses.list.filter((use) => isReadable(use, scope)));
+    const largest = largestUseText(
+      this.#uses.list.filter((use) => isReadable(use, scope)),
+      state.machine.memory?.kvGauges(),
+    );
     // A number for maxStateBytes would end the larger budget outside the heap.
     const isAutomatic = usage !== undefined && usage.outsideWeight < 1;
     const quota = isAutomatic ? "quota" : `quota of ${meter.quota(config.view)} bytes`;
