@@ -14,7 +14,7 @@ import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
-import { cleanUp, folder, saysOnly, serve, start, viewstamp } from "./support.ts";
+import { cleanUp, folder, freeUrl, saysOnly, serve, start, viewstamp } from "./support.ts";
 
 interface Listed {
   readonly locks: readonly {
@@ -94,7 +94,8 @@ program("lists holders and waiters, and steals", async () => {
   assert.is(table.length, 3, "the other lock does not begin so");
   assert.match(table[1]!, new RegExp(`^door +held +exclusive +\\d+\\.\\ds +${held.token} +1 waiting +\\S+ +ann$`));
   assert.match(table[2]!, /^door +waiting #1 +exclusive +\d+\.\ds +- +\S+ +bob$|^door +waiting #1 .* bob$/);
-  const robbed = JSON.parse((await viewstamp("steal", "a window", "--json", ...cluster)).out);
+  const printed = await viewstamp("steal", "a window", "--json", ...cluster);
+  const robbed = JSON.parse(printed.err + printed.out);
   assert.equal([robbed.name, robbed.robbed[0].owner, robbed.robbed[0].mode], ["a window", "ann", "shared"]);
   assert.is(robbed.robbed[0].token, String(window.token));
   const stolen = await viewstamp("steal", "door", ...cluster);
@@ -216,6 +217,19 @@ program("gives up after --timeout-ms, also when a client that caches locks does 
     holder.signal("SIGTERM");
     await within(PROCESS_START_MS, "it ends", holder.exited);
   }
+});
+
+program("elect --timeout-ms limits the first connection, but not the wait to be elected", async () => {
+  const elect = (url: string) => ["elect", "chief", "--timeout-ms", "2000", "--cluster", url, "--", "true"];
+  saysOnly(await viewstamp(...elect(await freeUrl())), 3, /ws:\/\/127/);
+  const [url] = await serve("--memory");
+  await using locks = await connectLocks({ cluster: [url] });
+  const held = await locks.acquire("chief");
+  const candidate = viewstamp(...elect(url));
+  await untilPending(locks, 1);
+  await until("the limit has passed", async () => (await locks.query()).pending[0].ageMs > 2500, PROCESS_START_MS);
+  await held.release();
+  assert.is((await candidate).code, 0);
 });
 
 program("runs a command while elected, and again after a loss", async () => {

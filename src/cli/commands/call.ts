@@ -37,6 +37,9 @@ export const call: Command = {
   run,
 };
 
+/** A call has at most 512 KiB. Its JSON may be many times longer, through indentation, escapes and UTF-16. */
+const MAX_INPUT_BYTES = 16 << 20;
+
 interface Call {
   readonly machine: string;
   readonly name: string;
@@ -73,7 +76,8 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
 }
 
 async function inputOf(json: string, terminal: Terminal): Promise<unknown> {
-  if (json === "-") return parseLines((await inputLines(terminal)).join("\n"), 1, "the input must be one JSON value");
+  if (json === "-")
+    return parseLines((await inputLines(terminal, MAX_INPUT_BYTES)).join("\n"), 1, "the input must be one JSON value");
   warnOfRounding(json, terminal);
   let parsed: unknown;
   try {

@@ -20,6 +20,7 @@ import {
   stopOf,
   timesOf,
   timeUpText,
+  waitOf,
 } from "../lock-options.ts";
 import { reportLongWait } from "../lock-wait.ts";
 import type { Terminal } from "../output/terminal.ts";
@@ -30,7 +31,14 @@ export const elect: Command = {
   summary: "Run a command while this process is the elected leader",
   positionals: ["NAME"],
   takesCommand: true,
-  options: clientOptions(holderOptions),
+  options: clientOptions({
+    "timeout-ms": {
+      type: "string",
+      value: "MS",
+      help: "wait at most MS for the first connection, then exit with 3 (default 30000); the election has no limit",
+    },
+    ...holderOptions,
+  }),
   details: [
     "The command receives the election's name in VIEWSTAMP_ELECTION and its term, a fencing token, in VIEWSTAMP_TERM.",
     "If leadership is lost or --max-hold-ms expires, the command gets SIGTERM, then SIGKILL. Once it has ended, " +
@@ -43,7 +51,7 @@ export const elect: Command = {
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const times = timesOf(args);
   const lockDelayMs = lockDelayOf(args, times);
-  const locks = await connectAsHolder(args);
+  const locks = await connectAsHolder(args, args.has("timeout-ms") ? waitOf(args, "timeout-ms") : undefined);
   return closing(locks, () => {
     const [name] = args.positionals as [string];
     const stand = (): Candidacy => ({

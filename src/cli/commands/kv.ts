@@ -11,6 +11,7 @@ import type { Arguments } from "../arguments.ts";
 import { type Command, jsonOption } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
+import { inputBytes } from "../json-input.ts";
 import type { OptionSpec } from "../option-spec.ts";
 import { noSuch, type Terminal } from "../output/terminal.ts";
 
@@ -152,15 +153,8 @@ function entryJson({ key, value, version }: KvEntry): string {
 
 /** Empty input is refused, so that `put KEY $UNSET` in a script does not erase the value. */
 async function standardInput(): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
-  let length = 0;
-  for await (const chunk of process.stdin.isTTY ? [] : (process.stdin as AsyncIterable<Uint8Array>)) {
-    chunks.push(chunk);
-    length += chunk.length;
-    if (length > MAX_VALUE_BYTES)
-      throw new UsageError(`standard input is longer than ${MAX_VALUE_BYTES} bytes, the limit for a value`);
-  }
-  if (length > 0) return new Uint8Array(Buffer.concat(chunks));
+  const bytes = process.stdin.isTTY ? [] : await inputBytes(MAX_VALUE_BYTES, "the limit for a value");
+  if (bytes.length > 0) return new Uint8Array(bytes);
   throw new UsageError('VALUE is missing; give it as an argument ("" for an empty one) or pipe it to standard input');
 }
 

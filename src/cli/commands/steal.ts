@@ -35,9 +35,11 @@ export const steal: Command = {
     const lock = await locks.acquire(name, { steal: true, timeoutMs });
     await lock.release();
     const from = held.length === 1 ? clientText(held[0]!) : `${held.length} holders`;
-    terminal.message(`viewstamp: stole ${JSON.stringify(name)} from ${from}, and released it`);
     if (args.has("json")) terminal.data(JSON.stringify({ name, robbed: held.map(plain) }));
-    else for (const one of held) terminal.data(holderText(one));
+    else {
+      terminal.message(`viewstamp: stole ${JSON.stringify(name)} from ${from}, and released it`);
+      for (const one of held) terminal.data(holderText(one));
+    }
     return exitCode.ok;
   },
 };
