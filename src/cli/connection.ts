@@ -5,6 +5,7 @@
 
 import { type WebSocketOptions, webSocket } from "../../transports/websocket.ts";
 import { ADDRESS_FORM, parseAddress } from "../../transports/websocket-address.ts";
+import { originsIn } from "../auth/settings.ts";
 import {
   type GivenAddress,
   normalizeAddress,
@@ -106,5 +107,5 @@ export function checkedId(id: string, label: string): string {
 
 /** The web pages that `--origins` admits. */
 export function originsOf(args: Arguments): string[] {
-  return args.text("origins", "").match(/[^\s,;"']+/g) ?? [];
+  return originsIn(args.text("origins", ""));
 }

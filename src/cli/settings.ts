@@ -3,7 +3,7 @@
  * @module
  */
 
-import { variableOf } from "../protocol/option-checks.ts";
+import { variableOf, variableSwitch, variableText } from "../protocol/option-checks.ts";
 import { readConfigFile } from "./config-file.ts";
 import { UsageError } from "./exit-codes.ts";
 import type { OptionSpecs, Setting, Settings, Variables } from "./option-spec.ts";
@@ -31,21 +31,12 @@ function fromEnvironment(names: readonly string[], specs: OptionSpecs, variables
   const settings = new Map<string, Setting>();
   for (const name of names) {
     const label = variableOf(name);
-    // An environment file with Windows line ends leaves a carriage return in each value.
-    const text = variables[label]?.trim();
-    if (!specs[name]?.environment || text === undefined) continue;
-    // An empty variable counts as unset, except where a failed shell substitution would leave the cluster without
-    // authentication.
-    if (text === "" && name.startsWith("secret"))
-      throw new UsageError(`${label} is set but empty; give it a value, or unset it`);
-    if (text === "") continue;
-    settings.set(name, { label, value: specs[name].type === "boolean" ? booleanOf(text, label) : text });
+    const text = specs[name]?.environment ? variableText(name, variables[label]) : undefined;
+    if (text === undefined) continue;
+    settings.set(name, {
+      label,
+      value: specs[name]?.type === "boolean" ? variableSwitch(name, text) : text,
+    });
   }
   return settings;
-}
-
-function booleanOf(text: string, label: string): boolean {
-  if (/^(1|true|yes|on)$/i.test(text)) return true;
-  if (/^(0|false|no|off)$/i.test(text)) return false;
-  throw new UsageError(`${label} must be true or false (or 1 or 0), not ${JSON.stringify(text)}`);
 }

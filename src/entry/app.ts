@@ -12,11 +12,12 @@
  */
 import { webSocketDialer } from "../../transports/websocket-dialer.ts";
 import type { App } from "../app/app.ts";
+import { readTls } from "../auth/settings.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
 import { APP_OPTION_NAMES, type AppOptions, startApp } from "../setup/app-client.ts";
-import { tlsFromEnvironment, withEnvironment } from "../setup/app-environment.ts";
+import { environmentSource, withEnvironment } from "../setup/app-environment.ts";
 
 /**
  * Opens a client of a cluster. It resolves without waiting for a node, and its calls wait as in any outage. The handle
@@ -40,8 +41,9 @@ export async function open<
   for (const name of ["exitOnStop", "replace"])
     if (name in Object(options)) throw invalidOption(name, `${name} needs a process, and the open of "viewstamp"`);
   refuseUnknown(options, APP_OPTION_NAMES, "open");
-  const tls = options.transport === undefined ? await tlsFromEnvironment() : undefined;
-  const app = startApp({ ...(await withEnvironment(options)), ...(tls && { transport: webSocketDialer({ tls }) }) });
+  const source = await environmentSource();
+  const tls = options.transport === undefined ? readTls(source) : undefined;
+  const app = startApp({ ...withEnvironment(options, source), ...(tls && { transport: webSocketDialer({ tls }) }) });
   return app as unknown as App<Queues, Returns, Machines>;
 }
 

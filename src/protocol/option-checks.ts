@@ -78,3 +78,18 @@ export function kindOf(value: unknown): string {
 export function variableOf(option: string): string {
   return `VIEWSTAMP_${option.toUpperCase().replaceAll("-", "_")}`;
 }
+
+/** An empty variable counts as unset. The trim removes the carriage return that a file with Windows line ends leaves. */
+export function variableText(option: string, value: string | undefined): string | undefined {
+  const text = value?.trim();
+  // A secret that failed to load must not start a node that admits everyone.
+  if (text === "" && option.startsWith("secret"))
+    throw invalidOption("secret", `${variableOf(option)} is set but empty; give it a value, or unset it`);
+  return text || undefined;
+}
+
+export function variableSwitch(option: string, text: string): boolean {
+  if (/^(1|true|yes|on)$/i.test(text)) return true;
+  if (/^(0|false|no|off)$/i.test(text)) return false;
+  throw invalidOption(option, `${variableOf(option)} must be true or false (or 1 or 0), not ${JSON.stringify(text)}`);
+}

@@ -3,7 +3,7 @@
  * @module
  */
 import { builtin } from "../../transports/builtin.ts";
-import { parseSecrets, type Secrets } from "../auth/secrets.ts";
+import { parseSecrets, type Secrets, secretWarnings } from "../auth/secrets.ts";
 import { makeSecurity, type Security } from "../auth/security.ts";
 import type { HostUptime } from "../replica/uptime-watch.ts";
 import { maxOpenFiles } from "./open-files.ts";
@@ -30,8 +30,8 @@ export interface Host {
  */
 export async function loadHost(options: { secret?: unknown; allowAnonymous?: unknown } | undefined): Promise<Host> {
   const { secret, allowAnonymous } = options ?? {};
-  const warnings: string[] = [];
-  const secrets = secret === undefined ? undefined : parseSecrets(secret, "secret", (text) => warnings.push(text));
+  const warnings = [...secretWarnings(secret)];
+  const secrets = secret === undefined ? undefined : parseSecrets(secret);
   const security = secrets && (await loadSecurity(secrets, allowAnonymous === true));
   return { security, warnings, maxOpenFiles: await maxOpenFiles(), uptime: await loadUptime() };
 }

@@ -3,13 +3,13 @@ import { SignJWT } from "jose";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { verifyCredential } from "../../src/auth/credentials.ts";
-import { parseSecrets } from "../../src/auth/secrets.ts";
+import { parseSecrets, secretWarnings } from "../../src/auth/secrets.ts";
 
 const secret = "3d".repeat(32);
 
 function read(text: string) {
-  const warnings: string[] = [];
-  const secrets = parseSecrets(text, "the file", (warning) => warnings.push(warning));
+  const warnings = [...secretWarnings(text, "the file")];
+  const secrets = parseSecrets(text, "the file");
   for (const one of secrets) assert.not.match(warnings.join(), one);
   return { secrets, warnings: warnings.join("\n") };
 }
