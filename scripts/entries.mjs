@@ -9,10 +9,13 @@ export const readJson = (file) => JSON.parse(readFileSync(pathOf(file), "utf8"))
 /** The name of a source file's output in `dist`, without an extension. */
 export const outputOf = (source) => source.replace(/^\.\/(src\/)?/, "").replace(/\.ts$/, "");
 
+/** Deno runs the command as the entry point `./cli`. npm has `bin` for that, so its exports are only these. */
+export const libraryEntries = ({ exports: { "./cli": _, ...entries } } = readJson("deno.json")) => entries;
+
 /** The manifests, by file name, with their maps derived from the list of entry points. */
-export function withEntries(manifests) {
+export function withEntries(manifests, { hasSources = true } = {}) {
   const { "package.json": npm, "deno.json": jsr, "tsconfig.json": compiler } = manifests;
-  const entries = Object.entries(jsr.exports).map(([path, source]) => ({
+  const entries = Object.entries(libraryEntries(jsr)).map(([path, source]) => ({
     path,
     source,
     specifier: npm.name + path.slice(1),
@@ -20,11 +23,15 @@ export function withEntries(manifests) {
   }));
   const mapOf = (pair, from = entries) => Object.fromEntries(from.map(pair));
   const subpaths = entries.filter(({ path }) => path !== ".");
+  // Bun installs from git without a build, so it runs the sources. TypeScript then finds no declarations in `dist`,
+  // and goes on to `default`.
+  const targetsOf = ({ source, dist }) =>
+    hasSources ? { bun: source, ...conditionsOf(dist), default: source } : conditionsOf(dist);
   const foreign = Object.entries(jsr.imports).filter(([name]) => name.split("/")[0] !== npm.name);
   return {
     "package.json": {
       ...npm,
-      exports: { ...mapOf(({ path, dist }) => [path, conditionsOf(dist)]), "./package.json": "./package.json" },
+      exports: { ...mapOf((entry) => [entry.path, targetsOf(entry)]), "./package.json": "./package.json" },
       // TypeScript's `node10` resolution, the default of `module: commonjs` before version 6, ignores `exports`.
       typesVersions: { "*": mapOf(({ path, dist }) => [path.slice(2), [`${dist}.d.cts`]], subpaths) },
     },
@@ -52,7 +59,13 @@ export function readManifests() {
   return Object.fromEntries(["package.json", "deno.json", "tsconfig.json"].map((file) => [file, readJson(file)]));
 }
 
+const writeJson = (file, value) => writeFileSync(pathOf(file), `${JSON.stringify(value, undefined, 2)}\n`);
+
+/** A checkout has sources, and what npm packs has none. Bun fails on a condition whose file is missing. */
+export function writeExports({ hasSources }) {
+  writeJson("package.json", withEntries(readManifests(), { hasSources })["package.json"]);
+}
+
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  for (const [file, manifest] of Object.entries(withEntries(readManifests())))
-    writeFileSync(pathOf(file), `${JSON.stringify(manifest, undefined, 2)}\n`);
+  for (const [file, manifest] of Object.entries(withEntries(readManifests()))) writeJson(file, manifest);
 }

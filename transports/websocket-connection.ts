@@ -3,6 +3,8 @@
  * `ws` and with a browser's WebSocket.
  * @module
  */
+// biome-ignore lint/suspicious/noTsIgnore: it is an error only where the sources are installed, without @types/ws
+// @ts-ignore
 import type WebSocket from "ws";
 import { type Closed, type Connection, type ConnectionHandler, MAX_FRAME_BYTES } from "../src/protocol/transport.ts";
 import { dialFailureOf } from "./websocket-dial-failure.ts";
@@ -140,16 +142,16 @@ export class WebSocketConnection implements Connection {
     socket.onopen = () => this.#open();
     if (typeof socket.on === "function") {
       // `ws` copies each frame for an ArrayBuffer. A Buffer is not passed on as it is, because its `slice` does not copy.
-      socket.on("message", (data: Buffer, isBinary) =>
+      socket.on("message", (data: Buffer, isBinary: boolean) =>
         this.#receive(isBinary ? new Uint8Array(data.buffer, data.byteOffset, data.byteLength) : undefined),
       );
     } else {
       socket.binaryType = "arraybuffer";
-      socket.onmessage = ({ data }) =>
+      socket.onmessage = ({ data }: WebSocket.MessageEvent) =>
         this.#receive(typeof data === "string" ? undefined : new Uint8Array(data as ArrayBuffer));
     }
-    socket.onerror = ({ error, message }) => this.#fail(error, message);
-    socket.onclose = ({ code, reason }) =>
+    socket.onerror = ({ error, message }: WebSocket.ErrorEvent) => this.#fail(error, message);
+    socket.onclose = ({ code, reason }: WebSocket.CloseEvent) =>
       this.#end(this.#reason || reason || (CLOSE_REASONS[code] ?? `closed with code ${code}`));
   }
 

@@ -5,6 +5,8 @@
 import type { EventEmitter } from "node:events";
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
+// biome-ignore lint/suspicious/noTsIgnore: it is an error only where the sources are installed, without @types/ws
+// @ts-ignore
 import { type WebSocket, WebSocketServer } from "ws";
 import {
   type Connection,
@@ -50,7 +52,8 @@ export class Upgrades {
     socket.once("close", () => limits.closed(socket));
     if (refusal !== undefined) this.#options.turnedAway?.();
     if (refusal !== undefined) socket.once("finish", () => socket.destroy()).end(refusal);
-    else this.#webSockets.handleUpgrade(request, socket, head, (webSocket) => this.#take(webSocket, request));
+    else
+      this.#webSockets.handleUpgrade(request, socket, head, (webSocket: WebSocket) => this.#take(webSocket, request));
   }
 
   close(): void {

@@ -1,10 +1,11 @@
 // The API reference. TypeDoc writes a page for each public name, and this file writes the pages that list them.
 import { join } from "node:path";
 import { Application, Comment, Converter, ReflectionKind } from "typedoc";
-import { pages, read, root, writePage } from "./paths.mjs";
+import { libraryEntries } from "../../scripts/entries.mjs";
+import { pages, root, writePage } from "./paths.mjs";
 import { INTERNAL, TOPICS } from "./topics.mjs";
 
-const entries = Object.entries(JSON.parse(read("deno.json")).exports);
+const entries = Object.entries(libraryEntries());
 
 const OPTIONS = {
   entryPoints: entries.map(([, file]) => join(root, file).replaceAll("\\", "/")),

@@ -108,7 +108,7 @@ class NodeThread {
     this.#options = options;
     this.#start = start;
     port.on("message", (message: FromThread) => this.#receive(message));
-    worker.on("error", (error) => this.#failed(String(error?.message ?? error), error));
+    worker.on("error", (error: Error | undefined) => this.#failed(String(error?.message ?? error), error));
     worker.on("exit", (code) => this.#failed(`it exited with code ${code}`));
   }
 

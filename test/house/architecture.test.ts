@@ -74,7 +74,7 @@ function entries(sources: readonly Source[]): string[] {
   return [
     ...exported.map((path) => path.replace("./", "")),
     ...programs,
-    "src/cli/main.ts",
+    "transports/websocket-deno.ts",
     "src/host/viewstamp-thread.ts",
     page,
   ];

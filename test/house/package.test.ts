@@ -9,7 +9,7 @@ const { "package.json": npm, "deno.json": jsr } = manifests;
 const changelog = readFile("CHANGELOG.md");
 
 function versionProblems(jsr, changelog: string): string[] {
-  const newest = changelog.match(/^## (\S+)/m)?.[1];
+  const newest = changelog.match(/^## (\d\S*)/m)?.[1];
   const versions = { "deno.json": jsr.version, "CHANGELOG.md": newest };
   const known = { ...npm.devDependencies, ...npm.dependencies };
   const wanted = Object.values<string>(jsr.imports).flatMap((address) => {
@@ -29,14 +29,22 @@ maps("exports the same modules everywhere (run `npm run entries` if not)", () =>
 maps("derives every map of a new entry point from one line in deno.json", () => {
   const exports = { ...jsr.exports, "./adapters/extra": "./src/adapters/extra.ts" };
   const next = withEntries({ ...manifests, "deno.json": { ...jsr, exports } });
-  assert.equal(next["package.json"].exports["./adapters/extra"], {
+  const built = {
     module: "./dist/adapters/extra.js",
     import: { types: "./dist/adapters/extra.d.ts", default: "./dist/adapters/extra.js" },
     require: { types: "./dist/adapters/extra.d.cts", default: "./dist/adapters/extra.cjs" },
-  });
+  };
+  const source = exports["./adapters/extra"];
+  assert.equal(next["package.json"].exports["./adapters/extra"], { bun: source, ...built, default: source });
+  assert.equal(withEntries(next, { hasSources: false })["package.json"].exports["./adapters/extra"], built);
   assert.equal(next["package.json"].typesVersions["*"]["adapters/extra"], ["./dist/adapters/extra.d.cts"]);
   assert.equal(next["tsconfig.json"].compilerOptions.paths["viewstamp/adapters/extra"], ["./src/adapters/extra.ts"]);
   assert.is(next["deno.json"].imports["viewstamp/adapters/extra"], "./src/adapters/extra.ts");
+});
+
+maps("exports the command only to Deno", () => {
+  assert.is(jsr.exports["./cli"], "./src/cli/main.ts");
+  assert.not.ok("./cli" in npm.exports);
 });
 
 maps("has one version, and one range for each dependency", () => {

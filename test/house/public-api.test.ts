@@ -3,11 +3,12 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
+import { libraryEntries } from "../../scripts/entries.mjs";
 import { root } from "../runtimes.ts";
 import { exportedNames } from "./exports.ts";
-import { readFile, readSource, source } from "./source.ts";
+import { readSource, source } from "./source.ts";
 
-const exported: Record<string, string> = JSON.parse(readFile("deno.json")).exports;
+const exported: Record<string, string> = libraryEntries();
 const list = join(root, "test/house/public-api.txt");
 const api = suite("the public API");
 

@@ -1,12 +1,13 @@
 // The code that the documentation shows compiles as it stands.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { libraryEntries } from "../../scripts/entries.mjs";
 import { markdownPages } from "./pages.ts";
 import { troublesOf } from "./sample-types.ts";
 import { type Sample, samplesIn } from "./samples.ts";
 import { readFile } from "./source.ts";
 
-const entries: readonly string[] = Object.values(JSON.parse(readFile("deno.json")).exports);
+const entries: readonly string[] = Object.values(libraryEntries());
 
 /** What a reader of an entry point's first lines has already: a row to save, a machine, a handler. */
 const around = [

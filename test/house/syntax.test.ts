@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { build } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { libraryEntries } from "../../scripts/entries.mjs";
 import { root } from "../runtimes.ts";
 
 const json = (name) => JSON.parse(readFileSync(join(root, name), "utf8"));
@@ -28,9 +29,7 @@ async function tooNew(contents) {
 }
 
 test("the exported sources need no syntax that the oldest Node lacks", async () => {
-  const entries = Object.values(json("deno.json").exports).map(
-    (path, index) => `export * as e${index} from "${path}";`,
-  );
+  const entries = Object.values(libraryEntries()).map((path, index) => `export * as e${index} from "${path}";`);
   assert.equal((await tooNew(entries.join("\n"))).slice(0, 10), []);
 });
 

@@ -1,4 +1,4 @@
-// The commands of "Install from a clone", as printed, beside a folder that holds the tarball.
+// The installs of the tarball, beside a folder that holds it. one-runtime.test.ts has the installs of the sources.
 import { copyFileSync, mkdirSync, readFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { test } from "uvu";
@@ -10,7 +10,17 @@ const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
 const [section] = /^### Install from a clone.*?^## /ms.exec(
   readFileSync(join(root, "docs/getting-started.md"), "utf8"),
 );
-const [, onNode, onBun, denoJson, onDeno] = [...section.matchAll(/^```\w+\n(.*?)^```$/gms)].map(([, code]) => code);
+const [, onNode] = /^```sh\n.*?\n(.*?)^```$/ms.exec(section);
+const onBun = "bun add ../viewstamp/viewstamp-*.tgz\nbunx --bun viewstamp --version";
+/** The manual of 0.11.0 gave this recipe. */
+const denoJson = {
+  nodeModulesDir: "auto",
+  links: ["./vendor/viewstamp"],
+  exclude: ["vendor"],
+  imports: { viewstamp: "npm:viewstamp" },
+};
+const onDeno = `mkdir -p vendor/viewstamp && tar -xzf ../viewstamp/viewstamp-*.tgz -C vendor/viewstamp --strip-components=1
+  deno run -A viewstamp --version`;
 const APP = `
   import { open } from "viewstamp";
   import { createChannels } from "viewstamp/channels";

@@ -3,6 +3,7 @@
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { readManifests, withEntries } from "../../scripts/entries.mjs";
 import { npm, root } from "../runtimes.ts";
 
 const [home, scripts] = process.argv.slice(2);
@@ -14,8 +15,15 @@ const { status, stdout, stderr } = npm(["pack", `--ignore-scripts=${!scripts}`, 
 if (status !== 0) throw new Error(`npm pack failed:\n${stdout}${stderr}`);
 renameSync(join(home, `${name}-${version}.tgz`), join(home, "viewstamp.tgz"));
 
-mkdirSync(join(home, "node_modules", name), { recursive: true });
-execFileSync("tar", ["-xzf", "viewstamp.tgz", "-C", `node_modules/${name}`, "--strip-components=1"], { cwd: home });
+execFileSync("tar", ["-xzf", "viewstamp.tgz"], { cwd: home });
+if (!scripts) {
+  // `prepack` would do this in the checkout, which other checks are reading.
+  const manifest = withEntries(readManifests(), { hasSources: false })["package.json"];
+  writeFileSync(join(home, "package/package.json"), JSON.stringify(manifest));
+  execFileSync("tar", ["-czf", "viewstamp.tgz", "package"], { cwd: home });
+}
+mkdirSync(join(home, "node_modules"), { recursive: true });
+renameSync(join(home, "package"), join(home, "node_modules", name));
 const { packages } = readJson("package-lock.json");
 const required = Object.keys(packages).filter((path) => path !== "" && packages[path].dev !== true);
 const copy = (from: string, to = from) => cpSync(join(root, from), join(home, to), { recursive: true });

@@ -21,13 +21,14 @@ test("the node has its thread from an installed module graph", async () => {
   await once(server.listen(0, "127.0.0.1"), "listening");
   const { imports } = JSON.parse(readFileSync(join(root, "deno.json"), "utf8"));
   const { dependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-  const viewstamp = `http://127.0.0.1:${server.address().port}/mod.ts`;
+  const served = (path) => new URL(path, `http://127.0.0.1:${server.address().port}`).href;
+  const map = Object.fromEntries(Object.entries(imports).map(([name, target]) => [name, served(target)]));
   const project = new Project();
   project.env.DENO_DIR = join(project.folder, "cache");
   symlinkSync(join(root, "node_modules"), join(project.folder, "node_modules"));
   project.write({
     "package.json": { dependencies },
-    "deno.json": { imports: { ...imports, viewstamp }, nodeModulesDir: "manual", lock: false },
+    "deno.json": { imports: map, nodeModulesDir: "manual", lock: false },
     "main.ts": `import { open } from "viewstamp";
       await using app = await open({ data: "./data", listen: 0 });
       await app.kv.put({ key: "k", value: "v" });

@@ -1,0 +1,15 @@
+#!/usr/bin/env node
+// Bun installs from git without a build, and `bin` in package.json has no conditions. So this file chooses.
+import { existsSync } from "node:fs";
+import process from "node:process";
+
+const has = (path) => existsSync(new URL(path, import.meta.url));
+const { bun, deno } = process.versions;
+
+if (bun && has("../src/cli/main.ts")) await import("../src/cli/main.ts");
+// Deno would need a permission to look.
+else if (deno || has("../dist/entry/cli.js")) await import("../dist/entry/cli.js");
+else {
+  console.error("viewstamp: this copy is not built, so Node cannot run it. Use bunx --bun viewstamp");
+  process.exitCode = 1;
+}
