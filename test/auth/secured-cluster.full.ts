@@ -85,7 +85,7 @@ class MixedCluster {
   }
 }
 
-test("no lock is lost from open to secured, through a fail-over and through a rotation", async () => {
+test("no lock is lost from open to secured, through a failover and through a rotation", async () => {
   const [first, second] = [generateSecret(), generateSecret()];
   const cluster = new MixedCluster(await freePorts(3));
   const clients: ClusterLocks[] = [];

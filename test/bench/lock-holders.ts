@@ -2,7 +2,7 @@
 //
 //   node --import tsx test/bench/lock-holders.ts
 //   --holders=1000,5000   the numbers of clients, each with its own connection and session
-//   --rounds=3            fail-overs for each number, each on a new cluster
+//   --rounds=3            failovers for each number, each on a new cluster
 //   --signal=SIGKILL      SIGSTOP leaves the connections open, like a machine that loses power
 import { fork } from "node:child_process";
 import { once } from "node:events";

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import { checkLaw, runHeavySeed } from "./law.ts";
 
-test("the law of channels holds through fail-overs, restarts, expiry and a full quota", async () => {
+test("the law of channels holds through failovers, restarts, expiry and a full quota", async () => {
   await checkLaw(1, 4);
 });
 

@@ -1,4 +1,4 @@
-// `viewstamp recover` where damage has taken more than the end of the log.
+// `viewstamp recover` where corruption has taken more than the end of the log.
 import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { suite } from "uvu";

@@ -1,4 +1,4 @@
-// Law: a fail-over ends no session if each node can accept all clients once within `maxQueueMs`. This is tested for
+// Law: a failover ends no session if each node can accept all clients once within `maxQueueMs`. This is tested for
 // TTLs from 5 s to 2 minutes, and elections of up to 600 ms.
 import { test } from "uvu";
 import * as assert from "uvu/assert";

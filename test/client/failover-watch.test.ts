@@ -21,7 +21,7 @@ async function stalled(options: Partial<ClientOptions> = {}) {
 const speak = (node: Node): void => node.tell(node.news);
 
 for (const successor of ["b", "c"] as const) {
-  test(`the client follows a fail-over to ${successor} as soon as it is announced`, async () => {
+  test(`the client follows a failover to ${successor} as soon as it is announced`, async () => {
     const { world, call, open, ...nodes } = await stalled();
     await world.clock.advance(499);
     assert.equal(open(), [1, 0, 0]);
@@ -35,7 +35,7 @@ for (const successor of ["b", "c"] as const) {
   });
 }
 
-test("a fail-over that is already over is found in the first news", async () => {
+test("a failover that is already over is found in the first news", async () => {
   const { world, b, c, call } = await stalled();
   for (const node of [b, c]) node.follow(c, 2);
   await world.clock.advance(501);

@@ -52,7 +52,7 @@ async function behindBalancer() {
   return self;
 }
 
-test("behind a balancer a watch goes on through a fail-over without a second snapshot", async () => {
+test("behind a balancer a watch goes on through a failover without a second snapshot", async () => {
   const setup = await behindBalancer();
   try {
     await using client = await connect({
@@ -76,7 +76,7 @@ test("behind a balancer a watch goes on through a fail-over without a second sna
   }
 });
 
-test("behind a balancer a client connects with one dial, and keeps its lock through a fail-over", async () => {
+test("behind a balancer a client connects with one dial, and keeps its lock through a failover", async () => {
   const setup = await behindBalancer();
   try {
     const credential = () => issueCredential({ secret, subject: "job", rights: ["locks:write:x"], ttlMs: 60_000 });

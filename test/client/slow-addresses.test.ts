@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { cluster, type Node, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
-test("addresses of machines long gone do not make fail-overs slower and slower", async () => {
+test("addresses of machines long gone do not make failovers slower and slower", async () => {
   const { world, a, b, c } = cluster();
   const nodes = [a, b, c];
   const urls = nodes.map(({ url }) => url);

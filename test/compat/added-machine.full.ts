@@ -122,7 +122,7 @@ for (const [founder, others] of [
   ["released", "withNotes"],
   ["withNotes", "released"],
 ] as const) {
-  test(`a cluster is bootstrapped by a ${founder} founder with ${others} nodes`, async () => {
+  test(`a cluster is bootstrapped by a ${founder} bootstrapper with ${others} nodes`, async () => {
     const cluster = await newCluster();
     try {
       await Promise.all([cluster.restart("a", founder), cluster.restart("b", others), cluster.restart("c", others)]);

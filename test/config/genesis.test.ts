@@ -57,7 +57,7 @@ test("a stranger's word does not found, nor does it enlarge the view", () => {
   assert.is(textOf(made.firstView()), "a* b c");
 });
 
-test("a fresh node takes view 1 from the incarnation of the founder that it last said fresh to", () => {
+test("a fresh node takes view 1 from the incarnation of the bootstrapper that it last said fresh to", () => {
   const made = founding("b");
   assert.not(made.mayTake(genesis("a* b c"), member("a")), "it has said nothing yet");
   sayFresh(made, "a");
@@ -68,7 +68,7 @@ test("a fresh node takes view 1 from the incarnation of the founder that it last
   assert.ok(made.mayTake(genesis("a2* b c"), member("a2")));
 });
 
-test("nobody says fresh to a founder that is not there, or not any more", () => {
+test("nobody says fresh to a bootstrapper that is not there, or not any more", () => {
   const made = founding("b");
   assert.not(made.isLinked);
   made.linkUp(member("c"));

@@ -112,7 +112,7 @@ purity("a folder that the check does not know is an error", () => {
     assert.match(impurities(source(path, "Date.now();")).join(), "Date in the core");
 });
 
-purity("each of them is seen", () => {
+purity("each of them is reported", () => {
   for (const text of [
     "const now = Date.now();",
     "const now = performance.now();",
@@ -179,7 +179,7 @@ runtimes("stay in listeners, file storage and entry points", () => {
   assert.equal(published.flatMap(runtimeNamesIn), []);
 });
 
-runtimes("are seen elsewhere", () => {
+runtimes("are reported elsewhere", () => {
   for (const text of [
     "Deno.exit(1);",
     "const bun = typeof Bun;",

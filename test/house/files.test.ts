@@ -20,7 +20,7 @@ ends("say why they are left", () => {
   assert.equal(everything.flatMap(looseEnds), []);
 });
 
-ends("are seen", () => {
+ends("are reported", () => {
   assert.is(looseEnds(source("src/a.ts", `// ${marks[0]}: later`)).length, 1);
   assert.is(looseEnds(source("src/a.ts", `// ${marks[1]}()`)).length, 1);
   assert.is(looseEnds(source("src/a.ts", `// ${marks[0]}(waits for a newer Node everywhere)`)).length, 0);
@@ -58,7 +58,7 @@ suites("run every suite they make, and every test in it", () => {
   assert.equal(suiteFiles.flatMap(narrowed), []);
 });
 
-suites("that forget it are seen", () => {
+suites("that forget it are reported", () => {
   const made = 'import { suite } from "uvu";\nconst a = suite("a");\na("b", () => {});\n';
   assert.is(forgottenRuns(source("test/a.test.ts", made)).length, 1);
   assert.is(forgottenRuns(source("test/a.test.ts", `${made}a.run();`)).length, 0);
@@ -88,7 +88,7 @@ suites("give assert.throws no matcher that uvu ignores", () => {
   assert.equal(everything.flatMap(ignoredMatchers), []);
 });
 
-suites("with an ignored matcher are seen", () => {
+suites("with an ignored matcher are reported", () => {
   const found = (matcher: string) => ignoredMatchers(source("test/a.test.ts", `assert.throws(f, ${matcher});`)).length;
   assert.equal(['"text"', "`text ${n}`", "TypeError"].map(found), [1, 1, 1]);
   assert.equal(["/text/", "(error) => error instanceof TypeError", "isRefusal", "BAD_NAME"].map(found), [0, 0, 0, 0]);

@@ -98,7 +98,7 @@ test("fileStorage can be passed to map, although it has a second parameter", () 
   assert.equal(troubled([released]), []);
 });
 
-test("a sample that does not compile is seen", () => {
+test("a sample that does not compile is reported", () => {
   const bad = planted.filter((sample) => troubled([sample]).length > 0).map(({ place }) => place);
   assert.equal(bad, ["wrong input", "wrong output", "wrong name", "no such export", "bad syntax"]);
 });

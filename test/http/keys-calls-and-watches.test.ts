@@ -205,7 +205,7 @@ test("a cluster with only its own machine serves that, with every kind of value"
   }
 });
 
-test("a write with a key runs once: concurrently, on any node, and after a fail-over", async () => {
+test("a write with a key runs once: concurrently, on any node, and after a failover", async () => {
   const cluster = await Cluster.ready(three);
   const primary = await cluster.primary();
   const route = "POST /v1/machines/kv/increment";
@@ -224,7 +224,7 @@ test("a write with a key runs once: concurrently, on any node, and after a fail-
   assert.equal([await api.ok("PUT /v1/kv/k", keyed("put", "old")), await api.ok("GET /v1/kv/k")], [put, "new"]);
 });
 
-test("a watch goes on across a fail-over, and resumes on another node without a snapshot", async () => {
+test("a watch goes on across a failover, and resumes on another node without a snapshot", async () => {
   const cluster = await Cluster.ready(three);
   const primary = await cluster.primary();
   const [api, other] = three.filter((id) => id !== primary).map((id) => new Api(cluster.addresses[id]!)) as [Api, Api];

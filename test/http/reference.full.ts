@@ -27,7 +27,7 @@ for (const [killedAfter, runtimes] of [
   [/-d green/, ["deno", "node", "bun"]],
 ] as const) {
   scenario(
-    `the examples run through a backup on ${runtimes[1]}, across a fail-over`,
+    `the examples run through a backup on ${runtimes[1]}, across a failover`,
     { nodes: 3, runtimes },
     async (cluster) => {
       const at = commands.findIndex((line) => killedAfter.test(line)) + 1;

@@ -17,7 +17,7 @@ async function login(cluster: Cluster, subject: string, ...rights: string[]): Pr
   return new Api(cluster.urls[0]!, await issueCredential({ secret, subject, rights, ttlMs: 600_000 }));
 }
 
-test("a key under a lease survives a fail-over, and a watcher sees it end with the lease", async () => {
+test("a key under a lease survives a failover, and a watcher sees it end with the lease", async () => {
   const cluster = await Cluster.ready(["a", "b", "c"], { machines: [kv] });
   const primary = await cluster.primary();
   const [api, other] = Object.keys(cluster.addresses).flatMap((id) =>

@@ -20,7 +20,7 @@ import { gate } from "./support.ts";
 const page = readFile("docs/guides/migrating.md");
 const withPostgres = needing(test, POSTGRES);
 
-withPostgres("each committed row gives one job, through a lost forwarder, a fail-over and a refused row", async () => {
+withPostgres("each committed row gives one job, through a lost forwarder, a failover and a refused row", async () => {
   const folder = mkdtempSync(join(tmpdir(), "viewstamp-outbox-"));
   writeFileSync(join(folder, "package.json"), "{}");
   execSync("npm install --no-audit --no-fund pg@8", { cwd: folder });

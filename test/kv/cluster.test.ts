@@ -35,7 +35,7 @@ test("an ephemeral key goes with the client that wrote it", async () => {
   assert.is(await reader.get("api/1"), undefined);
 });
 
-test("a fail-over does not renew a TTL, and a key expires no earlier than its TTL", async () => {
+test("a failover does not renew a TTL, and a key expires no earlier than its TTL", async () => {
   await using cluster = await startCluster({ nodes: 3, machine: kv });
   const client = await cluster.connect();
   const began = performance.now();

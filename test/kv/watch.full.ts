@@ -1,4 +1,4 @@
-// On real processes: watchers' copies equal `list` after 10,000 writes, two fail-overs and a paused watcher.
+// On real processes: watchers' copies equal `list` after 10,000 writes, two failovers and a paused watcher.
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -55,7 +55,7 @@ async function* jsonLines(input) {
   for await (const line of createInterface({ input })) yield JSON.parse(line);
 }
 
-test("watchers' copies equal list after 10,000 writes with two fail-overs and a paused watcher", async () => {
+test("watchers' copies equal list after 10,000 writes with two failovers and a paused watcher", async () => {
   const cluster = await Cluster.make({ nodes: 3, viewMs: LIMIT_MS });
   await using _nodes = { [Symbol.asyncDispose]: () => cluster.dispose() };
   await cluster.start();

@@ -1,4 +1,4 @@
-// The whole lock API, with several clients, against a plain model of it: drawn programs, with the cache on and off.
+// The whole lock API, with several clients, against a plain model of it: generated programs, with the cache on and off.
 //
 //   VIEWSTAMP_MODEL_RUNS=1000 (fresh ones of each kind), VIEWSTAMP_MODEL_SEED=7 (of the fresh ones)
 import * as fc from "fast-check";

@@ -76,7 +76,7 @@ export async function inTime<T>(world: FakeLockService, promise: Promise<T>): Pr
   return promise;
 }
 
-/** Timers that are left when every kept lock has gone back. */
+/** Timers that are left when every cached lock has gone back. */
 export async function timersLeft(world: FakeLockService): Promise<number> {
   if (world.cache !== false) await world.clock.advance(15_000);
   return world.clock.timers;

@@ -106,7 +106,7 @@ test("an upgrade that had failed does so in the new cluster too, and none that i
   assert.equal(state.versions, from);
 });
 
-test("a log whose beginning is damaged is executed in the versions that its commands name", () => {
+test("a log whose beginning is corrupt is executed in the versions that its commands name", () => {
   const { made } = recovered([kv], SKIP, ENTRIES, {});
   assert.equal([made?.isRenumbered, made?.machines?.origin], [false, [{ name: "kv", version: 1 }]]);
   assert.equal(askState(stateOf(made as Made), "kv", "get", "color"), { value: "blue", version: 3 });

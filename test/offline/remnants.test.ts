@@ -30,7 +30,7 @@ function lifeOf(clusterId: string, appends: number, incarnation = "i1", vid = 1)
   ];
 }
 
-/** These files are set aside, and a new life is lived beside them. */
+/** These files are quarantined, and a new life is lived beside them. */
 async function livedAnew(files: Files, life: readonly Happening[]): Promise<Files> {
   const disk = new CrashDisk(files);
   const old = storageOn(disk, 1 << 20);

@@ -52,7 +52,7 @@ test("gives all of sound data", async () => {
   }
 });
 
-test("gives a state that was once, wherever a byte is changed, also after the data was set aside", async () => {
+test("gives a state that was once, wherever a byte is changed, also after the data was quarantined", async () => {
   const states = new Set<string>([textOf(EMPTY.base, [])]);
   let reached = EMPTY;
   const happenings = life.slice(0, 15);
@@ -97,7 +97,7 @@ test("gives a state that was once, wherever a byte is changed, also after the da
   assert.ok(given > 100, `${given} could be read`);
 });
 
-test("gives all that stands before a segment that is damaged at its head, empty, or missing", async () => {
+test("gives all that stands before a segment that is corrupt at its head, empty, or missing", async () => {
   const happenings = [...life.slice(0, 5), ...manyViews(20)];
   const files = await filesOf(happenings, 400);
   const logs = [...files.keys()].filter((name) => name.startsWith("log-")).sort();
@@ -127,7 +127,7 @@ function manyViews(count: number): Happening[] {
   return Array.from({ length: count }, (_, index) => ({ kind: "view", view: viewNumbered(index + 2) }));
 }
 
-test("gives at least the snapshot where the beginning of the log is damaged, or missing", async () => {
+test("gives at least the snapshot where the beginning of the log is corrupt, or missing", async () => {
   const more = [12, 17, 22, 27, 32].map(
     (seqno): Happening => ({ kind: "append", entries: entriesFrom(at(1, seqno), 1, 5, 60) }),
   );
@@ -160,7 +160,7 @@ test("gives at least the snapshot where the beginning of the log is damaged, or 
   assert.ok(reached.slice(2).every((place) => place >= 12) && reached.at(-1)! > 20, reached.join());
 });
 
-test("finds the snapshot where the log that names it is damaged before that, and keeps the entries that still follow it", async () => {
+test("finds the snapshot where the log that names it is corrupt before that, and keeps the entries that still follow it", async () => {
   const saved = (seqno: number): Happening[] => [
     { kind: "saved", at: at(1, seqno), chunks: 2 },
     { kind: "base", at: at(1, seqno) },
@@ -185,7 +185,7 @@ test("finds the snapshot where the log that names it is damaged before that, and
   assert.equal([early.base, early.entries[0]?.seqno, early.entries.at(-1)?.seqno], [at(1, 12), 13, 32]);
 });
 
-test("goes on behind damage from the snapshot, and does without one that is damaged or not named", async () => {
+test("goes on behind corruption from the snapshot, and does without one that is corrupt or not named", async () => {
   const saved: Happening[] = [
     { kind: "saved", at: at(1, 8), chunks: 2 },
     { kind: "base", at: at(1, 8) },
@@ -235,7 +235,7 @@ test("keeps what follows the newest snapshot, though the log begins at the place
   assert.equal([found.base, found.entries.at(-1)?.seqno], [at(1, 12), 24]);
 });
 
-test("knows the view that stands behind the damage, though no entry does", async () => {
+test("knows the view that stands behind the corruption, though no entry does", async () => {
   const entries = entriesFrom(at(0, 0), 1, 8, 40);
   const begun: Happening[] = [
     ...life.slice(0, 2),
@@ -253,7 +253,7 @@ test("knows the view that stands behind the damage, though no entry does", async
   assert.equal([found.base, found.facts.view?.vid], [at(1, 8), 4]);
 });
 
-test("finds a whole snapshot though the only record that names it is damaged, and keeps what follows it", async () => {
+test("finds a whole snapshot though the only record that names it is corrupt, and keeps what follows it", async () => {
   const append = (after: Viewstamp, count: number): Happening => ({
     kind: "append",
     entries: entriesFrom(after, 1, count, 40),
@@ -283,7 +283,7 @@ test("finds a whole snapshot though the only record that names it is damaged, an
   const last = [...compacted.keys()].filter((name) => name.startsWith("log-")).sort();
   assert.equal(last, ["log-00000002", "log-00000003"]);
   assert.equal([...(await entriesFound(compacted, last[0]!))], [16, 8, 12]);
-  // Whether the two behind the damage follow these is not known.
+  // Whether the two behind the corruption follow these is not known.
   assert.equal([...(await entriesFound(compacted, last[1]!))], [14]);
 });
 
@@ -299,7 +299,7 @@ test("of a log with a stranger's segment behind a gap gives the log", async () =
   assert.match(found.corruption ?? "", "log-00000007 was written as log-00000001");
 });
 
-test("gives all of data whose setting aside was interrupted, at whichever file", async () => {
+test("gives all of data whose quarantine was interrupted, at whichever file", async () => {
   const files = await filesOf(life.slice(0, 15), 400);
   const whole = (await salvaged(files)) as Salvaged;
   for (let spared = 0; spared <= files.size; spared++) {
@@ -326,7 +326,7 @@ test("gives all of data whose setting aside was interrupted, at whichever file",
   }
 });
 
-/** A node's data after it was set aside twice: first with entries, then with nothing but an identity. */
+/** A node's data after it was quarantined twice: first with entries, then with nothing but an identity. */
 async function asideTwice(): Promise<CrashDisk> {
   const disk = new CrashDisk(await filesOf(life.slice(0, 4), 1 << 20));
   const first = storageOn(disk, 1 << 20);
@@ -339,7 +339,7 @@ async function asideTwice(): Promise<CrashDisk> {
   return disk;
 }
 
-test("takes of all that was set aside what reaches furthest, also without the note, and names the others", async () => {
+test("takes of all that was quarantined what reaches furthest, also without the note, and names the others", async () => {
   const disk = await asideTwice();
   const damagedNote = new Map([...disk.contents].map(([name, bytes]) => [name, bytes.slice()]));
   damagedNote.get("set-aside")![30]! ^= 1;
@@ -356,7 +356,7 @@ test("takes of all that was set aside what reaches furthest, also without the no
   }
 });
 
-test("takes what was set aside rather than a log that has not come as far, and a member's log rather than that", async () => {
+test("takes what was quarantined rather than a log that has not come as far, and a member's log rather than that", async () => {
   const disk = await asideTwice();
   const third = storageOn(disk, 1 << 20);
   await open(third);
@@ -440,7 +440,7 @@ test("notices that a segment has lost its end between two writes, and keeps what
   assert.ok(ends.has("1.20") && ends.has("1.15"));
 });
 
-test("takes what a learner has come to rather than data that was set aside for what it lacks", async () => {
+test("takes what a learner has come to rather than data that was quarantined for what it lacks", async () => {
   const identity = { kind: "identity", incarnation: "i1", clusterId: "c1" } as const;
   const view = { kind: "view", view: viewNumbered(2, "i1") } as const;
   const old = await filesOf([identity, view, { kind: "append", entries: entriesFrom(at(0, 0), 1, 9, 30) }]);

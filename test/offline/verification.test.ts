@@ -95,7 +95,7 @@ verification("agrees with recovery about missing, swapped and foreign files, and
   }
 });
 
-verification("tells what would be cut from what is damaged, and where", async () => {
+verification("tells what would be cut from what is corrupt, and where", async () => {
   const files = await filesOf(life.slice(0, 5), 1 << 20);
   const [name, bytes] = [...files][0]!;
   const torn = await verified(new Map([[name, Uint8Array.from([...bytes, 1, 2, 3])]]));
@@ -178,7 +178,7 @@ verification("shows every byte of every file exactly once", async () => {
   for (const [one, content] of files) assert.is(ends.get(one), content.length, `${one} beside ${name}`);
 });
 
-verification("says that data was set aside until the node has been caught up", async () => {
+verification("says that data was quarantined until the node has been caught up", async () => {
   const disk = new CrashDisk();
   const first = storageOn(disk, 1 << 20);
   assert.is((await verified(disk.contents)).verdict, "empty");

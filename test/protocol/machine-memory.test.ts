@@ -25,7 +25,7 @@ test("an encoding never measures less than its decoded value", () => {
   );
 });
 
-test("damaged bytes are measured or refused as a bad message", () => {
+test("corrupt bytes are measured or refused as a bad message", () => {
   fc.assert(
     fc.property(damaged(carriedValue.map((value) => encodeValue(value))), (bytes) =>
       onlyBadMessage(() => measureEncoded(bytes)),

@@ -1,4 +1,4 @@
-// From the first byte of storage to the end: starting, halting, setting aside, stopping.
+// From the first byte of storage to the end: starting, halting, quarantine, stopping.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";

@@ -138,7 +138,7 @@ test("a diverged backup answers no local read until it is repaired", () => {
   assert.is(valueIn(answer(world, "c", "answer").body), 3);
 });
 
-test("a repair that a fail-over interrupts is made by the next primary", () => {
+test("a repair that a failover interrupts is made by the next primary", () => {
   const { world, build, add, status, counts } = cluster();
   world.drop = (from, _to, { type }) => from === "a" && type === "snapshotChunk";
   build("c").factor = 2;

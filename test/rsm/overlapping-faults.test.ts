@@ -165,7 +165,7 @@ test("a request is accepted if its acknowledgement makes room for its reply", ()
   assert.is(answer(world, "a", "reply").number, 9);
 });
 
-test("a founder that crashed between storing its cluster id and its view forms the cluster after a restart", () => {
+test("a bootstrapper that crashed between storing its cluster id and its view forms the cluster after a restart", () => {
   const world = new CoreCluster(["a", "b", "c"]);
   for (let ms = 0; ms < 2000 && world.node("a").core.view === undefined; ms++) world.run(1);
   const torn = world.node("a").writing.flatMap((write) => write.records);

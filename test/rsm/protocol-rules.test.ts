@@ -226,7 +226,7 @@ test("a fresh node takes no view 1 that it is not in: it waits for a later view"
   assert.not(vids.includes(1));
 });
 
-test("a node that told a new founder that it is fresh rejects the earlier founder's view 1, despite late messages", () => {
+test("a node that told a new bootstrapper that it is fresh rejects the earlier bootstrapper's view 1, despite late messages", () => {
   const world = new CoreCluster(["a", "b", "c"]);
   world.drop = (from, to, { type }) =>
     (from === "a" && to !== "a" && type === "genesis") || (from === "c" && type === "fresh");

@@ -119,7 +119,7 @@ backup("saves a consistent state of a working cluster, and restores it as a new 
   await Promise.all([renewed.stopAll(), stranger.stopAll()]);
 });
 
-backup("refuses a damaged file, and what makes no sense", async () => {
+backup("refuses a corrupt file, and what makes no sense", async () => {
   const file = join(folder, "state.backup");
   const damaged = join(folder, "damaged.backup");
   const bytes = readFileSync(file);
@@ -155,7 +155,7 @@ backup.run();
 const recovery = suite("viewstamp recover");
 
 recovery(
-  "makes a new cluster of one copy, when the data of all nodes is damaged, and says what may be lost",
+  "makes a new cluster of one copy, when the data of all nodes is corrupt, and says what may be lost",
   async () => {
     const nodes = await clusterIn("rotten");
     await active(nodes.startAll());

@@ -38,7 +38,7 @@ for (const [how, restart] of [
   ["at once", restartAtOnce],
   ["before anyone missed it", restartUnnoticed],
 ] as const) {
-  eitherWay(`20: the founder is killed and restarted ${how}`, three, async (cluster, visitors) => {
+  eitherWay(`20: the bootstrapper is killed and restarted ${how}`, three, async (cluster, visitors) => {
     const locks = await visitors.locks();
     const others = await visitors.locks();
     const held = await locks.acquire("house");

@@ -82,7 +82,7 @@ export class Law {
     return this.fault !== undefined && this.replica.router.find(this.fault.machine).version <= this.fault.lastVersion;
   }
 
-  /** Lets the damage of a released fault spread. The law holds again from the migration that ends the fault. */
+  /** Lets the corruption of a released fault spread. The law holds again from the migration that ends the fault. */
   #executeAlone(entry: Entry) {
     const outcome = this.replica.execute(entry);
     if (entry.kind === "upgrade") checkNothingThrown(this.replica);

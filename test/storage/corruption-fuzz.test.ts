@@ -12,7 +12,7 @@ import {
   wrongFiles,
 } from "./corruption.ts";
 
-const fuzz = suite("a damaged log is set aside or whole, never taken for something else");
+const fuzz = suite("a corrupt log is quarantined or whole, never taken for something else");
 
 fuzz("at every byte of a small log", async () => {
   const subject = await smallSubject(1 << 20, 7);

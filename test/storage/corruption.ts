@@ -36,7 +36,7 @@ export interface Damaging {
 export interface Tally {
   cases: number;
   setAside: number;
-  /** All of it was there: the damage hit bytes of no meaning. */
+  /** All of it was there: the corruption hit bytes of no meaning. */
   whole: number;
 }
 
@@ -209,7 +209,7 @@ function blocksOf(bytes: Uint8Array): { readonly start: number; readonly length:
   return blocks;
 }
 
-/** Opens what is left after each damage, and judges it. */
+/** Opens what is left after each corruption, and judges it. */
 export async function judge(subject: Subject, damages: Iterable<Damaging>, tally: Tally): Promise<void> {
   for (const damage of damages) {
     const files = new Map(subject.files);

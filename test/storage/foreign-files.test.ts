@@ -97,7 +97,7 @@ needing(strangers, POSIX)("that stand where the data should be are no absence", 
   }
 });
 
-strangers("that are a copy of data are not written over what was set aside", async () => {
+strangers("that are a copy of data are not written over what was quarantined", async () => {
   const [directory, copy] = [await lived(), await lived(life.slice(0, 2))];
   const log = join(directory, "log-00000001");
   const rotten = readFileSync(log);
@@ -180,7 +180,7 @@ misplaced("behind a gap is no reason to remove those before it: it may be the ol
   assert.ok(setAside > candidates.length / 2, `${setAside} of ${candidates.length}`);
 });
 
-misplaced("is damage also as a copy of one that was removed since, though a snapshot goes with it", async () => {
+misplaced("is corruption also as a copy of one that was removed since, though a snapshot goes with it", async () => {
   const begun = [
     ...life.slice(0, 3),
     { kind: "append", entries: entriesFrom(at(0, 0), 1, 5, 100) },
@@ -212,7 +212,7 @@ misplaced("is found by its kind of fault", async () => {
     .slice(-1);
   const twin = new Map(rolled).set("log-00000099", rolled.get(last)!);
   assert.is(await reason(twin), `log-00000099 was written as ${last}`);
-  // Data that was set aside elsewhere, and begun anew, begins at a higher number.
+  // Data that was quarantined elsewhere, and begun anew, begins at a higher number.
   const anew = new CrashDisk(new Map([["log-00000008", Uint8Array.of(1)]]));
   await close(await opened(anew));
   const beginning = anew.contents.get("log-00000009")!;
@@ -243,7 +243,7 @@ misplaced(
 
 misplaced.run();
 
-const aside = suite("data set aside");
+const aside = suite("data quarantined");
 
 aside("is never written over, also when its note is lost and all begins anew", async () => {
   let files = new Map<string, Uint8Array>();

@@ -11,9 +11,9 @@ import { close, open, write } from "./drive.ts";
 import { after, EMPTY, entriesFrom, type Happening, textOf } from "./model.ts";
 import { assertChunks, at, filesOf, life, SMALL_SEGMENT, storageOn } from "./process-run.ts";
 
-const rot = suite("a damaged log");
+const rot = suite("a corrupt log");
 
-/** Opens the files with a byte changed in one; says whether the data was set aside. */
+/** Opens the files with a byte changed in one; says whether the data was quarantined. */
 async function openDamaged(files: ReadonlyMap<string, Uint8Array>, name: string, place: number): Promise<DurableState> {
   const damaged = new Map([...files].map(([one, bytes]) => [one, bytes.slice()]));
   const bytes = damaged.get(name)!;
@@ -25,7 +25,7 @@ async function openDamaged(files: ReadonlyMap<string, Uint8Array>, name: string,
 }
 
 rot(
-  "at any byte sets the data aside, unless only its mark is hit, or the end of a segment that another follows",
+  "at any byte quarantines the data, unless only its mark is hit, or the end of a segment that another follows",
   async () => {
     for (const [happenings, segmentBytes, fileCount, everyNth] of [
       [life.slice(0, 5), 1 << 20, 1, 1],
@@ -134,7 +134,7 @@ rot("after the last acknowledged record, or without any, is cut off", async () =
   }
 });
 
-rot("leaves the damaged files under another name, and the note survives any crash", async () => {
+rot("leaves the corrupt files under another name, and the note survives any crash", async () => {
   const files = await filesOf(life.slice(0, 5), 1 << 20);
   const damaged = files.get("log-00000001")!.slice();
   damaged[100] = damaged[100]! ^ 1;
@@ -178,14 +178,14 @@ rot("of the note, or its loss, does nothing to data that has begun since", async
       );
     });
     assert.equal([verdict, reason], ["sound", "all data is intact"]);
-    // What was set aside last has the highest number: a log under an old name belongs to that.
+    // What was quarantined last has the highest number: a log under an old name belongs to that.
     const older = new Map([...left.contents].filter(([name]) => !name.startsWith("log-")));
     for (const [name, bytes] of await filesOf(life.slice(0, 5), 1 << 20)) older.set(name, bytes);
     assert.ok((await open(storageOn(new CrashDisk(older)))).setAside !== undefined);
   }
 });
 
-rot("of the note, or its loss, sets everything aside again where nothing has begun", async () => {
+rot("of the note, or its loss, quarantines everything again where nothing has begun", async () => {
   const disk = new CrashDisk(new Map([["log-00000001", new Uint8Array(100)]]));
   const first = storageOn(disk);
   assert.ok((await open(first)).setAside !== undefined);

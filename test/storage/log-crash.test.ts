@@ -77,7 +77,7 @@ crashes("while it recovers recovers again, to the same", async () => {
   }
 });
 
-crashes("and a second one, as a restart marks what it found, is not taken for rot", async () => {
+crashes("and a second one, as a restart marks what it found, is not taken for corruption", async () => {
   const { operations } = (await liveUntil(Number.POSITIVE_INFINITY, 1 << 20)).disk;
   for (let crashAt = 10; crashAt <= operations; crashAt++) {
     const { disk, acknowledged } = await liveUntil(crashAt, 1 << 20);

@@ -49,7 +49,7 @@ test("small writes do not grow the file, and a clean stop cuts the padding off",
   assert.equal([padded.size(), padded.formats(), plain.formats()], [plain.size(), [3], [2]]);
 });
 
-test("after a kill the padding is neither torn nor damage, but bytes in it are torn and zeroed data is damage", async () => {
+test("after a kill the padding is neither torn nor corruption, but bytes in it are torn and zeroed data is corruption", async () => {
   const { disk, append, size } = await started();
   await append(3);
   const changed = (change: (bytes: Uint8Array) => void) => {

@@ -47,7 +47,7 @@ function verified(disk: CrashDisk | ReturnType<typeof fileDisk>): Promise<Verifi
 
 const unreadable = suite("a place that cannot be read");
 
-unreadable("sets the data aside wherever it is, and the tools say where", async () => {
+unreadable("quarantines the data wherever it is, and the tools say where", async () => {
   for (const [happenings, segmentBytes] of [
     [life.slice(0, 5), 1 << 20],
     [life.slice(0, 15), 400],
@@ -82,7 +82,7 @@ unreadable("leaves what stands before it to a forced recovery", async () => {
   assert.match(found.corruption ?? "", "cannot be read");
 });
 
-needing(unreadable, LINUX)("of a real disk is set aside", async () => {
+needing(unreadable, LINUX)("of a real disk is quarantined", async () => {
   const directory = join(folder, `data-${++made}`);
   const storage = fileStorage(directory);
   await open(storage);

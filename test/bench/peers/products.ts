@@ -28,7 +28,7 @@ export interface Cluster {
   readonly urls?: string[];
   /** With `timeoutMs`, calls are expected to fail, and the client is tuned to recover quickly. */
   connect(timeoutMs?: number): Promise<Client>;
-  /** The index of the primary, if the product has a fail-over. */
+  /** The index of the primary, if the product has a failover. */
   primary?(): Promise<number>;
 }
 

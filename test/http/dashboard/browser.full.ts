@@ -74,7 +74,7 @@ async function look(page: Page, name: string): Promise<void> {
   }
 }
 
-inBrowser("follows a fail-over, the loss of the majority, and the loss of its own node", async () => {
+inBrowser("follows a failover, the loss of the majority, and the loss of its own node", async () => {
   const cluster = await Cluster.ready(["a", "b", "c"], { suspectMs: 1500 }, "/app/cluster");
   const first = await cluster.primary();
   const [own, third] = ["c", "b", "a"].filter((id) => id !== first) as [string, string];

@@ -12,7 +12,7 @@ interface Ask {
   readonly names: readonly string[];
   readonly mode: LockMode;
   readonly how: "wait" | "ifAvailable" | "steal";
-  /** It has the lock until it is robbed or gives it back; if not, for no time at all. */
+  /** It has the lock until it is preempted or gives it back; if not, for no time at all. */
   readonly lasts: boolean;
   /**
    * It waits no longer than for so many milliseconds. Before anybody can have answered it matters who is faster: those behind
@@ -146,7 +146,7 @@ const drawn: Readonly<Record<string, Drawn>> = {
   "one client that may have the locks itself": { asking: [0], having: [0, KEEPER], hows, lasts: [true] },
   "two clients in the same moment": { asking: [0, 1], having: [KEEPER], hows, lasts: [true] },
   "one client that uses them for no time": { asking: [0], having: [0], hows, lasts: [true, false] },
-  // Where a steal waits for an answer, a use that ends meanwhile is not robbed.
+  // Where a steal waits for an answer, a use that ends meanwhile is not preempted.
   "the same without steals": { asking: [0], having: [0, KEEPER], hows: hows.slice(0, 2), lasts: [true, false] },
 };
 for (const [who, how] of Object.entries(drawn))

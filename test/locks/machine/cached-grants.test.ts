@@ -228,7 +228,7 @@ test("a steal preempts a cached lock as soon as it is known to be in use", () =>
   assert.equal(acquire(log, "1.4", { how: "steal" }).status, "granted", "what is in use is robbed at once");
 });
 
-test("a steal preempts a silent client after one second, also across a fail-over", () => {
+test("a steal preempts a silent client after one second, also across a failover", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   acquire(log, "1.2", { how: "ifAvailable" });

@@ -465,7 +465,7 @@ class Run {
   }
 }
 
-/** Rarely drawn: whoever is first in one line has to wait because of what becomes known at another, where it is not first. */
+/** Rarely generated: whoever is first in one line has to wait because of what becomes known at another, where it is not first. */
 const declinedElsewhere: Step[] = [
   { do: "acquire", names: ["a", "b"], session: "1.1", mode: "shared", how: "wait", keeps: true, delay: 0 },
   { do: "acquire", names: ["b", "a"], session: "1.1", mode: "shared", how: "ifAvailable", keeps: false, delay: 0 },

@@ -243,7 +243,7 @@ const steps = fc.array(
   { maxLength: 60, size: "max" },
 );
 
-/** Rarely drawn: one client waits for a lock that another keeps unused, and steals it before that is known. */
+/** Rarely generated: one client waits for a lock that another keeps unused, and steals it before that is known. */
 const robbedOfItsOwn: Step[] = [
   { do: "acquire", name: "a", session: "1.1", mode: "exclusive", how: "wait", keeps: true },
   { do: "acquire", name: "a", session: "1.2", mode: "shared", how: "wait", keeps: false },
@@ -360,7 +360,7 @@ class Run {
     const one = this.made[xid - 1]!;
     assert.is(one.request.session, session);
     const held = this.model.locks.get(name)!.holders.find((other) => idOf(other) === idOf(one.request));
-    // Who is robbed in the step in which it was granted has kept nothing.
+    // Who is preempted in the step in which it was granted has kept nothing.
     assert.is(keep > 0, held?.keeps ?? false);
     one.token = token;
     const tokens = this.#tokens.get(name)!;
@@ -386,7 +386,7 @@ class Run {
     assert.equal(this.log.restored(this.log.snapshot()).snapshot().map(String), chunks);
   }
 
-  /** Every tenure that a waiter got is told for as long as it lasts, and what its client is to do until it is done. */
+  /** Every grant that a waiter got is told for as long as it lasts, and what its client is to do until it is done. */
   #checkOutstanding(): void {
     for (const session of sessions) {
       const notices = this.log.outstanding(session);

@@ -1,4 +1,4 @@
-// `locks --watch` compares the revision across a fail-over, so all replicas must agree on it.
+// `locks --watch` compares the revision across a failover, so all replicas must agree on it.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { locks } from "../../../src/locks/machine/machine.ts";

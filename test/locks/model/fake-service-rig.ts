@@ -24,7 +24,7 @@ export class FakeServiceRig implements Rig {
   readonly #dead: ClusterLocks[] = [];
   readonly #cache: RigOptions["cache"];
 
-  /** `tokens`: of a kept lock, at most. */
+  /** `tokens`: of a cached lock, at most. */
   constructor({ seed, clients, cache }: RigOptions, tokens: number) {
     this.#world = new FakeLockService({ seed, cache });
     this.#world.delays = { request: LATE_MS, reply: LATE_MS, notice: LATE_MS };

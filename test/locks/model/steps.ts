@@ -1,5 +1,5 @@
 /**
- * The steps of drawn programs: what may come next, and how it is done on the model and for real.
+ * The steps of generated programs: what may come next, and how it is done on the model and for real.
  * @module
  */
 import * as fc from "fast-check";
@@ -303,7 +303,7 @@ export const PLAIN = {
   lockDelayMs: 0,
 } as const;
 
-/** Neither has a part in the lock already, and nobody who is robbed wants it back. */
+/** Neither has a part in the lock already, and nobody who is preempted wants it back. */
 function isRobbable(model: Model, { client, other, name }: Extract<Step, { do: "rob" }>): boolean {
   if (model.holdersOf(name).some(({ wish }) => wish.by === "elect")) return false;
   return client !== other && !hasPart(model, client, name) && !hasPart(model, other, name);

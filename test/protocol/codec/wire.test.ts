@@ -69,7 +69,7 @@ function direction<M>(one: Direction<M>): void {
     );
   });
 
-  frames("that were damaged are taken whole or refused as BadMessage", () => {
+  frames("that were corrupted are taken whole or refused as BadMessage", () => {
     fc.assert(
       fc.property(damaged(frame.map(one.encode)), (bytes) => onlyBadMessage(() => one.decode(bytes))),
       { numRuns: 2000 },
@@ -341,7 +341,7 @@ entries("do not hold the frame that their body came in", () => {
   assert.is(made.body.buffer, made.bytes.buffer);
 });
 
-entries("that are damaged are refused as BadMessage", () => {
+entries("that are corrupt are refused as BadMessage", () => {
   const bytes = damaged(anyEntry.map((one) => one.bytes));
   fc.assert(
     fc.property(bytes, (some) => onlyBadMessage(() => readEntry(some))),
@@ -375,7 +375,7 @@ hellos("come back as they were", () => {
   fc.assert(fc.property(anyHelloReply, (reply) => assert.equal(decodeHelloReply(encodeHelloReply(reply)), reply)));
 });
 
-hellos("that are damaged are refused as BadMessage", () => {
+hellos("that are corrupt are refused as BadMessage", () => {
   const bytes = damaged(fc.oneof(anyHello.map(encodeHello), anyHelloReply.map(encodeHelloReply)));
   fc.assert(
     fc.property(bytes, (some) => {

@@ -21,7 +21,7 @@ export interface LoadPlan {
   readonly handlerMs: number;
   /** The longest turn of one kind. */
   readonly turnMs: number;
-  /** Sessions must outlast a fail-over, which takes a dozen syncs. */
+  /** Sessions must outlast a failover, which takes a dozen syncs. */
   readonly sessionTtlMs: number;
   readonly migrateMs: number;
   /** The number of further clients, which each hold a lock. */

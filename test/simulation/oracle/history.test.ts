@@ -35,7 +35,7 @@ function replyTo(...entries: Entry[]): Uint8Array {
 
 const seven = suite("rule 7");
 
-seven("a commit that all members have durably is well, one that a member lacks is not", () => {
+seven("a commit that all members have durably is accepted, one that a member lacks is not", () => {
   const scene = Scene.of("a* b c");
   scene.append("abc", entry(1, 1));
   scene.commit("a", 1);
@@ -46,7 +46,7 @@ seven("a commit that all members have durably is well, one that a member lacks i
   assert.equal(scene.broken, [7]);
 });
 
-seven("a commit without the primary's own write is seen", () => {
+seven("a commit without the primary's own write is reported", () => {
   const scene = Scene.of("a* b");
   scene.append("b", entry(1, 1));
   scene.write("a", { kind: "append", entries: [entry(1, 1)] });
@@ -54,7 +54,7 @@ seven("a commit without the primary's own write is seen", () => {
   assert.equal(scene.broken, [7]);
 });
 
-seven("a view that is activated before all have its log is seen", () => {
+seven("a view that is activated before all have its log is reported", () => {
   const scene = Scene.of("a* b c");
   scene.append("abc", entry(1, 1));
   scene.commit("a", 1);
@@ -76,7 +76,7 @@ seven("a view that is activated before all have its log is seen", () => {
   );
 });
 
-seven("a backup that applies what nobody has committed is seen", () => {
+seven("a backup that applies what nobody has committed is reported", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1), entry(1, 2));
   scene.commit("a", 1);
@@ -86,7 +86,7 @@ seven("a backup that applies what nobody has committed is seen", () => {
   assert.equal(scene.broken, [7]);
 });
 
-seven("a backup that applies another entry than the committed one is seen", () => {
+seven("a backup that applies another entry than the committed one is reported", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1));
   scene.commit("a", 1);
@@ -94,7 +94,7 @@ seven("a backup that applies another entry than the committed one is seen", () =
   assert.equal(scene.broken, [7]);
 });
 
-seven("a reply before its commit is seen", () => {
+seven("a reply before its commit is reported", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1), entry(1, 2));
   scene.commit("a", 1);
@@ -105,14 +105,14 @@ seven("a reply before its commit is seen", () => {
   assert.equal(scene.broken, [7]);
 });
 
-seven("a session that is said to be open before its commit is seen", () => {
+seven("a session that is said to be open before its commit is reported", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", OPEN);
   scene.answer("a", { type: "opened", xid: 1, session: SESSION, ttlMs: 1000 });
   assert.equal(scene.broken, [7]);
 });
 
-seven("a notice that no committed entry gave is seen", () => {
+seven("a notice that no committed entry gave is reported", () => {
   const scene = Scene.of("a* b", { machine });
   scene.append("ab", OPEN);
   scene.commit("a", 1);
@@ -126,7 +126,7 @@ const eight = suite("rule 8");
 const QUERY = { type: "query", xid: 1, consistency: "linearizable", body: new Uint8Array(0) } as const;
 const ANSWER = { type: "answer", xid: 1, body: new Uint8Array(0) } as const;
 
-eight("a read of what was committed when it came is well, an older one is not", () => {
+eight("a read of what was committed when it came is accepted, an older one is not", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1), entry(1, 2));
   scene.commit("a", 1);
@@ -150,7 +150,7 @@ eight("a local read may be old", () => {
   assert.equal(scene.texts, []);
 });
 
-eight("a read in a view whose successor was chosen before it was asked is seen, chosen later it is not", () => {
+eight("a read in a view whose successor was chosen before it was asked is reported, chosen later it is not", () => {
   const next = viewOf("b* c | a", 2);
   const scene = Scene.of("a* b c");
   scene.ask("a", QUERY);
@@ -162,7 +162,7 @@ eight("a read in a view whose successor was chosen before it was asked is seen, 
   assert.equal(scene.broken, [8]);
 });
 
-eight("a read without a majority's confirmation, or with that of an earlier round, is seen", () => {
+eight("a read without a majority's confirmation, or with that of an earlier round, is reported", () => {
   const scene = Scene.of("a* b c");
   scene.askOnly("a", QUERY);
   scene.answer("a", ANSWER);
@@ -176,7 +176,7 @@ eight("a read without a majority's confirmation, or with that of an earlier roun
   assert.equal(earlier.broken, [8]);
 });
 
-eight("an acceptor that confirms a view and knows a newer one is seen", () => {
+eight("an acceptor that confirms a view and knows a newer one is reported", () => {
   const scene = Scene.of("a* b c");
   const next = viewOf("b* c | a", 2);
   scene.choose(next, ballot(1, "b"), "bc");
@@ -187,7 +187,7 @@ eight("an acceptor that confirms a view and knows a newer one is seen", () => {
   assert.equal(scene.broken, [8]);
 });
 
-eight("an acceptor that denies what it has accepted is seen", () => {
+eight("an acceptor that denies what it has accepted is reported", () => {
   const scene = Scene.of("a* b c");
   const say = (accepted: boolean): void =>
     scene.step("c", {}, { type: "tick" }, [
@@ -228,7 +228,7 @@ nine("the oracle's own execution counts a repeated request once", () => {
   assert.equal(replay.ask("tester", "missing", [1, 2]), [2]);
 });
 
-nine("a retry with another reply is seen, with the same it is not", () => {
+nine("a retry with another reply is reported, with the same it is not", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1));
   scene.commit("a", 1);
@@ -240,7 +240,7 @@ nine("a retry with another reply is seen, with the same it is not", () => {
   assert.equal(scene.broken, [9]);
 });
 
-nine("a reply other than the one of the oracle's own execution is seen", () => {
+nine("a reply other than the one of the oracle's own execution is reported", () => {
   const scene = Scene.of("a* b", { machine });
   scene.append("ab", OPEN, ADD);
   const replay = new Replay(machine);
@@ -253,7 +253,7 @@ nine("a reply other than the one of the oracle's own execution is seen", () => {
   assert.equal(scene.broken, [9]);
 });
 
-nine("an end of the run that does not fit what clients were told is seen", async () => {
+nine("an end of the run that does not fit what clients were told is reported", async () => {
   const found: number[] = [];
   const options = generateRegisterPlan(new Random(1), campaignPlan(1));
   const load = new Registers(
@@ -280,7 +280,7 @@ nine.run();
 
 const ten = suite("rule 10");
 
-ten("equal places with equal hashes are well, with others they are not", () => {
+ten("equal places with equal hashes are accepted, with others they are not", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1), entry(1, 2));
   scene.commit("a", 1);
@@ -291,7 +291,7 @@ ten("equal places with equal hashes are well, with others they are not", () => {
   assert.equal(scene.broken, [10]);
 });
 
-ten("a state that differs from a full replay is seen", () => {
+ten("a state that differs from a full replay is reported", () => {
   const replay = new Replay(machine);
   replay.apply(OPEN);
   const scene = Scene.of("a* b", { machine });
@@ -302,7 +302,7 @@ ten("a state that differs from a full replay is seen", () => {
   assert.equal(scene.broken, [10]);
 });
 
-ten("a restored state that lacks what its snapshot has left out is seen", () => {
+ten("a restored state that lacks what its snapshot has left out is reported", () => {
   const withSession = (replies: number[], ...outstanding: Uint8Array[]): ObservedState => {
     const list = replies.map((byte) => Uint8Array.of(byte));
     const session = { opened: SESSION, ttlMs: 1, lastNumber: 3, acknowledgedThrough: 0, replies: list };
@@ -343,7 +343,7 @@ ten("a snapshot is not compared with what its node executed later in the same st
   assert.equal(scene.texts, []);
 });
 
-ten("a replicated time that goes back is seen", () => {
+ten("a replicated time that goes back is reported", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1, { time: 5 }), entry(1, 2, { time: 5 }), entry(1, 3, { time: 4 }));
   scene.commit("a", 2);
@@ -352,7 +352,7 @@ ten("a replicated time that goes back is seen", () => {
   assert.equal(scene.broken, [10]);
 });
 
-ten("two snapshots of one place with other bytes are seen", () => {
+ten("two snapshots of one place with other bytes are reported", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1));
   const snapshot = { at: { vid: 1, seqno: 1 }, chunks: 1 };
@@ -380,7 +380,7 @@ ten("a state restored from a snapshot gives the same snapshot again", () => {
   assert.equal(restored([1]).broken, [10]);
 });
 
-ten("states with equal hashes and other bytes are seen at the end", () => {
+ten("states with equal hashes and other bytes are reported at the end", () => {
   const scene = Scene.of("a* b");
   scene.step("a");
   scene.step("b");
@@ -395,7 +395,7 @@ ten.run();
 
 const eleven = suite("rule 11");
 
-eleven("a disk that comes back with all that was durable, or with more, is well", () => {
+eleven("a disk that comes back with all that was durable, or with more, is accepted", () => {
   const scene = Scene.of("a* b");
   scene.append("b", entry(1, 1));
   scene.write("b", { kind: "append", entries: [entry(1, 2)] });
@@ -408,21 +408,21 @@ eleven("a disk that comes back with all that was durable, or with more, is well"
   assert.equal(less.broken, [11]);
 });
 
-eleven("changed bytes that are read as data are seen", () => {
+eleven("changed bytes that are read as data are reported", () => {
   const scene = Scene.of("a* b");
   scene.append("b", entry(1, 1));
   scene.restart("b", { entries: [entry(1, 1, { number: 5 })] });
   assert.equal(scene.broken, [11]);
 });
 
-eleven("a promise that a disk has forgotten is seen", () => {
+eleven("a promise that a disk has forgotten is reported", () => {
   const scene = Scene.of("a* b c");
   scene.promise("a", 2, ballot(1, "b"));
   scene.restart("a", { promised: undefined });
   assert.equal(scene.broken, [11]);
 });
 
-eleven("damaged data is set aside, and never read as absence; whole data is not set aside", () => {
+eleven("corrupt data is quarantined, and never read as absence; whole data is not quarantined", () => {
   const setAside = { clusterId: "c", reason: "a bad record" };
   const damaged = Scene.of("a* b");
   damaged.oracle.facts.node("b").data.lostBecause = "a bit was flipped";
@@ -437,7 +437,7 @@ eleven("damaged data is set aside, and never read as absence; whole data is not 
   assert.equal(whole.broken, [11]);
 });
 
-eleven("a running node that sets whole data aside is seen", () => {
+eleven("a running node that quarantines whole data is reported", () => {
   const scene = Scene.of("a* b");
   scene.oracle.setAside("b", "test");
   assert.equal(scene.broken, [11]);

@@ -17,7 +17,7 @@ fifteen("what grows while nothing is asked is named", () => {
   );
 });
 
-fifteen("an acceptor that goes with its membership is seen, one that an operator removed is not", () => {
+fifteen("an acceptor that goes with its membership is reported, one that an operator removed is not", () => {
   const propose = (text: string): Scene => {
     const scene = Scene.of("a* b c", OPTIONS);
     scene.askOnly("a", { type: "change", xid: 1, action: "remove", id: "a", url: "" });
@@ -32,7 +32,7 @@ fifteen("an acceptor that goes with its membership is seen, one that an operator
 });
 
 fifteen(
-  "to forget acceptors that are silent is well where it is wanted, unless it leaves an even number or two",
+  "to forget acceptors that are silent is accepted where it is wanted, unless it leaves an even number or two",
   () => {
     const propose = (before: string, after: string): Scene => {
       const scene = Scene.of(before, { options: { minCopies: 2, forgetAfterMs: 1000 } });
@@ -46,7 +46,7 @@ fifteen(
   },
 );
 
-fifteen("a view of too few copies is seen, unless the dropped one has lost its disk", () => {
+fifteen("a view of too few copies is reported, unless the dropped one has lost its disk", () => {
   const propose = (scene: Scene): Scene => {
     scene.promise("a", 2, ballot(1, "a"));
     scene.promise("c", 2, ballot(1, "a"));
@@ -62,7 +62,7 @@ fifteen("a view of too few copies is seen, unless the dropped one has lost its d
   assert.equal(propose(lost).texts, []);
 });
 
-fifteen("a commit on too few copies is seen", () => {
+fifteen("a commit on too few copies is reported", () => {
   const scene = Scene.of("a*", OPTIONS);
   scene.append("a", entry(1, 1));
   scene.commit("a", 1);

@@ -15,7 +15,7 @@ twelve("a group is granted in one step", () => {
   assert.equal(history.broken, []);
 });
 
-twelve("a group that is granted in part is seen", () => {
+twelve("a group that is granted in part is reported", () => {
   const history = new LockHistory();
   history.acquire(history.one, 1, 10n);
   history.askAll(history.two, ["x", "y"], 1, queued);
@@ -23,7 +23,7 @@ twelve("a group that is granted in part is seen", () => {
   assert.equal(history.broken, [12]);
 });
 
-twelve("a permit too many is seen", () => {
+twelve("a permit too many is reported", () => {
   const history = new LockHistory();
   const permit = (token: bigint): object => ({ status: "granted", token, keep: 0 });
   const asked = { mode: "shared", permits: 2 };
@@ -35,7 +35,7 @@ twelve("a permit too many is seen", () => {
   assert.ok(history.broken.includes(12));
 });
 
-twelve("a grant within a lock delay is seen", () => {
+twelve("a grant within a lock delay is reported", () => {
   for (const [waitMs, broken] of [
     [99, [12]],
     [100, []],
@@ -63,7 +63,7 @@ twelve.run();
 
 const fourteen = suite("rule 14");
 
-fourteen("a group that has its turn at all of its locks and is forgotten is seen", () => {
+fourteen("a group that has its turn at all of its locks and is forgotten is reported", () => {
   const history = new LockHistory();
   history.acquire(history.one, 1, 10n);
   history.ask(history.one, "y", 2, { status: "granted", token: 10n, keep: 0 });
@@ -74,7 +74,7 @@ fourteen("a group that has its turn at all of its locks and is forgotten is seen
   assert.equal(history.broken, [14]);
 });
 
-fourteen("a waiter that is forgotten when a lock delay is over is seen", () => {
+fourteen("a waiter that is forgotten when a lock delay is over is reported", () => {
   const history = new LockHistory();
   history.ask(history.one, "x", 1, { status: "granted", token: 10n, keep: 0 }, { delayMs: 100 });
   history.acquire(history.two, 1, "queued");

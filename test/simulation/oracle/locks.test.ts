@@ -36,7 +36,7 @@ twelve("shared holders stand beside each other, and none beside an exclusive one
   assert.equal(history.broken, [12]);
 });
 
-twelve("a release under another tenure's token frees nothing", () => {
+twelve("a release under another grant's token frees nothing", () => {
   const history = new LockHistory();
   history.acquire(history.one, 1, 10n);
   history.release(history.one, 1, 9n);
@@ -45,14 +45,14 @@ twelve("a release under another tenure's token frees nothing", () => {
   assert.equal(history.broken, [12]);
 });
 
-twelve("a robbed holder does not count, and may hear of it late", () => {
+twelve("a preempted holder does not count, and may hear of it late", () => {
   const history = new LockHistory({ trusting: () => undefined, believed: () => [10n] });
   history.acquire(history.one, 1, 10n);
   history.acquire(history.two, 1, 20n, "steal");
   assert.equal(history.broken, []);
 });
 
-twelve("a steal from a client that may not use the lock, before it could say so, is seen", () => {
+twelve("a steal from a client that may not use the lock, before it could say so, is reported", () => {
   const keeping = (): LockHistory => {
     const history = new LockHistory();
     history.keep(history.one, 1, 10n);
@@ -85,7 +85,7 @@ twelve("a steal from a client that may not use the lock, before it could say so,
   assert.equal(never.broken, [14]);
 });
 
-twelve("a settlement of what was not kept, or into what was not had, is seen", () => {
+twelve("a settlement of what was not kept, or into what was not had, is reported", () => {
   const kept = (act: (history: LockHistory) => void): number[] => {
     const history = new LockHistory();
     history.keep(history.one, 1, 10n, "shared");
@@ -118,7 +118,7 @@ twelve("a settlement of what was not kept, or into what was not had, is seen", (
   );
 });
 
-twelve("a grant to a session that is over is seen", () => {
+twelve("a grant to a session that is over is reported", () => {
   const history = new LockHistory();
   history.end(history.one);
   history.acquire(history.one, 1, 10n);
@@ -178,7 +178,7 @@ twelve.run();
 
 const thirteen = suite("rule 13");
 
-thirteen("a token that repeats or falls is seen, one that is told again is not", () => {
+thirteen("a token that repeats or falls is reported, one that is told again is not", () => {
   const history = new LockHistory();
   history.acquire(history.one, 1, 10n);
   history.acquire(history.one, 1, 10n);
@@ -188,7 +188,7 @@ thirteen("a token that repeats or falls is seen, one that is told again is not",
   assert.equal(history.broken, [13]);
 });
 
-thirteen("a client that trusts a session or a tenure that is over is seen", () => {
+thirteen("a client that trusts a session or a grant that is over is reported", () => {
   const calm = new LockHistory({ trusting: () => undefined, believed: () => [] });
   calm.acquire(calm.one, 1, 10n);
   calm.end(calm.one);
@@ -203,7 +203,7 @@ thirteen("a client that trusts a session or a tenure that is over is seen", () =
   assert.equal(tenure.broken, [13]);
 });
 
-thirteen("a client that acts under a tenure that is over is seen, one that was robbed may not know", () => {
+thirteen("a client that acts under a grant that is over is reported, one that was preempted may not know", () => {
   const held = new LockHistory();
   held.keep(held.one, 1, 10n);
   held.act(10n);
@@ -229,7 +229,7 @@ thirteen("a client that acts under a tenure that is over is seen, one that was r
   assert.equal(never.broken, [13]);
 });
 
-thirteen("a holder that is shown to others and never was one is seen, one that was may be shown late", () => {
+thirteen("a holder that is shown to others and never was one is reported, one that was may be shown late", () => {
   const history = new LockHistory();
   history.keep(history.one, 1, 10n);
   history.release(history.one, 1, 10n);
@@ -241,7 +241,7 @@ thirteen("a holder that is shown to others and never was one is seen, one that w
   assert.equal(history.broken, [13]);
 });
 
-thirteen("a client that takes a session for alive when it is over is seen", () => {
+thirteen("a client that takes a session for alive when it is over is reported", () => {
   const history = new LockHistory();
   history.rely(history.one);
   history.end(history.two);
@@ -251,7 +251,7 @@ thirteen("a client that takes a session for alive when it is over is seen", () =
   assert.equal(history.broken, [13]);
 });
 
-thirteen("a local re-acquisition belongs to its tenure, for as long as its tokens go", () => {
+thirteen("a local re-acquisition belongs to its grant, for as long as its tokens go", () => {
   const believing = (token: bigint): LockHistory =>
     new LockHistory({ trusting: () => undefined, believed: () => [token] });
   for (const [token, broken] of [
@@ -276,7 +276,7 @@ thirteen("a local re-acquisition belongs to its tenure, for as long as its token
   assert.equal(later.broken, [13]);
 });
 
-thirteen("a token that a kept tenure may have used is given to nobody else", () => {
+thirteen("a token that a cached grant may have used is given to nobody else", () => {
   const history = new LockHistory();
   history.keep(history.one, 1, 10n);
   history.release(history.one, 1, 10n);
@@ -289,7 +289,7 @@ thirteen("a token that a kept tenure may have used is given to nobody else", () 
   assert.equal(other.broken, [13]);
 });
 
-thirteen("the uses that a kept tenure is settled into are what its client believes in", () => {
+thirteen("the uses that a cached grant is settled into are what its client believes in", () => {
   const believed: bigint[] = [12n, 14n];
   const history = new LockHistory({ trusting: () => undefined, believed: () => believed });
   history.keep(history.one, 1, 10n, "shared");
@@ -310,7 +310,7 @@ thirteen("the uses that a kept tenure is settled into are what its client believ
 const KEEP = { type: "keepAlive", xid: 1, session: { vid: 1, seqno: 1 } } as const;
 const KEPT = { type: "keptAlive", xid: 1 } as const;
 
-thirteen("a keep-alive that is confirmed after the session's end was stamped is seen", () => {
+thirteen("a keep-alive that is confirmed after the session's end was stamped is reported", () => {
   const scene = Scene.of("a* b");
   const open = entry(1, 1, { kind: "open", session: ORIGIN, number: 0 });
   scene.append("ab", open);
@@ -324,14 +324,14 @@ thirteen("a keep-alive that is confirmed after the session's end was stamped is 
   assert.equal(scene.broken, [13]);
 });
 
-thirteen("a keep-alive that no majority has confirmed is seen", () => {
+thirteen("a keep-alive that no majority has confirmed is reported", () => {
   const scene = Scene.of("a* b c");
   scene.askOnly("a", KEEP);
   scene.answer("a", KEPT);
   assert.equal(scene.broken, [13]);
 });
 
-thirteen("a keep-alive confirmed by a primary that has accepted a value for the next view is seen", () => {
+thirteen("a keep-alive confirmed by a primary that has accepted a value for the next view is reported", () => {
   const scene = Scene.of("a* b c");
   scene.ask("a", KEEP);
   scene.promise("b", 2, ballot(1, "a"));
@@ -341,7 +341,7 @@ thirteen("a keep-alive confirmed by a primary that has accepted a value for the 
   assert.equal(scene.broken, [13]);
 });
 
-thirteen("a keep-alive confirmed in a view whose successor was chosen before is seen", () => {
+thirteen("a keep-alive confirmed in a view whose successor was chosen before is reported", () => {
   const scene = Scene.of("a* b c");
   scene.choose(viewOf("b* c | a", 2), ballot(1, "b"), "bc");
   scene.ask("a", KEEP);
@@ -353,7 +353,7 @@ thirteen.run();
 
 const fourteen = suite("rule 14");
 
-fourteen("a waiter that is forgotten at a release is seen", () => {
+fourteen("a waiter that is forgotten at a release is reported", () => {
   const history = new LockHistory();
   history.acquire(history.one, 1, 10n);
   history.acquire(history.two, 1, "queued");
@@ -362,7 +362,7 @@ fourteen("a waiter that is forgotten at a release is seen", () => {
   assert.equal(history.broken, [14]);
 });
 
-fourteen("a waiter lost with another's cancellation is seen", () => {
+fourteen("a waiter lost with another's cancellation is reported", () => {
   const history = new LockHistory();
   history.acquire(history.one, 1, 10n);
   history.acquire(history.two, 1, "queued");
@@ -373,7 +373,7 @@ fourteen("a waiter lost with another's cancellation is seen", () => {
   assert.equal(history.broken, [14]);
 });
 
-fourteen("one that overtakes the line is seen", () => {
+fourteen("one that overtakes the line is reported", () => {
   const history = new LockHistory();
   history.acquire(history.one, 1, 10n, "wait", "shared");
   history.acquire(history.two, 1, "queued");
@@ -412,14 +412,14 @@ fourteen("one who keeps a lock that others want is told, and whoever waits for a
   );
 });
 
-fourteen("a grant to somebody who does not wait is seen", () => {
+fourteen("a grant to somebody who does not wait is reported", () => {
   const history = new LockHistory();
   history.acquire(history.one, 1, 10n);
   history.release(history.one, 1, 10n, [granted(history.two, 7, 20n)]);
   assert.equal(history.broken, [14]);
 });
 
-fourteen("whoever was robbed is to be told until its client has let go", () => {
+fourteen("whoever was preempted is to be told until its client has let go", () => {
   const history = new LockHistory();
   history.acquire(history.one, 1, 10n);
   history.acquire(history.two, 1, 20n, "steal");

@@ -22,13 +22,13 @@ function withLearner(held: number): Scene {
 
 const three = suite("rule 3");
 
-three("a shrink to those that answered the roll call is well", () => {
+three("a shrink to those that answered the roll call is accepted", () => {
   const scene = Scene.of("a* b c");
   scene.choose(viewOf("b* c | a", 2), B1, "bc");
   assert.equal(scene.texts, []);
 });
 
-three("a shrink with a member that did not answer is seen", () => {
+three("a shrink with a member that did not answer is reported", () => {
   const scene = Scene.of("a* b c");
   scene.promise("b", 2, B1);
   scene.promise("a", 2, B1);
@@ -36,7 +36,7 @@ three("a shrink with a member that did not answer is seen", () => {
   assert.equal(scene.broken, [3]);
 });
 
-three("the same members without a roll call are well under the proposer, and under another are not", () => {
+three("the same members without a roll call are accepted under the proposer, and under another are not", () => {
   const scene = Scene.of("a* b c");
   scene.promise("b", 2, B1);
   scene.promise("a", 2, B1);
@@ -49,7 +49,7 @@ three("the same members without a roll call are well under the proposer, and und
   assert.equal(other.broken, [3]);
 });
 
-three("a primary that is passed over is seen", () => {
+three("a primary that is passed over is reported", () => {
   const scene = Scene.of("a* b c");
   scene.promise("b", 2, B1);
   scene.promise("a", 2, B1);
@@ -74,21 +74,21 @@ three("who is barred is for operators to say", () => {
   assert.equal(propose("a* b | c ?d", "a* b | c").broken, [3], "an invitation that nobody has taken is gone");
 });
 
-three("a member whose other incarnation is the acceptor is seen", () => {
+three("a member whose other incarnation is the acceptor is reported", () => {
   const scene = Scene.of("a* b c");
   for (const id of ["a", "b"]) scene.promise(id, 2, B1);
   scene.accept("b", B1, { ...viewOf("a b* c", 2), acceptors: viewOf("b* | a2 c", 2).acceptors });
   assert.equal(scene.broken, [3]);
 });
 
-three("an admission is well when the learner has promised to be level", () => {
+three("an admission is accepted when the learner has promised to be level", () => {
   const scene = withLearner(2);
   scene.keep("c", { kind: "level", vid: 2, through: { vid: 2, seqno: 2 } });
   scene.choose(viewOf("a* b c", 3), A1, "ab");
   assert.equal(scene.texts, []);
 });
 
-three("a learner that is admitted without that promise, or with an old one, is seen", () => {
+three("a learner that is admitted without that promise, or with an old one, is reported", () => {
   const hasty = withLearner(2);
   hasty.promise("a", 3, A1);
   hasty.promise("b", 3, A1);
@@ -102,7 +102,7 @@ three("a learner that is admitted without that promise, or with an old one, is s
   assert.equal(early.broken, [3]);
 });
 
-three("an admission that leaves late, when others have gone on with the learner, is well", () => {
+three("an admission that leaves late, when others have gone on with the learner, is accepted", () => {
   const scene = withLearner(2);
   scene.keep("c", { kind: "level", vid: 2, through: { vid: 2, seqno: 2 } });
   scene.promise("a", 3, A1);
@@ -115,7 +115,7 @@ three("an admission that leaves late, when others have gone on with the learner,
   );
 });
 
-three("a backup that admits is seen", () => {
+three("a backup that admits is reported", () => {
   const scene = withLearner(2);
   scene.keep("c", { kind: "level", vid: 2, through: { vid: 2, seqno: 2 } });
   scene.promise("b", 3, B1);
@@ -124,7 +124,7 @@ three("a backup that admits is seen", () => {
   assert.equal(scene.broken, [3]);
 });
 
-three("a primary that stamps on after its admission is seen", () => {
+three("a primary that stamps on after its admission is reported", () => {
   const scene = withLearner(2);
   scene.keep("c", { kind: "level", vid: 2, through: { vid: 2, seqno: 2 } });
   scene.promise("a", 3, A1);
@@ -135,7 +135,7 @@ three("a primary that stamps on after its admission is seen", () => {
   assert.equal(scene.broken, [3]);
 });
 
-three("a member without a committed entry is seen when its view is chosen", () => {
+three("a member without a committed entry is reported when its view is chosen", () => {
   const scene = Scene.of("a* b");
   scene.append("a", entry(1, 1));
   scene.commit("a", 1);
@@ -144,7 +144,7 @@ three("a member without a committed entry is seen when its view is chosen", () =
   assert.equal(scene.broken, [3, 7]);
 });
 
-three("a view that nobody chose is seen", () => {
+three("a view that nobody chose is reported", () => {
   const scene = Scene.of("a* b c");
   scene.keep("b", { kind: "view", view: viewOf("b* c | a", 2) });
   assert.equal(scene.broken, [3]);
@@ -182,7 +182,7 @@ three("a committed entry is never dropped", () => {
   assert.equal(scene.broken, [3]);
 });
 
-three("a learner that drops what it promised to hold is seen", () => {
+three("a learner that drops what it promised to hold is reported", () => {
   const scene = withLearner(0);
   scene.append("c", entry(1, 1), entry(1, 2));
   scene.keep("c", { kind: "level", vid: 2, through: { vid: 1, seqno: 1 } });
@@ -209,7 +209,7 @@ three("a learner takes no snapshot that ends below its promise", () => {
   assert.equal(scene.broken, [3]);
 });
 
-three("going back within a life is seen, after a restart it is not", () => {
+three("going back within a life is reported, after a restart it is not", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1));
   scene.commit("a", 1);
@@ -221,7 +221,7 @@ three("going back within a life is seen, after a restart it is not", () => {
   assert.equal(scene.broken, [3]);
 });
 
-three("a view that goes back and a log that ends before what is applied are seen", () => {
+three("a view that goes back and a log that ends before what is applied are reported", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1));
   scene.commit("a", 1);
@@ -246,7 +246,7 @@ four("a view is activated once, by its primary", () => {
   assert.equal(scene.broken, [4]);
 });
 
-four("a view that a restarted primary leads again is seen", () => {
+four("a view that a restarted primary leads again is reported", () => {
   const scene = Scene.of("a* b");
   scene.restart("a");
   scene.core("a").view = viewOf("a* b", 1);
@@ -263,7 +263,7 @@ four("a view that was found on the own disk is never activated", () => {
   assert.equal(scene.broken, [4]);
 });
 
-four("one viewstamp for two entries is seen, the same entry on two disks is well", () => {
+four("one viewstamp for two entries is reported, the same entry on two disks is accepted", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1));
   assert.equal(scene.texts, []);
@@ -295,20 +295,20 @@ five("an old primary may commit late what the new view began with", () => {
   assert.equal(scene.texts, []);
 });
 
-five("an old primary that has committed nothing yet is well", () => {
+five("an old primary that has committed nothing yet is accepted", () => {
   const scene = deposed();
   scene.step("a", { activeVid: 1 });
   assert.equal(scene.texts, []);
 });
 
-five("a commit beyond that is seen", () => {
+five("a commit beyond that is reported", () => {
   const scene = deposed();
   scene.append("abc", entry(1, 2));
   scene.step("a", { activeVid: 1, commit: 2, applied: 2 });
   assert.ok(scene.broken.includes(5), scene.texts.join());
 });
 
-five("an acknowledgement in a view older than the node's is seen", () => {
+five("an acknowledgement in a view older than the node's is reported", () => {
   const scene = deposed();
   scene.step("c", {}, { type: "tick" }, [
     { type: "send", to: "b", message: { type: "invoked", vid: 2, seqno: 1 }, after: 0 },
@@ -334,14 +334,14 @@ function wiped(): Scene {
   return scene;
 }
 
-six("a new incarnation that votes as its old self is seen", () => {
+six("a new incarnation that votes as its old self is reported", () => {
   const scene = wiped();
   assert.equal(scene.texts, []);
   scene.promise("b", 2, A1);
   assert.equal(scene.broken, [6]);
 });
 
-six("a commit that counts a member whose data is gone is seen, unless it had the entry before", () => {
+six("a commit that counts a member whose data is gone is reported, unless it had the entry before", () => {
   const scene = wiped();
   scene.append("ac", entry(1, 1));
   scene.append("b", entry(1, 1));
@@ -354,14 +354,14 @@ six("a commit that counts a member whose data is gone is seen, unless it had the
   assert.equal(late.texts, []);
 });
 
-six("what a node says from ruined data is seen", () => {
+six("what a node says from ruined data is reported", () => {
   const scene = Scene.of("a* b");
   scene.oracle.facts.node("b").data.lostBecause = "a bit was flipped";
   scene.send("b", "a", { type: "invoked", vid: 1, seqno: 0 });
   assert.equal(scene.broken, [6]);
 });
 
-six("an old incarnation on a new disk is seen", () => {
+six("an old incarnation on a new disk is reported", () => {
   const scene = Scene.of("a* b");
   scene.oracle.facts.node("b").data.lostBecause = "its disk is gone";
   scene.start("b", { ...EMPTY_DISK, setAside: { clusterId: "c", reason: "test" } });
@@ -369,7 +369,7 @@ six("an old incarnation on a new disk is seen", () => {
   assert.equal(scene.broken, [6]);
 });
 
-six("a view with two incarnations of a node is seen", () => {
+six("a view with two incarnations of a node is reported", () => {
   const scene = Scene.of("a* b c");
   const value = { ...viewOf("a* b | c", 2), acceptors: viewOf("a* b c | b2", 2).acceptors };
   scene.choose(value, A1, "ab");

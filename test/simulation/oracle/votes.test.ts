@@ -13,7 +13,7 @@ const C2 = ballot(2, "c");
 
 const one = suite("rule 1");
 
-one("a value chosen by a majority and adopted by a later ballot is well", () => {
+one("a value chosen by a majority and adopted by a later ballot is accepted", () => {
   const scene = Scene.of("a* b c");
   scene.choose(FIRST, B1, "bc");
   scene.promise("c", 2, C2);
@@ -22,7 +22,7 @@ one("a value chosen by a majority and adopted by a later ballot is well", () => 
   assert.equal(scene.texts, []);
 });
 
-one("an acceptor that forgets at once what it promised or accepted is seen", () => {
+one("an acceptor that forgets at once what it promised or accepted is reported", () => {
   const writes = (promised: typeof B1 | undefined, ...records: StorageRecord[]): number[] => {
     const scene = Scene.of("a* b c");
     const effects = [{ type: "write", write: 1, records } as const];
@@ -36,7 +36,7 @@ one("an acceptor that forgets at once what it promised or accepted is seen", () 
   assert.equal(writes(undefined, { ...accepted, instance: 1 }), [], "a newer view has come in the same step");
 });
 
-/** The founder alone has view 1, or one more node; then its disk is lost, and with new data it makes another. */
+/** The bootstrapper alone has view 1, or one more node; then its disk is lost, and with new data it makes another. */
 function foundedTwice(first: string): Scene {
   const scene = new Scene();
   const begin = (id: string, incarnation: string): void => {
@@ -52,15 +52,15 @@ function foundedTwice(first: string): Scene {
   return scene;
 }
 
-one("a first view that nobody else has heard of is given up with its founder's data", () => {
+one("a first view that nobody else has heard of is given up with its bootstrapper's data", () => {
   assert.equal(foundedTwice("a").texts, []);
 });
 
-one("another first view is seen where somebody has taken the one before", () => {
+one("another first view is reported where somebody has taken the one before", () => {
   assert.equal(foundedTwice("ab").broken, [1]);
 });
 
-one("a later ballot with another value than the chosen one is seen", () => {
+one("a later ballot with another value than the chosen one is reported", () => {
   const scene = Scene.of("a* b c");
   scene.choose(FIRST, B1, "bc");
   scene.promise("c", 2, C2);
@@ -69,7 +69,7 @@ one("a later ballot with another value than the chosen one is seen", () => {
   assert.ok(scene.broken.includes(1), scene.texts.join());
 });
 
-one("a proposer that ignores what it had accepted itself is seen before anything is chosen", () => {
+one("a proposer that ignores what it had accepted itself is reported before anything is chosen", () => {
   const scene = Scene.of("a* b c");
   scene.promise("b", 2, B1);
   scene.promise("a", 2, B1);
@@ -94,7 +94,7 @@ one("a value may be free although one promise reports another, if the others are
   assert.equal(scene.texts, []);
 });
 
-one("a proposer that ignores the only majority's report is seen", () => {
+one("a proposer that ignores the only majority's report is reported", () => {
   const scene = Scene.of("a* b c");
   scene.promise("b", 2, B1);
   scene.promise("a", 2, B1);
@@ -105,21 +105,21 @@ one("a proposer that ignores the only majority's report is seen", () => {
   assert.equal(scene.broken, [1]);
 });
 
-one("phase two without a majority of promises is seen", () => {
+one("phase two without a majority of promises is reported", () => {
   const scene = Scene.of("a* b c");
   scene.promise("a", 2, ballot(1, "a"));
   scene.accept("a", ballot(1, "a"), viewOf("a* b c", 2));
   assert.equal(scene.broken, [1]);
 });
 
-one("two values under one ballot are seen", () => {
+one("two values under one ballot are reported", () => {
   const scene = Scene.of("a* b c");
   scene.choose(FIRST, B1, "bc");
   scene.send("b", "a", { type: "accept", instance: 2, ballot: B1, value: SECOND });
   assert.equal(scene.broken, [1]);
 });
 
-one("an accept or a promise below a promise is seen, the same one again is well", () => {
+one("an accept or a promise below a promise is reported, the same one again is accepted", () => {
   const scene = Scene.of("a* b c");
   scene.promise("a", 2, C2);
   scene.promise("a", 2, C2);
@@ -128,7 +128,7 @@ one("an accept or a promise below a promise is seen, the same one again is well"
   assert.equal(scene.broken, [1]);
 });
 
-one("a promise forgotten at a restart is seen when a lower one is given", () => {
+one("a promise forgotten at a restart is reported when a lower one is given", () => {
   const scene = Scene.of("a* b c");
   scene.promise("a", 2, C2);
   scene.restart("a");
@@ -137,7 +137,7 @@ one("a promise forgotten at a restart is seen when a lower one is given", () => 
   assert.ok(scene.broken.includes(1));
 });
 
-one("a ballot used again after a restart is seen, a prepare sent again is not", () => {
+one("a ballot used again after a restart is reported, a prepare sent again is not", () => {
   const scene = Scene.of("a* b c");
   const prepare = { type: "prepare", view: viewOf("a* b c", 1), ballot: B1 } as const;
   scene.promise("b", 2, B1);
@@ -149,7 +149,7 @@ one("a ballot used again after a restart is seen, a prepare sent again is not", 
   assert.equal(scene.broken, [1]);
 });
 
-one("a view decided otherwise than it was chosen is seen", () => {
+one("a view decided otherwise than it was chosen is reported", () => {
   const scene = Scene.of("a* b c");
   scene.choose(FIRST, B1, "bc");
   scene.adopt("bc", FIRST);
@@ -174,7 +174,7 @@ two("a promise leaves when it is durable, and not before", () => {
   assert.equal(patient.texts, []);
 });
 
-two("a promise that hides what was accepted is seen", () => {
+two("a promise that hides what was accepted is reported", () => {
   const scene = Scene.of("a* b c");
   scene.choose(viewOf("b* c | a", 2), B1, "bca");
   scene.keep("a", { kind: "promised", instance: 2, ballot: C2 });
@@ -182,7 +182,7 @@ two("a promise that hides what was accepted is seen", () => {
   assert.equal(scene.broken, [2]);
 });
 
-two("a promise that reports what is not durable is seen", () => {
+two("a promise that reports what is not durable is reported", () => {
   const scene = Scene.of("a* b c");
   scene.keep("a", { kind: "promised", instance: 2, ballot: C2 });
   scene.send("a", "c", { type: "promise", instance: 2, ballot: C2, accepted: { ballot: B1, value: FIRST } });
@@ -200,7 +200,7 @@ two("accepted leaves when it is durable, and not before", () => {
   assert.is(scene.texts.length, 1);
 });
 
-two("a prepare before its own promise is durable is seen", () => {
+two("a prepare before its own promise is durable is reported", () => {
   const scene = Scene.of("a* b c");
   scene.write("b", { kind: "promised", instance: 2, ballot: B1 });
   scene.send("b", "a", { type: "prepare", view: viewOf("a* b c", 1), ballot: B1 });
@@ -229,7 +229,7 @@ two("invoked says what is durable, compared equal with its primary", () => {
   assert.equal(scene.broken, [2]);
 });
 
-two("invoked before a stale tail is dropped durably is seen", () => {
+two("invoked before a stale tail is dropped durably is reported", () => {
   const scene = Scene.of("a* b c");
   scene.append("b", entry(1, 1));
   scene.append("a", entry(1, 1), entry(1, 2));
@@ -243,7 +243,7 @@ two("invoked before a stale tail is dropped durably is seen", () => {
   assert.is(scene.texts.length, 1);
 });
 
-two("leveled before the promise to be level is durable is seen", () => {
+two("leveled before the promise to be level is durable is reported", () => {
   const scene = Scene.of("a* b");
   scene.append("b", entry(1, 1));
   const through = { vid: 1, seqno: 1 };

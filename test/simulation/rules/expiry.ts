@@ -62,7 +62,7 @@ export const expiry: Rule = {
         const { expiresAt, owner } = write;
         const hasLostOwner = owner !== undefined && (sessionEnds.get(owner) ?? Infinity) <= applied;
         const seen = `${node.id} reads ${read.key}, which expires at ${expiresAt},`;
-        // Time that the log has not reached can be lost in a fail-over, and the key would come back.
+        // Time that the log has not reached can be lost in a failover, and the key would come back.
         if (reply.value === undefined && !hasLostOwner && state.time < expiresAt)
           violated(`${seen} as missing while the log's time is ${state.time}`);
         if (reply.value !== undefined && hasLostOwner) violated(`${seen} after the end of its session ${owner}`);

@@ -1,4 +1,4 @@
-// Large state, rolling restarts, and disks that lose, rot or are full (scenarios 31 to 35).
+// Large state, rolling restarts, and disks that lose, corruption or are full (scenarios 31 to 35).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { CORE_DEFAULTS } from "../../../src/protocol/options.ts";

@@ -23,7 +23,7 @@ async function restartUnnoticed(s: Stage, id: string, withinMs: number): Promise
   if (othersStandStill) s.resume(s.others(id));
 }
 
-scenario(20, "the founder is killed and restarted within 0.2 s", three, async (s) => {
+scenario(20, "the bootstrapper is killed and restarted within 0.2 s", three, async (s) => {
   const { locks } = s.visitor();
   const others = s.visitor().locks;
   const held = await s.within("the lock is granted", locks.acquire("house"));
