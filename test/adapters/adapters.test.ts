@@ -156,7 +156,7 @@ test("keyv: in an outage, the first timeout ends the calls that wait", async () 
   assert.equal([sent, codes.length, [...new Set(codes)]], [256, 1000, ["Timeout"]]);
 });
 
-test("verrou: a lock has one owner, who can extend and release it from another client", async () => {
+test("verrou: a lock has one owner, which can extend and release it from another client", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: kv });
   const open = async () =>
     new Verrou({ default: "main", stores: { main: { driver: verrouStore(await cluster.connect()) } } });

@@ -207,7 +207,7 @@ scenario("a commit is fenced once its lock's session is lost", async (app) => {
   assert.is(await codeOf(app.commit(commit)), "Fenced");
 });
 
-scenario("a flood of fenced commits leaves room for the lock client", async (app) => {
+scenario("a flood of fenced commits leaves capacity for the lock client", async (app) => {
   const holding = [await app.locks.acquire("a")];
   const flood = Array.from({ length: 2047 }, () => codeOf(app.commit({ holding })));
   // The lock client would retry a refusal, and so fall behind a call that is made once slots are free.

@@ -1,4 +1,4 @@
-// Every client message and every call of kv and locks, against callers who must not read or change anything.
+// Every client message and every call of kv and locks, against callers that must not read or change anything.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { kv } from "../../src/kv/machine.ts";
@@ -210,15 +210,15 @@ const outsiders: Record<string, (world: World) => Promise<string | undefined>> =
   },
 };
 
-for (const [who, presented] of Object.entries(outsiders)) {
-  test(`authenticate with ${who} gives no rights`, async ({ world }) => {
+for (const [caller, presented] of Object.entries(outsiders)) {
+  test(`authenticate with ${caller} gives no rights`, async ({ world }) => {
     const client = await world.node.login("billing", [], 100 * HOUR_MS);
     const answer = await client.ask({ type: "authenticate", credential: (await presented(world)) ?? "" });
     assert.is(outcome(answer), "UNAUTHORIZED");
     assert.is(outcome(await client.query("kv.get", KEY)), "FORBIDDEN");
   });
 
-  test(`${who} is rejected in the handshake, which reveals nothing about the cluster`, async ({ world }) => {
+  test(`${caller} is rejected in the handshake, which reveals nothing about the cluster`, async ({ world }) => {
     const client = await world.node.connect(await presented(world));
     assert.is(client.rejection, "Unauthorized");
     assert.not.match(textOf(client.reply), (await world.node.replica.status()).clusterId);
@@ -226,7 +226,7 @@ for (const [who, presented] of Object.entries(outsiders)) {
   });
 
   for (const { what, act } of rows) {
-    test(`${who}: ${what}, sent without waiting for the handshake, has no effect`, async ({ world }) => {
+    test(`${caller}: ${what}, sent without waiting for the handshake, has no effect`, async ({ world }) => {
       const before = await world.node.position();
       const hello = encodeHello(clientHello(await presented(world)));
       const client = new WireClient(memory(world.node.network));

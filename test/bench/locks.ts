@@ -24,13 +24,13 @@ async function measureHandOff(one: LockClient, other: LockClient, seconds: numbe
 export async function measureLocks(connect: () => Promise<LockClient>, seconds: number): Promise<Rate[]> {
   const [one, other] = [await connect(), await connect()];
   return [
-    await measureBatches("kept lock, acquire and release", seconds, async () => {
+    await measureBatches("cached lock, acquire and release", seconds, async () => {
       for (let n = 0; n < BATCH; n++) {
         const lock = await one.acquire("kept");
         await lock.release();
       }
     }),
-    await measureBatches("kept lock, request with a callback", seconds, async () => {
+    await measureBatches("cached lock, request with a callback", seconds, async () => {
       for (let n = 0; n < BATCH; n++) await one.request("kept", () => {});
     }),
     await measureHandOff(one, other, seconds),

@@ -74,10 +74,10 @@ async function measure(sessions: number, locksEach: number, runtime: RuntimeName
     `resident memory on ${runtime}, for each lock: ${grown.join(", ")} bytes (primary, backups; with the log)`,
   );
 
-  const stranger = await connectLocks({ cluster: urls, cache: false });
+  const other = await connectLocks({ cluster: urls, cache: false });
   let round = 0;
   const { longestGapMs } = await steadily(
-    async () => (await stranger.acquire(`other-${round++}`)).release(),
+    async () => (await other.acquire(`other-${round++}`)).release(),
     async (goesOn) => {
       await goesOn(1000);
       primary.signal("SIGKILL");
@@ -95,7 +95,7 @@ async function measure(sessions: number, locksEach: number, runtime: RuntimeName
   holders.signal("SIGKILL");
   const died = performance.now();
   let firstFree: number | undefined;
-  for (let held = count; held > 0; held = await heldNow(stranger)) {
+  for (let held = count; held > 0; held = await heldNow(other)) {
     if (held < count) firstFree ??= performance.now();
     await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
   }
@@ -104,7 +104,7 @@ async function measure(sessions: number, locksEach: number, runtime: RuntimeName
   console.log(
     `holders killed: the last lock is free ${seconds(end - died)} s later, ${seconds(end - (firstFree ?? end))} s after the first; sessions live ${SESSION_TTL_MS / 1000} s`,
   );
-  await stranger.close();
+  await other.close();
   for (const node of nodes) node.signal("SIGKILL");
 }
 

@@ -25,7 +25,7 @@ needing(test, LINUX)(
     await at("stdout", async () => {
       const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 10_000, print });
       const worker = Number(await within(10_000, "the command runs", written(file)));
-      const shell = Number(await within(10_000, "its shell says who it is", written(`${file}.shell`)));
+      const shell = Number(await within(10_000, "its shell reports its pid", written(`${file}.shell`)));
       process.emit("SIGINT");
       process.kill(shell, "SIGINT");
       assert.is((await within(5000, "the command ends", ended)).code, 128 + 2);

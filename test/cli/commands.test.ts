@@ -296,7 +296,7 @@ program("a node keeps running when its log is no longer read", async () => {
   const url = await freeUrl();
   const args = ["--id", "a", "--cluster", `a=${url}`, "--memory", "--json", "--with-parent"];
   const node = await startUnread("serve", ...args);
-  // It is news that somebody says what is no hello.
+  // A peer that sends something other than a hello is worth a log line.
   const stranger = new WebSocket(url);
   stranger.on("open", () => stranger.send("who is there?"));
   await within(PROCESS_START_MS, "it cuts the stranger off", once(stranger, "close"));

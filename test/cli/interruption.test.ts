@@ -54,7 +54,7 @@ needing(interruption, POSIX)("a process ends though its disk hangs", async () =>
   execFileSync("mkfifo", [pipe]);
   const program = join(folder, "hangs.mts");
   const ending = pathToFileURL(join(root, "src/cli/exit-process.ts")).href;
-  // Nobody ever writes to it: the thread that opens it waits for ever.
+  // It never has a writer, so the thread that opens it waits for ever.
   const lines = [
     `import { open } from "node:fs";`,
     `import { endProcess } from ${JSON.stringify(ending)};`,

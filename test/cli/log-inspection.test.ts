@@ -88,13 +88,13 @@ log("verify reports intact, torn, corrupt or empty data with an exit code, and c
     bytes[500]! ^= 4;
     return bytes;
   });
-  const rotten = lookOf(directory);
+  const corruptFiles = lookOf(directory);
   const damaged = await viewstamp("log", "verify", directory);
   assert.is(damaged.code, 6);
   assert.match(damaged.data.join("\n"), /log-00000001: bytes \d+ to \d+ damaged/);
   assert.match(damaged.data.join("\n"), `${directory}: damaged: log-00000001 is corrupt at byte`);
   assert.match(damaged.data.at(-1)!, `viewstamp recover ${directory}`);
-  assert.equal(lookOf(directory), rotten);
+  assert.equal(lookOf(directory), corruptFiles);
 
   const empty = newDirectory();
   assert.is((await viewstamp("log", "verify", empty)).code, 5);

@@ -6,7 +6,7 @@ import { startReplica } from "../../src/setup/replica.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { freeUrl, viewstamp } from "./support.ts";
 
-test("it moves the primary to the given member or to any backup, and refuses an unknown node", async () => {
+test("the command moves the primary to the given member or to any backup, and refuses an unknown node", async () => {
   const cluster = `a=${await freeUrl()},b=${await freeUrl()},c=${await freeUrl()}`;
   const start = (id: string) => startReplica({ id, cluster, machine: kv, storage: memoryStorage(), suspectMs: 5000 });
   const nodes = await Promise.all(["a", "b", "c"].map(start));

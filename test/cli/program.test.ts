@@ -167,7 +167,7 @@ needing(looks, POSIX)("never blocks a node's log, but waits for a slow reader of
   try {
     writeFileSync(file, tells("jsonLog"));
     const unread = spawn(binary, [...flags, file], { stdio: ["ignore", "pipe", "inherit"] });
-    // Deno waits in the system for whoever is to read, and cannot be kept from it.
+    // Deno waits in the system for a reader, and cannot be kept from it.
     if (thisRuntime().name === "deno") unread.stdout.resume();
     await within(PROCESS_START_MS, "it ends", once(unread, "exit"));
     writeFileSync(file, tells("data"));

@@ -105,7 +105,7 @@ places("saving a snapshot checks the target directory before it contacts a node"
   for (const [file, text] of [
     [join(nowhere, "state"), `there is no directory ${nowhere}`],
     [join(BACKUP, "state"), `${BACKUP} is not a directory`],
-    // What a variable of the shell gives that nobody has set; it would name the current directory.
+    // What an unset variable of the shell gives; it would name the current directory.
     ["", "FILE is an empty string"],
     // It would be a file of that name, beside which the next one is refused.
     [`${nowhere}/`, `${nowhere}/ names a directory`],

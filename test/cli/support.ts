@@ -57,7 +57,7 @@ export function fileWith(name: string, content: string | Uint8Array): string {
   return join(folder, name);
 }
 
-/** A process of its own whose standard output nobody reads any more after the first line. */
+/** A process of its own whose standard output has no reader after the first line. */
 export async function startUnread(...args: string[]): Promise<ChildProcess> {
   const [binary = "", ...before] = commandFor(thisRuntime(), join(root, "src/cli/main.ts"));
   const child = spawn(binary, [...before, ...args], {
@@ -68,7 +68,7 @@ export async function startUnread(...args: string[]): Promise<ChildProcess> {
   return child;
 }
 
-/** The exit code of a process of its own that has nobody to read what it says on this stream. */
+/** The exit code of a process of its own that has no reader on this stream. */
 export async function unheard(stream: "stdout" | "stderr", ...args: string[]): Promise<unknown> {
   const [binary = "", ...before] = commandFor(thisRuntime(), join(root, "src/cli/main.ts"));
   const child = spawn(binary, [...before, ...args], {

@@ -135,7 +135,7 @@ test("a primary is asked where it has answered, not where it says that it is", a
   assert.is((copied.value as DownloadedState | undefined)?.chunks, 3);
 });
 
-test("a primary that stays busy may have been replaced: the others are asked who leads now", async () => {
+test("a primary that stays busy may have been replaced: the others are asked for the current primary", async () => {
   const world = new ScriptedCluster();
   let isReplaced = false;
   const a = knowing(

@@ -35,7 +35,7 @@ for (const successor of ["b", "c"] as const) {
   });
 }
 
-test("a failover that is already over is found in the first news", async () => {
+test("a failover that is already over is found in the first update", async () => {
   const { world, b, c, call } = await stalled();
   for (const node of [b, c]) node.follow(c, 2);
   await world.clock.advance(501);

@@ -13,7 +13,7 @@ test("a client that begins with a backup goes to the primary at once and keeps o
   assert.is(world.clock.now(), 1000, "without a pause");
 });
 
-test("the first address is drawn", async () => {
+test("the first address is chosen at random", async () => {
   for (const [start, id] of ["a", "b", "c"].entries()) {
     const { world, ...nodes } = cluster(start);
     world.client();
@@ -22,7 +22,7 @@ test("the first address is drawn", async () => {
   }
 });
 
-test("news move it to the new primary, and what was outstanding goes there", async () => {
+test("an update moves the client to the new primary, and what was outstanding goes there", async () => {
   const { world, a, b, c } = cluster();
   a.answer = onlySessions;
   const client = world.client();
@@ -34,7 +34,7 @@ test("news move it to the new primary, and what was outstanding goes there", asy
   assert.equal([a.open.length, b.open.length, c.open.length], [0, 0, 1]);
 });
 
-test("when the primary is killed it waits at another node for the news, without polling that node", async () => {
+test("when the primary is killed the client waits at another node for an update, without polling that node", async () => {
   const { world, a, b, c } = cluster();
   const client = world.client();
   watch(client.openSession());
@@ -117,7 +117,7 @@ test("a search that is under way ends when home becomes the primary", async () =
   assert.is(a.open.length + c.open.length, 0);
 });
 
-test("stale news of a node do not draw the client back", async () => {
+test("a node's stale update does not draw the client back", async () => {
   const { world, a, b, c } = cluster();
   const client = world.client();
   await world.settle();
@@ -134,7 +134,7 @@ test("stale news of a node do not draw the client back", async () => {
 });
 
 for (const stray of ["a", "b", "c"]) {
-  test(`a node that knows a later view of the cluster before, with ${stray} as its primary, draws nobody away`, async () => {
+  test(`a node that knows a later view of the cluster before, with ${stray} as its primary, does not draw the client away`, async () => {
     for (const start of [0, 1, 2]) {
       const { world, a, b, c } = cluster(start);
       const clusterId = "00000000000000dd";
@@ -152,7 +152,7 @@ for (const stray of ["a", "b", "c"]) {
   });
 }
 
-test("when home is dead without a word and the primary of its news knows nothing any more, the others are asked", async () => {
+test("when home is dead without a word and the primary of its last update knows nothing any more, the others are asked", async () => {
   const { world, a, b, c } = cluster();
   const client = world.client();
   watch(client.openSession());
@@ -173,15 +173,15 @@ test("when home is dead without a word and the primary of its news knows nothing
 test("when home is dead without a word and was no primary, its address is dialed anew, be it the only one", async () => {
   const world = new ScriptedCluster();
   const a = world.node("a");
-  const founded = a.news;
+  const created = a.news;
   a.news = { type: "news", vid: 0, clusterId: "", primary: "", primaryUrl: "", active: false, urls: [] };
   const call = watch(world.client({ silenceMs: 1000 }).execute("m", "put", 1));
   await world.settle();
-  // Its machine loses power: nobody closes the connection. The node that comes back knows nothing of it.
+  // Its machine loses power, so the connection is never closed. The node that comes back knows nothing of it.
   a.end.isOpen = false;
   await world.clock.advance(900);
   assert.is(a.dials.length, 1, "a home that may be well is not polled");
-  a.news = founded;
+  a.news = created;
   await world.clock.advance(400);
   assert.is(call.state, "resolved");
   assert.is(a.open.length, 1);
@@ -203,7 +203,7 @@ test("a client whose backup lost power during an outage finds the primary when t
   assert.is(call.state, "resolved");
 });
 
-test("NOTPRIMARY from a node that the news call primary makes it ask the others", async () => {
+test("NOTPRIMARY from a node that the last update calls primary makes the client ask the others", async () => {
   const { world, a, b } = cluster();
   a.answer = (message, end) => (message.type === "request" ? [refuse(message, "NOTPRIMARY")] : obey(message, end));
   const client = world.client();
@@ -356,7 +356,7 @@ test("a node that takes the connection and never answers the hello is passed ove
   assert.is(call.state, "resolved");
 });
 
-test("a primary that says that it serves again is not doubted any more, also if nobody asks it anything", async () => {
+test("a primary that says that it serves again is not doubted any more, even if it gets no request", async () => {
   const { world, a, b, c } = cluster();
   a.answer = (message) =>
     message.type === "query"
@@ -383,7 +383,7 @@ test("dead addresses are tried in turn, with pauses that grow to a bound", async
   assert.ok(Math.max(...dials) - Math.min(...dials) <= 1, String(dials));
 });
 
-test("addresses learned from news are kept beside the given ones", async () => {
+test("addresses learned from updates are kept beside the given ones", async () => {
   const { world, a, b, c } = cluster();
   a.news = { ...a.news, urls: [a.url, b.url, c.url] };
   const client = world.client({ cluster: [a.url] });
@@ -397,7 +397,7 @@ test("addresses learned from news are kept beside the given ones", async () => {
   assert.ok(c.dials.length > 0);
 });
 
-test("the addresses of the newest news replace those of older ones, never the given ones", async () => {
+test("the addresses of the newest update replace those of older ones, never the given ones", async () => {
   const { world, a, b, c } = cluster();
   a.news = { ...a.news, urls: [a.url, b.url] };
   world.client({ cluster: [a.url] });
@@ -411,7 +411,7 @@ test("the addresses of the newest news replace those of older ones, never the gi
   assert.ok(c.dials.length > 2 && a.dials.length > 2);
 });
 
-test("the address that a record gives for the primary's id is preferred to the one in the news", async () => {
+test("the address that a record gives for the primary's id is preferred to the one in the update", async () => {
   const world = new ScriptedCluster();
   const proxy = world.node("a", { url: "memory://proxy-of-a" });
   const a = world.node("a", { url: "memory://a" });
@@ -424,7 +424,7 @@ test("the address that a record gives for the primary's id is preferred to the o
   assert.equal([proxy.dials.length, a.dials.length], [1, 0]);
 });
 
-test("a preferred address that fails gives way to the one in the news", async () => {
+test("a preferred address that fails gives way to the one in the update", async () => {
   const world = new ScriptedCluster();
   const proxy = world.node("a", { url: "memory://proxy-of-a" });
   const a = world.node("a", { url: "memory://a" });

@@ -131,7 +131,7 @@ test("an idle client acknowledges large replies once, and small ones not at all"
   assert.equal([numbers(requests), requests[1].acknowledgedThrough], ["2 3s", 2]);
 });
 
-test("an acknowledgement is left to a command that follows soon, and takes no room from one", async () => {
+test("an acknowledgement is left to a command that follows soon, and takes no capacity from one", async () => {
   const { world, a } = cluster();
   const client = world.client({ maxOutstanding: 1 });
   a.answer = (message, end) => (message.skip ? [] : obey(message, end));

@@ -197,7 +197,7 @@ test("the pause after BUSY ends with a move to another primary", async () => {
   assert.is(call.state, "resolved");
 });
 
-test("news of an active primary end the pause after BUSY at once", async () => {
+test("an update from an active primary ends the pause after BUSY at once", async () => {
   const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = (message, end) => (message.type === "request" ? [refuse(message, "BUSY")] : obey(message, end));
@@ -311,7 +311,7 @@ test("a number given up after it was sent is resent as a skip only", async () =>
   assert.is(requestOf(b.requests(), 3).acknowledgedThrough, 2, "a skipped number is acknowledged as any other");
 });
 
-test("more than maxOutstanding are refused, and room comes back", async () => {
+test("more than maxOutstanding are refused, and capacity comes back", async () => {
   const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = onlySessions;
@@ -329,7 +329,7 @@ test("more than maxOutstanding are refused, and room comes back", async () => {
   assert.is(more.state, "resolved");
 });
 
-test("calls that were given up before there was a primary leave room for others, and no numbers to fill", async () => {
+test("calls that were given up before there was a primary leave capacity for others, and no numbers to fill", async () => {
   const world = new ScriptedCluster();
   const a = world.node("a");
   a.news = { ...a.news, primary: "b", primaryUrl: "fake://b" };
@@ -350,7 +350,7 @@ test("calls that were given up before there was a primary leave room for others,
   assert.is(a.requests().length, 1);
 });
 
-test("commands that were given up after they were sent leave room for reads, and for commands once answered", async () => {
+test("commands that were given up after they were sent leave capacity for reads, and for commands once answered", async () => {
   const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = onlySessions;

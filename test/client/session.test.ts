@@ -142,7 +142,7 @@ test("a process that was stopped hears of the loss before anything else is done 
   assert.is(call.code, "SessionExpired");
 });
 
-test("whoever looks at the session first after a stop sees that it is over", async () => {
+test("the first look at the session after a stop shows that it is over", async () => {
   const { world, client, changes } = await opened({ sessionTtlMs: 3000 });
   world.clock.jump(2970);
   assert.is(client.session, undefined);
@@ -158,7 +158,7 @@ test("a wall clock that ran ahead of the monotonic one is a machine that slept",
   assert.is(changes.at(-1)?.type, "lost");
 });
 
-test("a machine that slept finds out within a second that its session is over, though nobody asks", async () => {
+test("a machine that slept finds out within a second that its session is over, even without a call", async () => {
   const { world, changes } = await opened({ sessionTtlMs: 60_000 });
   world.wallAhead = 120_000;
   await world.clock.advance(1000);
@@ -198,7 +198,7 @@ test("a wall clock that was set back does not make the session live longer", asy
   assert.is(changes.at(-1)?.type, "lost");
 });
 
-test("a wall clock that was set back hides no later sleep from who waits for a claim to run something once", async () => {
+test("a wall clock that was set back hides no later sleep from a caller that waits for a claim to run something once", async () => {
   const { world, a, client } = await opened({ sessionTtlMs: 3000, machines: [{ name: "locks", version: 1 }] });
   a.answer = onlySessions;
   const once = watch(runOnceWith(client, { add() {}, remove() {} }, "job", { ttlMs: 2000 }, () => "ran"));
@@ -328,7 +328,7 @@ test("a keep-alive leaves at once on every new connection to a primary, to attac
   assert.equal(heard, [[{ lock: "x" }, "1.7"]]);
 });
 
-test("a keep-alive follows news of the primary, which may have forgotten who is attached", async () => {
+test("a keep-alive follows an update from the primary, which may have forgotten the attached clients", async () => {
   const { world, a } = await opened();
   a.tell({ ...a.news, vid: 2 });
   await world.settle();

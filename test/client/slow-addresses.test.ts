@@ -112,7 +112,7 @@ test("nodes far away that refuse a client are heard, all of them", async () => {
   assert.is(call.code, "WrongMachine");
 });
 
-test("whoever answers at once is not asked again and again for those that are silent", async () => {
+test("a node that answers at once is not asked again and again for those that are silent", async () => {
   const world = new ScriptedCluster();
   const nodes = ["a", "b", "c", "d", "e"].map((id) => world.node(id));
   const urls = nodes.map(({ url }) => url);
@@ -148,7 +148,7 @@ test("nodes far away are found as fast as they answer, and the others are left a
   const { world, a, b, c } = cluster(1);
   for (const node of [a, b, c]) node.welcomeMs = 900;
   const call = watch(world.client().execute("m", "put", 1));
-  // One tells who is the primary, and that one is dialed.
+  // One names the primary, and that one is dialed.
   await world.clock.advance(2000);
   assert.is(call.state, "resolved");
   await world.clock.advance(2000);

@@ -108,7 +108,7 @@ test("a user's extension takes part unless it has replaced the handler", () => {
   assert.is(new SteppedMachines([extended("transact")]).commit({ writes }), "~NoParticipant");
 });
 
-test("a commit needs the rights of all its parts, and room only for what it adds", () => {
+test("a commit needs the rights of all its parts, and free quota only for what it adds", () => {
   const machines = new SteppedMachines();
   const access = (input) => machines.machine.access("command", encodeCall("~system", "commit", input, 3));
   const parts = { holding: [machines.acquire("l")], checks: [{ key: "c", version: 0 }], outcome: machines.begin("a") };

@@ -118,14 +118,18 @@ test("a rolling restart adds the machine, and can be rolled back until the last 
   }
 });
 
-for (const [founder, others] of [
+for (const [bootstrapper, others] of [
   ["released", "withNotes"],
   ["withNotes", "released"],
 ] as const) {
-  test(`a cluster is bootstrapped by a ${founder} bootstrapper with ${others} nodes`, async () => {
+  test(`a cluster is bootstrapped by a ${bootstrapper} node with ${others} nodes`, async () => {
     const cluster = await newCluster();
     try {
-      await Promise.all([cluster.restart("a", founder), cluster.restart("b", others), cluster.restart("c", others)]);
+      await Promise.all([
+        cluster.restart("a", bootstrapper),
+        cluster.restart("b", others),
+        cluster.restart("c", others),
+      ]);
       const store = await cluster.store();
       await store.put({ key: "k", value: "v" });
       assert.is((await store.get("k"))?.value, "v");

@@ -17,7 +17,7 @@ import { done, type Loose } from "../jobs/support.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 import { buildCheckout, buildRelease, serve, serving } from "./release.ts";
 
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 const [released, current] = [await buildRelease("0.5.0"), await buildCheckout()];
 const NO_SNAPSHOTS = ["--snapshot-every-bytes", "100000000"];
 
@@ -34,7 +34,7 @@ async function start(ids: string[], flags: string[] = []) {
   };
   afterwards(() => Promise.all(ids.map((id) => stop(id))).then(() => rmSync(folder, { recursive: true })));
   await Promise.all([...nodes.values()].map(serving));
-  const options = { cluster: Object.values(urls), sessionTtlMs: 60_000, timeoutMs: PATIENCE_MS };
+  const options = { cluster: Object.values(urls), sessionTtlMs: 60_000, timeoutMs: TIMEOUT_MS };
   const [machine, store, jobs]: Loose[] = await Promise.all([
     connect({ ...options, machine: viewstampJobs }),
     connect({ ...options, machine: kv }),
@@ -77,7 +77,7 @@ async function start(ids: string[], flags: string[] = []) {
       // Only the removal of the first shows that a restart would use the second.
       for (const marker of ["first snapshot", "second snapshot"]) {
         await store.put({ key: "filler", value: marker.padEnd(9000) });
-        for (const id of ids) await until(`the ${marker} of ${id}`, () => holdsOnly(id, marker), PATIENCE_MS);
+        for (const id of ids) await until(`the ${marker} of ${id}`, () => holdsOnly(id, marker), TIMEOUT_MS);
       }
     },
     /** A node stores the hash of its results only once per heartbeat. */
@@ -86,14 +86,14 @@ async function start(ids: string[], flags: string[] = []) {
       for (const value of ["one", "two"]) {
         const before = record();
         await store.put({ key: "filler", value });
-        await until("the results are recorded", () => record() !== before, PATIENCE_MS);
+        await until("the results are recorded", () => record() !== before, TIMEOUT_MS);
       }
     },
     async checkRepaired() {
       await until(
         "the upgrade",
         async () => (await work(0, [], { queue: "probe", worker: 2 })).version >= 4,
-        PATIENCE_MS,
+        TIMEOUT_MS,
       );
       await work(0, [], { leave: true });
       assert.is((await workers()) ?? 0, 0);
@@ -113,7 +113,7 @@ async function start(ids: string[], flags: string[] = []) {
 async function miscountRows({ work, workers, runningChild, cli }) {
   await work(0, [await runningChild()], { leave: true });
   const isBack = async () => /"viewstampJobs.workers",\s*"value": ?1/.test((await cli("status", "--json")).out);
-  await until("the worker is back", isBack, PATIENCE_MS);
+  await until("the worker is back", isBack, TIMEOUT_MS);
   assert.is(await workers(), 1);
 }
 
@@ -139,7 +139,7 @@ const SYMPTOMS = {
     const [{ id, token }] = (await world.work(1)).jobs;
     await world.work(0, [{ id, token, ok: false, next: { type: "retry", ms: 5000 } }]);
     await loseParent(world);
-    await until("a tick throws", async () => /tick .* throws/.test((await world.cli("status")).out), PATIENCE_MS);
+    await until("a tick throws", async () => /tick .* throws/.test((await world.cli("status")).out), TIMEOUT_MS);
   },
 };
 
@@ -164,7 +164,7 @@ async function diverge(world, between = async () => {}) {
 
 const warning = (node, text: string) =>
   within(
-    PATIENCE_MS,
+    TIMEOUT_MS,
     text,
     node.waitFor((fact) => fact.event === "warning" && fact.text.includes(text)),
   );
@@ -180,7 +180,7 @@ for (const order of ["cba", "abc"])
       await world.store.put({ key: id, value: "upgraded" });
     }
     // A restarted backup may diverge too. It follows the primary while it fetches the snapshot that repairs it.
-    await until("the repairs", async () => !/backup +diverged/.test((await world.cli("status")).out), PATIENCE_MS);
+    await until("the repairs", async () => !/backup +diverged/.test((await world.cli("status")).out), TIMEOUT_MS);
     await world.checkRepaired();
     assert.is((await world.store.get("after")).value, "acknowledged");
   });

@@ -24,7 +24,7 @@ const commands = Object.fromEntries(Object.entries(old.locks.commands).map(([nam
 
 const name = fc.constantFrom("a", "b", "c");
 const xid = fc.integer({ min: 0, max: 6 });
-const wish = {
+const requestOptions = {
   xid,
   mode: fc.constantFrom("exclusive", "shared"),
   owner: fc.constant("o"),
@@ -34,8 +34,8 @@ const wish = {
 };
 const how = fc.constantFrom("wait", "wait", "ifAvailable", "steal");
 const call = fc.oneof(
-  { weight: 4, arbitrary: fc.tuple(fc.constant("acquire"), fc.record({ name, how, ...wish })) },
-  fc.tuple(fc.constant("acquireAll"), fc.record({ names: fc.uniqueArray(name), how, ...wish })),
+  { weight: 4, arbitrary: fc.tuple(fc.constant("acquire"), fc.record({ name, how, ...requestOptions })) },
+  fc.tuple(fc.constant("acquireAll"), fc.record({ names: fc.uniqueArray(name), how, ...requestOptions })),
   fc.tuple(fc.constantFrom("cancel", "inquire", "leaveFlight"), fc.record({ name, xid })),
   fc.tuple(fc.constant("once"), fc.record({ key: name, id: name, ttlMs: fc.nat(500) })),
   fc.tuple(fc.constantFrom("release", "refill", "end", "tick"), fc.constant(undefined)),
@@ -48,9 +48,9 @@ test("replies, notifications and snapshots equal those of the release", () => {
       const [released, current] = [replicated(Object.freeze({ ...old.locks, commands })), replicated(locks)];
       current.begin([{ name: "locks", version: 1 }]);
       const grants = new Map();
-      for (const [index, [session, [command, drawn]]] of steps.entries()) {
+      for (const [index, [session, [command, generated]]] of steps.entries()) {
         const context = { now: 100 * index, viewstamp: { vid: 1, seqno: index + 1 } };
-        const input = drawn ?? grants.get(session);
+        const input = generated ?? grants.get(session);
         const [expected, actual] = [released, current].map((machine) => {
           if (command === "end") return machine.endSession(session, true, context);
           if (command === "tick") return machine.tick(context);

@@ -41,7 +41,7 @@ const change = (made: MembershipChange): Told => ({ intent: { kind: "shrink", ch
 const remove = (id: string): Told => change({ action: "remove", id });
 const handOver: Told = { intent: { kind: "handOver" } };
 
-test("a shrink names only members whose promise is held; who is left out stays an acceptor", () => {
+test("a shrink names only members whose promise is held; a member that is left out stays an acceptor", () => {
   assert.is(next("a* b c", "a", "ab"), "a* b | c");
   assert.is(next("a* b c d e", "a", "acd"), "a* c d | b e");
   assert.is(next("a* b c", "a", "abc"), "a* b c");
@@ -71,7 +71,7 @@ test("a primary that cannot lead does not lead the next view either, where it ca
   assert.is(next("a* b c", "b", "abc", { unfit: "a" }), "b* c | a");
 });
 
-test("where nobody can be spared the same members are a view for an operator's change", () => {
+test("where no member can be spared, the same members are a view for an operator's change", () => {
   assert.is(
     next("a* b", "a", "ab", { ...change({ action: "add", id: "c", url: "memory://c" }), unfit: "b" }),
     "a* b | ?c",
@@ -157,7 +157,7 @@ test("an admission drops suspected members under the conditions of a shrink", ()
   assert.is(next("a* b | c ?d", "a", "ac", replacing("b")), "a* b d | c", "d enlarges the majority");
 });
 
-test("an admit keeps all members, whoever has promised", () => {
+test("an admit keeps all members, whichever have promised", () => {
   assert.is(next("a* b c | d e", "a", "ade", { ...admit("d"), unfit: "b" }), "a* b c d | e");
 });
 

@@ -162,7 +162,7 @@ test("the first member in id order after the primary replaces it at once, the ot
   assert.ok(third >= 2 * heartbeatMs && third <= 3 * heartbeatMs, `${third} ms`);
 });
 
-test("nobody waits for a member that is gone", () => {
+test("no node waits for a member that is gone", () => {
   assert.is(turnOf("d", "a b* c d", "c"), 0);
   assert.is(turnOf("a", "a b* c d", "cd"), 0);
 });

@@ -63,7 +63,7 @@ export class LoopDisk {
     this.#mount();
   }
 
-  /** Leaves about this much room. */
+  /** Leaves about this much space. */
   fill(spareBytes: number): void {
     const ballast = join(this.path, "ballast");
     mkdirSync(ballast);
@@ -77,7 +77,7 @@ export class LoopDisk {
 
   free(): void {
     rmSync(join(this.path, "ballast"), { recursive: true });
-    // XFS and btrfs give the room back in the background.
+    // XFS and btrfs give the space back in the background.
     run("sync", "--file-system", this.path);
   }
 

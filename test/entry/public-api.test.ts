@@ -1,4 +1,4 @@
-// What the front doors say to whoever gives them something else than options.
+// What the entry points say to a caller that passes something other than options.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, startCluster, startReplica } from "../../mod.ts";

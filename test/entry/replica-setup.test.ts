@@ -108,14 +108,19 @@ for (const [what, changes, option, says] of [
   ],
   ["an odd id in the cluster", { cluster: { a: "ws://h:1", "": "ws://h:2" } }, "cluster", "must be letters"],
   ["port 0 among several", { cluster: { a: "ws://h:0", b: "ws://h:1" } }, "cluster", 'the address of "a" has port 0'],
-  ["an address nobody can dial", { cluster: { ...cluster, d: "ws://h:1" } }, "cluster", "memory://name: ws://h:1"],
+  [
+    "an address that cannot be dialled",
+    { cluster: { ...cluster, d: "ws://h:1" } },
+    "cluster",
+    "memory://name: ws://h:1",
+  ],
   [
     "an address that the default transport cannot dial",
     { cluster: { a: "ws://h:1", b: "memory://b" }, transport: undefined },
     "cluster",
     "memory://b",
   ],
-  ["an advertised address nobody can dial", { advertise: "ws://h:1" }, "advertise", "memory://name: ws://h:1"],
+  ["an advertised address that cannot be dialled", { advertise: "ws://h:1" }, "advertise", "memory://name: ws://h:1"],
   [
     "every address as its own",
     { id: "d", listen: "ws://0.0.0.0:7004" },

@@ -39,7 +39,7 @@ async function allShowReady(tabs, count: number): Promise<void> {
   for (const list of lists) assert.equal(list, lists[0]);
 }
 
-test("every tab shows every order, though a copy is killed while it brews", async () => {
+test("every tab shows every order, though an instance is killed while it brews", async () => {
   await using browser = await launchChromium();
   await using main = startExample("live-page/main.ts");
   const { printed } = main;

@@ -72,7 +72,7 @@ for (const name of ["live-page", "streaming-answer", "web-service"]) {
   });
 }
 
-test("live-page exits with 0 while it waits for the other copies", async () => {
+test("live-page exits with 0 while it waits for the other instances", async () => {
   const [port, ...ports] = await freePorts(4);
   await using first = startExample("live-page/server.ts", {
     PORT: `${port}`,

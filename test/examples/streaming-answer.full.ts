@@ -31,7 +31,7 @@ async function newPage(browser, faults: unknown[]) {
 const copyOf = async (page) => (await page.getByText("Served by copy").textContent()).at(-1);
 const textOf = (page, step: string) => page.locator(`[data-step=${step}]`).textContent();
 
-test("every tab ends with the job's result, though the writing copy is killed in the middle", async () => {
+test("every tab ends with the job's result, though the writing instance is killed in the middle", async () => {
   await using browser = await launchChromium();
   await using main = startExample("streaming-answer/main.ts");
   const url = await main.printed(/Open (\S+) /);

@@ -5,7 +5,7 @@ import type { Outcome } from "./process.ts";
 export interface Verdict {
   readonly passed: number;
   readonly failed: number;
-  /** Empty when all is well. */
+  /** Empty if the suite passed. */
   readonly reason: string;
 }
 
@@ -30,7 +30,7 @@ export function judgeCommand(outcome: Outcome): Verdict {
 
 /**
  * A uvu program. Its exit code alone proves nothing: it is 0 when a hook throws, when a test throws
- * something that is no Error, and when nobody called `run()`.
+ * something that is no Error, and when `run()` was never called.
  */
 export function judgeSuite(outcome: Outcome): Verdict {
   const total = lastCount(outcome.output, "Total");

@@ -123,7 +123,7 @@ test("an attempt that does not wait ends the wait under its key, for every attem
   assert.ok(replica.acquire("third").token);
 });
 
-test("an answer is kept for its time and then forgotten, and one subject cannot use up the others' room", () => {
+test("an answer is kept for its time and then forgotten, and one subject cannot use up the others' share", () => {
   const replica = new Replica();
   const first = replica.send({ ...increment, ...key("k") });
   replica.advance(4999);
@@ -173,7 +173,7 @@ test("an acknowledgement frees the key of a single attempt, and otherwise refuse
   assert.is(replica.read("n"), "5");
 });
 
-test("a subject at its share makes room with the acknowledgements of the same request", () => {
+test("a subject at its share frees capacity with the acknowledgements of the same request", () => {
   const replica = new Replica();
   fill(replica, "s");
   const acks = ["1000", "1001"].map((name) => ({ name, isOnlyAttempt: true }));

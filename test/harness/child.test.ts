@@ -25,7 +25,7 @@ async function failureOf(promise: Promise<unknown>): Promise<string> {
   return (await rejection(promise)).message;
 }
 
-life("tells facts, which wait for whoever asks later", async () => {
+life("tells facts, which wait for a later reader", async () => {
   const child = await start();
   child.say({ event: "one" });
   child.say({ event: "two" });

@@ -1,5 +1,5 @@
 // A cluster of real processes, told as a story: `await cluster.kill("p2"); await cluster.view("p0", "p1");`.
-// p0 has the smallest id, so it founds the group and is its first primary.
+// p0 has the smallest id, so it creates the cluster and is its first primary.
 import { mkdtempSync, rmSync, statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -23,7 +23,7 @@ export type TrapPlace =
   | "before-send"
   /** After a message was given to the network. */
   | "sent"
-  /** A message has come in and nobody has seen it yet. */
+  /** A message has come in and is still unread. */
   | "received"
   /** Something happened to the node (`event` says what). */
   | "happened";

@@ -105,7 +105,7 @@ faulty("holds what a cut link carries, and delivers it in order when it heals", 
   assert.equal(owner.log, ["opened", "received 1", "received 2", "closed: over"]);
 });
 
-faulty("learns from the hello who has dialed", async () => {
+faulty("learns from the hello which node has dialed", async () => {
   const { seen, watch } = watched();
   const wire = new Wire();
   const owner = new Owner();
@@ -132,7 +132,7 @@ faulty("a trap that cuts holds back the very frame that sprang it", () => {
   assert.is(wire.sent.length, 1);
 });
 
-faulty("nobody answers and nobody refuses a dial over a cut link", async () => {
+faulty("a dial over a cut link is neither answered nor refused", async () => {
   const transport = new FaultyTransport(new Wire(), cluster, watched().watch);
   transport.cut("p1", "in");
   const closed = await new Promise((resolve) => {

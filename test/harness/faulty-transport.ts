@@ -15,7 +15,7 @@ import type { NodeId } from "../../src/protocol/view.ts";
 import type { Direction } from "./control.ts";
 import type { Sighting } from "./traps.ts";
 
-/** A dial over a cut link ends after this: nobody answers, and nobody refuses. */
+/** A dial over a cut link ends after this, neither answered nor refused. */
 const deadDialMs = 500;
 
 export interface Watch {
@@ -138,7 +138,7 @@ class Pipe implements Connection, ConnectionHandler {
 
   close(reason: string, abrupt?: boolean): void {
     this.connection?.close(reason, abrupt);
-    // Our own end is no news that a cut could keep from us.
+    // Our own end is no event that a cut could keep from us.
     this.#heldIn.length = 0;
     this.peer = undefined;
   }

@@ -10,7 +10,7 @@ import type { LockerOrder, NumberedLockerOrder } from "./locker-process.ts";
 
 /** This often it works under its lock. */
 const WORK_MS = 20;
-/** Whoever has not been here for so long has stood still. */
+/** A process that has not been here for so long has stood still. */
 const STOOD_STILL_MS = 1_000;
 
 class Locker {

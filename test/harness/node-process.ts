@@ -70,7 +70,7 @@ export class NodeProcess {
     await this.ended();
   }
 
-  /** Resolves when the process is gone, killed by whom ever. */
+  /** Resolves when the process is gone, whatever killed it. */
   async ended(limitMs: number = HANG_MS): Promise<void> {
     if (this.#life === undefined) throw new Error(`${this.id} was never started`);
     await within(limitMs, `${this.id} ends`, this.#life.exited);
@@ -176,7 +176,7 @@ export class NodeProcess {
     return this.facts.some((fact) => fact.event === level && fact["vid"] === vid);
   }
 
-  /** Everything it said in all its lives, for a person who looks for the cause of a failure. */
+  /** Everything it said in all its lives, for finding the cause of a failure. */
   story(): string {
     return [...this.#pastLives, this.#life, this.#spare]
       .filter((life) => life !== undefined)

@@ -58,8 +58,8 @@ export function eitherWay(title: string, options: ClusterOptions, story: Story, 
 /** One that takes long, and is about locks only among other things: once, this way or that as chance will have it. */
 export function oneWay(title: string, options: ClusterOptions, story: Story, limitMs?: number): void {
   if (caching === "both") return eitherWay(title, options, story, limitMs);
-  const drawn = Math.random() < 0.5 ? "off" : "on";
-  play([caching === "on" || caching === "off" ? caching : drawn], title, options, story, limitMs);
+  const atRandom = Math.random() < 0.5 ? "off" : "on";
+  play([caching === "on" || caching === "off" ? caching : atRandom], title, options, story, limitMs);
 }
 
 function play(ways: readonly string[], title: string, options: ClusterOptions, story: Story, limitMs?: number): void {

@@ -39,7 +39,7 @@ export class Visitors {
     return this.#welcome(await this.strangerWithLocks(options));
   }
 
-  /** Who asked for it closes it. */
+  /** The caller closes it. */
   strangerWithLocks(options: Partial<ConnectLocksOptions> = {}): Promise<ClusterLocks> {
     return connectLocks({ cluster: this.#cluster, cache: this.cache, ...options });
   }

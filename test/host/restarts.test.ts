@@ -100,7 +100,7 @@ for (const [kind, call] of Object.entries(firstCalls).slice(0, 3))
     assert.is(await call(await opened({ data: await usedDirectory(), machines: [spread] })), 100);
   });
 
-test("a copy that is two versions ahead makes its unchanged calls before and after the switch", async () => {
+test("an instance that is two versions ahead makes its unchanged calls before and after the switch", async () => {
   const v1 = tally(1);
   const v2 = defineMachine({ ...v1, version: 2, previous: v1 });
   const commands = { ...v2.commands, addTwice: tally(2).commands.add };

@@ -45,7 +45,7 @@ const LAYOUTS = {
     const [old, next] = random.shuffle(copies);
     return { old, next };
   },
-  async "three copies, with a fail-over"({ start, folder, random }) {
+  async "three instances, with a failover"({ start, folder, random }) {
     const cluster = await clusterOf("a", "b", "c");
     const copyOf = (id) => start(id, { id, cluster, data: join(folder, id), dataWaitMs });
     const [primary, old, next] = ["a", "b", "c"].map(copyOf);

@@ -1,4 +1,5 @@
-// examples/web-service on the tarball and on all runtimes, under load: from one copy to three and ten, and back to one.
+// examples/web-service on the tarball and on all runtimes, under load: from one instance to three and ten, and back to
+// one.
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
@@ -112,7 +113,7 @@ async function allNodesAreMembers() {
     await until(`${url} is ready`, async () => (await fetch(`${url.replace("ws", "http")}/readyz`)).ok, 90_000);
 }
 
-test("one copy, replaced by an overlapping deploy", async () => {
+test("one instance, replaced by an overlapping deploy", async () => {
   await start("web-1", {});
   await nothingIsLost();
   const next = start("web-1", {});
@@ -121,7 +122,7 @@ test("one copy, replaced by an overlapping deploy", async () => {
   await nothingIsLost();
 });
 
-test("three copies, the empty ones first", async () => {
+test("three instances, the empty ones first", async () => {
   await Promise.all([start("web-0"), start("web-2")]);
   await stop("SIGTERM", "web-1");
   await start("web-1");
@@ -129,7 +130,7 @@ test("three copies, the empty ones first", async () => {
   await nothingIsLost();
 });
 
-test("ten copies, all stopped at once, run no job twice", async () => {
+test("ten instances, all stopped at once, run no job twice", async () => {
   await Promise.all(ids.slice(3).map((id) => start(id)));
   await nothingIsLost();
   await stop("SIGTERM", ...ids);
@@ -150,7 +151,7 @@ test("each node is killed in turn, with a client", async () => {
   }
 });
 
-test("down to three copies, which are all killed", async () => {
+test("down to three instances, which are all killed", async () => {
   await stop("SIGTERM", ...ids.slice(3));
   await nothingIsLost();
   await stop("SIGKILL", ...ids.slice(0, 3));
@@ -158,7 +159,7 @@ test("down to three copies, which are all killed", async () => {
   await nothingIsLost();
 });
 
-test("back to one copy, by recovering a member", async () => {
+test("back to one instance, by recovering a member", async () => {
   await allNodesAreMembers();
   await stop("SIGTERM", ...ids.slice(0, 3));
   const recover = ["node_modules/viewstamp/dist/entry/cli.js", "recover"];

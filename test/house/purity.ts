@@ -83,7 +83,7 @@ const carriesDates = [
   "src/machine/table.ts",
 ];
 
-/** Dates are values that the codec carries, and a clock only when nobody says which moment is meant. */
+/** Dates are values that the codec carries, and a clock only when no moment is given. */
 function isDateValue({ path }: Source, node: ts.Node): boolean {
   const { parent } = node;
   if (!carriesDates.includes(path) || !ts.isIdentifier(node) || node.text !== "Date") return false;

@@ -4,7 +4,7 @@ import { root } from "../runtimes.ts";
 import type { Sample } from "./samples.ts";
 
 /** What the compiler says of the samples, each a module of its own that sees the package under its public names. */
-export function troublesOf(samples: readonly Sample[]): string[] {
+export function problemsOf(samples: readonly Sample[]): string[] {
   const files = new Map(samples.map((sample, index) => [join(root, "test", `sample-${index}`, "sample.ts"), sample]));
   const texts = [...files].flatMap(([file, { code, modules }]) =>
     Object.entries({ ...modules, "sample.ts": code }).map(([name, text]) => [join(dirname(file), name), text] as const),

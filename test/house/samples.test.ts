@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { libraryEntries } from "../../scripts/entries.mjs";
 import { markdownPages } from "./pages.ts";
-import { troublesOf } from "./sample-types.ts";
+import { problemsOf } from "./sample-types.ts";
 import { type Sample, samplesIn } from "./samples.ts";
 import { readFile } from "./source.ts";
 
@@ -73,33 +73,33 @@ const readme = markdownPages.flatMap((path) => samplesIn(path, readFile(path)));
 const heads = headSamples();
 const methods = methodSamples();
 // One program for all: most of its time goes into the library's own types.
-const troubles = troublesOf([...readme, ...heads, ...methods, ...planted, released]);
+const problems = problemsOf([...readme, ...heads, ...methods, ...planted, released]);
 
-function troubled(samples: readonly Sample[]): string[] {
-  return troubles.filter((trouble) => samples.some(({ place }) => trouble.startsWith(`${place}: `)));
+function problemsIn(samples: readonly Sample[]): string[] {
+  return problems.filter((problem) => samples.some(({ place }) => problem.startsWith(`${place}: `)));
 }
 
 test("every sample of the documentation compiles by itself", () => {
   assert.ok(readme.length >= 3);
-  assert.equal(troubled(readme), []);
+  assert.equal(problemsIn(readme), []);
 });
 
 test("the samples at the head of the entry points compile", () => {
   assert.ok(heads.length >= entries.length - 1);
-  assert.equal(troubled(heads), []);
+  assert.equal(problemsIn(heads), []);
 });
 
 test("the examples on the handle's methods compile", () => {
   assert.ok(methods.length >= 20);
-  assert.equal(troubled(methods), []);
+  assert.equal(problemsIn(methods), []);
 });
 
 test("fileStorage can be passed to map, although it has a second parameter", () => {
-  assert.equal(troubled([released]), []);
+  assert.equal(problemsIn([released]), []);
 });
 
 test("a sample that does not compile is reported", () => {
-  const bad = planted.filter((sample) => troubled([sample]).length > 0).map(({ place }) => place);
+  const bad = planted.filter((sample) => problemsIn([sample]).length > 0).map(({ place }) => place);
   assert.equal(bad, ["wrong input", "wrong output", "wrong name", "no such export", "bad syntax"]);
 });
 

@@ -1,4 +1,4 @@
-// Every route of the HTTP API, against callers who must not read or change anything.
+// Every route of the HTTP API, against callers that must not read or change anything.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";

@@ -259,7 +259,7 @@ test("watches count against maxClients until their client leaves", async () => {
   const streams = [await api.events("/v1/watch"), await api.events("/v1/watch")];
   assert.is(await api.outcome("GET /v1/kv"), "503 Overloaded");
   streams[0]!.close();
-  await until("there is room", async () => (await api.outcome("GET /v1/kv")) === "200", 30_000);
+  await until("there is capacity", async () => (await api.outcome("GET /v1/kv")) === "200", 30_000);
   streams[1]!.close();
 });
 

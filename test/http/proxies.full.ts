@@ -203,7 +203,7 @@ test("every client is served through a rolling restart and a 30 s outage", async
 
   await allAreServed("0-start");
   const agent = pooledFetch();
-  // While all is well nothing fails, also on connections that have been idle for longer than a handshake may take.
+  // In a healthy cluster nothing fails, also on connections that have been idle for longer than a handshake may take.
   for (const pauseMs of [0, 9000]) {
     await sleep(pauseMs);
     for (const port of Object.values(proxies)) {

@@ -196,7 +196,7 @@ story("at the quota `add` is refused, but an application can start and drain its
   assert.is(await jobs.prune("q", "done"), added.length - 1);
 });
 
-story("a result that was dropped to make room gives JobDataDropped, and its id stays taken", async () => {
+story("a result that was dropped to free memory gives JobDataDropped, and its id stays taken", async () => {
   await using world = await start({ maxStateBytes: 1024 * 1024 });
   const jobs = await world.connect();
   jobs.work("q", () => new Uint8Array(50_000));

@@ -23,13 +23,13 @@ test("by itself it does not add the jobs machine, and does not report it", async
   assert.is((await replica.status()).pendingMachines, undefined);
 });
 
-test("it does not claim to run the jobs machine before it knows its cluster", async () => {
+test("an embedded node does not claim to run the jobs machine before it knows its cluster", async () => {
   const options = { cluster: { a: "memory://a", b: "memory://b" }, transport: memory() };
   await using replica = await startReplica({ ...options, id: "a", machines: embedded, storage: memoryStorage() });
   assert.equal(await namesOf(replica), ["kv", "locks"]);
 });
 
-test("it opens data in which jobs were added, and keeps them", async () => {
+test("an embedded node opens data in which jobs were added, and keeps them", async () => {
   const options = { cluster: { a: "memory://a" }, transport: memory() };
   const storage = memoryStorage();
   const start = (machines) => startReplica({ ...options, id: "a", machines, storage });
@@ -45,7 +45,7 @@ test("it opens data in which jobs were added, and keeps them", async () => {
   assert.is((await jobs.get("mail", id)).data, 1);
 });
 
-test("it is a member of a cluster that runs jobs", async () => {
+test("an embedded node is a member of a cluster that runs jobs", async () => {
   const options = { cluster: { a: "memory://a", b: "memory://b" }, transport: memory() };
   await using _ = await startReplica({ ...options, id: "a", machines: builtInMachines, storage: memoryStorage() });
   await using b = await startReplica({ ...options, id: "b", machines: embedded, storage: memoryStorage() });

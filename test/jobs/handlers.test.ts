@@ -1,4 +1,4 @@
-// Handlers as people write them: with reads outside steps, pools, and branches that nobody awaits.
+// Handlers as people write them: with reads outside steps, pools, and branches that are never awaited.
 import { setTimeout as pause } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -52,7 +52,7 @@ rule(
 );
 
 for (const ending of ["commit", "cancel", "close"])
-  rule(`a sleep that nobody awaits does not reject at a ${ending}, which would end the process`, async ({ app }) => {
+  rule(`a sleep that is never awaited does not reject at a ${ending}, which would end the process`, async ({ app }) => {
     const [started, ended, left] = [gate(), gate(), gate()];
     const rejections: unknown[] = [];
     const worker = app.jobs.work("q", async (job) => {

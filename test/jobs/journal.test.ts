@@ -330,7 +330,7 @@ rule("a commit into a full queue postpones the job, and uses no attempt", async 
   assert.is((await app.jobs.get("q", "j")).state, "done");
 });
 
-rule("a commit for which the job's own queue never has room fails in the end", async ({ app, run }) => {
+rule("a commit for which the job's own queue never has free quota fails in the end", async ({ app, run }) => {
   await app.jobs.configure("q", { maxWaiting: 1 });
   const info = await run(
     (job) => job.commit({ jobs: [0, 1].map((data) => ({ queue: "q", data })) }),

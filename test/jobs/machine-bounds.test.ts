@@ -112,7 +112,7 @@ test("no limit on bytes deletes a failed job, and a huge one costs the others no
   assert.equal([shown(), replica.state.ledger.failedBytes], [[], 0]);
 });
 
-test("done jobs give up their rows only once those take more room than the payloads", () => {
+test("done jobs give up their rows only once those take more memory than the payloads", () => {
   const replica = new Replica();
   const finish = () => {
     const attempt = begin(replica, { data: new Uint8Array(3000) }, []);

@@ -1,4 +1,4 @@
-// What version 2 of the jobs machine adds: limits, order, lost attempts, steps, and making room.
+// What version 2 of the jobs machine adds: limits, order, lost attempts, steps, and freeing memory.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { APART_MS, FIRE_TIMEOUT_MS, WAKE_TIMEOUT_MS } from "../../src/jobs/machine/limits.ts";
@@ -230,7 +230,7 @@ test("a message arrives whether it is sent before or during the wait, and not af
   assert.equal(work(A, 1).jobs[0].steps, [{ name: "early", value: 1 }, { name: "during", value: 1 }, { name: "late" }]);
 });
 
-test("to make room the oldest done job gives up its data first, a failed one last, and given ids stay", () => {
+test("to free memory, the oldest done job gives up its data first, a failed one last, and given ids stay", () => {
   const data = "x".repeat(5000);
   for (const id of ["failed", "old", "new", undefined, "live"]) replica.run("add", { queue, id, data, attempts: 1 });
   const [first, ...others] = work(A, 4).jobs;

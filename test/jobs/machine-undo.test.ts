@@ -37,7 +37,7 @@ test("after a cancel, a result is recorded, but no start, child or outcome", () 
   );
 });
 
-test("a start reserves room, and a small result fits even into a full journal", () => {
+test("a start reserves quota, and a small result fits even into a full journal", () => {
   const { replica, write } = charged();
   const before = replica.state.begunBytes;
   write(start("b"));
@@ -47,7 +47,7 @@ test("a start reserves room, and a small result fits even into a full journal", 
   assert.is(replica.state.job("q", "j").extras.undos.due, 2);
 });
 
-test("without room, a started step is still recorded, and the next one begins the undoing", () => {
+test("without free quota, a started step is still recorded, and the next one begins the undoing", () => {
   const { replica, write } = charged();
   write(start("b"));
   replica.state.shortage = { freeBytes: 0, maxBegunBytes: 0, reserveBytes: 0, shareBytes: 0 };
@@ -56,7 +56,7 @@ test("without room, a started step is still recorded, and the next one begins th
   assert.is(replica.state.job("q", "j").extras.undos.due, 2);
 });
 
-test("without room, a small result fails no job, but the next wait does", () => {
+test("without free quota, a small result fails no job, but the next wait does", () => {
   const { replica, write } = charged();
   replica.add("plain");
   const [{ id, token }] = replica.work("1.1", 1, [], NEW).jobs;
@@ -103,14 +103,14 @@ test("a dropped error still counts what is not undone, and has its cause", () =>
   assert.is(replica.ask("get", JOB).error, 'not undone: "g" (it has no undo), "f" (it has no undo), and 4 more; boom');
 });
 
-for (const room of [0, 10_000])
-  test(`with ${room} bytes left, a result that no undo needs leaves the second reserve alone`, () => {
+for (const freeBytes of [0, 10_000])
+  test(`with ${freeBytes} bytes left, a result that no undo needs leaves the second reserve alone`, () => {
     const { replica, write } = charged();
     replica.add("other");
     const [{ id, token }] = replica.work("1.2", 1, [], NEW).jobs;
     const writeOther = (record) => replica.run("journal", { queue: "q", id, token, from: 0, records: [record] }, "1.2");
     writeOther(start("b"));
-    const maxBegunBytes = replica.state.begunBytes + room;
+    const maxBegunBytes = replica.state.begunBytes + freeBytes;
     replica.state.shortage = { freeBytes: 0, maxBegunBytes, reserveBytes: 50_000, shareBytes: 0 };
     const { stop } = write({ kind: "step", name: "large", value: new Uint8Array(100_000) });
     writeOther({ kind: "step", name: "b", value: new Uint8Array(5000) });

@@ -53,21 +53,18 @@ for (const [how, isMissing] of Object.entries(TESTS)) {
       assert.equal([log, errors], [["coupon", "charge", end], []]);
     });
 
-  saga(
-    `an undo's replay that fails a test of ${how} frees its slot at once, and works when mended`,
-    async ({ app }) => {
-      let isMended = false;
-      const { log, handler } = order((error) => (isMended ? error.message === "none" : isMissing(error)));
-      await beginElsewhere(app, handler);
-      await app.jobs.cancel("q", "j");
-      app.jobs.work("q", handler, quiet);
-      await app.advance(1000);
-      assert.match((await app.jobs.get("q", "j")).error, 'not undone: "charge"');
-      isMended = true;
-      await app.jobs.retry("q", "j").then(() => app.advance(0));
-      assert.equal(log, ["coupon", "charge", "refund"]);
-    },
-  );
+  saga(`an undo's replay that fails a test of ${how} frees its slot at once, and works when fixed`, async ({ app }) => {
+    let isFixed = false;
+    const { log, handler } = order((error) => (isFixed ? error.message === "none" : isMissing(error)));
+    await beginElsewhere(app, handler);
+    await app.jobs.cancel("q", "j");
+    app.jobs.work("q", handler, quiet);
+    await app.advance(1000);
+    assert.match((await app.jobs.get("q", "j")).error, 'not undone: "charge"');
+    isFixed = true;
+    await app.jobs.retry("q", "j").then(() => app.advance(0));
+    assert.equal(log, ["coupon", "charge", "refund"]);
+  });
 }
 
 for (const end of ["ship", "refund"])

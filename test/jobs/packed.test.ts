@@ -1,4 +1,5 @@
-// The law of packing: while there is room, every call has the answer that it has in version 2. Argument: the number of runs.
+// The law of packing: while there is free quota, every call has the answer that it has in version 2. Argument: the
+// number of runs.
 
 import { deepStrictEqual } from "node:assert";
 import { test } from "uvu";
@@ -95,7 +96,7 @@ test("workers cannot unpack the whole backlog of a full state, and other queues 
   assert.is(replica.work("1.2", 1024, [], { queue: "r" }).jobs.length, 1);
 });
 
-test("a burst that fills a queue is worked off, although its sleepers take more than the free room", () => {
+test("a burst that fills a queue is worked off, although its sleepers take more than the free quota", () => {
   const replica = new Replica();
   for (let n = 0; n < 20; n++) replica.add(`sleeper ${n}`);
   for (const { id, token } of replica.work("1.1", 20, [], { host: "h" }).jobs) {
@@ -112,7 +113,7 @@ test("a burst that fills a queue is worked off, although its sleepers take more 
     const counts = replica.ask("counts", "q");
     return [counts.delayed, counts.done];
   };
-  assert.equal(workOffWith(replica.state.backlogBytes / 6), [20, 0], "the room of other queues stays free");
+  assert.equal(workOffWith(replica.state.backlogBytes / 6), [20, 0], "the quota of other queues stays free");
   assert.equal(workOffWith(replica.state.backlogBytes / 3), [20, 20]);
 });
 

@@ -1,4 +1,4 @@
-// A commit that waits for room, in simulated time. test/memory/admission.test.ts has a real quota.
+// A commit that waits for free quota, in simulated time. test/memory/admission.test.ts has a real quota.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ViewstampError } from "../../src/protocol/errors.ts";
@@ -30,7 +30,7 @@ async function run(queues: string[], fullMs: number, cancelMs = Infinity) {
   return { ...times, value };
 }
 
-test("a wait for room outlasts the time limit, and repeats the handler only after five minutes", async () => {
+test("a wait for free quota outlasts the time limit, and repeats the handler only after five minutes", async () => {
   for (const queues of [["q"], ["next", "next"]]) {
     const { value, starts } = await run(queues, 500_000);
     assert.equal([value, starts.map((at) => Math.floor(at / 60))], ["done", [0, 5]]);

@@ -280,7 +280,7 @@ test("values are copies: what the caller does with its bytes later is its own bu
   sameBytes(store.get("a")?.value as Uint8Array, new Uint8Array([1, 2, 3]));
 });
 
-test("it does what a plain map does", () => {
+test("the machine does what a plain map does", () => {
   const key = fc.string({ unit: fc.constantFrom("a", "b", "\ud800"), maxLength: 3 });
   const step = fc.record({ name: fc.constantFrom("put", "delete", "swap"), key, guess: fc.boolean() });
   fc.assert(

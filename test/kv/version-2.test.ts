@@ -280,7 +280,7 @@ test("a call is sent in the lowest version that has it", () => {
   assert.equal(inVersion1, ["put", "delete", "compareAndSet", "get", "list"]);
 });
 
-test("it agrees with a model, and with a replica that restarts from a snapshot before every step", () => {
+test("the machine agrees with a model, and with a replica that restarts from a snapshot before every step", () => {
   const step = fc.record({
     name: fc.constantFrom("put", "put", "delete", "wait", "tick", "end"),
     key: fc.constantFrom("a", "b", "c"),

@@ -19,7 +19,7 @@ eitherWay("the lock tester passes while the primary is killed and comes back", a
     const until = new AbortController();
     const parts = new Set<number>();
     let grants = 0;
-    let trouble: Promise<void> | undefined;
+    let bouncing: Promise<void> | undefined;
     let grantsBefore = Number.POSITIVE_INFINITY;
     const bounce = async (): Promise<void> => {
       const primary = await primaryOf(cluster, "a");
@@ -34,11 +34,11 @@ eitherWay("the lock tester passes while the primary is killed and comes back", a
       onProgress: (progress) => {
         if (progress.event === "part") parts.add(progress.part);
         if (progress.event !== "held") return;
-        if (++grants === 50) trouble = bounce();
+        if (++grants === 50) bouncing = bounce();
         if (grants > grantsBefore + 50 && parts.size === 5) until.abort();
       },
     });
-    await trouble;
+    await bouncing;
     assert.equal(report.failures, []);
     assert.ok(report.grants >= 100);
   } finally {

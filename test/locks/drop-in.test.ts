@@ -11,7 +11,7 @@ interface Held {
   readonly done: () => void;
 }
 
-/** A program of somebody who knows nothing of us; gives what it has seen. */
+/** A program written for the standard API alone; gives what it has seen. */
 async function program(manager: LockManager): Promise<string[]> {
   const seen: string[] = [];
   const say = (what: string) => (value: unknown) => void seen.push(`${what} ${wordFor(value)}`);
@@ -50,13 +50,13 @@ async function program(manager: LockManager): Promise<string[]> {
   await writer.granted;
   writer.done();
   await late.granted;
-  const robbed = late.result.catch(say("robbed"));
+  const preempted = late.result.catch(say("preempted"));
   await manager.request("book", { steal: true }, say("steals"));
-  await robbed;
+  await preempted;
   late.done();
   await Promise.all([...readers, writer].map(({ result }) => result));
 
-  // What is free is granted before what somebody has to let go of first; the second time a client may keep both.
+  // What is free is granted before what a client has to release first; the second time a client may keep both.
   for (let times = 0; times < 2; times++) {
     let inside: Promise<unknown> = Promise.resolve();
     await manager.request("taken", () => {
@@ -92,7 +92,7 @@ const expected = [
   "holds book exclusive",
   "holds book shared",
   "steals exclusive",
-  "robbed AbortError",
+  "preempted AbortError",
   ...["beside it exclusive", "after it exclusive"],
   ...["beside it exclusive", "after it exclusive"],
 ];

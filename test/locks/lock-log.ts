@@ -55,7 +55,7 @@ export class LockLog {
     return this.#machine.outstanding(session).map((body) => decodeNotice(body).value as LockNotice);
   }
 
-  /** A snapshot under way; its chunks are read by whoever wants them. */
+  /** A snapshot under way; its chunks are read on demand. */
   beginSnapshot(): Iterator<Uint8Array> {
     return this.#machine.snapshot();
   }

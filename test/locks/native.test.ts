@@ -19,7 +19,7 @@ const requests = <How extends string>(...how: How[]) =>
   fc.record({ do: fc.constant("request" as const), name, mode, how: fc.constantFrom(...how) });
 const ending = fc.record({ do: fc.constantFrom<"finish" | "fail">("finish", "fail"), which });
 /**
- * Steps of one turn, turn after turn. Whether a steal or what ends in its turn comes first is nobody's promise. There are no
+ * Steps of one turn, turn after turn. Whether a steal or what ends in its turn comes first is unspecified. There are no
  * signals: Node 26 shows a request that was aborted as pending for ever.
  */
 const programs: fc.Arbitrary<Step[][]> = fc.array(
@@ -121,7 +121,7 @@ let runs = 0;
 /** What others show: the runtime's own, or else ours with nothing kept. */
 function reference(): Run {
   if (!isComparable) return oursWith(false);
-  // What an earlier run has left is in nobody's way.
+  // What an earlier run has left blocks no request.
   return new Run(prefixed(native, `${process.pid} ${runs++} `), quiet);
 }
 

@@ -1,4 +1,5 @@
-// Generated graceful stops: what the stopping copy holds, who waits for it, and the law that the record must obey.
+// Generated graceful stops: what the stopping instance holds, which clients wait for it, and the law that the record
+// must obey.
 import * as assert from "uvu/assert";
 import { Redlock } from "../../src/locks/recipes/redlock.ts";
 

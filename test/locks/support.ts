@@ -55,7 +55,7 @@ export function counted(): { readonly controller: AbortController; readonly list
   return { controller, listeners };
 }
 
-/** Who holds what, as somebody sees it who looks on. */
+/** The holders of each lock, as an observer sees them. */
 export async function held(world: FakeLockService): Promise<string[]> {
   const { held } = await seen(world);
   return held.map(({ name, clientId }) => `${name} ${clientId}`);

@@ -109,7 +109,7 @@ test("any other throw gives one fixed reply, and its text goes to trace only", (
   failedAt("badSchema");
 });
 
-test("a promise is a failure, and its rejection harms nobody", () => {
+test("a promise is a failure, and its rejection does no harm", () => {
   assert.equal(failedAt("promise").ask("odd", "all"), ["promised"]);
   assert.is(new Host(odd).query("odd", "later").type, "failed");
 });

@@ -136,7 +136,7 @@ test("of several machines the next deadline counts, and each ticks at its own", 
   assert.equal(host.outstanding("1.1"), []);
 });
 
-test("faults outside commands are traced and harm nobody", () => {
+test("faults outside commands are traced and do no harm", () => {
   const host = new Host([alarms("a"), alarms("b")]);
   host.value("a", "break", null);
   host.value("b", "alarm", 1100, "1.2");

@@ -1,4 +1,4 @@
-// The law of admission: however jobs enter, they leave room for writes, and all that were accepted finish.
+// The law of admission: however jobs enter, they leave free quota for writes, and all that were accepted finish.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -14,7 +14,7 @@ import { afterwards, cleanUp } from "../transports/recorder.ts";
 test.after.each(cleanUp);
 
 const TEXT = "x".repeat(5000);
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const times = (length: number, make) => Array.from({ length }, (_, n) => make(n));
 
 const shop = defineMachine({
@@ -44,15 +44,15 @@ async function start() {
     write: () => store.put({ key: "k", value: "v" }),
     status: async () => (await viewstampWith({ VIEWSTAMP_CLUSTER: cluster.join() }, "status")).out,
     finished: (queue: string, count: number) =>
-      until(`${count} jobs of ${queue} are done`, async () => (await jobs.counts(queue)).done === count, PATIENCE_MS),
-    /** The jobs have one attempt, so one that a wait for room used would never be done. */
+      until(`${count} jobs of ${queue} are done`, async () => (await jobs.counts(queue)).done === count, TIMEOUT_MS),
+    /** The jobs have one attempt, so one that a wait for free quota used would never be done. */
     async runUntilRefused(count: number, handler) {
       await jobs.addMany(
         "q",
         times(count, (n) => ({ data: n, id: `${n}`, attempts: 1 })),
       );
       jobs.work("q", handler, { concurrency: 2, onError: (error) => errors.push(error) });
-      await until("a refusal is reported", () => errors.length > 0, PATIENCE_MS);
+      await until("a refusal is reported", () => errors.length > 0, TIMEOUT_MS);
     },
   };
 }
@@ -69,7 +69,7 @@ const WAYS_IN = {
 } as const;
 
 for (const [way, [count, handler, isReplayed]] of Object.entries(WAYS_IN))
-  test(`${way} wait for room while their worker is away, and each then runs once`, async () => {
+  test(`${way} wait for free quota while their worker is away, and each then runs once`, async () => {
     const { jobs, write, finished, runUntilRefused } = await start();
     let runs = 0;
     await runUntilRefused(count, (job) => ++runs && handler(job));
@@ -77,7 +77,7 @@ for (const [way, [count, handler, isReplayed]] of Object.entries(WAYS_IN))
     let sent = 0;
     jobs.work("mail", () => write().then(() => void sent++), { concurrency: 8 });
     await finished("q", count);
-    await until("all mails are sent", () => sent === 120, PATIENCE_MS);
+    await until("all mails are sent", () => sent === 120, TIMEOUT_MS);
     assert.is((await jobs.counts("mail")).waiting, 0);
     if (!isReplayed) assert.is(runs, count);
   });
@@ -99,7 +99,7 @@ async function crawl(roots: number) {
     done++;
   };
   jobs.work("q", handler, { concurrency: 8, onError() {} });
-  await until("all jobs are done", () => done === 3 * roots, PATIENCE_MS);
+  await until("all jobs are done", () => done === 3 * roots, TIMEOUT_MS);
   return { runs, mostBytes: mostLeaves * TEXT.length };
 }
 
@@ -117,7 +117,7 @@ test("a commit to its own queue and a longer one waits for that one, and its han
   await runUntilRefused(1, (job) => ++runs <= 60 && job.commit(successors("q", "mail", "mail")));
   await write();
   jobs.work("mail", () => void sent++, { concurrency: 8 });
-  await until("all mails are sent", () => sent === 120, PATIENCE_MS);
+  await until("all mails are sent", () => sent === 120, TIMEOUT_MS);
 });
 
 test("a parent that has returned lends its slot to its children, and runs once", async () => {
@@ -130,11 +130,11 @@ test("a parent that has returned lends its slot to its children, and runs once",
   jobs.work("q", handler, { concurrency: 1, onError() {} });
   await jobs.add("q", 0, { id: "p" });
   await jobs.result("q", "p");
-  await until("all children have run", () => runs.child === 120, PATIENCE_MS);
+  await until("all children have run", () => runs.child === 120, TIMEOUT_MS);
   assert.is(runs.parent, 1);
 });
 
-test("a step's message reaches a child that was waiting for room", async () => {
+test("a step's message reaches a child that was waiting for free quota", async () => {
   const { jobs, runUntilRefused } = await start();
   await runUntilRefused(1, async (job) => {
     const ids = times(75, String);
@@ -145,7 +145,7 @@ test("a step's message reaches a child that was waiting for room", async () => {
   assert.equal(await jobs.result("q", "0"), [...times(75, () => true), "JobNotFound"]);
 });
 
-test("children that wait for room hold up none of another queue, and are added if their parent fails", async () => {
+test("children that wait for free quota hold up none of another queue, and are added if their parent fails", async () => {
   const { jobs, runUntilRefused } = await start();
   jobs.work("pay", () => "declined");
   await runUntilRefused(1, async (job) => {
@@ -187,7 +187,7 @@ test("failed jobs all stay, and stop the new jobs of their queue before anything
       ({ message }) => assert.match(message, /failed jobs.*prune/),
     )
   )
-    await until("all have failed", async () => (await jobs.counts("q")).failed === count, PATIENCE_MS);
+    await until("all have failed", async () => (await jobs.counts("q")).failed === count, TIMEOUT_MS);
   await write();
   await jobs.add("other", 0);
   assert.is(await jobs.prune("q", "failed"), count);

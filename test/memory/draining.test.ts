@@ -66,7 +66,7 @@ async function start(maxStateBytes = QUOTA) {
   return { jobs, store, planner, machine, status, add, ended };
 }
 
-test("jobs that run out of room undo every step that has returned", async () => {
+test("jobs that run out of free quota undo every step that has returned", async () => {
   const { jobs, add, ended } = await start();
   await add(12);
   const effects = new Set();
@@ -87,7 +87,7 @@ test("jobs that run out of room undo every step that has returned", async () => 
 });
 
 for (const end of ["awaits them", "returns", "commits"])
-  test(`a parent waits for room for its children, also if it ${end}`, async () => {
+  test(`a parent waits for free quota for its children, also if it ${end}`, async () => {
     const { jobs } = await start();
     const handler = async (job) => {
       const children = times(12, (n) => job.child(`${n}`, "c", TEXT.repeat(10)));
@@ -160,7 +160,7 @@ test("parents and their children finish, although the children of all would not 
   assert.is((await ended(300)).failed, 0);
 });
 
-test("waiting jobs hold back only their own queue, and leave room for writes", async () => {
+test("waiting jobs hold back only their own queue, and leave free quota for writes", async () => {
   const { jobs, store, status, add, ended } = await start();
   await add(120);
   const handler = async (job) => {
@@ -176,7 +176,7 @@ test("waiting jobs hold back only their own queue, and leave room for writes", a
   assert.is((await ended(120)).failed, 0);
 });
 
-test("a job that outgrows the reserve fails alone, with a typed error, and frees its room", async () => {
+test("a job that outgrows the reserve fails alone, with a typed error, and frees its memory", async () => {
   const { jobs, add, ended } = await start();
   await add(3);
   const codes = [];
@@ -228,7 +228,7 @@ test("ids of finished jobs keep out only jobs with an id, until the retention is
   assert.is(await codeOf(batch()), undefined);
 });
 
-test("ticks wait while room is short, and lose no job", async () => {
+test("ticks wait while free quota is short, and lose no job", async () => {
   const { jobs, store, planner, status } = await start();
   await planner.plan(300);
   await until("the ticks wait", async () => /ticks of machine "reminders" wait/.test(await status()), 60_000);

@@ -53,7 +53,7 @@ async function fill(call: (index: number) => Promise<unknown>) {
   throw new Error("the quota was never reached");
 }
 
-test("a backlog stops its own queue first, and leaves room for its handlers", async () => {
+test("a backlog stops its own queue first, and leaves free quota for its handlers", async () => {
   const { jobs, locks, store, status } = await start();
   const { count, message } = await fill(() => jobs.add("mail", LARGE));
   assert.is(count, 36);
@@ -118,7 +118,7 @@ async function overfill(store) {
   await store.put({ key: "big/0", value: new Uint8Array(120_000) });
 }
 
-test("a refused worker reports that, and runs its queue once there is room", async () => {
+test("a refused worker reports that, and runs its queue once there is free quota", async () => {
   const { jobs, store } = await start();
   await overfill(store);
   await fill((n) => jobs.pause(`other/${n}`));
@@ -161,7 +161,7 @@ test("a refused wait for a result fails alone, and the job still runs", async ()
   await until("all are done", async () => (await jobs.counts("q")).done === ids.length);
 });
 
-// https://github.com/etcd-io/etcd/issues/13429, and issue 11309 there: writes stayed refused after room was made.
+// https://github.com/etcd-io/etcd/issues/13429, and issue 11309 there: writes stayed refused after space was freed.
 test("a full store takes conditional deletes, and then writes without an operator", async () => {
   const { store } = await start();
   await overfill(store);

@@ -60,7 +60,7 @@ test("at the quota an undo may write a little, and one that writes more soon fai
   await rejection(app.kv.put({ key: "other", value: "1" }), "QuotaExceeded");
 });
 
-test("other writes beside an undo leave room for commits and messages", async () => {
+test("other writes beside an undo leave free quota for commits and messages", async () => {
   await using app = await start();
   const undo = () => refusalOf((key) => app.kv.put({ key: `small ${key}`, value: "x".repeat(900) }));
   app.jobs.work("q", (job) => job.step("a", () => {}, { undo }).then(() => job.waitFor("go")), { onError() {} });

@@ -45,15 +45,15 @@ function figuresOf({ machine: { memory } }) {
 }
 
 /** Rounded down to two digits. */
-function countsOf(roomFor, add) {
+function countsOf(freeFor, add) {
   const driver = new Driver();
   const [before, after] = [1, 2].map(() => {
     for (let n = 0; n < SAMPLE; n++) add(driver, `${driver.number()}`.padStart(20, "0"));
     return figuresOf(driver);
   });
   return NODES.map(({ maxStateBytes, maxOutsideBytes }) => {
-    const room = (figures) => roomFor(usageOf(maxStateBytes, maxStateBytes / maxOutsideBytes, ...figures));
-    const count = (room([NOTHING_COUNTED, NOTHING_COUNTED]) * SAMPLE) / (room(before) - room(after));
+    const free = (figures) => freeFor(usageOf(maxStateBytes, maxStateBytes / maxOutsideBytes, ...figures));
+    const count = (free([NOTHING_COUNTED, NOTHING_COUNTED]) * SAMPLE) / (free(before) - free(after));
     return (count - (count % 10 ** (Math.floor(Math.log10(count)) - 1))).toLocaleString("en");
   });
 }
@@ -68,7 +68,7 @@ export function sizingTables() {
   return [
     table(
       "one of these",
-      ITEMS.map(([title, roomFor, add]) => [title, ...countsOf(roomFor, add)]),
+      ITEMS.map(([title, freeFor, add]) => [title, ...countsOf(freeFor, add)]),
     ),
     table("capacity for", [
       ["data on the heap", ...inMiB((node) => node.maxStateBytes)],

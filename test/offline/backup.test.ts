@@ -51,7 +51,7 @@ backups("leaves nothing behind where any call of the disk fails, and says what f
   }
 });
 
-backups("leaves room for the log of a node on the same disk", async () => {
+backups("leaves space for the log of a node on the same disk", async () => {
   const disk = new CrashDisk();
   disk.left = 1 << 20;
   const writer = new BackupWriter(disk, NAME, "0123456789abcdef");
@@ -97,8 +97,8 @@ backups("with one bit changed, or cut anywhere, is no backup", async () => {
   assert.equal([...chunk], [2]);
   for (let place = 0; place < bytes.length; place++) {
     const flipped = bytes.map((byte, at) => (at === place ? byte ^ (1 << (place % 8)) : byte));
-    for (const damaged of [flipped, bytes.slice(0, place)]) {
-      const error = await read(new Map([[NAME, damaged]])).catch((fault: unknown) => fault);
+    for (const corrupt of [flipped, bytes.slice(0, place)]) {
+      const error = await read(new Map([[NAME, corrupt]])).catch((fault: unknown) => fault);
       assert.is((error as Error).name, "Damage", `byte ${place}: ${String(error)}`);
     }
   }

@@ -112,7 +112,7 @@ test("a log whose beginning is corrupt is executed in the versions that its comm
   assert.equal(askState(stateOf(made as Made), "kv", "get", "color"), { value: "blue", version: 3 });
 });
 
-test("a log is not left to whatever version a node has, if nobody knows in which it begins", () => {
+test("a log is not left to whatever version a node has, if the version in which it begins is unknown", () => {
   for (const skip of [0, SKIP]) {
     const { made, error } = recovered([tester], skip, ENTRIES, {});
     assert.is(made, undefined);

@@ -65,13 +65,13 @@ test("gives a state that was once, wherever a byte is changed, also after the da
   let given = 0;
   for (const [name, bytes] of files) {
     for (let place = 0; place < bytes.length; place += 5) {
-      const damaged = new Map([...files].map(([one, content]) => [one, content.slice()]));
-      damaged.get(name)![place]! ^= 1 << (place % 8);
-      const disk = new CrashDisk(new Map([...damaged].map(([one, content]) => [one, content.slice()])));
+      const corrupt = new Map([...files].map(([one, content]) => [one, content.slice()]));
+      corrupt.get(name)![place]! ^= 1 << (place % 8);
+      const disk = new CrashDisk(new Map([...corrupt].map(([one, content]) => [one, content.slice()])));
       const storage = storageOn(disk);
       const { setAside } = await open(storage);
       await close(storage);
-      const direct = await salvaged(damaged);
+      const direct = await salvaged(corrupt);
       const aside = await salvaged(disk.contents);
       const context = `${name} at ${place}`;
       if (direct instanceof Error) {
@@ -85,10 +85,10 @@ test("gives a state that was once, wherever a byte is changed, also after the da
         `${context}: ${direct.base.seqno}, ${direct.corruption}`,
       );
       assert.is(direct.corruption !== undefined, setAside !== undefined, context);
-      const fromAside = aside as Salvaged;
-      assert.is(textOf(fromAside.base, fromAside.entries), textOf(direct.base, direct.entries), context);
+      const fromQuarantine = aside as Salvaged;
+      assert.is(textOf(fromQuarantine.base, fromQuarantine.entries), textOf(direct.base, direct.entries), context);
       assert.equal(
-        [fromAside.quarantine !== undefined, fromAside.corruption],
+        [fromQuarantine.quarantine !== undefined, fromQuarantine.corruption],
         [setAside !== undefined, direct.corruption],
         context,
       );
@@ -291,7 +291,7 @@ function flipped(bytes: Uint8Array, place: number): Uint8Array {
   return bytes.map((byte, index) => (index === place ? byte ^ 1 : byte));
 }
 
-test("of a log with a stranger's segment behind a gap gives the log", async () => {
+test("of a log with a foreign segment behind a gap gives the log", async () => {
   const files = await filesOf(life.slice(0, 5), 1 << 20);
   const other = await filesOf(life.slice(0, 3), 1 << 20);
   const found = (await salvaged(new Map(files).set("log-00000007", other.get("log-00000001")!))) as Salvaged;
@@ -327,7 +327,7 @@ test("gives all of data whose quarantine was interrupted, at whichever file", as
 });
 
 /** A node's data after it was quarantined twice: first with entries, then with nothing but an identity. */
-async function asideTwice(): Promise<CrashDisk> {
+async function quarantinedTwice(): Promise<CrashDisk> {
   const disk = new CrashDisk(await filesOf(life.slice(0, 4), 1 << 20));
   const first = storageOn(disk, 1 << 20);
   await open(first);
@@ -340,12 +340,12 @@ async function asideTwice(): Promise<CrashDisk> {
 }
 
 test("takes of all that was quarantined what reaches furthest, also without the note, and names the others", async () => {
-  const disk = await asideTwice();
-  const damagedNote = new Map([...disk.contents].map(([name, bytes]) => [name, bytes.slice()]));
-  damagedNote.get("set-aside")![30]! ^= 1;
+  const disk = await quarantinedTwice();
+  const corruptNote = new Map([...disk.contents].map(([name, bytes]) => [name, bytes.slice()]));
+  corruptNote.get("set-aside")![30]! ^= 1;
   const withoutNote = new Map(disk.contents);
   withoutNote.delete("set-aside");
-  for (const files of [disk.contents, damagedNote, withoutNote]) {
+  for (const files of [disk.contents, corruptNote, withoutNote]) {
     const found = (await salvaged(files)) as Salvaged;
     assert.not.instance(found, Error, String(found));
     assert.equal([found.quarantine, found.entries.length, found.facts.view?.vid], [2, 7, 1]);
@@ -357,7 +357,7 @@ test("takes of all that was quarantined what reaches furthest, also without the 
 });
 
 test("takes what was quarantined rather than a log that has not come as far, and a member's log rather than that", async () => {
-  const disk = await asideTwice();
+  const disk = await quarantinedTwice();
   const third = storageOn(disk, 1 << 20);
   await open(third);
   await write(third, { kind: "identity", incarnation: "i3", clusterId: "c1" }, { kind: "view", view: viewNumbered(2) });

@@ -106,14 +106,14 @@ verification("tells what would be cut from what is corrupt, and where", async ()
   assert.equal(torn.files[0]?.faults, [{ offset: bytes.length, bytes: 3, what: "torn", why: "no intact block" }]);
   const flipped = copyOf(files);
   flipped.get(name)![bytes.length - 300]! ^= 1;
-  const rotten = await verified(flipped);
-  assert.is(rotten.verdict, "damaged");
-  const fault = rotten.files[0]!.faults[0]!;
+  const corrupt = await verified(flipped);
+  assert.is(corrupt.verdict, "damaged");
+  const fault = corrupt.files[0]!.faults[0]!;
   assert.is(fault.what, "damaged");
   assert.ok(fault.offset <= bytes.length - 300 && fault.offset + fault.bytes > bytes.length - 300);
-  assert.match(rotten.reason, `corrupt at byte ${fault.offset}`);
-  assert.is(rotten.files[0]!.state, "damaged");
-  assert.ok(rotten.files[0]!.blocks > 0, "what is whole behind the damage is still counted");
+  assert.match(corrupt.reason, `corrupt at byte ${fault.offset}`);
+  assert.is(corrupt.files[0]!.state, "damaged");
+  assert.ok(corrupt.files[0]!.blocks > 0, "what is whole behind the damage is still counted");
 });
 
 verification("says that the end of a log is gone, from where on, and that only a mark was hit", async () => {

@@ -1,4 +1,4 @@
-// The last commit, used straight from git: by a user who installs it, and by a contributor who clones it.
+// The last commit, used straight from git: installed as a user would, and cloned as a contributor would.
 import { copyFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";

@@ -27,7 +27,7 @@ test("a majority of the acceptors is a quorum, members or not", () => {
   assert.is(made.instance, 8);
 });
 
-test("nobody counts twice, and only acceptors with the view's incarnation count", () => {
+test("no acceptor counts twice, and only acceptors with the view's incarnation count", () => {
   const made = proposer("aab");
   made.onPromise(member("c2"), undefined);
   made.onPromise(member("x"), undefined);
@@ -73,7 +73,7 @@ test("the accepted value of the highest ballot is proposed, in whatever order th
   }
 });
 
-test("an accepted value that a stranger reports is not adopted", () => {
+test("an accepted value that an unknown node reports is not adopted", () => {
   const made = proposer("abc");
   made.onPromise(member("b2"), { ballot: { round: 3, node: "b" }, value: other });
   assert.is(made.adopted, undefined);

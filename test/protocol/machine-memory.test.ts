@@ -4,7 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
 import { measureEncoded, measureValue } from "../../src/protocol/machine-memory.ts";
-import { carriedValue, damaged, onlyBadMessage } from "./arbitraries.ts";
+import { carriedValue, corrupted, onlyBadMessage } from "./arbitraries.ts";
 
 const measured = (bytes: Uint8Array) => [...measureValue(decodeValue(bytes))].reduce((sum, one) => sum + one.bytes, 0);
 
@@ -27,7 +27,7 @@ test("an encoding never measures less than its decoded value", () => {
 
 test("corrupt bytes are measured or refused as a bad message", () => {
   fc.assert(
-    fc.property(damaged(carriedValue.map((value) => encodeValue(value))), (bytes) =>
+    fc.property(corrupted(carriedValue.map((value) => encodeValue(value))), (bytes) =>
       onlyBadMessage(() => measureEncoded(bytes)),
     ),
   );

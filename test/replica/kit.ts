@@ -25,7 +25,7 @@ export class End implements Connection {
   readonly sent: Uint8Array[] = [];
   handler: ConnectionHandler | undefined;
   other: End | undefined;
-  /** Frames vanish, and nobody is told. */
+  /** Frames vanish, and neither end is told. */
   silent = false;
   closedWith: string | undefined;
   readonly #clock: VirtualClock;

@@ -1,4 +1,4 @@
-// A node that receives a snapshot holds two states, so it has the least room for dead buffers.
+// A node that receives a snapshot holds two states, so it has the least memory for dead buffers.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Snapshots } from "../../src/replica/snapshots.ts";

@@ -166,23 +166,23 @@ test("a received snapshot is stored in order and installed after what was writte
   assert.equal(stage.core.of("snapshotInstalled"), [{ type: "snapshotInstalled", snapshot: { at: other, chunks: 2 } }]);
 });
 
-/** A replica whose disk takes no snapshot, until there is room. */
-async function withoutRoom(isLogFull: boolean): Promise<{ readonly stage: Stage; readonly makeRoom: () => void }> {
+/** A replica whose disk takes no snapshot, until there is space. */
+async function withFullDisk(isLogFull: boolean): Promise<{ readonly stage: Stage; readonly freeSpace: () => void }> {
   const stage = new Stage();
   await stage.start();
   const write = stage.disk.writeSnapshot.bind(stage.disk);
   const full = new Error("no space left");
   stage.disk.writeSnapshot = () => ({ ...write(), write: (_chunk, done) => stage.clock.soon(() => done(full)) });
   if (isLogFull) stage.disk.writeError = full;
-  const makeRoom = (): void => {
+  const freeSpace = (): void => {
     stage.disk.writeSnapshot = write;
   };
-  return { stage, makeRoom };
+  return { stage, freeSpace };
 }
 
 test("a snapshot is abandoned on a full disk, and the replica continues while it can write its log", async () => {
   for (const isLogFull of [false, true]) {
-    const { stage } = await withoutRoom(isLogFull);
+    const { stage } = await withFullDisk(isLogFull);
     await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 3, 1) });
     await stage.clock.advance(50);
     assert.equal(stage.core.of("snapshotFailed"), [{ type: "snapshotFailed", reason: "no space left" }]);
@@ -193,7 +193,7 @@ test("a snapshot is abandoned on a full disk, and the replica continues while it
 
 test("an incoming snapshot is abandoned on a full disk, and another can be received later", async () => {
   for (const isLogFull of [false, true]) {
-    const { stage, makeRoom } = await withoutRoom(isLogFull);
+    const { stage, freeSpace } = await withFullDisk(isLogFull);
     const chunkOf = (index: number): Effect => ({ type: "storeChunk", at, index, bytes: chunk });
     await perform(stage, { type: "receiveSnapshot", at }, chunkOf(0), chunkOf(1));
     await stage.clock.advance(50);
@@ -201,7 +201,7 @@ test("an incoming snapshot is abandoned on a full disk, and another can be recei
     assert.is(stage.disk.calls.includes("abort"), true);
     assert.is(stage.disk.calls.includes("close"), isLogFull);
     if (isLogFull) continue;
-    makeRoom();
+    freeSpace();
     await perform(stage, chunkOf(2));
     await perform(stage, { type: "receiveSnapshot", at }, chunkOf(0), { type: "installSnapshot", at });
     await stage.clock.advance(50);

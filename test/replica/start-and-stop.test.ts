@@ -374,18 +374,18 @@ for (const wanted of ["setAside", "rejected"]) {
     const stage = new Stage();
     const b = await new FakePeer(stage, "b").listen();
     b.reply = () => ({ accepted: false, code: "WrongCluster", text: "no" });
-    let isDamaged = false;
+    let isCorrupt = false;
     stage.core.answer = ({ type }) => {
       if (type === "stop") return [{ type: "stopped" }];
-      if (type !== "tick" || !isDamaged) return [];
-      isDamaged = false;
+      if (type !== "tick" || !isCorrupt) return [];
+      isCorrupt = false;
       return [{ type: "setAside", reason: "damaged" }];
     };
     let replica: Replica | undefined;
     const observer = ({ event }: ReplicaEvent): void => void (event === wanted && replica?.stop());
     stage.setup = { ...stage.setup, observer };
     replica = await stage.start();
-    isDamaged = wanted === "setAside";
+    isCorrupt = wanted === "setAside";
     let hasStopped = false;
     replica.stopped.then(() => {
       hasStopped = true;

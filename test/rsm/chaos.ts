@@ -1,6 +1,7 @@
 /**
- * One seeded run of trouble: crashes with torn writes, one lost disk, cut and adverse links, pauses, graceful stops, with
- * a client that retries. What must hold is looked at after every step; in the end all faults end and the cluster must heal.
+ * One seeded run of faults: crashes with torn writes, one lost disk, cut and adverse links, pauses, graceful stops,
+ * with a client that retries. What must hold is looked at after every step; in the end all faults end and the cluster
+ * must heal.
  * @module
  */
 
@@ -45,7 +46,7 @@ export class Chaos {
     this.#ids = [..."abcde"].slice(0, this.#pick(SIZES));
     const snapshotEveryBytes = this.#chance(0.5) ? 500 : 1e9;
     this.#world = new CoreCluster(this.#ids, { snapshotEveryBytes }, seed);
-    this.#world.trouble = { random: this.#random, loss: 0, duplicate: 0, delayMs: 0, diskMs: 0, batching: 0 };
+    this.#world.adversity = { random: this.#random, loss: 0, duplicate: 0, delayMs: 0, diskMs: 0, batching: 0 };
     this.#world.drop = (from, to) => this.#cut.has(from + to);
     this.#world.intercept = (id, event) => this.#hold(id, event);
     this.#tell(`${this.#ids.length} nodes, a snapshot every ${snapshotEveryBytes} bytes`);
@@ -54,7 +55,7 @@ export class Chaos {
   /** @throws at the first thing that must not happen */
   run(): void {
     for (let step = 0; step < STEPS; step++) {
-      this.#trouble();
+      this.#varyAdversity();
       this.#speak();
       this.#world.run(this.#chance(0.3) ? this.#random.next() * 1500 : this.#random.next() * 60);
       this.#look();
@@ -75,7 +76,7 @@ export class Chaos {
     return lines.join("; ");
   }
 
-  #trouble(): void {
+  #varyAdversity(): void {
     const id = this.#pick(this.#ids);
     const node = this.#world.node(id);
     const dice = this.#random.next();
@@ -118,16 +119,16 @@ export class Chaos {
   }
 
   #disturb(): void {
-    const { trouble } = this.#world;
-    if (trouble === undefined) return;
+    const { adversity } = this.#world;
+    if (adversity === undefined) return;
     const isQuiet = this.#chance(0.4);
     const upTo = (most: number): number => (isQuiet ? 0 : this.#random.next() * most);
-    trouble.loss = upTo(0.3);
-    trouble.duplicate = upTo(0.3);
-    trouble.delayMs = upTo(this.#chance(0.2) ? 300 : 40);
-    trouble.diskMs = upTo(30);
-    trouble.batching = upTo(0.6);
-    const { loss, duplicate, delayMs, diskMs, batching } = trouble;
+    adversity.loss = upTo(0.3);
+    adversity.duplicate = upTo(0.3);
+    adversity.delayMs = upTo(this.#chance(0.2) ? 300 : 40);
+    adversity.diskMs = upTo(30);
+    adversity.batching = upTo(0.6);
+    const { loss, duplicate, delayMs, diskMs, batching } = adversity;
     const levels = [loss, duplicate, delayMs, diskMs, batching].map((level) => level.toFixed(2));
     this.#tell(`loss, duplicate, delayMs, diskMs, batching: ${levels.join(", ")}`);
   }
@@ -183,7 +184,7 @@ export class Chaos {
     this.#kill(node);
   }
 
-  /** The client does not know who is primary: it tells everyone, again and again. */
+  /** The client does not know the primary, so it tells every node, again and again. */
   #speak(): void {
     for (const id of this.#ids) {
       const node = this.#world.node(id);
@@ -289,7 +290,7 @@ export class Chaos {
 
   #heal(): void {
     this.#tell("all faults end");
-    Object.assign(this.#world.trouble ?? {}, { loss: 0, duplicate: 0, delayMs: 0, diskMs: 0, batching: 0 });
+    Object.assign(this.#world.adversity ?? {}, { loss: 0, duplicate: 0, delayMs: 0, diskMs: 0, batching: 0 });
     this.#reconnect();
     this.#resumeAll();
     for (const id of this.#ids) this.#restart(this.#world.node(id));

@@ -54,7 +54,7 @@ export type Drop = (from: string, to: string, message: PeerMessage) => boolean;
 export type Intercept = (id: string, event: CoreEvent) => boolean;
 
 /** What the world does to everything beyond `drop`; chances are in [0, 1). */
-export interface Trouble {
+export interface Adversity {
   readonly random: Pick<SeededRandom, "next">;
   /** A message is lost. */
   loss: number;
@@ -104,7 +104,7 @@ export class CoreCluster {
   /** Migrations to versions above this one fail. */
   broken: number = Number.POSITIVE_INFINITY;
   /** With it a killed node's last write may also be torn between two records. */
-  trouble: Trouble | undefined;
+  adversity: Adversity | undefined;
   readonly sent: { from: string; to: string; message: PeerMessage }[] = [];
   readonly #durability: DurabilityChecker = new DurabilityChecker();
   readonly #options: CoreOptions;
@@ -281,9 +281,10 @@ export class CoreCluster {
     if (!node.up || this.intercept(node.member.id, event)) return;
     this.#feed(node, event);
     if (event.type === "iterationEnd") return;
-    const { trouble } = this;
-    if (trouble === undefined || trouble.random.next() >= trouble.batching) this.#feed(node, { type: "iterationEnd" });
-    else this.#later(trouble.random.next() * 2, () => this.#feed(node, { type: "iterationEnd" }), node);
+    const { adversity } = this;
+    if (adversity === undefined || adversity.random.next() >= adversity.batching)
+      this.#feed(node, { type: "iterationEnd" });
+    else this.#later(adversity.random.next() * 2, () => this.#feed(node, { type: "iterationEnd" }), node);
   }
 
   #feed(node: SimNode, event: CoreEvent): void {
@@ -300,7 +301,8 @@ export class CoreCluster {
     switch (effect.type) {
       case "write": {
         node.writing.push(effect);
-        const ms = this.writeMs + (this.trouble === undefined ? 0 : this.trouble.random.next() * this.trouble.diskMs);
+        const ms =
+          this.writeMs + (this.adversity === undefined ? 0 : this.adversity.random.next() * this.adversity.diskMs);
         const isSyncQueued = node.writtenAt > this.now + this.syncMs;
         if (!isSyncQueued) node.writtenAt = Math.max(node.writtenAt, this.now) + this.syncMs;
         node.writtenAt = Math.max(node.writtenAt, this.now + ms);
@@ -389,7 +391,7 @@ export class CoreCluster {
   /** A crash leaves a prefix of the stream of records. */
   #tear(node: SimNode): void {
     const records = node.writing.splice(0).flatMap((write) => write.records);
-    const kept = this.trouble === undefined ? 0 : Math.floor(this.trouble.random.next() * (records.length + 1));
+    const kept = this.adversity === undefined ? 0 : Math.floor(this.adversity.random.next() * (records.length + 1));
     for (const record of records.slice(0, kept)) node.disk.write(record);
   }
 
@@ -412,12 +414,12 @@ export class CoreCluster {
     if (fault !== undefined) throw new Error(`${node.member.id} sends ${message.type} to ${to}, but ${fault}`);
     this.sent.push({ from: node.member.id, to, message });
     if (target === undefined || !target.up || this.drop(node.member.id, to, message)) return;
-    const { trouble } = this;
-    if (trouble === undefined) return this.#carry(node, target, message, 1);
-    if (trouble.random.next() < trouble.loss) return;
-    const copies = trouble.random.next() < trouble.duplicate ? 2 : 1;
+    const { adversity } = this;
+    if (adversity === undefined) return this.#carry(node, target, message, 1);
+    if (adversity.random.next() < adversity.loss) return;
+    const copies = adversity.random.next() < adversity.duplicate ? 2 : 1;
     for (let copy = 0; copy < copies; copy++) {
-      this.#carry(node, target, message, 1 + trouble.random.next() * trouble.delayMs);
+      this.#carry(node, target, message, 1 + adversity.random.next() * adversity.delayMs);
     }
   }
 

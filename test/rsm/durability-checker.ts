@@ -52,7 +52,7 @@ export class DurabilityChecker {
         return viewFault(disk, message.vid) ?? (isDurable ? undefined : "its promise to be ready is not durable");
       }
       case "confirmed":
-        // Whoever is behind may confirm: it has accepted nothing for the instance after a view it does not know.
+        // A node that is behind may confirm: it has accepted nothing for the instance after a view it does not know.
         return undefined;
       default:
         return "vid" in message ? viewFault(disk, message.vid) : undefined;

@@ -241,16 +241,16 @@ test("status reports quarantined data until the node has caught up, even if it k
   disk.state = () => ({ ...state.call(disk), setAside: { clusterId: undefined, reason: "rot" } });
   world.kill("c");
   world.restart("c");
-  const trouble = (): string => {
+  const problem = (): string => {
     world.client("c", { type: "askStatus", xid: 1 });
     world.run(5);
     return answer(world, "c", "status").status.trouble;
   };
-  assert.is(trouble(), "its data was quarantined, and it has not caught up since: rot");
+  assert.is(problem(), "its data was quarantined, and it has not caught up since: rot");
   world.restart("a");
   world.restart("b");
   world.until("c is a member", () => world.members("c").includes("c") && world.node("c").core.log.last.seqno > 0, 5000);
-  assert.is(trouble(), "");
+  assert.is(problem(), "");
 });
 
 test.run();

@@ -9,7 +9,7 @@ const ALWAYS_MOST = { next: () => 0.9999 } as const;
 
 /** Every message takes so long, and every write. */
 function slow(world: CoreCluster, delayMs: number, diskMs: number): void {
-  world.trouble = { random: ALWAYS_MOST, loss: 0, duplicate: 0, delayMs, diskMs, batching: 0 };
+  world.adversity = { random: ALWAYS_MOST, loss: 0, duplicate: 0, delayMs, diskMs, batching: 0 };
 }
 
 /** Only these nodes are far away; gives what lets time pass. */

@@ -1,5 +1,5 @@
 /**
- * A fixed number of seeded runs of trouble. `SEED=7` replays one, `SEED=100-299` a range.
+ * A fixed number of seeded runs of faults. `SEED=7` replays one, `SEED=100-299` a range.
  * @module
  */
 import { test } from "uvu";

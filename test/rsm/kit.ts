@@ -17,7 +17,7 @@ export function start(
   programs: Programs = {},
 ): CoreCluster {
   const world = new CoreCluster(ids, options, undefined, programs);
-  world.until("the founder is active", () => world.node(ids[0] as string).core.acceptsRequests);
+  world.until("the bootstrapper is active", () => world.node(ids[0] as string).core.acceptsRequests);
   world.until("all know view 1", () => ids.every((id) => world.members(id) === ids.join("")));
   return world;
 }

@@ -212,7 +212,7 @@ test("requests in flight count against the quota", () => {
   assert.ok(done > 0 && done <= 10, `${done}`);
 });
 
-test("a duplicate of a refused command is refused after room was made", () => {
+test("a duplicate of a refused command is refused after quota was freed", () => {
   const world = start();
   const [first, second] = [sessionAt(world, "a"), sessionAt(world, "a")];
   first.fill("kv.put", put);

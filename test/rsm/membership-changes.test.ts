@@ -47,10 +47,10 @@ test("a change is refused as busy while another may still be decided", () => {
 test("a change is decided even if another node has abandoned a proposal", () => {
   const world = start(["a", "b", "c"]);
   world.run(500);
-  let isTrouble = true;
+  let isFaulty = true;
   let isDuel = false;
   world.drop = (from, to, { type }) => {
-    if (!isTrouble) return false;
+    if (!isFaulty) return false;
     // The primary stands still, and what b has proposed waits for it.
     if (from === "b" && type === "accept") return to !== "a";
     if (from === "a" || to === "a") return true;
@@ -58,10 +58,10 @@ test("a change is decided even if another node has abandoned a proposal", () => 
     return isDuel && from === "b" && type === "promise";
   };
   world.until("b gives up for c", () => isDuel && world.node("b").core.config.campaign === undefined, 3000);
-  isTrouble = false;
+  isFaulty = false;
   world.run(5000);
   assert.is(world.node("a").core.view?.vid, 1);
-  // An operator's command asks the primary again and again, whoever that is by then.
+  // An operator's command asks the primary again and again, whichever node that is by then.
   const isDone = (): boolean => ["a", "b", "c"].some((id) => answers(world, id, "changed").length > 0);
   for (let xid = 1; !isDone() && xid < 20; xid++) {
     const { primary } = world.node("a").core.view!;

@@ -100,7 +100,7 @@ function acceptedValueWithoutHolder(): { world: CoreCluster; letThemJoin: () => 
   world.restart("c");
   world.run(1000);
   const before = world.sent.length;
-  // a hears nobody for a moment: b proposes, and its accept reaches c only.
+  // a hears no peer for a moment: b proposes, and its accept reaches c only.
   world.drop = (from, to, message) =>
     isJoin(message.type) || from === "a" || to === "a" || (message.type === "accept" && to !== "c");
   const hasAccepted = (): boolean =>
@@ -153,7 +153,7 @@ test("a member that the primary cannot reach is removed, even if its own message
   assert.is(answer(world, "a", "reply").number, 1);
 });
 
-test("a request is accepted if its acknowledgement makes room for its reply", () => {
+test("a request is accepted if its acknowledgement frees capacity for its reply", () => {
   const world = start(["a", "b", "c"], { maxSessionReplies: 8 });
   const session = open(world, "a", 60_000);
   for (let number = 1; number <= 8; number++) request(world, "a", session, number, "x", 0);
@@ -176,7 +176,7 @@ test("a bootstrapper that crashed between storing its cluster id and its view fo
   world.kill("a");
   for (const record of torn.slice(0, 2)) world.node("a").disk.write(record);
   world.restart("a");
-  world.until("the cluster is founded", () => world.node("a").core.acceptsRequests, 5000);
+  world.until("the cluster is created", () => world.node("a").core.acceptsRequests, 5000);
   world.until("with all its nodes", () => ["a", "b", "c"].every((id) => world.members(id) === "abc"));
 });
 
@@ -270,12 +270,12 @@ test("a slow link is not flooded with retransmitted entries", () => {
   };
   world.restart("c");
   const from = world.node("a").member;
-  let room = 0;
+  let budget = 0;
   for (let ms = 0; ms < 30_000 && world.members("a") !== "abc"; ms++) {
     world.run(1);
-    room = link.length === 0 ? 0 : room + 100;
-    for (let next = link[0]; next !== undefined && next.bytes <= room; next = link[0]) {
-      room -= next.bytes;
+    budget = link.length === 0 ? 0 : budget + 100;
+    for (let next = link[0]; next !== undefined && next.bytes <= budget; next = link[0]) {
+      budget -= next.bytes;
       link.shift();
       world.step("c", { type: "message", from, message: next.message });
     }
@@ -450,7 +450,7 @@ test("ending a session of an unknown view does not end another with the same log
   assert.is(answers(world, "a", "reply").length, 1);
 });
 
-test("queries that await confirmation are bounded in bytes, and the room is freed again", () => {
+test("queries that await confirmation are bounded in bytes, and the capacity is freed again", () => {
   const world = start(["a", "b", "c"], { maxPendingBytes: 1000, maxBodyBytes: 400 });
   const ask = (count: number): void => {
     for (let xid = 1; xid <= count; xid++) {

@@ -92,7 +92,7 @@ test("while a machine has a deadline, a restart of all nodes loses little replic
   world.run(25 * 60_000);
   for (const id of ids) world.kill(id);
   for (const id of ids) world.restart(id);
-  world.until("somebody leads", () => ids.some((id) => world.node(id).core.acceptsRequests));
+  world.until("a node leads", () => ids.some((id) => world.node(id).core.acceptsRequests));
   const kinds = world.node("a").disk.entries.map(({ kind }) => kind);
   assert.equal(kinds.slice(2), ["end", "tick", "tick"]);
   assert.ok(world.node("a").core.state.time >= 20 * 60_000);

@@ -127,7 +127,7 @@ test("a query is answered only after a majority has confirmed", () => {
   world.drop = (from, to) => from === "a" || to === "a";
   ask(world, "a", 5);
   world.run(300);
-  assert.ok(world.node("a").core.acceptsRequests, "a does not know yet that nobody hears it");
+  assert.ok(world.node("a").core.acceptsRequests, "a does not know yet that no peer hears it");
   assert.is(answers(world, "a", "answer").length, 0);
   world.run(700);
   assert.is(answer(world, "a", "declined").xid, 5);
@@ -242,7 +242,7 @@ test("a node that told a new bootstrapper that it is fresh rejects the earlier b
   world.step("b", { type: "message", from: gone, message: { type: "genesis", clusterId: "ca1", origin, view } });
   assert.is(world.node("b").core.view, undefined);
   world.drop = () => false;
-  world.until("the new founder's view", () => ["a", "b", "c"].every((id) => world.members(id) === "abc"), 3000);
+  world.until("the new bootstrapper's view", () => ["a", "b", "c"].every((id) => world.members(id) === "abc"), 3000);
   world.run(50);
   assert.is(world.node("b").core.clusterId(true), "ca2");
 });
@@ -470,7 +470,7 @@ test("a member that would need a snapshot has lost data, and quarantines the res
   disk.base = { vid: 0, seqno: 0 };
   disk.snapshot = undefined;
   world.restart("c");
-  world.until("c sets its data aside", () => world.node("c").halted !== undefined, 1000);
+  world.until("c quarantines its data", () => world.node("c").halted !== undefined, 1000);
   assert.match(world.node("c").halted?.message ?? "", "missing from a member's log");
 });
 

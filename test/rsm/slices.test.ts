@@ -1,5 +1,5 @@
 /**
- * What is committed is executed in slices: no step executes much, and nobody can tell from outside.
+ * What is committed is executed in slices: no step executes much, and clients cannot tell.
  * @module
  */
 import { test } from "uvu";

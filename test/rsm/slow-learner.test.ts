@@ -20,7 +20,7 @@ function sizeOf(event: CoreEvent): number {
 /** Whatever comes to this node comes at this rate, in order; gives what lets a millisecond pass. */
 function slowDown(world: CoreCluster, id: string, bytesPerMs: number): () => void {
   const queue: CoreEvent[] = [];
-  let room = 0;
+  let budget = 0;
   let isThrough = false;
   world.intercept = (to, event) => {
     if (to !== id || isThrough || event.type !== "message") return false;
@@ -28,9 +28,9 @@ function slowDown(world: CoreCluster, id: string, bytesPerMs: number): () => voi
     return true;
   };
   return () => {
-    room = Math.min(room + bytesPerMs, bytesPerMs);
-    for (let next = queue[0]; next !== undefined && room > 0; next = queue[0]) {
-      room -= sizeOf(next);
+    budget = Math.min(budget + bytesPerMs, bytesPerMs);
+    for (let next = queue[0]; next !== undefined && budget > 0; next = queue[0]) {
+      budget -= sizeOf(next);
       queue.shift();
       isThrough = true;
       world.step(id, next);

@@ -1,4 +1,4 @@
-// Who is taken for alive.
+// Which nodes are taken for alive.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { start } from "./kit.ts";

@@ -15,7 +15,7 @@ test("view changes alone do not grow the log without bound", () => {
   for (let view = 0; view < 60; view++) {
     loseNode(world, "c", "a", "ab");
     world.restart("c");
-    // Whoever comes back so often waits for long.
+    // A node that comes back so often waits for long.
     world.until("c is back", () => world.members("a") === "abc" && world.members("c") === "abc", 40_000);
   }
   assert.is(core.applied, written, "nothing was written");

@@ -111,28 +111,28 @@ backup("saves a consistent state of a working cluster, and restores it as a new 
   assert.equal(status.members, ["a", "b", "c"]);
   await renewed.stopAll();
 
-  const stranger = new Nodes(renewed.urls, join(folder, "old"));
-  clusters.push(stranger);
+  const oldCluster = new Nodes(renewed.urls, join(folder, "old"));
+  clusters.push(oldCluster);
   renewed.start("a");
   renewed.start("b");
-  await told(stranger.start("c"), "rejected");
-  await Promise.all([renewed.stopAll(), stranger.stopAll()]);
+  await told(oldCluster.start("c"), "rejected");
+  await Promise.all([renewed.stopAll(), oldCluster.stopAll()]);
 });
 
 backup("refuses a corrupt file, and what makes no sense", async () => {
   const file = join(folder, "state.backup");
-  const damaged = join(folder, "damaged.backup");
+  const corrupt = join(folder, "damaged.backup");
   const bytes = readFileSync(file);
   const target = ["--cluster", "a=ws://127.0.0.1:7001", "--data", `a=${join(folder, "nothing")}`];
   for (const place of [3, 25, 60, bytes.length - 1]) {
     const copy = Buffer.from(bytes);
     copy[place]! ^= 1;
-    writeFileSync(damaged, copy);
-    assert.is((await viewstamp("snapshot", "restore", damaged, ...target)).code, 6, `byte ${place}`);
+    writeFileSync(corrupt, copy);
+    assert.is((await viewstamp("snapshot", "restore", corrupt, ...target)).code, 6, `byte ${place}`);
   }
   for (const length of [0, 10, 20, 1000, bytes.length - 10]) {
-    writeFileSync(damaged, bytes.subarray(0, length));
-    assert.is((await viewstamp("snapshot", "restore", damaged, ...target)).code, 6, `${length} bytes`);
+    writeFileSync(corrupt, bytes.subarray(0, length));
+    assert.is((await viewstamp("snapshot", "restore", corrupt, ...target)).code, 6, `${length} bytes`);
   }
   assert.not(existsSync(join(folder, "nothing")));
   const refused = async (...args: string[]) => (await viewstamp("snapshot", "restore", file, ...args)).code;
@@ -164,7 +164,7 @@ recovery(
     });
     const issued = await tokenFrom(nodes);
     await nodes.stopAll("SIGKILL");
-    for (const id of ["a", "b", "c"]) damageLog(nodes.directoryOf(id));
+    for (const id of ["a", "b", "c"]) corruptLog(nodes.directoryOf(id));
 
     const lost = nodes.startAll();
     for (const child of lost) await told(child, "setAside");
@@ -210,7 +210,7 @@ recovery(
 );
 
 /** A bit in the last third, which was durable for long. */
-function damageLog(directory: string): void {
+function corruptLog(directory: string): void {
   const name = readdirSync(directory)
     .filter((one) => one.startsWith("log-"))
     .sort()

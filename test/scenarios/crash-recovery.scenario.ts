@@ -24,7 +24,7 @@ async function restartAtOnce(cluster: Cluster, ...ids: string[]): Promise<void> 
   await cluster.restart(...ids);
 }
 
-/** While the others stand still nobody can miss the node, however slow the machine is. */
+/** While the others stand still they cannot miss the node, however slow the machine is. */
 async function restartUnnoticed(cluster: Cluster, id: string): Promise<void> {
   const others = cluster.ids.filter((other) => other !== id);
   await cluster.warmUp(id);

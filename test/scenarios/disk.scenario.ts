@@ -1,4 +1,4 @@
-// Storage that fails, fills up, hangs, rots or is lost (scenarios 25 and 33 to 35).
+// Storage that fails, fills up, hangs, is corrupted or is lost (scenarios 25 and 33 to 35).
 import { closeSync, openSync, readdirSync, readFileSync, readSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
@@ -131,8 +131,8 @@ for (const victim of ["p0", "p2"]) {
     await client.tally.add({ name: "t", by: 1 });
     await visitors.agree("p0", "p1", "p2");
     assert.is.not(await incarnationOf(visitors, victim), before, "it is another incarnation");
-    const aside = readdirSync(cluster.dataOf(victim)).filter((file) => file.startsWith("aside-"));
-    assert.ok(aside.length > 0, "the damaged data is kept");
+    const quarantined = readdirSync(cluster.dataOf(victim)).filter((file) => file.startsWith("aside-"));
+    assert.ok(quarantined.length > 0, "the corrupt data is kept");
   });
 }
 

@@ -1,4 +1,4 @@
-// The examples do what they say, as somebody runs them who reads the README: their exit code tells.
+// The examples do what they say, when run as the README describes: their exit code tells.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";

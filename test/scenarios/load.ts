@@ -7,7 +7,7 @@ import { STEP_MS, within } from "../harness/within.ts";
 const grantsThatShowService = 10;
 
 export interface Load {
-  /** Returns after some more locks have been granted, how many nobody knows. */
+  /** Returns after an unknown number of further locks have been granted. */
   randomMoment(): Promise<void>;
   /** Returns when the load has been served for a while from now on. */
   goesOn(limitMs?: number): Promise<void>;

@@ -31,7 +31,7 @@ async function withLocker(
   }
 }
 
-/** Waits until so many stand in line, as a node sees it: nobody who keeps a lock is asked what for. */
+/** Waits until so many stand in line, as a node sees it: no client that caches a lock is asked about its use. */
 async function inLine(locks: ClusterLocks, name: string, count: number): Promise<void> {
   const look = async (): Promise<void> => {
     for (;;) {
@@ -152,18 +152,18 @@ for (const isInUse of [true, false]) {
 }
 
 eitherWay('30: the notice "stolen" is lost with the primary', three, async (cluster, visitors) => {
-  const [robbed, thief] = [await visitors.locks(), await visitors.locks()];
-  const held = await robbed.acquire("house");
+  const [preempted, stealer] = [await visitors.locks(), await visitors.locks()];
+  const held = await preempted.acquire("house");
   const lost = new Promise<void>((resolve) => held.signal.addEventListener("abort", () => resolve()));
-  let stolen = thief.acquire("hut");
+  let stolen = stealer.acquire("hut");
   await stolen;
   // Its client says that it uses it: what is only kept would not be stolen but asked for.
-  await thief.query();
+  await stealer.query();
   await noticeIsLost(cluster, () => {
-    stolen = thief.acquire("house", { steal: true });
+    stolen = stealer.acquire("house", { steal: true });
   });
   await within(STEP_MS, "the new primary says it again", lost);
-  assert.ok((await within(STEP_MS, "the thief has the lock", stolen)).token > held.token);
+  assert.ok((await within(STEP_MS, "the steal is granted", stolen)).token > held.token);
   await cluster.view("p1", "p2");
 });
 

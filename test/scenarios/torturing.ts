@@ -5,7 +5,10 @@ import { within } from "../harness/within.ts";
 import { Acknowledged } from "./acknowledged.ts";
 
 const LANES = 6;
-/** In which a view of all three is to be there again: who dies again and again waits up to 32 s, twice if his first admission fails. */
+/**
+ * The time within which all three must be members again. A node that keeps dying waits up to 32 s, twice if its first
+ * admission fails.
+ */
 const VIEW_MS = 70_000;
 
 /** Snapshots come every few rounds: so some deaths strike while one is written, and some nodes come back by a transfer. */

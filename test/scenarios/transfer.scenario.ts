@@ -26,7 +26,10 @@ async function fill(client: TestClient, total: number): Promise<void> {
   await Promise.all([lane(), lane(), lane(), lane()]);
 }
 
-/** Waits until the primary has a snapshot and its log begins after it: nobody can be caught up from the log alone. */
+/**
+ * Waits until the primary has a snapshot and its log begins after it, so that no node can be caught up from the log
+ * alone.
+ */
 async function compacted(cluster: Cluster, primary: string, limitMs: number): Promise<void> {
   const isCompacted = cluster.node(primary).until(({ facts }) => facts.some((one) => one["name"] === "logCompacted"));
   await within(limitMs, `${primary} has compacted its log`, isCompacted);

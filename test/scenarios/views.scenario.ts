@@ -1,4 +1,4 @@
-// Views: who belongs, who is primary, and what a crash of a proposer leaves behind (scenarios 0 to 7).
+// Views: their members, their primary, and what a crash of a proposer leaves behind (scenarios 0 to 7).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Cluster } from "../harness/cluster.ts";
@@ -71,7 +71,7 @@ scenario("5: a proposer dies after the promises, before any accept", three, asyn
   cluster.hadViews("p0* p1 p2", "p1* p2");
 });
 
-/** With the proposer's own, the second `accepted` makes three of four: chosen, and nobody knows. */
+/** With the proposer's own, the second `accepted` makes three of four: the view is chosen, and no node knows. */
 const diesWithMajority: Trap = {
   name: "accepted by a majority",
   at: "received",

@@ -7,8 +7,8 @@ import { noTotals } from "./campaign.ts";
 import { FAULT_KINDS, KNOWN_PATHS, missing, whyNotJudged } from "./coverage.ts";
 
 test("every rare path is demanded of a campaign, or known to be none of its own", () => {
-  const found = ["config", "paxos", "rsm"].flatMap((room) => {
-    const folder = new URL(`../../src/${room}/`, import.meta.url);
+  const found = ["config", "paxos", "rsm"].flatMap((layer) => {
+    const folder = new URL(`../../src/${layer}/`, import.meta.url);
     const files = readdirSync(fileURLToPath(folder), { recursive: true, encoding: "utf8" });
     return files
       .filter((name) => name.endsWith(".ts"))

@@ -32,7 +32,7 @@ const WITNESSES: Readonly<Record<number, string>> = {
 
 /** Seeds that found a bug. They share the workers of the fixed seeds, because a cold worker is several times slower. */
 const REGRESSIONS = {
-  "a first step larger than half the reserve waits for room, and fails no job": 1798448993184332,
+  "a first step larger than half the reserve waits for free quota, and fails no job": 1798448993184332,
   "a primary that is repaired just before its view is active keeps the lead": 1798452674565178,
   "a lock delay that is over at a correction of the calendar ends with the next tick": 1798578615449737,
   "a learner finishes its dry run while it waits for a snapshot": 1798584673158326,

@@ -112,14 +112,14 @@ checker("takes a failed compare-and-set as an observation", () => {
   assert.is(checkRegister([op(0, 1, put("c")), failed]), "linearizable");
 });
 
-checker("takes who found something, whatever it was, as an observation", () => {
+checker("takes a read that found something, whatever it was, as an observation", () => {
   const removed = op(2, 3, { type: "put", value: null, hadValue: true });
   assert.is(checkRegister([op(0, 1, put("a")), removed]), "linearizable");
   assert.is(checkRegister([removed]), "violated");
   assert.is(checkRegister([op(0, undefined, put("a")), removed, op(4, 5, get(null))]), "linearizable");
 });
 
-checker("takes the empty value for an absent one where it is told to, whoever names it", () => {
+checker("takes the empty value for an absent one where it is told to, in every call that names it", () => {
   const isAbsent = (...ops: RegisterOp[]) =>
     checkRegister(
       ops.map((one, at) => op(2 * at, 2 * at + 1, one)),

@@ -120,13 +120,13 @@ export function parseOptions(args: readonly string[]): SimOptions {
     workers: alone ? 1 : (count("workers", values.workers, 1, 64) ?? 2),
     runtime: runtime(values.runtime),
     overrides: {
-      ...wish("nodes", nodes),
-      ...wish("clients", count("clients", values.clients, 1, 100)),
-      ...wish("calls", count("calls", values.calls, 1, 1e6)),
-      ...wish("versions", count("versions", values.versions, 1, 9)),
-      ...wish("work", work(values.work)),
-      ...wish("faults", kinds),
-      ...wish("lasting", lasting(values.lasting)),
+      ...ifGiven("nodes", nodes),
+      ...ifGiven("clients", count("clients", values.clients, 1, 100)),
+      ...ifGiven("calls", count("calls", values.calls, 1, 1e6)),
+      ...ifGiven("versions", count("versions", values.versions, 1, 9)),
+      ...ifGiven("work", work(values.work)),
+      ...ifGiven("faults", kinds),
+      ...ifGiven("lasting", lasting(values.lasting)),
     },
     trace: values.trace,
     hash: values.hash,
@@ -145,7 +145,7 @@ export function overrideArguments(overrides: CampaignOverrides): string[] {
   return given.filter(([, value]) => value !== undefined).map(([name, value]) => `--${name}=${value}`);
 }
 
-function wish<K extends string, V>(name: K, value: V | undefined): { readonly [P in K]?: V } {
+function ifGiven<K extends string, V>(name: K, value: V | undefined): { readonly [P in K]?: V } {
   return value === undefined ? {} : ({ [name]: value } as { readonly [P in K]: V });
 }
 

@@ -36,7 +36,7 @@ import { testerOf } from "./workloads/tester-machine.ts";
 const LONG_DRY_RUN_SLICES = 200;
 
 /** The model of jobs knows no shortage, which changes their order and can fail them. */
-const ASSUME_ROOM = new JobModel().rules().map(({ number }) => number);
+const ASSUME_FREE_QUOTA = new JobModel().rules().map(({ number }) => number);
 
 export function realParts(plan: CampaignPlan): Parts {
   if (plan.work === "load") return loadParts(plan);
@@ -96,7 +96,7 @@ export function realParts(plan: CampaignPlan): Parts {
         clientBeliefs(cluster, (name, inside) => workload.believed(name, inside)),
         jobModel,
         (id) => cluster.nodes.find((node) => node.id === id)?.host,
-      ).filter(({ number }) => plan.work !== "quota" || !ASSUME_ROOM.includes(number)),
+      ).filter(({ number }) => plan.work !== "quota" || !ASSUME_FREE_QUOTA.includes(number)),
     operators: (cluster) => [
       moveOperator(cluster, plan),
       slowNodeCheck(cluster, plan),

@@ -120,7 +120,7 @@ function withDefaultLimits(plan: Plan): Plan {
   return { ...plan, options, distance: 0, sessionTtlMs: 10_000, segmentBytes: 1 << 20 };
 }
 
-/** The other limits have room for the large steps of that workload. */
+/** The other limits allow for the large steps of that workload. */
 function smallMemory(random: Random): Partial<Plan["options"]> {
   const { maxPendingBytes, maxInFlightBytes, maxSessions } = CORE_DEFAULTS;
   return {

@@ -378,7 +378,7 @@ load("whose check returned false has failed", async () => {
   assert.is(text, "the check returned false");
 });
 
-load("may leave what a client meets in trouble uncaught, and nothing else", async () => {
+load("may leave the errors that faults cause in a client uncaught, and nothing else", async () => {
   const failing = (error: unknown) =>
     simulate({ machine: counter, seeds: 1, rounds: 2, faults: [], workload: () => Promise.reject(error) });
   assert.ok((await failing(new ViewstampError("Timeout", "late"))).ok);

@@ -7,7 +7,7 @@ import type { Disk } from "../../src/storage/disk.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
 import { testStorage } from "../storage/conformance.ts";
 
-/** A world in which time passes whenever somebody waits for the disk. */
+/** A world in which time passes whenever a caller waits for the disk. */
 class Bench {
   readonly #world: World;
   readonly #proc: SimProcess;

@@ -58,7 +58,7 @@ const befalls: Readonly<Record<string, readonly RegExp[]>> = {
 };
 
 for (const [fault, lines] of Object.entries(befalls)) {
-  test(`"${fault}" says whom it befalls`, async () => {
+  test(`"${fault}" names its target`, async () => {
     const trace = await traceOf(fault);
     assert.ok(trace.includes(`-- ${fault}`));
     for (const what of lines)

@@ -45,10 +45,10 @@ triggers("strike once, at a message of their kind, after those that are spared",
 triggers("lose messages until they are told to stop", () => {
   const all = new Triggers();
   assert.ok(all.losesNothing);
-  const mend = all.lose(({ to }) => to === B);
+  const heal = all.lose(({ to }) => to === B);
   assert.ok(all.isLost(transmission(A, B, "alive")));
   assert.not(all.isLost(transmission(B, A, "alive")));
-  mend();
+  heal();
   assert.not(all.isLost(transmission(A, B, "alive")));
   all.lose(() => true);
   all.disarm();

@@ -17,7 +17,7 @@ export interface Entry {
   body?: Uint8Array;
   versions?: { name: string; version: number }[];
   /** For a tick about memory. */
-  room?: object;
+  quota?: object;
 }
 
 /** A user's machine, which reaches the jobs machine through `ctx.addJob`. */
@@ -98,9 +98,9 @@ export class Replica {
     return this;
   }
 
-  #run({ kind, seqno, now, calendarOffset, session, body, versions, room }: Entry): Loose {
+  #run({ kind, seqno, now, calendarOffset, session, body, versions, quota }: Entry): Loose {
     const { machine } = this;
-    const context = { now, calendarOffset, viewstamp: { vid: 2, seqno }, ...room };
+    const context = { now, calendarOffset, viewstamp: { vid: 2, seqno }, ...quota };
     switch (kind) {
       case "begin":
       case "upgrade":
@@ -141,8 +141,8 @@ export function shown(value: unknown): string {
   return inspect(readable(value), options).replaceAll(/ \w+: undefined,?/g, "");
 }
 
-export function describe({ seqno, kind, session, now, body, versions, room }: Entry): string {
-  return `entry ${seqno} at ${now}: ${kind} of ${session} ${shown(body ?? versions ?? room ?? "")}`;
+export function describe({ seqno, kind, session, now, body, versions, quota }: Entry): string {
+  return `entry ${seqno} at ${now}: ${kind} of ${session} ${shown(body ?? versions ?? quota ?? "")}`;
 }
 
 /** The path to the first difference between two trees of plain values, with what each has there. */

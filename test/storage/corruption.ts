@@ -23,7 +23,7 @@ export interface Subject {
   readonly tell: (state: DurableState) => string;
 }
 
-export interface Damaging {
+export interface Corruption {
   readonly kind: string;
   /** The file that is changed. */
   readonly name: string;
@@ -115,12 +115,12 @@ function fingerprintOf({ entries, ...facts }: DurableState): string {
 }
 
 /** One bit of every byte. */
-export function* everyByte({ files }: Subject): Generator<Damaging> {
+export function* everyByte({ files }: Subject): Generator<Corruption> {
   for (const [name, bytes] of files) for (let place = 0; place < bytes.length; place++) yield flip(name, place);
 }
 
 /** At random places: a bit, zeros, bytes from elsewhere, an early end; in turn. */
-export function* randomPlaces({ files }: Subject, count: number, seed: number): Generator<Damaging> {
+export function* randomPlaces({ files }: Subject, count: number, seed: number): Generator<Corruption> {
   const random = randomOf(seed);
   const below = (limit: number): number => Math.floor(random() * limit);
   const names = [...files.keys()];
@@ -149,7 +149,7 @@ export function* randomPlaces({ files }: Subject, count: number, seed: number): 
 }
 
 /** Whole blocks in the place of others, of the same file and of others. */
-export function* misplacedBlocks({ files }: Subject, every: number): Generator<Damaging> {
+export function* misplacedBlocks({ files }: Subject, every: number): Generator<Corruption> {
   const blocks = [...files].flatMap(([name, bytes]) => blocksOf(bytes).map((block) => ({ name, ...block })));
   for (let one = 0; one < blocks.length; one += every) {
     for (const other of [one + 1, one + 2, one + Math.floor(blocks.length / 2)]) {
@@ -161,7 +161,7 @@ export function* misplacedBlocks({ files }: Subject, every: number): Generator<D
 }
 
 /** Each file missing, or in the place of another. */
-export function* wrongFiles({ files, earlier }: Subject): Generator<Damaging> {
+export function* wrongFiles({ files, earlier }: Subject): Generator<Corruption> {
   for (const [name, bytes] of files) {
     const whole = { name, from: 0, to: bytes.length };
     if (files.size > 1) yield { kind: "missing", ...whole, apply: (some) => some.delete(name) };
@@ -176,7 +176,7 @@ export function* wrongFiles({ files, earlier }: Subject): Generator<Damaging> {
   }
 }
 
-function flip(name: string, place: number): Damaging {
+function flip(name: string, place: number): Corruption {
   const apply = (files: Map<string, Uint8Array>): void => {
     const bytes = files.get(name)!.slice();
     bytes[place] = bytes[place]! ^ (1 << (place % 8));
@@ -185,7 +185,7 @@ function flip(name: string, place: number): Damaging {
   return { kind: "bit", name, from: place, to: place + 1, apply };
 }
 
-function overwrite(kind: string, name: string, from: number, content: Uint8Array, files: Files): Damaging {
+function overwrite(kind: string, name: string, from: number, content: Uint8Array, files: Files): Corruption {
   const bytes = files.get(name)!;
   const part = content.subarray(0, bytes.length - from);
   const apply = (some: Map<string, Uint8Array>): void => {
@@ -196,7 +196,7 @@ function overwrite(kind: string, name: string, from: number, content: Uint8Array
   return { kind, name, from, to: from + part.length, apply };
 }
 
-function cutShort(name: string, from: number, files: Files): Damaging {
+function cutShort(name: string, from: number, files: Files): Corruption {
   const bytes = files.get(name)!;
   return { kind: "truncated", name, from, to: bytes.length, apply: (some) => some.set(name, bytes.slice(0, from)) };
 }
@@ -210,18 +210,18 @@ function blocksOf(bytes: Uint8Array): { readonly start: number; readonly length:
 }
 
 /** Opens what is left after each corruption, and judges it. */
-export async function judge(subject: Subject, damages: Iterable<Damaging>, tally: Tally): Promise<void> {
-  for (const damage of damages) {
+export async function judge(subject: Subject, corruptions: Iterable<Corruption>, tally: Tally): Promise<void> {
+  for (const corruption of corruptions) {
     const files = new Map(subject.files);
-    damage.apply(files);
+    corruption.apply(files);
     const state = await open(storageOn(new CrashDisk(files)));
     tally.cases++;
-    tally[judged(subject, damage, state)]++;
+    tally[judged(subject, corruption, state)]++;
   }
 }
 
-function judged(subject: Subject, damage: Damaging, state: DurableState): "setAside" | "whole" {
-  const what = `${damage.kind} ${damage.name} from ${damage.from} to ${damage.to}`;
+function judged(subject: Subject, corruption: Corruption, state: DurableState): "setAside" | "whole" {
+  const what = `${corruption.kind} ${corruption.name} from ${corruption.from} to ${corruption.to}`;
   if (state.setAside !== undefined) {
     assert.is(textOf({ ...state, setAside: undefined }), textOf(EMPTY), what);
     assert.ok(state.setAside.reason.length > 0, what);

@@ -75,7 +75,7 @@ export class CrashDisk implements Disk {
   /** Of the error with which it does. */
   code: string | undefined;
   isSeized = false;
-  /** There is room for so many bytes, as it says. */
+  /** The free space that the disk reports, in bytes. */
   left: number = Number.POSITIVE_INFINITY;
   readonly crashed: Promise<void>;
   #crash: () => void = () => {};

@@ -92,7 +92,7 @@ function torn(files: Files): Files {
     .set("log-00000099.tmp", new Uint8Array(9));
 }
 
-function damaged(files: Files): Files {
+function corrupted(files: Files): Files {
   const [first] = [...files.keys()].filter((name) => name.startsWith("log-")).sort();
   const bytes = files.get(first!)!.slice();
   bytes[30]! ^= 1;
@@ -111,7 +111,7 @@ for (const end of ["close", "setAside"] as const) {
 
 test("leaves nothing behind in an opening", async () => {
   const files = await filesOf(life.slice(0, 15), 400);
-  for (const found of [files, torn(files), damaged(files)]) {
+  for (const found of [files, torn(files), corrupted(files)]) {
     assert.ok((await failEverywhere({ files: found, end: "close", isPatient: true })) > 8);
   }
 });

@@ -176,12 +176,13 @@ async function syncedBy(run: () => Promise<void>): Promise<Set<string>> {
   return synced;
 }
 
-// Whoever made the directory may have been killed before it made its name durable: then a loss of power takes all of it.
+// The process that made the directory may have been killed before it made its name durable: then a loss of power takes
+// all of it.
 needing(
   files,
   NODE,
   POSIX,
-)("makes the name of an empty directory durable, whoever made that", async () => {
+)("makes the name of an empty directory durable, whichever process made it", async () => {
   const directory = newDirectory();
   mkdirSync(directory, { recursive: true });
   const start = async (): Promise<void> => {
@@ -253,7 +254,7 @@ killed(
   },
 );
 
-// Not where the system lets nobody have processes of its own: then there is no container to ask about.
+// Not where the system allows no process namespaces: then there is no container to ask about.
 needing(
   killed,
   LINUX,

@@ -54,9 +54,9 @@ async function opened(disk: CrashDisk): Promise<Storage> {
   return storage;
 }
 
-const strangers = suite("files of others in a data directory");
+const foreign = suite("files of others in a data directory");
 
-needing(strangers, POSIX)("are left alone, and say nothing about the data", async () => {
+needing(foreign, POSIX)("are left alone, and say nothing about the data", async () => {
   const kept = ["notes.tmp", "folder.tmp", "aside-notes", "log-000000001", "log-1", ".#link", "log-00000001.bak"];
   const directory = await lived();
   for (const name of ["notes.tmp", "aside-notes", "log-1", "log-00000001.bak"])
@@ -82,7 +82,7 @@ needing(strangers, POSIX)("are left alone, and say nothing about the data", asyn
   }
 });
 
-needing(strangers, POSIX)("that stand where the data should be are no absence", async () => {
+needing(foreign, POSIX)("that stand where the data should be are no absence", async () => {
   const linked = await lived();
   rmSync(join(linked, "log-00000001"));
   symlinkSync(join(folder, "nowhere"), join(linked, "log-00000001"));
@@ -97,22 +97,22 @@ needing(strangers, POSIX)("that stand where the data should be are no absence", 
   }
 });
 
-strangers("that are a copy of data are not written over what was quarantined", async () => {
+foreign("that are a copy of data are not written over what was quarantined", async () => {
   const [directory, copy] = [await lived(), await lived(life.slice(0, 2))];
   const log = join(directory, "log-00000001");
-  const rotten = readFileSync(log);
-  rotten[30]! ^= 1;
-  writeFileSync(log, rotten);
+  const corrupt = readFileSync(log);
+  corrupt[30]! ^= 1;
+  writeFileSync(log, corrupt);
   const storage = fileStorage(directory);
   assert.ok((await open(storage)).setAside !== undefined);
   await close(storage);
   copyFileSync(join(copy, "log-00000001"), log);
   const error = await open(fileStorage(directory)).catch((fault: unknown) => fault);
   assert.match((error as Error).message, "log-00000001 was copied into a directory that holds quarantined data");
-  assert.equal(readFileSync(join(directory, "aside-2-log-00000001")), rotten);
+  assert.equal(readFileSync(join(directory, "aside-2-log-00000001")), corrupt);
 });
 
-needing(strangers, PATCHABLE_FS)("may go while they are looked at", async () => {
+needing(foreign, PATCHABLE_FS)("may go while they are looked at", async () => {
   const directory = await lived();
   const passing = join(directory, "passing");
   writeFileSync(passing, "");
@@ -134,7 +134,7 @@ needing(strangers, PATCHABLE_FS)("may go while they are looked at", async () => 
   }
 });
 
-needing(strangers, POSIX)("a pipe where a segment should be is waited for by nobody", async () => {
+needing(foreign, POSIX)("a pipe where a segment should be is not waited for", async () => {
   const directory = await lived();
   rmSync(join(directory, "log-00000001"));
   execFileSync("mkfifo", [join(directory, "log-00000001")]);
@@ -145,7 +145,7 @@ needing(strangers, POSIX)("a pipe where a segment should be is waited for by nob
   assert.equal(readdirSync(directory).sort(), ["log-00000001", "mark-00000001", ...MUTEX]);
 });
 
-strangers("a path that no system takes is refused at the door", () => {
+foreign("a path that no system takes is refused at once", () => {
   for (const path of ["a\0b", "", undefined, 7]) {
     assert.throws(
       () => fileStorage(path as string),
@@ -154,7 +154,7 @@ strangers("a path that no system takes is refused at the door", () => {
   }
 });
 
-strangers.run();
+foreign.run();
 
 const misplaced = suite("a segment under a number that it never had");
 
@@ -164,8 +164,8 @@ misplaced("behind a gap is no reason to remove those before it: it may be the ol
   const intact = stateAfter(happenings);
   const logs = [...now.keys()].filter((name) => name.startsWith("log-")).sort();
   const beyond = `log-${String(Number(logs.at(-1)!.slice(4)) + 2).padStart(8, "0")}`;
-  const stranger = await filesOf([...life.slice(0, 2), ...life.slice(3, 4)], 1 << 20);
-  const candidates = [...stranger.values()];
+  const otherLog = await filesOf([...life.slice(0, 2), ...life.slice(3, 4)], 1 << 20);
+  const candidates = [...otherLog.values()];
   for (let count = 1; count <= happenings.length; count++) {
     const then = await filesOf(happenings.slice(0, count), 400);
     for (const name of new Set(["log-00000001", ...logs]))
@@ -243,9 +243,9 @@ misplaced(
 
 misplaced.run();
 
-const aside = suite("data quarantined");
+const quarantined = suite("data quarantined");
 
-aside("is never written over, also when its note is lost and all begins anew", async () => {
+quarantined("is never written over, also when its note is lost and all begins anew", async () => {
   let files = new Map<string, Uint8Array>();
   for (let round = 1; round <= 4; round++) {
     const disk = new CrashDisk(files.set("log-00000001", Uint8Array.of(round)));
@@ -259,7 +259,7 @@ aside("is never written over, also when its note is lost and all begins anew", a
   }
 });
 
-aside.run();
+quarantined.run();
 
 const failing = suite("a start that the disk does not let happen");
 

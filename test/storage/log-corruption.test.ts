@@ -11,20 +11,24 @@ import { close, open, write } from "./drive.ts";
 import { after, EMPTY, entriesFrom, type Happening, textOf } from "./model.ts";
 import { assertChunks, at, filesOf, life, SMALL_SEGMENT, storageOn } from "./process-run.ts";
 
-const rot = suite("a corrupt log");
+const corruption = suite("a corrupt log");
 
 /** Opens the files with a byte changed in one; says whether the data was quarantined. */
-async function openDamaged(files: ReadonlyMap<string, Uint8Array>, name: string, place: number): Promise<DurableState> {
-  const damaged = new Map([...files].map(([one, bytes]) => [one, bytes.slice()]));
-  const bytes = damaged.get(name)!;
+async function openCorrupted(
+  files: ReadonlyMap<string, Uint8Array>,
+  name: string,
+  place: number,
+): Promise<DurableState> {
+  const corrupt = new Map([...files].map(([one, bytes]) => [one, bytes.slice()]));
+  const bytes = corrupt.get(name)!;
   bytes[place] = bytes[place]! ^ (1 << (place % 8));
-  const storage = storageOn(new CrashDisk(damaged));
+  const storage = storageOn(new CrashDisk(corrupt));
   const state = await open(storage);
   await assertChunks(storage, state);
   return state;
 }
 
-rot(
+corruption(
   "at any byte quarantines the data, unless only its mark is hit, or the end of a segment that another follows",
   async () => {
     for (const [happenings, segmentBytes, fileCount, everyNth] of [
@@ -42,7 +46,7 @@ rot(
       let kept = 0;
       for (const [name, bytes] of files) {
         for (let place = 0; place < bytes.length; place += everyNth) {
-          const state = await openDamaged(files, name, place);
+          const state = await openCorrupted(files, name, place);
           const isMark = name.startsWith("mark-");
           if (state.setAside === undefined) {
             kept++;
@@ -59,14 +63,14 @@ rot(
   },
 );
 
-rot("names the cluster that the data belonged to", async () => {
+corruption("names the cluster that the data belonged to", async () => {
   const files = await filesOf(life.slice(0, 5), 1 << 20);
-  const state = await openDamaged(files, "log-00000001", files.get("log-00000001")!.length - 200);
+  const state = await openCorrupted(files, "log-00000001", files.get("log-00000001")!.length - 200);
   assert.is(state.setAside?.clusterId, "c1");
   assert.match(state.setAside?.reason ?? "", "log-00000001 is corrupt at byte");
 });
 
-rot("that hits the file of a missing, swapped or foreign segment or snapshot sets aside", async () => {
+corruption("that hits the file of a missing, swapped or foreign segment or snapshot causes a quarantine", async () => {
   const files = await filesOf(life.slice(0, 15), 400);
   const logs = [...files.keys()].filter((name) => name.startsWith("log-")).sort();
   const snapshot = [...files.keys()].find((name) => name.startsWith("snapshot-"))!;
@@ -85,14 +89,14 @@ rot("that hits the file of a missing, swapped or foreign segment or snapshot set
   assert.match(await reasonWith((some) => some.set(snapshot, files.get(logs[0]!)!)), snapshot);
   assert.match(await reasonWith((some) => some.set(logs.at(-1)!, other.get("log-00000001")!)), /was written as/);
   // Of the same number, from another directory.
-  const stranger = { kind: "identity", incarnation: "fedcba9876543210", clusterId: "c1" } as const;
-  const alike = await filesOf([stranger, stranger, ...life.slice(2, 15)], 400);
+  const foreign = { kind: "identity", incarnation: "fedcba9876543210", clusterId: "c1" } as const;
+  const alike = await filesOf([foreign, foreign, ...life.slice(2, 15)], 400);
   const shared = logs.slice(1).filter((name) => alike.has(name));
   assert.ok(shared.length > 0, "both have such a segment");
   assert.match(await reasonWith((some) => some.set(shared[0]!, alike.get(shared[0]!)!)), /does not continue|damaged/);
 });
 
-rot("by blocks in the place of others is noticed, though each is whole", async () => {
+corruption("by blocks in the place of others is noticed, though each is whole", async () => {
   const promises = Array.from({ length: 6 }, (_, round): Happening => {
     return { kind: "promised", instance: 1, ballot: { round, node: "a" } };
   });
@@ -119,7 +123,7 @@ function blocksOf(bytes: Uint8Array): { readonly start: number; readonly length:
   return blocks;
 }
 
-rot("after the last acknowledged record, or without any, is cut off", async () => {
+corruption("after the last acknowledged record, or without any, is cut off", async () => {
   const files = await filesOf(life.slice(0, 5), 1 << 20);
   const name = "log-00000001";
   const bytes = files.get(name)!;
@@ -134,13 +138,13 @@ rot("after the last acknowledged record, or without any, is cut off", async () =
   }
 });
 
-rot("leaves the corrupt files under another name, and the note survives any crash", async () => {
+corruption("leaves the corrupt files under another name, and the note survives any crash", async () => {
   const files = await filesOf(life.slice(0, 5), 1 << 20);
-  const damaged = files.get("log-00000001")!.slice();
-  damaged[100] = damaged[100]! ^ 1;
+  const corrupt = files.get("log-00000001")!.slice();
+  corrupt[100] = corrupt[100]! ^ 1;
   for (let crashAt = 1; crashAt < 40; crashAt++) {
     for (let seed = 0; seed < 3; seed++) {
-      const disk = new CrashDisk(new Map([["log-00000001", damaged]]));
+      const disk = new CrashDisk(new Map([["log-00000001", corrupt]]));
       disk.crashAt = crashAt;
       await Promise.race([disk.crashed, open(storageOn(disk))]);
       const left = disk.afterCrash(randomOf(crashAt * 3 + seed));
@@ -151,7 +155,7 @@ rot("leaves the corrupt files under another name, and the note survives any cras
   }
 });
 
-rot("of the note, or its loss, does nothing to data that has begun since", async () => {
+corruption("of the note, or its loss, does nothing to data that has begun since", async () => {
   const disk = new CrashDisk(new Map([["log-00000001", new Uint8Array(100)]]));
   const first = storageOn(disk);
   await open(first);
@@ -185,7 +189,7 @@ rot("of the note, or its loss, does nothing to data that has begun since", async
   }
 });
 
-rot("of the note, or its loss, quarantines everything again where nothing has begun", async () => {
+corruption("of the note, or its loss, quarantines everything again where nothing has begun", async () => {
   const disk = new CrashDisk(new Map([["log-00000001", new Uint8Array(100)]]));
   const first = storageOn(disk);
   assert.ok((await open(first)).setAside !== undefined);
@@ -204,7 +208,7 @@ rot("of the note, or its loss, quarantines everything again where nothing has be
   }
 });
 
-rot("is not what a later format is: that is refused and left alone", async () => {
+corruption("is not what a later format is: that is refused and left alone", async () => {
   const files = await filesOf(life.slice(0, 5), 1 << 20);
   const bytes = files.get("log-00000001")!.slice();
   bytes[7] = 4;
@@ -217,4 +221,4 @@ rot("is not what a later format is: that is refused and left alone", async () =>
   assert.is(differenceOf(disk.contents.get("log-00000001")!, bytes), "");
 });
 
-rot.run();
+corruption.run();

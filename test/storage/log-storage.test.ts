@@ -28,7 +28,7 @@ testStorage({
 const failures = suite("log storage on a failing disk");
 
 failures(
-  "goes on without a snapshot for which there is no room, and stops where there is none for the log",
+  "goes on without a snapshot for which there is no space, and stops where there is none for the log",
   async () => {
     for (const operation of ["create", "append", "sync"]) {
       const disk = new CrashDisk();
@@ -55,7 +55,7 @@ failures(
   },
 );
 
-failures("goes on where there is no room even to remove what is needed no more", async () => {
+failures("goes on where there is no space even to remove what is needed no more", async () => {
   const disk = new CrashDisk();
   const storage = storageOn(disk, 400);
   await open(storage);

@@ -109,7 +109,7 @@ test("a new directory has format 2 until it is known to be of a cluster that has
   assert.equal(formats(), [2, 3]);
 });
 
-test("a disk without room for the padding still takes the log", async () => {
+test("a disk without space for the padding still takes the log", async () => {
   const { disk, append, size } = await started();
   let appends = 0;
   disk.code = "ENOSPC";

@@ -74,7 +74,7 @@ test("that is another file, or gone with all of its log, is missed", async () =>
   assert.match((await reasonFor(another)) ?? "", "log-00000001 was replaced by a different file");
 });
 
-test("is known beside a stranger's mark, which is gone after the next start", async () => {
+test("is known beside a foreign mark, which is gone after the next start", async () => {
   const files = await filesOf(life.slice(0, 5), 1 << 20);
   const bytes = files.get("log-00000001")!;
   const beside = new Map(files).set("mark-00000099", new Uint8Array([1, 2, 3]));

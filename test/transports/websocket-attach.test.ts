@@ -131,7 +131,7 @@ test("events stream through the app's server, and a reader that leaves frees its
   const second = await api.events("/vs/v1/watch");
   assert.is(await api.outcome("GET /vs/v1/kv"), "503 Overloaded");
   for (const one of [stream, second]) one.close();
-  await until("there is room", async () => (await api.outcome("GET /vs/v1/kv")) === "200", 30_000);
+  await until("there is capacity", async () => (await api.outcome("GET /vs/v1/kv")) === "200", 30_000);
 });
 
 test("something that is not a server is refused", () => {

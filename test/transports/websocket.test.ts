@@ -53,7 +53,7 @@ test("unknown and impossible options are refused", () => {
       "https://app.example:443",
       "https://*.example",
     ].map((origin) => [{ origins: ["*", origin] }, `"${origin}"`] as const),
-    // Any page can have the origin "null"; a node's address is nobody's origin.
+    // Any page can have the origin "null"; a node's address is no page's origin.
     ...["null", "ws://127.0.0.1:7001"].map((origin) => [{ origins: [origin] }, `"${origin}"`] as const),
   ] as const) {
     assert.throws(
@@ -151,9 +151,9 @@ test("text frames and too large ones end their connection with a reason, and no 
     ["text", 1003, /text/],
     [new Uint8Array(MAX_FRAME_BYTES + 1), 1009, /max payload/i],
   ] as const) {
-    const stranger = await openSocket(place.listener.url);
-    stranger.send(message);
-    const [closeCode] = await once(stranger, "close");
+    const outsider = await openSocket(place.listener.url);
+    outsider.send(message);
+    const [closeCode] = await once(outsider, "close");
     assert.is(closeCode, code);
     const taker = place.taken.at(-1)!;
     assert.match((await taker.isClosed()).reason, reason);
@@ -194,7 +194,7 @@ test("bytes that are no HTTP, and half a handshake, do the listener no harm", as
   await Promise.all(gone);
 });
 
-test("a dial that nobody answers ends in time", async () => {
+test("an unanswered dial ends in time", async () => {
   const held: Socket[] = [];
   const silent = createServer((socket) => {
     held.push(socket.on("error", () => {}));
@@ -225,8 +225,8 @@ test("the time limits of dialing and closing don't touch an open connection", as
 
 test("a peer that doesn't read is seen in queuedBytes, and can be cut off", async () => {
   const place = await listen(webSocket(), anyPort);
-  const stranger = await openSocket(place.listener.url);
-  stranger.pause();
+  const outsider = await openSocket(place.listener.url);
+  outsider.pause();
   const { url, sockets } = await strangeServer((socket) => socket.pause());
   const dialer = dial(webSocket(), url);
   await dialer.isOpen();

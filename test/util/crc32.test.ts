@@ -16,7 +16,7 @@ function bitByBit(bytes: Uint8Array): number {
 /** Not at the beginning of their buffer. */
 const bytes = Uint8Array.from({ length: 1200 }, (_, at) => Math.imul(at + 1, 0x9e3779b1) >>> 24).subarray(3);
 
-test("it has the check value of CRC-32", () => {
+test("crc32 has the check value of CRC-32", () => {
   assert.is(crc32(new TextEncoder().encode("123456789")), 0xcbf43926);
 });
 
@@ -27,7 +27,7 @@ test("of any length, from any place, it is what the definition gives", () => {
   }
 });
 
-test("it goes on from that of what stands before", () => {
+test("crc32 continues from the checksum of the preceding bytes", () => {
   const whole = bitByBit(bytes);
   for (let cut = 0; cut <= bytes.length; cut++)
     assert.is(crc32(bytes, cut, bytes.length, crc32(bytes, 0, cut)), whole, `cut at ${cut}`);

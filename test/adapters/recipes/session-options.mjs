@@ -32,7 +32,7 @@ const OPTIONS = {
   unset: { unset: "destroy", cookie: hourly },
 };
 
-/** Each runs in a request of a user who is logged in. */
+/** Each runs in a request of a logged-in user. */
 const ACTIONS = {
   nothing() {},
   change: ({ session }) => void (session.user = "bea"),
@@ -66,7 +66,7 @@ const server = express()
 await once(server, "listening");
 mock.timers.enable({ apis: ["Date"] });
 
-/** What a user sees who outstays the first cookie, acts, and then stays away for longer and longer. */
+/** What a user sees that outstays the first cookie, acts, and then stays away for longer and longer. */
 async function visits(storeOf, options, action) {
   mock.timers.setTime(START);
   const app = await openTest({ now: new Date(START) });

@@ -213,12 +213,12 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["a slow branch is never awaited", UNDO_RUN, "hasSlowBranches = true", "hasSlowBranches = false", "slow branch"],
   ],
   "machine-undo": [
-    ["a small result fails a job for room", COMMAND, "&& isSmallResult(record)", "&& false"],
+    ["a small result fails a job at the quota", COMMAND, "&& isSmallResult(record)", "&& false"],
     ["an earlier worker gets a saga", ROWS, "return 4;", "return 3;"],
     ["a failed undo loses its payloads", ROWS, "extras.undos?.failed", "undefined"],
-    ["a start reserves no room", COMMAND, "date), isReserved", "date), false"],
+    ["a start reserves no quota", COMMAND, "date), isReserved", "date), false"],
     ["clusters share their keys", "src/jobs/machine/workers/hand-over.ts", "salt.text", '""'],
-    ["lack of room loses a step's result", COMMAND, "if (journal.undos === undefined) {", "if (true) {"],
+    ["lack of free quota loses a step's result", COMMAND, "if (journal.undos === undefined) {", "if (true) {"],
   ],
   "long-lived": [
     [

@@ -2,7 +2,7 @@
 import { Random } from "../../../src/simulator/world/random.ts";
 import type { Loose } from "../support.ts";
 
-/** With more children open, the machine may wake their parent late, which would change who wins a race. */
+/** With more children open, the machine may wake their parent late, which would change the winner of a race. */
 const MAX_CHILDREN = 2;
 
 /** `isReleased` leaves out the calls that release 0.4.0 lacks. */

@@ -196,8 +196,8 @@ export async function runSaga({ program, shape, end, options }, { cancelAt = -1,
   // Many of these sagas are meant to be skipped by retryAll, whose warnings would bury the output.
   const { warn } = console;
   console.warn = (text) => String(text).includes("retryAll skips") || warn(text);
-  const { value: trouble } = await ledger.finish(awaitAll(), engine, 3 * DAY_MS).finally(() => (console.warn = warn));
-  return { faults: trouble ? [trouble] : faults.concat(ledger.repeats), points, retried, ledger, ends };
+  const { value: problem } = await ledger.finish(awaitAll(), engine, 3 * DAY_MS).finally(() => (console.warn = warn));
+  return { faults: problem ? [problem] : faults.concat(ledger.repeats), points, retried, ledger, ends };
 }
 
 function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {

@@ -130,7 +130,7 @@ eitherWay("a holder that resumes after a pause detects that maxHoldMs has passed
     signal.addEventListener("abort", () => events.push("told"));
     assert.not(signal.aborted);
     world.clock.jump(150);
-    assert.ok(signal.aborted, "whoever has taken the signal out before need not wait for a timer");
+    assert.ok(signal.aborted, "a caller that took the signal earlier need not wait for a timer");
     assert.throws(() => signal.throwIfAborted(), /maxHoldMs/);
     assert.equal(events, ["told"]);
   }
@@ -365,12 +365,12 @@ eitherWay(
       };
       if (isRepeated)
         a.core.failures.push({ code: "Timeout", isExecuted: true }, { code: "Timeout", isExecuted: true });
-      const robbed = [watch(a.locks.request("x", call("one"))), watch(a.locks.requestAll(["y", "z"], call("both")))];
+      const preempted = [watch(a.locks.request("x", call("one"))), watch(a.locks.requestAll(["y", "z"], call("both")))];
       await world.clock.advance(0);
       for (const name of ["x", "y"]) void b.locks.request(name, { steal: true }, () => {});
       await world.clock.advance(2000);
       assert.equal(called, ["one", "both"]);
-      for (const { error } of robbed) assert.is(codeOf(error), "AbortError");
+      for (const { error } of preempted) assert.is(codeOf(error), "AbortError");
       open();
       await world.clock.advance(200);
       assert.equal(await held(world), []);
@@ -389,13 +389,13 @@ eitherWay(
         locks.request("another", () => {}),
       );
       world.delays = { request: 0, reply: 0, notice: 50 };
-      const robbed = watch(locks.request("x", { mode }, () => {}));
+      const preempted = watch(locks.request("x", { mode }, () => {}));
       await inTime(
         world,
         locks.request("x", { steal: true }, () => {}),
       );
       await world.clock.advance(100);
-      assert.is(codeOf(robbed.error), "AbortError", mode);
+      assert.is(codeOf(preempted.error), "AbortError", mode);
     }
   },
 );

@@ -21,7 +21,7 @@ test("a cached lock is not used after its session's deadline, not even for a mom
     await settled();
     assert.not(late.isSettled, `after ${jump} ms`);
     await world.clock.advance(10);
-    assert.ok((late.value as AcquiredLock).token > token + (1n << 24n), "under a session and a tenure of its own");
+    assert.ok((late.value as AcquiredLock).token > token + (1n << 24n), "under a session and a grant of its own");
   }
 });
 
@@ -174,12 +174,12 @@ test("an idle cached lock is released to a steal request, and its client cannot 
     before.signal.addEventListener("abort", () => lost.push(before.signal.reason));
     await inTime(world, before.release());
     world.delays = { request: 20, reply: 0, notice: 20 };
-    const thief = watch(b.locks.acquire("x", { steal: true }));
-    while (!thief.isSettled) await world.clock.advance(1);
+    const steal = watch(b.locks.acquire("x", { steal: true }));
+    while (!steal.isSettled) await world.clock.advance(1);
     const late = watch(a.locks.acquire("x"));
     const only = watch(a.locks.acquire("x", { ifAvailable: true }));
     await world.clock.advance(100);
-    const stolen = thief.value as AcquiredLock;
+    const stolen = steal.value as AcquiredLock;
     stolen.assertHeld();
     assert.not(late.isSettled, `seed ${seed}`);
     assert.ok(only.isSettled && only.value === null);
@@ -196,11 +196,11 @@ test("a steal proceeds after one second if the caching client does not answer", 
   const old = watch(a.locks.request("x", () => new Promise<void>(() => {})));
   await world.clock.advance(10);
   a.core.isCutOff = true;
-  const thief = watch(b.locks.acquire("x", { steal: true }));
+  const steal = watch(b.locks.acquire("x", { steal: true }));
   await world.clock.advance(990);
-  assert.not(thief.isSettled);
+  assert.not(steal.isSettled);
   await world.clock.advance(30);
-  (thief.value as AcquiredLock).assertHeld();
+  (steal.value as AcquiredLock).assertHeld();
   assert.not(old.isSettled);
   a.core.isCutOff = false;
   a.core.tellAgain();
@@ -245,12 +245,12 @@ test("a steal that races with the report of a cached lock's uses ends those uses
   a.core.failures.push({ code: "Busy", isExecuted: false }, { code: "Busy", isExecuted: false });
   const probe = watch(b.locks.acquire("x", { ifAvailable: true }));
   await world.clock.advance(0);
-  const thief = watch(c.locks.acquire("x", { steal: true }));
+  const steal = watch(c.locks.acquire("x", { steal: true }));
   await world.clock.advance(500);
   assert.is(codeOf(old.error), "AbortError");
   assert.equal(lost, ["stolen"]);
   assert.is(probe.value, null);
-  (thief.value as AcquiredLock).assertHeld();
+  (steal.value as AcquiredLock).assertHeld();
   assert.equal(world.log.outstanding(a.core.session?.id ?? ""), []);
   assert.equal(await held(world), ["x 1.2"]);
 });
@@ -330,7 +330,7 @@ test("a full cache drops all of a session's locks if an eviction finds the sessi
       );
     const other = await inTime(world, b.locks.acquire("x"));
     await keep(world, a, "p");
-    // In one turn: whoever has just looked at the clock does not look again.
+    // In one turn, because a client that has just looked at the clock does not look again.
     void a.locks.acquire("p").then((lock) => lock.release());
     const taken = watch(a.locks.acquire("x"));
     await settled();

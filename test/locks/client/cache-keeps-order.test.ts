@@ -15,13 +15,13 @@ interface Ask {
   /** It has the lock until it is preempted or gives it back; if not, for no time at all. */
   readonly lasts: boolean;
   /**
-   * It waits no longer than for so many milliseconds. Before anybody can have answered it matters who is faster: those behind
-   * whoever gives up are not kept waiting for what he would have come to.
+   * It waits no longer than for so many milliseconds. Before any client can have answered, speed matters: those behind
+   * a request that gives up do not wait for its outcome.
    */
   readonly patience: number | undefined;
 }
 
-/** Who has had a lock before, and may have it again now. */
+/** A client that has had a lock before, and may have it again now. */
 interface Past {
   readonly client: number;
   readonly name: string;
@@ -34,13 +34,13 @@ interface Scene {
   readonly asks: readonly Ask[];
 }
 
-/** Nobody asks for anything but this one: it only has had locks. */
+/** This client makes no request; it only has had locks. */
 const KEEPER = 2;
 const FEW_MS = 10;
 
 /**
- * What each request comes to, and in which order each client is called back: across names as long as nobody has given
- * anything back or up, for who is faster then is a matter of speed.
+ * What each request comes to, and in which order each client is called back: across names as long as no client has
+ * given anything back or up, because the order is then a matter of speed.
  */
 async function play(cache: LockClientOptions["cache"], { pasts, asks }: Scene): Promise<object> {
   const world = new FakeLockService({ cache });
@@ -108,14 +108,14 @@ const names = ["a", "b"];
 const three = [...names, "c"];
 const mode = fc.constantFrom<LockMode>("exclusive", "shared");
 
-interface Drawn {
+interface Generators {
   readonly asking: readonly number[];
   readonly having: readonly number[];
   readonly hows: readonly Ask["how"][];
   readonly lasts: readonly boolean[];
 }
 
-function scenes({ asking, having, hows, lasts }: Drawn): fc.Arbitrary<Scene> {
+function scenes({ asking, having, hows, lasts }: Generators): fc.Arbitrary<Scene> {
   const ask = fc
     .record({
       client: fc.constantFrom(...asking),
@@ -142,15 +142,15 @@ function scenes({ asking, having, hows, lasts }: Drawn): fc.Arbitrary<Scene> {
 
 const runs = Number(process.env["VIEWSTAMP_MODEL_RUNS"] ?? 150);
 const hows = ["wait", "ifAvailable", "steal"] as const;
-const drawn: Readonly<Record<string, Drawn>> = {
+const generators: Readonly<Record<string, Generators>> = {
   "one client that may have the locks itself": { asking: [0], having: [0, KEEPER], hows, lasts: [true] },
   "two clients in the same moment": { asking: [0, 1], having: [KEEPER], hows, lasts: [true] },
   "one client that uses them for no time": { asking: [0], having: [0], hows, lasts: [true, false] },
   // Where a steal waits for an answer, a use that ends meanwhile is not preempted.
   "the same without steals": { asking: [0], having: [0, KEEPER], hows: hows.slice(0, 2), lasts: [true, false] },
 };
-for (const [who, how] of Object.entries(drawn))
-  test(`requests of one event-loop iteration have the same outcome with the cache on and off: ${who}`, () =>
+for (const [title, how] of Object.entries(generators))
+  test(`requests of one event-loop iteration have the same outcome with the cache on and off: ${title}`, () =>
     fc.assert(fc.asyncProperty(scenes(how), compare), { numRuns: runs, includeErrorInReport: true }));
 
 const wait = { client: 0, names: ["a"], mode: "exclusive", how: "wait", lasts: true, patience: undefined } as const;

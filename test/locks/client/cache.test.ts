@@ -122,7 +122,7 @@ async function takeTurns(ifAvailable: boolean): Promise<void> {
   assert.ok(withCache < 1.2 * without, `${withCache} ms, ${without} without a cache`);
   const { world, a } = setUp();
   for (let use = 0; use < 5; use++) await keep(world, a);
-  assert.is(a.core.done.length, 1, "and who is alone needs no message");
+  assert.is(a.core.done.length, 1, "and a client that is alone needs no message");
 }
 
 test("under contention a hand-off is one commit: the release is the next one's grant", async () => {
@@ -257,9 +257,9 @@ test("ifAvailable waits for a dead caching client until its session ends or the 
   const patient = watch(b.locks.acquire("x", { ifAvailable: true }));
   await world.clock.advance(600);
   assert.is(codeOf(impatient.error), "Timeout");
-  assert.not(patient.isSettled, "nobody knows whether it is used");
+  assert.not(patient.isSettled, "whether it is used is unknown");
   await inTime(world, new Promise<void>((resolve) => world.clock.setTimer(a.core.ttlMs, resolve)));
-  assert.ok(patient.value, "then nobody uses it");
+  assert.ok(patient.value, "then it is unused");
   assert.ok(world.clock.now() - diedAt < a.core.ttlMs + 1_000);
 });
 

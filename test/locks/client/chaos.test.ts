@@ -10,10 +10,10 @@ import { withoutRevision } from "../lock-log.ts";
 import { codeOf, type Fate, held, timersLeft, watch } from "../support.ts";
 
 const names = ["a", "b", ""];
-const troubles: readonly ErrorCode[] = ["Busy", "Timeout", "Overloaded", "NoQuorum"];
+const errorCodes: readonly ErrorCode[] = ["Busy", "Timeout", "Overloaded", "NoQuorum"];
 const fair = ["AbortError", "Timeout", "LockLost"];
 
-/** Counts who is in each lock; leaves when the lock is lost, as a good holder does. */
+/** Counts the holders of each lock; leaves when the lock is lost, as a good holder does. */
 class Witness {
   readonly inside: Map<string, Set<Lock>> = new Map(names.map((name) => [name, new Set()]));
   readonly tokens: Map<string, bigint> = new Map(names.map((name) => [name, 0n]));
@@ -70,8 +70,8 @@ class Chaos {
     else if (roll < 0.04) core.trustUntil(this.world.clock.now() + 20 * this.world.clock.random());
     else if (roll < 0.06) core.tellAgain();
     else if (roll < 0.1)
-      core.failures.push({ code: this.#pick(troubles), isExecuted: this.world.clock.random() < 0.5 });
-    else if (roll < 0.12) core.openFailures.push(this.#pick(troubles));
+      core.failures.push({ code: this.#pick(errorCodes), isExecuted: this.world.clock.random() < 0.5 });
+    else if (roll < 0.12) core.openFailures.push(this.#pick(errorCodes));
     else this.#request(locks);
   }
 
@@ -91,7 +91,7 @@ class Chaos {
   }
 
   async #hold(lock: Lock): Promise<void> {
-    // Between a steal and its news there are two holders by design: only tokens tell them apart then.
+    // Between a steal and its notice there are two holders by design: only tokens tell them apart then.
     const leave = this.#steals ? () => {} : this.witness.enter(lock);
     await new Promise<void>((resolve) => this.world.clock.setTimer(this.world.clock.random() * 10, resolve));
     leave();

@@ -294,27 +294,27 @@ eitherWay("a steal preempts the holder: its signal aborts, and its request rejec
   const world = new FakeLockService({ cache });
   const a = world.client();
   const b = world.client();
-  const robbed: Lock[] = [];
+  const preempted: Lock[] = [];
   const old = watch(
     a.locks.request("x", (lock) => {
-      robbed.push(lock);
+      preempted.push(lock);
       void lock.signal;
       return new Promise<void>(() => {});
     }),
   );
   await world.clock.advance(10);
   const { opened, open } = gate();
-  const thief = watch(b.locks.request("x", { steal: true }, () => opened.then(() => "stolen")));
+  const steal = watch(b.locks.request("x", { steal: true }, () => opened.then(() => "stolen")));
   await world.clock.advance(10);
   assert.is(codeOf(old.error), "AbortError");
   assert.ok(old.error instanceof DOMException);
-  assert.is((robbed[0]!.signal.reason as ViewstampError).data["reason"], "stolen");
-  assert.throws(() => robbed[0]!.assertHeld(), /stolen/);
+  assert.is((preempted[0]!.signal.reason as ViewstampError).data["reason"], "stolen");
+  assert.throws(() => preempted[0]!.assertHeld(), /stolen/);
   assert.equal(await held(world), ["x 1.2"]);
   assert.equal(world.log.outstanding("1.1"), []);
   open();
   await world.clock.advance(10);
-  assert.is(thief.value, "stolen");
+  assert.is(steal.value, "stolen");
 });
 
 eitherWay("a steal that arrives before the grant ends the wait", async (cache) => {
@@ -322,16 +322,16 @@ eitherWay("a steal that arrives before the grant ends the wait", async (cache) =
   const a = world.client();
   const b = world.client();
   world.delays = { request: 0, reply: 100, notice: 0 };
-  const robbed = watch(a.locks.request("x", () => "never"));
+  const preempted = watch(a.locks.request("x", () => "never"));
   void b.locks.request("y", () => {});
   await world.clock.advance(300);
   const first = watch(a.locks.request("x", () => new Promise<void>(() => {})));
-  const thief = watch(b.locks.acquire("x", { steal: true }));
+  const steal = watch(b.locks.acquire("x", { steal: true }));
   await world.clock.advance(1);
-  assert.ok(robbed.isSettled);
+  assert.ok(preempted.isSettled);
   assert.is(codeOf(first.error), "AbortError");
   await world.clock.advance(300);
-  assert.ok(thief.value);
+  assert.ok(steal.value);
   assert.equal(await held(world), [`x ${b.core.session?.id}`]);
 });
 

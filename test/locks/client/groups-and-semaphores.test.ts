@@ -46,7 +46,7 @@ eitherWay("a waiting group holds none of its locks", async (cache) => {
   const behind = watch(c.locks.acquire("x"));
   const probe = watch(c.locks.acquire("x", { ifAvailable: true }));
   await world.clock.advance(20);
-  assert.not(behind.isSettled, "nobody overtakes it where the lock is free");
+  assert.not(behind.isSettled, "no request overtakes it where the lock is free");
   assert.is(probe.value, null);
   await inTime(world, inTheWay.release());
   await world.clock.advance(20);
@@ -147,7 +147,7 @@ eitherWay("a request whose locks are all lost with the session rejects once, and
   assert.is(codeOf(request.error), "LockLost");
   open();
   await world.clock.advance(20);
-  // The runtime ends a program whose rejections nobody hears, in a turn of its own.
+  // The runtime ends a program with an unhandled rejection, in a turn of its own.
   await new Promise((resolve) => setTimeout(resolve, 0));
   assert.equal(await held(world), []);
 });

@@ -159,7 +159,7 @@ eitherWay("callbacks run in request order, including requests with a signal", as
     if (round === 0) {
       await world.clock.advance(10);
       // Whether a lock that another client may keep unused is available takes a question.
-      assert.equal([...order].sort(), [2, 4, 5], "those that nobody is in the way of");
+      assert.equal([...order].sort(), [2, 4, 5], "those that nothing blocks");
       order.length = 0;
       void blocker.release();
       await inTime(world, Promise.all(results));
@@ -288,7 +288,7 @@ eitherWay("many requests share one signal without Node's listener leak warning",
   await inTime(world, Promise.all(granted));
   const both = await inTime(world, together);
   assert.equal(order, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
-  assert.is(listeners.size, 0, "nobody waits with it");
+  assert.is(listeners.size, 0, "no request waits with it");
   const aborted = ask().map((promise) => watch(promise));
   await world.clock.advance(10);
   controller.abort(new RangeError("enough"));
@@ -333,12 +333,12 @@ eitherWay(
     const world = new FakeLockService({ cache });
     const { locks } = world.client();
     const { opened, open } = gate();
-    const robbed = [undefined, { steal: true }, { steal: true }].map((options) =>
+    const preempted = [undefined, { steal: true }, { steal: true }].map((options) =>
       watch(locks.request("x", options ?? {}, () => opened)),
     );
     const last = watch(locks.request("x", { steal: true }, (lock) => lock.mode));
     await world.clock.advance(20);
-    for (const { error } of robbed) assert.is(codeOf(error), "AbortError");
+    for (const { error } of preempted) assert.is(codeOf(error), "AbortError");
     assert.is(last.value, "exclusive");
     open();
     await world.clock.advance(10);
@@ -354,27 +354,29 @@ eitherWay("a steal preempts its own client's earlier request, whichever client h
       world,
       world.client().locks.request("x", { mode }, () => {}),
     );
-    const robbed = watch(locks.request("x", () => new Promise(() => {})));
+    const preempted = watch(locks.request("x", () => new Promise(() => {})));
     const order: string[] = [];
     const next = locks.request("x", () => void order.push("the next"));
-    const thief = locks.request("x", { steal: true }, () => void order.push("the thief"));
-    await inTime(world, Promise.all([thief, next]));
-    assert.is(codeOf(robbed.error), "AbortError");
-    assert.equal(order, ["the thief", "the next"]);
+    const stealer = locks.request("x", { steal: true }, () => void order.push("the steal"));
+    await inTime(world, Promise.all([stealer, next]));
+    assert.is(codeOf(preempted.error), "AbortError");
+    assert.equal(order, ["the steal", "the next"]);
   }
 });
 
 eitherWay("the preempted holder is notified before the steal request settles", async (cache) => {
   for (const isOwn of [true, false]) {
     const world = new FakeLockService({ cache });
-    const robbed = world.client().locks;
-    const thief = isOwn ? robbed : world.client().locks;
+    const preempted = world.client().locks;
+    const stealer = isOwn ? preempted : world.client().locks;
     const order: string[] = [];
-    const loss = robbed.request("x", () => new Promise(() => {})).catch(() => order.push("robbed"));
+    const loss = preempted.request("x", () => new Promise(() => {})).catch(() => order.push("preempted"));
     await world.clock.advance(30);
-    const theft = thief.request("x", { steal: true }, () => void order.push("steals")).then(() => order.push("stolen"));
-    await inTime(world, Promise.all([loss, theft]));
-    assert.equal(order, ["steals", "robbed", "stolen"]);
+    const steal = stealer
+      .request("x", { steal: true }, () => void order.push("steals"))
+      .then(() => order.push("stolen"));
+    await inTime(world, Promise.all([loss, steal]));
+    assert.equal(order, ["steals", "preempted", "stolen"]);
   }
 });
 
@@ -383,7 +385,7 @@ eitherWay("a preempted callback keeps running, and its outcome is ignored", asyn
   const { locks } = world.client();
   const { opened, open } = gate();
   let isDone = false;
-  const robbed = watch(
+  const preempted = watch(
     locks.request("x", async () => {
       await opened;
       isDone = true;
@@ -399,11 +401,11 @@ eitherWay("a preempted callback keeps running, and its outcome is ignored", asyn
     "stolen",
   );
   await world.clock.advance(10);
-  assert.is(codeOf(robbed.error), "AbortError");
+  assert.is(codeOf(preempted.error), "AbortError");
   open();
   await settled();
   assert.ok(isDone);
-  assert.is(codeOf(robbed.error), "AbortError");
+  assert.is(codeOf(preempted.error), "AbortError");
 });
 
 eitherWay(

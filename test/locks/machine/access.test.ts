@@ -3,8 +3,8 @@ import * as assert from "uvu/assert";
 import { locks } from "../../../src/locks/machine/machine.ts";
 import { accessOf, queryContext } from "../../../src/machine/access.ts";
 
-const wish = { xid: 1, mode: "exclusive", owner: "", keep: false, ageMs: 0, how: "wait" };
-const tenure = { name: "a", xid: 1, token: 1n };
+const options = { xid: 1, mode: "exclusive", owner: "", keep: false, ageMs: 0, how: "wait" };
+const grant = { name: "a", xid: 1, token: 1n };
 
 function needs(kind, name, input) {
   const access = accessOf(kind, { machine: "locks", name, input, version: 1 }, [locks]);
@@ -18,18 +18,18 @@ function step(session = "1.1") {
   return { now: 0, viewstamp: { seqno: 1 }, session, notify: () => {} };
 }
 
-test("each call declares the rights and the room that it needs", () => {
-  const permit = { ...wish, name: "-semaphore/s", mode: "shared", permits: 2 };
+test("each call declares the rights and the quota that it needs", () => {
+  const permit = { ...options, name: "-semaphore/s", mode: "shared", permits: 2 };
   const uses = [{ xid: 2, token: 1n, mode: "exclusive", ageMs: 0 }];
   for (const [name, input, expected] of [
-    ["acquire", { ...wish, name: "a" }, "write:a grows"],
-    ["acquire", { ...wish, name: "a", how: "steal" }, "admin grows"],
+    ["acquire", { ...options, name: "a" }, "write:a grows"],
+    ["acquire", { ...options, name: "a", how: "steal" }, "admin grows"],
     ["acquire", permit, "write:s grows"],
-    ["acquireAll", { ...wish, names: ["a", "b"] }, "write:a write:b grows"],
-    ["release", tenure, ""],
+    ["acquireAll", { ...options, names: ["a", "b"] }, "write:a write:b grows"],
+    ["release", grant, ""],
     ["cancel", { name: "a", xid: 1 }, ""],
-    ["settle", { ...tenure, uses }, ""],
-    ["refill", tenure, "write:a"],
+    ["settle", { ...grant, uses }, ""],
+    ["refill", grant, "write:a"],
     ["inquire", { name: "a", xid: 1 }, "write:a"],
     ["survey", [{ name: "a", xid: 1, session: "1.1" }], "read:a"],
     ["survey", [], ""],
@@ -43,7 +43,7 @@ test("each call declares the rights and the room that it needs", () => {
 test("a listing and its cursors show each readable name once, and no other", () => {
   const table = locks.init();
   const all = ["", "-semaphore/a/1", "-semaphore/b", "a", "a/1", "a/2", "a/2/x", "b", "c", "cc"];
-  for (const [at, name] of all.entries()) locks.commands.acquire(table, { ...wish, name, xid: at + 1 }, step());
+  for (const [at, name] of all.entries()) locks.commands.acquire(table, { ...options, name, xid: at + 1 }, step());
   const listed = (...rights) => {
     const readable = rights.map((right) => ({ name: right.replace("*", ""), isPrefix: right.endsWith("*") }));
     const pages = [1, 100].map((limit) => {
@@ -72,7 +72,7 @@ test("gauges count held locks, waiters and claims, also after a restore", () => 
       .gauges(state)
       .slice(0, 3)
       .map(({ value }) => value);
-  for (const session of ["1.1", "1.2", "1.3"]) locks.commands.acquire(table, { ...wish, name: "a" }, step(session));
+  for (const session of ["1.1", "1.2", "1.3"]) locks.commands.acquire(table, { ...options, name: "a" }, step(session));
   locks.commands.once(table, { key: "k", id: "i", ttlMs: 5 }, step());
   assert.equal(locks.gauges(table).slice(0, 3), [
     { name: "held", value: 1 },
@@ -88,8 +88,8 @@ test("gauges count held locks, waiters and claims, also after a restore", () => 
 
 test("wait and hold times are counted", () => {
   const table = locks.init();
-  const { token } = locks.commands.acquire(table, { ...wish, name: "a" }, step("1.1"));
-  locks.commands.acquire(table, { ...wish, name: "a" }, step("1.2"));
+  const { token } = locks.commands.acquire(table, { ...options, name: "a" }, step("1.1"));
+  locks.commands.acquire(table, { ...options, name: "a" }, step("1.2"));
   locks.commands.release(table, { name: "a", xid: 1, token }, { ...step("1.1"), now: 30 });
   locks.sessionEnded(table, "1.2", { ...step(), now: 34 });
   const gauges = Object.fromEntries(locks.gauges(table).map(({ name, value }) => [name, value]));

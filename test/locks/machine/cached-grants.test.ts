@@ -190,15 +190,15 @@ test("a survey asks each client that may have an idle cached lock, once", () => 
     requests.map(({ name, kept }) => `${name} ${kept}`),
     ["x 1", "y undefined"],
   );
-  const tenures = [
+  const grants = [
     { name: "x", session: "1.1", xid: 1 },
     { name: "y", session: "1.1", xid: 2 },
     { name: "z", session: "1.1", xid: 3 },
   ];
-  assert.is(log.apply("1.2", "survey", tenures), 1);
+  assert.is(log.apply("1.2", "survey", grants), 1);
   const notice = { type: "revoke", name: "x", xid: 1, token, answer: true, isWanted: false };
   assert.equal(log.told, [{ session: "1.1", notice }]);
-  assert.is(log.apply("1.3", "survey", tenures), 0);
+  assert.is(log.apply("1.3", "survey", grants), 0);
   assert.equal(log.restored(log.snapshot()).outstanding("1.1"), [notice]);
 });
 
@@ -225,7 +225,7 @@ test("a steal preempts a cached lock as soon as it is known to be in use", () =>
   settle(log, "1.1", token, [{ xid: 2, token, mode: "shared", ageMs: 0 }]);
   assert.equal(toldIn(log), ["1.1 stolen", "1.3 granted"]);
   assert.equal(log.outstanding("1.1"), [{ type: "stolen", name: "x", xid: 2, token }]);
-  assert.equal(acquire(log, "1.4", { how: "steal" }).status, "granted", "what is in use is robbed at once");
+  assert.equal(acquire(log, "1.4", { how: "steal" }).status, "granted", "what is in use is stolen at once");
 });
 
 test("a steal preempts a silent client after one second, also across a failover", () => {
@@ -292,8 +292,12 @@ test("a request that precedes a steal goes on waiting if the cached lock was in 
 });
 
 /** Several locks for one session. */
-function acquireBoth(log: LockLog, session: string, wish: { how?: string; mode?: string; xid?: number } = {}): unknown {
-  const { how = "wait", mode = "exclusive", xid = 1 } = wish;
+function acquireBoth(
+  log: LockLog,
+  session: string,
+  options: { how?: string; mode?: string; xid?: number } = {},
+): unknown {
+  const { how = "wait", mode = "exclusive", xid = 1 } = options;
   return log.apply(session, "acquireAll", { names: ["x", "y"], xid, mode, how, owner: "", keep: false, ageMs: 0 });
 }
 

@@ -25,7 +25,7 @@ test("only the runner stores a result, and only under its own key", () => {
   assert.equal([finish(log, "1.1"), finish(log, "1.2")], [false, true]);
 });
 
-test("a runner that leaves before it starts fails nobody", () => {
+test("a runner that leaves before it starts fails no caller", () => {
   const log = new LockLog();
   join(log, "1.1", "k", 1, false);
   join(log, "1.2", "k", 1, false);

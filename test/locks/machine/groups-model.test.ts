@@ -44,7 +44,7 @@ class Model {
   readonly bars: Map<string, number> = new Map();
   events: string[] = [];
 
-  /** Whoever does not wait goes at once if it finds a use, or somebody who waits, or will not share the lock. */
+  /** An `ifAvailable` request leaves at once if it finds a use, or a waiter, or will not share the lock. */
   add(request: Request): void {
     const isExcluded = (name: string): boolean =>
       this.#isUsed(request, name) ||
@@ -55,9 +55,9 @@ class Model {
       return;
     }
     const isHere = ({ names }: Request): boolean => names.includes(request.names[0]!);
-    const thieves = this.waiting.findLastIndex((one) => isHere(one) && one.robsAt !== undefined) + 1;
+    const steals = this.waiting.findLastIndex((one) => isHere(one) && one.robsAt !== undefined) + 1;
     const isFirst = request.robsAt !== undefined && this.#isStuck(request.names[0]!);
-    const place = isFirst ? this.waiting.findIndex((one, index) => index >= thieves && isHere(one)) : -1;
+    const place = isFirst ? this.waiting.findIndex((one, index) => index >= steals && isHere(one)) : -1;
     const behind = isFixed(request) ? [] : this.#overtakenBy(request, request.names[0]!);
     if (place === -1) this.waiting = [...this.waiting.filter((one) => !behind.includes(one)), request, ...behind];
     else this.waiting.splice(place, 0, request);
@@ -67,7 +67,7 @@ class Model {
   /** Clients take turns: the first request of one at a lock goes before what others want of it besides theirs. */
   #overtakenBy(request: Request, name: string): Request[] {
     const line = this.#line(name);
-    // Whoever is only to hear whether others use the lock would have it already, had nobody kept it.
+    // A request that only asks whether others use the lock would have it already, had no client cached it.
     const open = this.#isStuck(name) ? 0 : line.findLastIndex((one, index) => isOpenAt(line, one, index)) + 1;
     const alone = this.holds.filter((one) => one.name === name && one.mode === "exclusive");
     const counted = line.filter(({ probes, mode }, index) => index >= open || (!probes && mode === "exclusive"));
@@ -83,7 +83,7 @@ class Model {
     return first === -1 ? [] : rest.slice(first);
   }
 
-  /** Whether it may have what it waits for as soon as it is known that nobody uses that. */
+  /** Whether it may have what it waits for as soon as it is known to be unused. */
   isOpen(request: Request): boolean {
     const { names, mode, probes, robsAt } = request;
     if (probes || robsAt !== undefined) return true;
@@ -94,7 +94,7 @@ class Model {
     });
   }
 
-  /** Again and again, oldest first, until nothing changes; then those hear that they wait who want to know. */
+  /** Again and again, oldest first, until nothing changes; then the requests that inquire are told that they wait. */
   advance(): void {
     this.#advance();
     for (const one of this.waiting) {
@@ -109,7 +109,7 @@ class Model {
       const moved =
         this.waiting.find((one) => this.#isGranted(one) || this.#isDeclined(one)) ??
         this.waiting.find(({ probes, names }) => probes && names.some((name) => this.#isStuck(name)));
-      isMoving = moved !== undefined || this.#rob();
+      isMoving = moved !== undefined || this.#preempt();
       if (moved === undefined) continue;
       const isGranted = this.#isGranted(moved);
       this.waiting = this.waiting.filter((one) => one !== moved);
@@ -123,25 +123,25 @@ class Model {
     }
   }
 
-  /** Where nobody moves any more, the first of those that steal do. */
-  #rob(): boolean {
+  /** Once no request can move, the first `steal` requests do. */
+  #preempt(): boolean {
     const ready = locks.flatMap((name) => {
-      const [thief, ...others] = this.waiting.filter(({ names, robsAt }) => robsAt !== undefined && names[0] === name);
-      const isUnknown = (one: Hold): boolean => one.name === name && one.keeps && one.session !== thief?.session;
-      const isExcluded = (one: Request): boolean => this.#isUsed({ ...one, session: thief!.session }, name);
-      const isOwn = thief !== undefined && isExcluded(this.#line(name).find((one) => !one.probes || !isExcluded(one))!);
+      const [steal, ...others] = this.waiting.filter(({ names, robsAt }) => robsAt !== undefined && names[0] === name);
+      const isUnknown = (one: Hold): boolean => one.name === name && one.keeps && one.session !== steal?.session;
+      const isExcluded = (one: Request): boolean => this.#isUsed({ ...one, session: steal!.session }, name);
+      const isOwn = steal !== undefined && isExcluded(this.#line(name).find((one) => !one.probes || !isExcluded(one))!);
       const isKnown = (isOwn || this.#isStuck(name)) && !this.holds.some(isUnknown);
-      const isTime = [thief, ...others].some((one) => one !== undefined && one.robsAt! <= this.now);
-      return thief === undefined || !(isKnown || isTime) ? [] : [thief];
+      const isTime = [steal, ...others].some((one) => one !== undefined && one.robsAt! <= this.now);
+      return steal === undefined || !(isKnown || isTime) ? [] : [steal];
     });
-    for (const thief of ready) {
-      const [name] = thief.names as [string];
-      this.waiting = this.waiting.filter((one) => one !== thief);
+    for (const steal of ready) {
+      const [name] = steal.names as [string];
+      this.waiting = this.waiting.filter((one) => one !== steal);
       this.bars.delete(name);
-      this.events.push(`granted ${thief.session}#${thief.xid}`);
-      const keeps = thief.keeps && !this.waiting.some((one) => one.names.includes(name));
+      this.events.push(`granted ${steal.session}#${steal.xid}`);
+      const keeps = steal.keeps && !this.waiting.some((one) => one.names.includes(name));
       this.holds = this.holds.filter((one) => one.name !== name);
-      this.holds.push({ ...thief, name, mayKeep: thief.keeps, keeps });
+      this.holds.push({ ...steal, name, mayKeep: steal.keeps, keeps });
     }
     return ready.length > 0;
   }
@@ -172,7 +172,7 @@ class Model {
     return this.#line(name)[0] === request;
   }
 
-  /** Whether the first in line has to wait, whatever is kept unused: for a use, or behind another who has to. */
+  /** Whether the first in line has to wait, whatever is kept unused: for a use, or behind another that has to. */
   #isStuck(name: string, seen: Set<string> = new Set()): boolean {
     const [first] = this.#line(name);
     if (first === undefined || seen.has(name)) return false;
@@ -213,7 +213,7 @@ function isFixed({ names, probes, robsAt }: Request): boolean {
   return names.length > 1 || probes || robsAt !== undefined;
 }
 
-/** Nobody before it in line excludes it. */
+/** No request before it in line excludes it. */
 function isOpenAt(line: readonly Request[], { mode }: Request, index: number): boolean {
   return line.slice(0, index).every((one) => one.probes || (one.mode === "shared" && mode === "shared"));
 }
@@ -342,7 +342,7 @@ class Run {
   #replied(request: Request, reply: AcquireReply | AcquireAllReply): void {
     const { session, xid, names } = request;
     this.model.add(request);
-    // Whom it overtakes may hear that he waits.
+    // A request that it overtakes may be told that it waits.
     const isOther = (event: string): boolean => event.startsWith("waiting");
     const own = this.model.events.filter((event) => !isOther(event));
     const [event] = own;
@@ -425,12 +425,12 @@ class Run {
 
   #granted(session: string, name: string, xid: number, token: bigint, keep: number): void {
     const hold = this.model.holds.find((one) => one.session === session && one.name === name && one.xid === xid);
-    // A batch may keep less than it could; and those who come in one are in nobody's way.
+    // A batch may keep less than it could; and the requests of a batch block no other.
     const isWaitedFor = this.model.waiting.some((one) => one.names.includes(name));
-    const isRobbed =
+    const isPreempted =
       hold === undefined && this.model.holds.some((one) => one.name === name && one.mode === "exclusive");
-    assert.ok(isRobbed || hold !== undefined, `${session}#${xid} holds ${name}`);
-    assert.ok(!isRobbed || keep === 0, "it keeps nothing, for a thief was in line");
+    assert.ok(isPreempted || hold !== undefined, `${session}#${xid} holds ${name}`);
+    assert.ok(!isPreempted || keep === 0, "it keeps nothing, for a steal was in line");
     if (hold !== undefined) this.#keeps(hold, isWaitedFor, token, keep);
     const before = this.#issued.get(name);
     assert.ok(before === undefined || token > before, `token ${token} of ${name} after ${before}`);
@@ -438,7 +438,10 @@ class Run {
   }
 
   #keeps(hold: Hold, isWaitedFor: boolean, token: bigint, keep: number): void {
-    assert.ok(keep === 0 || hold.keeps || (hold.mayKeep && !isWaitedFor), "nobody keeps a lock that others wait for");
+    assert.ok(
+      keep === 0 || hold.keeps || (hold.mayKeep && !isWaitedFor),
+      "no client caches a lock that others wait for",
+    );
     if (hold.keeps !== keep > 0)
       this.model.holds = this.model.holds.map((one) => (one === hold ? { ...one, keeps: keep > 0, token } : one));
     hold.token = token;
@@ -465,7 +468,10 @@ class Run {
   }
 }
 
-/** Rarely generated: whoever is first in one line has to wait because of what becomes known at another, where it is not first. */
+/**
+ * Rarely generated: the first request in one line has to wait because of what becomes known at another, where it is not
+ * first.
+ */
 const declinedElsewhere: Step[] = [
   { do: "acquire", names: ["a", "b"], session: "1.1", mode: "shared", how: "wait", keeps: true, delay: 0 },
   { do: "acquire", names: ["b", "a"], session: "1.1", mode: "shared", how: "ifAvailable", keeps: false, delay: 0 },
@@ -473,8 +479,8 @@ const declinedElsewhere: Step[] = [
   { do: "settle", which: 0 },
 ];
 
-/** The second thief finds the first one behind somebody who has to wait. */
-const thievesInOrder: Step[] = [
+/** The second `steal` request finds the first one behind a request that has to wait. */
+const stealsInOrder: Step[] = [
   { do: "acquire", names: ["a"], session: "1.2", mode: "exclusive", how: "wait", keeps: true, delay: 0 },
   { do: "acquire", names: ["a"], session: "1.1", mode: "exclusive", how: "wait", keeps: false, delay: 0 },
   { do: "acquire", names: ["a"], session: "1.2", mode: "exclusive", how: "wait", keeps: false, delay: 0 },
@@ -491,7 +497,7 @@ test("groups, permits and lock delays match a model with one list of requests, o
     }),
     {
       numRuns: Number(process.env["VIEWSTAMP_MODEL_RUNS"] ?? 60),
-      examples: [[declinedElsewhere], [thievesInOrder]],
+      examples: [[declinedElsewhere], [stealsInOrder]],
     },
   );
 });

@@ -19,11 +19,11 @@ interface Request {
   readonly since?: number;
   /** It steals, at this moment at the latest. */
   readonly robsAt?: number;
-  /** Of a holder that keeps the lock: somebody has asked what it uses it for. */
+  /** Of a holder that keeps the lock: it has been asked what it uses the lock for. */
   readonly asked?: boolean;
 }
 
-/** Who is told what. */
+/** Which client is told what. */
 type Event = `${"granted" | "declined" | "revoke" | "stolen"} ${string}`;
 
 /** What the machine should hold, told as simply as possible. */
@@ -50,9 +50,9 @@ class Model {
     return { status: "queued", events: isFirst ? this.#kept(name).map((one): Event => `revoke ${idOf(one)}`) : [] };
   }
 
-  /** Clients take turns: whoever has asked for less goes before what others have asked for beyond that. */
+  /** Clients take turns: a client that has asked for less goes before what others have asked for beyond that. */
   #placeOf({ holders, queue }: { holders: Request[]; queue: Request[] }, request: Request): number {
-    // Whoever is only to hear whether others use the lock would have it already, had nobody kept it.
+    // A request that only asks whether others use the lock would have it already, had no client cached it.
     const first = queue.find(({ probes }) => !probes);
     const isOpen = (one: Request, index: number): boolean =>
       one === first || queue.slice(0, index + 1).every(({ probes, mode }) => probes || mode === "shared");
@@ -74,14 +74,14 @@ class Model {
     return place === -1 ? queue.length : place;
   }
 
-  #steal(name: string, thief: Request): { status: string; events: Event[] } {
+  #steal(name: string, steal: Request): { status: string; events: Event[] } {
     const lock = this.locks.get(name)!;
-    if (this.#isKnown(name, thief) && !lock.queue.some(({ robsAt }) => robsAt !== undefined)) {
-      const events = this.#rob(name, thief).filter((event) => event.startsWith("stolen"));
+    if (this.#isKnown(name, steal) && !lock.queue.some(({ robsAt }) => robsAt !== undefined)) {
+      const events = this.#preempt(name, steal).filter((event) => event.startsWith("stolen"));
       return { status: "granted", events: [...events, ...this.advance(name)] };
     }
     const place = this.#isWaitedFor(name) ? lock.queue.findIndex(({ robsAt }) => robsAt === undefined) : -1;
-    lock.queue.splice(place === -1 ? lock.queue.length : place, 0, thief);
+    lock.queue.splice(place === -1 ? lock.queue.length : place, 0, steal);
     return { status: "queued", events: this.#ask(name) };
   }
 
@@ -93,19 +93,19 @@ class Model {
     return unasked.map((one): Event => `revoke ${idOf(one)}`);
   }
 
-  /** Whether the first in line has to wait, whatever those who keep the lock use it for. */
+  /** Whether the first in line has to wait, whatever the clients that cache the lock use it for. */
   #isWaitedFor(name: string): boolean {
     const { holders, queue } = this.locks.get(name)!;
     const [head] = queue;
     return head !== undefined && holders.some((one) => isUsedAgainst(one, head));
   }
 
-  #rob(name: string, thief: Request): Event[] {
+  #preempt(name: string, steal: Request): Event[] {
     const lock = this.locks.get(name)!;
-    const robbed = lock.holders.map((one): Event => `stolen ${idOf(one)}`);
-    lock.queue = lock.queue.filter((one) => one !== thief);
-    lock.holders = [{ ...thief, since: this.now, keeps: thief.keeps && lock.queue.length === 0 }];
-    return [...robbed, `granted ${idOf(thief)}`];
+    const preempted = lock.holders.map((one): Event => `stolen ${idOf(one)}`);
+    lock.queue = lock.queue.filter((one) => one !== steal);
+    lock.holders = [{ ...steal, since: this.now, keeps: steal.keeps && lock.queue.length === 0 }];
+    return [...preempted, `granted ${idOf(steal)}`];
   }
 
   get deadline(): number | undefined {
@@ -113,7 +113,7 @@ class Model {
     return times.length === 0 ? undefined : Math.min(...times);
   }
 
-  /** Lets in whoever may, and ends probes; says what it did. */
+  /** Grants what it can, and ends `ifAvailable` requests; says what it did. */
   advance(name: string): Event[] {
     const lock = this.locks.get(name)!;
     const events: Event[] = [];
@@ -126,15 +126,15 @@ class Model {
         for (const one of group) lock.holders.push({ ...one, since: this.now, keeps: one.keeps && isAlone });
         events.push(...group.map((one): Event => `granted ${idOf(one)}`));
       } else if (isProbing) {
-        // Only if the first one waits: who stands behind another that does not may have the lock beside those who use it.
+        // Only if the first one waits: a request behind one that does not wait may share the lock with its users.
         const gone = head.probes ? [head] : lock.queue.filter(({ probes }) => probes);
         lock.queue = lock.queue.filter((one) => !gone.includes(one));
         lock.declined.push(...gone);
         events.push(...gone.map((one): Event => `declined ${idOf(one)}`));
       } else {
-        const thief = lock.queue.find(({ robsAt }) => robsAt !== undefined);
-        if (thief === undefined || (!this.#isKnown(name, thief) && thief.robsAt! > this.now)) break;
-        events.push(...this.#rob(name, thief));
+        const steal = lock.queue.find(({ robsAt }) => robsAt !== undefined);
+        if (steal === undefined || (!this.#isKnown(name, steal) && steal.robsAt! > this.now)) break;
+        events.push(...this.#preempt(name, steal));
       }
     }
     return events;
@@ -167,12 +167,15 @@ class Model {
     });
   }
 
-  /** Whoever else may have the lock unused is asked before it is stolen; and the thief itself, if the next one might share it. */
-  #isKnown(name: string, thief: Request): boolean {
-    const isOwn = (one: Request, other: Request): boolean => one.session === thief.session && conflict(one, other);
+  /**
+   * Every other client that may have the lock unused is asked before a steal. So is the stealing client, if the next
+   * request might share the lock.
+   */
+  #isKnown(name: string, steal: Request): boolean {
+    const isOwn = (one: Request, other: Request): boolean => one.session === steal.session && conflict(one, other);
     const kept = this.#kept(name);
     const next = this.locks.get(name)!.queue.find((one) => !one.probes || !kept.some((own) => isOwn(own, one)));
-    return kept.every((own) => isOwn(own, next ?? thief));
+    return kept.every((own) => isOwn(own, next ?? steal));
   }
 
   #kept(name: string): Request[] {
@@ -244,15 +247,15 @@ const steps = fc.array(
 );
 
 /** Rarely generated: one client waits for a lock that another keeps unused, and steals it before that is known. */
-const robbedOfItsOwn: Step[] = [
+const preemptedFromItsOwn: Step[] = [
   { do: "acquire", name: "a", session: "1.1", mode: "exclusive", how: "wait", keeps: true },
   { do: "acquire", name: "a", session: "1.2", mode: "shared", how: "wait", keeps: false },
   { do: "acquire", name: "a", session: "1.2", mode: "exclusive", how: "steal", keeps: false },
   { do: "release", which: 0 },
 ];
 
-/** What it has it uses, whoever waits for that. */
-const robsItself: Step[] = [
+/** A client uses what it has, even if others wait for it. */
+const preemptsItself: Step[] = [
   { do: "acquire", name: "a", session: "1.1", mode: "exclusive", how: "wait", keeps: true },
   { do: "acquire", name: "a", session: "1.2", mode: "exclusive", how: "wait", keeps: false },
   { do: "acquire", name: "a", session: "1.1", mode: "exclusive", how: "steal", keeps: false },
@@ -360,7 +363,7 @@ class Run {
     const one = this.made[xid - 1]!;
     assert.is(one.request.session, session);
     const held = this.model.locks.get(name)!.holders.find((other) => idOf(other) === idOf(one.request));
-    // Who is preempted in the step in which it was granted has kept nothing.
+    // A holder that is preempted in the step in which it was granted has kept nothing.
     assert.is(keep > 0, held?.keeps ?? false);
     one.token = token;
     const tokens = this.#tokens.get(name)!;
@@ -416,7 +419,7 @@ test("any sequence of commands matches a simple model of the locks", () => {
       const run = new Run();
       for (const step of sequence) run.take(step);
     }),
-    { numRuns: Number(process.env["VIEWSTAMP_MODEL_RUNS"] ?? 50), examples: [[robbedOfItsOwn], [robsItself]] },
+    { numRuns: Number(process.env["VIEWSTAMP_MODEL_RUNS"] ?? 50), examples: [[preemptedFromItsOwn], [preemptsItself]] },
   );
 });
 

@@ -15,7 +15,7 @@ function at(seqno: number): LockStep {
   return { now: 0, seqno, notify: () => {} };
 }
 
-/** Somebody holds x, and a group stands in line for x and y. */
+/** A client holds x, and a group stands in line for x and y. */
 function withGroup(): unknown[] {
   const table = new LockTable();
   acquire(table, "1.1", { ...WANTED, name: "x" }, at(1));

@@ -8,7 +8,7 @@ import type { LockLog } from "../lock-log.ts";
 
 type How = "wait" | "ifAvailable" | "steal";
 
-export interface Wish {
+export interface RequestOptions {
   readonly name?: string;
   readonly xid?: number;
   readonly mode?: "exclusive" | "shared";
@@ -21,8 +21,8 @@ export interface Wish {
 
 export const block: bigint = 1n << 24n;
 
-export function acquire(log: LockLog, session: string, wish: Wish = {}): AcquireReply {
-  const { name = "x", xid = 1, mode = "exclusive", how = "wait", owner = "", keep = false, permits } = wish;
+export function acquire(log: LockLog, session: string, options: RequestOptions = {}): AcquireReply {
+  const { name = "x", xid = 1, mode = "exclusive", how = "wait", owner = "", keep = false, permits } = options;
   const input = { name, xid, mode, how, owner, keep, ageMs: 0, ...(permits !== undefined && { permits }) };
   return log.apply(session, "acquire", input) as AcquireReply;
 }
@@ -32,7 +32,12 @@ export function tokenOf(reply: AcquireReply): bigint {
   return reply.token;
 }
 
-export function release(log: LockLog, session: string, token: bigint, { name = "x", xid = 1 }: Wish = {}): unknown {
+export function release(
+  log: LockLog,
+  session: string,
+  token: bigint,
+  { name = "x", xid = 1 }: RequestOptions = {},
+): unknown {
   return log.apply(session, "release", { name, xid, token });
 }
 
@@ -52,9 +57,9 @@ export function throwsCode(code: string, call: () => unknown): void {
   assert.throws(call, (error: { code?: string }) => error.code === code);
 }
 
-/** A client that keeps the lock, and nobody else yet. */
-export function kept(log: LockLog, session: string, wish: Wish = {}): bigint {
-  const reply = acquire(log, session, { ...wish, keep: true });
+/** A client that keeps the lock, and no other client yet. */
+export function kept(log: LockLog, session: string, options: RequestOptions = {}): bigint {
+  const reply = acquire(log, session, { ...options, keep: true });
   if (reply.status !== "granted" || reply.keep === 0) throw new Error("it is not kept");
   return reply.token;
 }
@@ -64,7 +69,7 @@ export function settle(
   session: string,
   token: bigint,
   uses: readonly object[],
-  { name = "x", xid = 1 }: Wish = {},
+  { name = "x", xid = 1 }: RequestOptions = {},
 ): unknown {
   return log.apply(session, "settle", { name, xid, token, uses });
 }

@@ -10,7 +10,7 @@ import process from "node:process";
 import { equipment } from "../../harness/needs.ts";
 
 const NOBODY = 65_534;
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
 const folders = [process.env["VIEWSTAMP_POSTGRES"] ?? [], process.env["PATH"] ?? []].flat();
 const env = { ...process.env, PATH: folders.join(delimiter) };
@@ -57,7 +57,7 @@ export async function startPostgres(port?: number): Promise<Postgres> {
     await ended;
     rmSync(home, { recursive: true, force: true });
   };
-  for (const end = performance.now() + PATIENCE_MS; ; await new Promise((resume) => setTimeout(resume, 50))) {
+  for (const end = performance.now() + TIMEOUT_MS; ; await new Promise((resume) => setTimeout(resume, 50))) {
     try {
       run("SELECT 1");
       return { run, stop, socketFolder: home };

@@ -48,7 +48,7 @@ eitherWay("a failure carries attempts and votes, for programs that inspect them"
   assert.ok(votes.length === 1 && votes[0] instanceof ResourceLockedError);
   await world.clock.advance(5001);
   const over = await lock.extend(1000).catch((error: unknown) => error);
-  assert.equal((over as ExecutionError).attempts, [], "nobody was asked");
+  assert.equal((over as ExecutionError).attempts, [], "no node was asked");
   assert.equal(told, [], "the listener was taken back");
 });
 

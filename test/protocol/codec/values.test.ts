@@ -5,7 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { decodeValue, encodeValue } from "../../../src/protocol/codec/values.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
-import { anyString, carriedValue, damaged, differenceOf, onlyBadMessage } from "../arbitraries.ts";
+import { anyString, carriedValue, corrupted, differenceOf, onlyBadMessage } from "../arbitraries.ts";
 import { hexOf } from "../hex.ts";
 
 function roundTrip(value: unknown): unknown {
@@ -213,7 +213,7 @@ test("no bytes do anything else than give a value or BadMessage", () => {
     { numRuns: 2000 },
   );
   fc.assert(
-    fc.property(damaged(carriedValue.map((value) => encodeValue(value))), (bytes) => {
+    fc.property(corrupted(carriedValue.map((value) => encodeValue(value))), (bytes) => {
       onlyBadMessage(() => decodeValue(bytes));
     }),
     { numRuns: 1000 },

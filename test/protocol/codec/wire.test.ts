@@ -28,7 +28,7 @@ import {
 } from "../../../src/protocol/codec/wire-peer.ts";
 import type { Invoke, PeerMessage } from "../../../src/protocol/messages.ts";
 import type { Member, View } from "../../../src/protocol/view.ts";
-import { badMessageOf, damaged, differenceOf, onlyBadMessage } from "../arbitraries.ts";
+import { badMessageOf, corrupted, differenceOf, onlyBadMessage } from "../arbitraries.ts";
 import {
   anyClientMessage,
   anyEntry,
@@ -71,7 +71,7 @@ function direction<M>(one: Direction<M>): void {
 
   frames("that were corrupted are taken whole or refused as BadMessage", () => {
     fc.assert(
-      fc.property(damaged(frame.map(one.encode)), (bytes) => onlyBadMessage(() => one.decode(bytes))),
+      fc.property(corrupted(frame.map(one.encode)), (bytes) => onlyBadMessage(() => one.decode(bytes))),
       { numRuns: 2000 },
     );
   });
@@ -151,7 +151,7 @@ wire("messages share short frames, so that something is heard now and then over 
   assert.is(frames.flatMap(decodeClientFrame).length, 1000);
 });
 
-wire("a hello is short, lest a stranger take a node's time", () => {
+wire("a hello is short, so that a pending handshake cannot take a node's time", () => {
   const frame = new Uint8Array(64 * 1024 + 1);
   assert.match(
     badMessageOf(() => decodeHello(frame)),
@@ -196,13 +196,13 @@ wire("a number that no counter can have is a broken invariant where it is sent",
   }
 });
 
-wire("a long refusal or trouble is cut, not refused in turn", () => {
+wire("a long refusal or problem text is cut, not refused in turn", () => {
   const text = "x".repeat(5000);
   const [status] = fc.sample(
     anyServerMessage.filter(({ type }) => type === "status"),
     { numRuns: 1, seed: 1 },
   );
-  if (status?.type !== "status") throw new Error("no status was drawn");
+  if (status?.type !== "status") throw new Error("no status was generated");
   const [told] = decodeServerFrame(encodeServerFrame([{ ...status, status: { ...status.status, trouble: text } }]));
   assert.is(told?.type === "status" && told.status.trouble.length, 2048);
   const sent = encodeServerFrame([
@@ -342,7 +342,7 @@ entries("do not hold the frame that their body came in", () => {
 });
 
 entries("that are corrupt are refused as BadMessage", () => {
-  const bytes = damaged(anyEntry.map((one) => one.bytes));
+  const bytes = corrupted(anyEntry.map((one) => one.bytes));
   fc.assert(
     fc.property(bytes, (some) => onlyBadMessage(() => readEntry(some))),
     { numRuns: 1000 },
@@ -376,7 +376,7 @@ hellos("come back as they were", () => {
 });
 
 hellos("that are corrupt are refused as BadMessage", () => {
-  const bytes = damaged(fc.oneof(anyHello.map(encodeHello), anyHelloReply.map(encodeHelloReply)));
+  const bytes = corrupted(fc.oneof(anyHello.map(encodeHello), anyHelloReply.map(encodeHelloReply)));
   fc.assert(
     fc.property(bytes, (some) => {
       onlyBadMessage(() => decodeHello(some));
@@ -397,7 +397,7 @@ hellos("of a later version are still read: what is new is left out", () => {
   assert.equal(decodeHelloReply(encodeHelloReply(refusal)), { accepted: false, code: "WrongProtocol", text: "no" });
 });
 
-hellos("of a peer say who it is", () => {
+hellos("of a peer identify it", () => {
   const hello = fc.sample(anyHello, 1)[0]!;
   assert.match(
     badMessageOf(() => decodeHello(encodeHello({ ...hello, role: "peer", node: undefined }))),

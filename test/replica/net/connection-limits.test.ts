@@ -54,7 +54,7 @@ test("the listener gets the handshake limits, which are lifted for accepted conn
   assert.equal(lifted, [0, 2]);
 });
 
-test("callers who vary their bad input get at most 100 log lines a minute", async () => {
+test("callers that vary their bad input get at most 100 log lines a minute", async () => {
   const stage = new Stage();
   await stage.start();
   const call = (index: number) => visit(stage, helloOfClient({ machines: [{ name: `m${index}`, versions: [1] }] }));

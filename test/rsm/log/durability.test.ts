@@ -40,13 +40,13 @@ test("a stale write completion is ignored after a truncation", () => {
 test("a node whose disk does not finish a write says so", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a", 600_000);
-  const troubleOf = (id: string): string => world.node(id).core.status().trouble;
-  assert.is(troubleOf("c"), "");
+  const problemOf = (id: string): string => world.node(id).core.status().trouble;
+  assert.is(problemOf("c"), "");
   world.intercept = (id, { type }) => id === "c" && type === "durable";
   request(world, "a", session, 1);
   world.run(3000);
-  assert.is(troubleOf("c"), "its disk has not finished a write for 3 s");
-  assert.is(troubleOf("a"), "");
+  assert.is(problemOf("c"), "its disk has not finished a write for 3 s");
+  assert.is(problemOf("a"), "");
 });
 
 for (const ids of [["a"], ["a", "b", "c"]])

@@ -92,7 +92,7 @@ test("a member whose disk keeps stalling is readmitted with back-off", () => {
   assert.ok(share < 0.03, `nothing is answered for ${(100 * share).toFixed(1)} % of the time`);
   assert.ok((world.node("a").core.view?.vid ?? 0) - views <= 5, "the views last");
   world.run(70_000);
-  assert.is(world.members("a"), "abc", "once it is well it belongs again");
+  assert.is(world.members("a"), "abc", "once it is healthy it belongs again");
 });
 
 test("with slow disks, a node that keeps returning has at most one failed attempt", () => {

@@ -224,7 +224,7 @@ test("a learner whose own connection to the primary comes back is caught up at o
   world.until("c is caught up", () => isWhole(world), 500);
 });
 
-function troubleOfC(world: CoreCluster): string {
+function problemOfC(world: CoreCluster): string {
   world.client("c", { type: "askStatus", xid: 9 });
   world.run(10);
   return answer(world, "c", "status").status.trouble;
@@ -244,20 +244,20 @@ function cannotRestore(where: string): void {
   };
   Object.assign(machine, { restore: () => ({ ...restore(), [where]: fail }) });
   world.run(20_000);
-  assert.is(troubleOfC(world), "it cannot restore the snapshot that the primary sent: no room");
+  assert.is(problemOfC(world), "it cannot restore the snapshot that the primary sent: no room");
   const attempts = pathCount(world, "c", "badSnapshotChunk");
   assert.ok(attempts >= 3 && attempts < 7, `${attempts} attempts, each of which costs a transfer`);
   Object.assign(machine, { restore });
   world.until("c is caught up", () => isWhole(world), 20_000);
-  assert.is(troubleOfC(world), "");
+  assert.is(problemOfC(world), "");
 }
 
-test("a learner with no room for the snapshot retries with back-off, still votes, and joins once there is room", () => {
+test("a learner with no space for the snapshot retries with back-off, still votes, and joins once there is space", () => {
   const { world, load } = withoutC(1);
   const failedAt: number[] = [];
-  let hasRoom = false;
+  let hasSpace = false;
   world.intercept = (id, event) => {
-    if (id !== "c" || event.type !== "chunkStored" || event.index < 3 || hasRoom) return false;
+    if (id !== "c" || event.type !== "chunkStored" || event.index < 3 || hasSpace) return false;
     if (event.index > 3) return true;
     failedAt.push(world.now);
     world.step("c", { type: "receptionFailed", at: event.at, reason: "no space left" });
@@ -271,15 +271,15 @@ test("a learner with no room for the snapshot retries with back-off, still votes
     waits.every((ms, attempt) => ms > 1.5 * (waits[attempt - 1] ?? 0)),
     `waits of ${waits} ms`,
   );
-  assert.is(troubleOfC(world), "it cannot restore the snapshot that the primary sent: no space left");
+  assert.is(problemOfC(world), "it cannot restore the snapshot that the primary sent: no space left");
   world.kill("b");
   world.until("a goes on alone with c's vote", () => world.members("a") === "a", 5000);
   world.restart("b");
   world.until("b is back", () => world.members("a") === "ab", 10_000);
   load(10);
-  hasRoom = true;
+  hasSpace = true;
   world.until("c is caught up", () => isWhole(world), 100_000);
-  assert.is(troubleOfC(world), "");
+  assert.is(problemOfC(world), "");
 });
 
 test("lost chunks are sent again, however the primary's probes interleave with the learner's requests", () => {

@@ -30,20 +30,20 @@ function measured(seqno: number) {
     for (let done = 0; done < count; done++)
       meter.executed({ kind, seqno: ++state.applied.seqno, body: new Uint8Array(20).fill(callee) });
   };
-  const hasRoomFor = (commands: number, callee = 0) =>
+  const hasQuotaFor = (commands: number, callee = 0) =>
     meter.usage().bytes + meter.growth + commands * meter.budgetOf(CALLEES[callee]) < QUOTA;
   advance(0);
-  return Object.assign(self, { meter, advance, execute, hasRoomFor });
+  return Object.assign(self, { meter, advance, execute, hasQuotaFor });
 }
 
 test("a node that starts with a long history does not make small commands wait", () => {
   const node = measured(1_000_000);
   node.execute(100_000);
-  assert.ok(node.hasRoomFor(1));
+  assert.ok(node.hasQuotaFor(1));
 });
 
 test("a node without history expects large commands", () => {
-  assert.not.ok(measured(0).hasRoomFor(2000));
+  assert.not.ok(measured(0).hasQuotaFor(2000));
 });
 
 test("one measurement of many small commands ends the caution that a bulk load has caused", () => {
@@ -53,10 +53,10 @@ test("one measurement of many small commands ends the caution that a bulk load h
   node.bytes += 10e6;
   node.advance(2000);
   node.advance(2001);
-  assert.not.ok(node.hasRoomFor(1000));
+  assert.not.ok(node.hasQuotaFor(1000));
   node.execute(200);
   node.advance(2002);
-  assert.ok(node.hasRoomFor(20_000));
+  assert.ok(node.hasQuotaFor(20_000));
 });
 
 test("a bulk load's growth is not expected of another command, even one that runs beside it", () => {
@@ -70,8 +70,8 @@ test("a bulk load's growth is not expected of another command, even one that run
     node.execute(others, "command", 1);
     node.bytes += 10e6;
     node.advance(now);
-    assert.not.ok(node.hasRoomFor(1000));
-    assert.ok(node.hasRoomFor(1_000_000, 1));
+    assert.not.ok(node.hasQuotaFor(1000));
+    assert.ok(node.hasQuotaFor(1_000_000, 1));
   }
 });
 
@@ -85,10 +85,10 @@ test("writes go on after an upgrade, and the migrated state is measured at once"
   const node = measured(1_000_000);
   node.execute(1, "upgrade");
   node.bytes = 150e6;
-  assert.ok(node.hasRoomFor(1));
+  assert.ok(node.hasQuotaFor(1));
   node.advance(1);
   assert.is(node.meter.usage().bytes, 150e6);
-  assert.ok(node.hasRoomFor(100_000), "the migration's growth is not expected of commands");
+  assert.ok(node.hasQuotaFor(100_000), "the migration's growth is not expected of commands");
 });
 
 test("far from the quota a slow snapshot is not called every few commands", () => {

@@ -1,4 +1,4 @@
-// A cluster whose programs are replaced one by one: when it switches, and who may not come along.
+// A cluster whose programs are replaced one by one: when it switches, and which nodes may not come along.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ViewstampError } from "../../../src/protocol/errors.ts";

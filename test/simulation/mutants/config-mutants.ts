@@ -72,7 +72,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
   return finish(situation, { members: all, acceptors, primary, ...withChange(view, change) });`,
       },
     ],
-    why: "whoever returned with an empty disk takes its old place among the members",
+    why: "a node that returned with an empty disk takes its old place among the members",
   },
   {
     name: "a backup admits",
@@ -202,7 +202,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     why: "an acceptor sticks to the primary of its view for as long as there is a connection, however silent it is",
   },
   {
-    name: "who proposes after a newer view is asked about the older one's primary first",
+    name: "a node that proposes after a newer view is asked about the older one's primary first",
     rules: [15],
     patches: [
       {
@@ -213,7 +213,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
           "    const adopted = message.view.vid > this.#newest.vid ? this.#adopt(message.view, now) : undefined;\n    if (message",
       },
     ],
-    why: "an acceptor that is behind, and still hears the deposed primary, helps nobody",
+    why: "an acceptor that is behind, and still hears the deposed primary, helps no proposer",
     overrides: { nodes: 3, versions: 1, faults: ["misses a new primary"], lasting: "stays down" },
   },
   {
@@ -240,7 +240,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "whoever has refused a dial once is dead for ever",
+    name: "a node that has refused a dial once is dead for ever",
     rules: [15],
     patches: [{ file: LIVENESS, find: "this.#observe(peer).refused = false;", replace: "this.#observe(peer);" }],
   },
@@ -261,13 +261,13 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
         replace: "if (incarnation === undefined) continue;",
       },
     ],
-    why: "who comes later was never fresh for the founder; a founder whose disk is replaced founds again",
+    why: "a later node was never fresh for the bootstrapper, which creates the cluster again if its disk is replaced",
   },
   {
-    name: "a fresh node takes a late first view, of a founder that is gone",
+    name: "a fresh node takes a late first view, of a bootstrapper that is gone",
     rules: [1, 6, 15],
     patches: [{ file: GENESIS, find: "from.incarnation === this.#sentFreshTo;", replace: 'from.incarnation !== "";' }],
-    why: "it has told the next founder that it is fresh, and is counted in the view which that one makes",
+    why: "it has told the next bootstrapper that it is fresh, and is counted in the view which that one makes",
   },
   {
     name: "a fresh node becomes a member of a cluster whose machines its program cannot run",

@@ -62,7 +62,7 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "damaged data is set aside, and that is forgotten at once",
+    name: "corrupt data is quarantined, and that is forgotten at once",
     rules: [11],
     patches: [
       {

@@ -113,7 +113,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     "!isAfterGap",
   ),
   mutant(
-    "a notice that a fail-over has lost is not made up for",
+    "a notice that a failover has lost is not made up for",
     [15],
     MACHINE,
     'tables.sessions.has(session) ? [{ type: "resync" }] : []',

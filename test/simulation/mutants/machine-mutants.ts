@@ -39,7 +39,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "nobody is let in after a settlement",
+    name: "no waiter is let in after a settlement",
     rules: [14],
     patches: [
       {
@@ -63,7 +63,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     overrides: { work: "locks" },
   },
   {
-    name: "the robbed are not told when it happens",
+    name: "preempted holders are not told when it happens",
     rules: [7, 14],
     patches: [
       {
@@ -75,7 +75,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     why: "they are told when their client comes back, of something that no entry said",
   },
   {
-    name: "a client does not believe that it was robbed",
+    name: "a client does not believe that it was preempted",
     rules: [13],
     patches: [
       {

@@ -1,5 +1,5 @@
 /**
- * Mutants of what a cluster does when room is short.
+ * Mutants of what a cluster does when free quota is short.
  * @module
  */
 import type { Mutant } from "./mutant.ts";
@@ -14,7 +14,7 @@ function mutant(name: string, file: string, find: string, replace: string, rules
 
 export const QUOTA_MUTANTS: readonly Mutant[] = [
   mutant("the primary logs no shortage", TICKS, "this.#takeShortage(usage) ?? ", ""),
-  mutant("finished jobs keep their room", TICKS, " ?? this.#takeDrop(usage)", ""),
+  mutant("finished jobs keep their memory", TICKS, " ?? this.#takeDrop(usage)", ""),
   mutant("fresh jobs are not held back", STARTING, " || holdsBackFreshJobs(tables, queue)", ""),
   mutant("begun jobs are held back too", STARTING, "const begun = tables.shortage &&", "const begun = undefined &&"),
   mutant(

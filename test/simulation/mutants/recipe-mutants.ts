@@ -25,7 +25,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "group: room that it makes at its other locks is not seen",
+    name: "group: what it frees at its other locks goes unnoticed",
     rules: [14],
     patches: [
       {
@@ -90,7 +90,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "semaphore: all who wait are let in at once",
+    name: "semaphore: all waiters are let in at once",
     rules: [12],
     patches: [
       {
@@ -101,7 +101,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "maxHoldMs: nobody looks at the limit",
+    name: "maxHoldMs: the limit is never checked",
     rules: [13],
     patches: [
       {
@@ -129,7 +129,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
     patches: [{ file: GRANTS, find: "until: at.now + delayMs", replace: "until: at.now + 0 * delayMs" }],
   },
   {
-    name: "lockDelayMs: those who wait are not let in when it is over",
+    name: "lockDelayMs: the waiters are not let in when it is over",
     rules: [14],
     patches: [{ file: GRANTS, find: "  grantWaiters(table, due, at);\n", replace: "" }],
   },
@@ -180,7 +180,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
       },
       { file: ELECTION, find: "this.#lock.assertHeld();", replace: "this.signal.throwIfAborted();" },
     ],
-    why: "whoever trusts its signal alone must be told",
+    why: "a holder that trusts its signal alone must be told",
     overrides: { nodes: 1, clients: 3, faults: ["client cut off", "client unheard"] },
   },
 ];

@@ -5,10 +5,10 @@ import type { Mutant } from "./mutant.ts";
 
 export const REGRESSION_MUTANTS: readonly Mutant[] = [
   {
-    name: "found: nobody listens to data whose place other data had taken and that was found again",
+    name: "found: no node listens to data whose place other data had taken and that was found again",
     rules: [15],
     overrides: { faults: ["disk found again", "lost disk"] },
-    why: "the node that comes back with it is heard by nobody, and stays out",
+    why: "the node that comes back with it is heard by no peer, and stays out",
     patches: [
       {
         file: "src/config/liveness.ts",
@@ -76,7 +76,7 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "found: whoever was leaving is leaving for ever",
+    name: "found: a node that was leaving is leaving for ever",
     rules: [15],
     why: "it came back in the same view, and another was lost: to remove both would have left too few, so neither was (seed 1795398339698203)",
     patches: [

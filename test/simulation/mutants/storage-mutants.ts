@@ -9,7 +9,7 @@ const SCAN = "src/storage/scan.ts";
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
-    name: "torn or rotten record read as data",
+    name: "torn or corrupt record read as data",
     rules: [11],
     patches: [
       {
@@ -42,7 +42,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
         (next) => file.sync(next),`,
       },
     ],
-    why: "a torn end is then taken for rot, and whole data set aside",
+    why: "a torn end is then taken for corruption, and whole data is quarantined",
   },
   {
     name: "a write is acknowledged without a sync",
@@ -59,7 +59,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: "a write is acknowledged without its mark",
     rules: [11],
     patches: [{ file: WRITER, find: "        (next) => watermark.write({ number, id, bytes }, next),\n", replace: "" }],
-    why: "rot of the last batch is then taken for a torn write",
+    why: "corruption of the last batch is then taken for a torn write",
   },
   {
     name: "a log that ends before its mark is taken for one after a crash",

@@ -89,7 +89,7 @@ export const VIEW_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "who is barred may join",
+    name: "a barred node may join",
     rules: [3],
     patches: [
       {
@@ -105,7 +105,7 @@ export const VIEW_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "who is barred is forgotten by the next view",
+    name: "a barred node is forgotten by the next view",
     rules: [3],
     patches: [
       {
@@ -136,7 +136,7 @@ export const VIEW_MUTANTS: readonly Mutant[] = [
         replace: 'message.type !== "fetch"',
       },
     ],
-    why: "after a restart of all it asks for promises for ever, if nobody can reach it",
+    why: "after a restart of all it asks for promises for ever, if no peer can reach it",
     overrides: { nodes: 3, lasting: "stays undialed" },
   },
 ];

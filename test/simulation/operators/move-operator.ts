@@ -1,5 +1,5 @@
 /**
- * An operator who moves the primary while things go wrong.
+ * An operator that moves the primary while things go wrong.
  * @module
  */
 import { movePrimary } from "../../../src/client/admin/admin.ts";
@@ -42,7 +42,7 @@ export function moveOperator(cluster: SimCluster, plan: CampaignPlan): Operator 
       const moves = plan.work === "calls" ? 0 : random.pick([0, 0, 0, 0, 0, 1, 4]);
       for (let count = 0; count < moves; count++) world.after(random.between(plan.startMs, plan.faultPhaseMs), move);
     },
-    // The fault phase ends early if the clients are done, and the checks after it expect that nobody changes the view.
+    // The fault phase ends early if the clients are done, and the checks after it expect the view to stay as it is.
     async finish() {
       isFinished = true;
       host.die("kill");

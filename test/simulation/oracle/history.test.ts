@@ -76,7 +76,7 @@ seven("a view that is activated before all have its log is reported", () => {
   );
 });
 
-seven("a backup that applies what nobody has committed is reported", () => {
+seven("a backup that applies what was never committed is reported", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1), entry(1, 2));
   scene.commit("a", 1);
@@ -424,10 +424,10 @@ eleven("a promise that a disk has forgotten is reported", () => {
 
 eleven("corrupt data is quarantined, and never read as absence; whole data is not quarantined", () => {
   const setAside = { clusterId: "c", reason: "a bad record" };
-  const damaged = Scene.of("a* b");
-  damaged.oracle.facts.node("b").data.lostBecause = "a bit was flipped";
-  damaged.start("b", { ...EMPTY_DISK, setAside });
-  assert.equal(damaged.texts, []);
+  const corrupt = Scene.of("a* b");
+  corrupt.oracle.facts.node("b").data.lostBecause = "a bit was flipped";
+  corrupt.start("b", { ...EMPTY_DISK, setAside });
+  assert.equal(corrupt.texts, []);
   const absent = Scene.of("a* b");
   absent.oracle.facts.node("b").data.lostBecause = "a bit was flipped";
   absent.start("b", EMPTY_DISK);

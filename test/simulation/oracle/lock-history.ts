@@ -57,13 +57,13 @@ export class LockHistory {
     more: object = {},
     told: readonly Notice[] = [],
   ): void {
-    const wish = { name, xid, mode: "exclusive", owner: "", how: "wait", keep: false, ageMs: 0, ...more };
-    this.#command(session, "acquire", wish, reply, told);
+    const input = { name, xid, mode: "exclusive", owner: "", how: "wait", keep: false, ageMs: 0, ...more };
+    this.#command(session, "acquire", input, reply, told);
   }
 
   askAll(session: string, names: readonly string[], xid: number, reply: object): void {
-    const wish = { names, xid, mode: "exclusive", owner: "", how: "wait", keep: false, ageMs: 0 };
-    this.#command(session, "acquireAll", wish, reply, []);
+    const input = { names, xid, mode: "exclusive", owner: "", how: "wait", keep: false, ageMs: 0 };
+    this.#command(session, "acquireAll", input, reply, []);
   }
 
   /** Time comes with the next entries. */
@@ -131,7 +131,7 @@ export class LockHistory {
     this.#witness.acts(1, "x", token);
   }
 
-  /** Somebody is shown that the session has the lock. */
+  /** An observer is shown that the session has the lock. */
   see(session: string, token: bigint): void {
     this.#witness.sees("x", token, session);
   }

@@ -196,11 +196,11 @@ thirteen("a client that trusts a session or a grant that is over is reported", (
   const session = new LockHistory({ trusting: () => 1, believed: () => [] });
   session.end(session.one);
   assert.equal(session.broken, [13]);
-  const tenure = new LockHistory({ trusting: () => undefined, believed: () => [10n] });
-  tenure.acquire(tenure.one, 1, 10n);
-  assert.equal(tenure.broken, []);
-  tenure.end(tenure.one);
-  assert.equal(tenure.broken, [13]);
+  const cached = new LockHistory({ trusting: () => undefined, believed: () => [10n] });
+  cached.acquire(cached.one, 1, 10n);
+  assert.equal(cached.broken, []);
+  cached.end(cached.one);
+  assert.equal(cached.broken, [13]);
 });
 
 thirteen("a client that acts under a grant that is over is reported, one that was preempted may not know", () => {
@@ -218,7 +218,7 @@ thirteen("a client that acts under a grant that is over is reported, one that wa
   anew.settle(anew.one, [1, 10n], [[2, 12n, "exclusive"]]);
   anew.acquire(anew.two, 1, 20n, "steal");
   anew.act(13n);
-  assert.equal(anew.broken, [13], "it took the lock again after it was robbed");
+  assert.equal(anew.broken, [13], "it took the lock again after it was preempted");
   held.end(held.two);
   held.act(20n);
   assert.equal(held.broken, [13]);
@@ -276,7 +276,7 @@ thirteen("a local re-acquisition belongs to its grant, for as long as its tokens
   assert.equal(later.broken, [13]);
 });
 
-thirteen("a token that a cached grant may have used is given to nobody else", () => {
+thirteen("a token that a cached grant may have used is given to no other client", () => {
   const history = new LockHistory();
   history.keep(history.one, 1, 10n);
   history.release(history.one, 1, 10n);
@@ -381,45 +381,48 @@ fourteen("one that overtakes the line is reported", () => {
   assert.equal(history.broken, [14]);
 });
 
-fourteen("one who keeps a lock that others want is told, and whoever waits for an answer gets one", () => {
-  const waiting = (how: string, told: (history: LockHistory) => Notice[]): LockHistory => {
-    const history = new LockHistory();
-    history.keep(history.one, 1, 10n);
-    history.acquire(history.two, 1, "queued", how, "exclusive", { told: told(history) });
-    return history;
-  };
-  assert.equal(waiting("wait", () => []).broken, [14]);
-  assert.equal(waiting("wait", ({ one }) => [revoke(one, 1, 10n)]).broken, []);
-  assert.equal(waiting("wait", ({ one }) => [revoke(one, 1, 9n)]).broken, [14]);
-  assert.equal(waiting("ifAvailable", ({ one }) => [revoke(one, 1, 10n)]).broken, [14]);
-  const answered = (told: (history: LockHistory) => Notice[]): number[] => {
-    const history = waiting("ifAvailable", ({ one }) => [revoke(one, 1, 10n, true)]);
-    assert.equal(history.broken, []);
-    history.settle(history.one, [1, 10n], [[2, 11n, "exclusive"]], told(history));
-    return history.broken;
-  };
-  assert.equal(
-    answered(() => []),
-    [14],
-  );
-  assert.equal(
-    answered(({ two }) => [declined(two, 1)]),
-    [],
-  );
-  assert.equal(
-    answered(({ two }) => [declined(two, 1), declined(two, 2)]),
-    [12],
-  );
-});
+fourteen(
+  "a client that caches a lock that others want is told, and every request that waits for an answer gets one",
+  () => {
+    const waiting = (how: string, told: (history: LockHistory) => Notice[]): LockHistory => {
+      const history = new LockHistory();
+      history.keep(history.one, 1, 10n);
+      history.acquire(history.two, 1, "queued", how, "exclusive", { told: told(history) });
+      return history;
+    };
+    assert.equal(waiting("wait", () => []).broken, [14]);
+    assert.equal(waiting("wait", ({ one }) => [revoke(one, 1, 10n)]).broken, []);
+    assert.equal(waiting("wait", ({ one }) => [revoke(one, 1, 9n)]).broken, [14]);
+    assert.equal(waiting("ifAvailable", ({ one }) => [revoke(one, 1, 10n)]).broken, [14]);
+    const answered = (told: (history: LockHistory) => Notice[]): number[] => {
+      const history = waiting("ifAvailable", ({ one }) => [revoke(one, 1, 10n, true)]);
+      assert.equal(history.broken, []);
+      history.settle(history.one, [1, 10n], [[2, 11n, "exclusive"]], told(history));
+      return history.broken;
+    };
+    assert.equal(
+      answered(() => []),
+      [14],
+    );
+    assert.equal(
+      answered(({ two }) => [declined(two, 1)]),
+      [],
+    );
+    assert.equal(
+      answered(({ two }) => [declined(two, 1), declined(two, 2)]),
+      [12],
+    );
+  },
+);
 
-fourteen("a grant to somebody who does not wait is reported", () => {
+fourteen("a grant to a request that does not wait is reported", () => {
   const history = new LockHistory();
   history.acquire(history.one, 1, 10n);
   history.release(history.one, 1, 10n, [granted(history.two, 7, 20n)]);
   assert.equal(history.broken, [14]);
 });
 
-fourteen("whoever was preempted is to be told until its client has let go", () => {
+fourteen("a preempted holder is to be told until its client has let go", () => {
   const history = new LockHistory();
   history.acquire(history.one, 1, 10n);
   history.acquire(history.two, 1, 20n, "steal");
@@ -429,7 +432,7 @@ fourteen("whoever was preempted is to be told until its client has let go", () =
   assert.equal(history.broken, []);
 });
 
-fourteen("a thief may wait for an earlier one, also where that stands behind somebody who only waits", () => {
+fourteen("a steal may wait for an earlier one, even if that stands behind a plain waiter", () => {
   const brokenBehind = (how: string): number[] => {
     const history = new LockHistory();
     const { one, two } = history;
@@ -462,7 +465,7 @@ fourteen("a primary tells a session that comes to it what is outstanding", () =>
   assert.equal(silent.broken, [14]);
 });
 
-fourteen("nobody is told anything on a connection that is gone, or that its session has left for another", () => {
+fourteen("no notice is sent on a connection that is gone, or that its session has left for another", () => {
   const body = encodeNotice("locks", { type: "granted", name: "x", xid: 1, token: 1n });
   const late = Scene.of("a* b");
   late.ask("a", KEEP);

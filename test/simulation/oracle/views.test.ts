@@ -58,7 +58,7 @@ three("a primary that is passed over is reported", () => {
   assert.equal(scene.broken, [3]);
 });
 
-three("who is barred is for operators to say", () => {
+three("only operators bar a node", () => {
   const propose = (before: string, after: string, ...asked: readonly ("remove" | "lift")[]): Scene => {
     const scene = Scene.of(before);
     for (const action of asked) scene.askOnly("a", { type: "change", xid: 1, action, id: "d", url: "" });
@@ -71,7 +71,7 @@ three("who is barred is for operators to say", () => {
   assert.equal(propose("a* b | c !d", "a* b | c", "lift").texts, []);
   assert.equal(propose("a* b | c !d", "a* b | c").broken, [3]);
   assert.equal(propose("a* b | c d", "a* b | c d !d", "remove").broken, [3], "barred, and counted");
-  assert.equal(propose("a* b | c ?d", "a* b | c").broken, [3], "an invitation that nobody has taken is gone");
+  assert.equal(propose("a* b | c ?d", "a* b | c").broken, [3], "an invitation that no node has taken is gone");
 });
 
 three("a member whose other incarnation is the acceptor is reported", () => {
@@ -144,7 +144,7 @@ three("a member without a committed entry is reported when its view is chosen", 
   assert.equal(scene.broken, [3, 7]);
 });
 
-three("a view that nobody chose is reported", () => {
+three("a view that was never chosen is reported", () => {
   const scene = Scene.of("a* b c");
   scene.keep("b", { kind: "view", view: viewOf("b* c | a", 2) });
   assert.equal(scene.broken, [3]);

@@ -37,7 +37,7 @@ one("an acceptor that forgets at once what it promised or accepted is reported",
 });
 
 /** The bootstrapper alone has view 1, or one more node; then its disk is lost, and with new data it makes another. */
-function foundedTwice(first: string): Scene {
+function createdTwice(first: string): Scene {
   const scene = new Scene();
   const begin = (id: string, incarnation: string): void => {
     scene.start(id);
@@ -52,12 +52,12 @@ function foundedTwice(first: string): Scene {
   return scene;
 }
 
-one("a first view that nobody else has heard of is given up with its bootstrapper's data", () => {
-  assert.equal(foundedTwice("a").texts, []);
+one("a first view that no other node has heard of is given up with its bootstrapper's data", () => {
+  assert.equal(createdTwice("a").texts, []);
 });
 
-one("another first view is reported where somebody has taken the one before", () => {
-  assert.equal(foundedTwice("ab").broken, [1]);
+one("another first view is reported where a node has taken the one before", () => {
+  assert.equal(createdTwice("ab").broken, [1]);
 });
 
 one("a later ballot with another value than the chosen one is reported", () => {

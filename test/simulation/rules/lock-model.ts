@@ -114,7 +114,7 @@ export class LockModel {
     }
   }
 
-  /** Other ticks make room or correct a clock, and leave what is due to the next (docs/internals/slow-handlers.md). */
+  /** Other ticks free quota or correct a clock, and leave what is due to the next (docs/internals/slow-handlers.md). */
   #isForDeadlines({ body }: Entry): boolean {
     if (body.length === 0) return true;
     const value = decodeValue(body);

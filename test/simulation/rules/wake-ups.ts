@@ -80,7 +80,7 @@ function faultOfModelQueue(model: LockModel, lock: ModelLock): string | undefine
   const { name, queue } = lock;
   const [first] = queue;
   if (first === undefined) return undefined;
-  if (isRoomFor(model, first, lock))
+  if (canBeGranted(model, first, lock))
     return `${name} could be granted to ${nameOf(first)}, which heads the queue, and is not`;
   const isLate = isStuck(model, lock);
   const probing = queue.find(({ probes }) => probes);
@@ -99,7 +99,7 @@ function faultOfModelQueue(model: LockModel, lock: ModelLock): string | undefine
 }
 
 /** A group must head the queue of each of its locks. */
-function isRoomFor(model: LockModel, first: LockRequest, lock: ModelLock): boolean {
+function canBeGranted(model: LockModel, first: LockRequest, lock: ModelLock): boolean {
   const { group } = first;
   return locksOf(model, first, lock).every(
     (one) =>

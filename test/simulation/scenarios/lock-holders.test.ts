@@ -9,7 +9,7 @@ import type { Stage } from "./stage.ts";
 import { TTL_MS, type Visitor } from "./visitor.ts";
 
 const three = { nodes: 3 };
-/** Without a cache nothing is revoked, and nobody is asked. */
+/** Without a cache nothing is revoked, and no client is asked. */
 const keeping = { nodes: 3, cache: { minReuses: 0, idleMs: 10_000 } };
 
 /** After this long on a network without faults a request is in line. */
@@ -35,7 +35,7 @@ scenario(28, "a client dies holding a lock, others wait", three, async (s) => {
   assert.is(s.newest.vid, 1, "no replica is hurt");
 });
 
-/** A resource that refuses whoever comes with an older token than the newest it has seen. */
+/** A resource that refuses a request with an older token than the newest it has seen. */
 class Guarded {
   #newest = -1n;
 
@@ -64,7 +64,7 @@ scenario(29, "a holder is paused beyond its session's TTL, then wakes", three, a
   // What the process does first on waking may be its own code, or what the library has waiting.
   if (s.random.chance(0.5)) assert.throws(() => held.assertHeld());
   holder.host.resume();
-  assert.ok(held.signal.aborted, "whoever asks for the signal is told at once");
+  assert.ok(held.signal.aborted, "a caller that asks for the signal is told at once");
   assert.throws(() => held.assertHeld());
   assert.not(resource.write(held.token), "its old token is refused");
   lock.assertHeld();
@@ -145,14 +145,14 @@ scenario(30, 'the notice "declined" is lost with the primary', keeping, async (s
 });
 
 scenario(30, 'the notice "stolen" is lost with the primary', three, async (s) => {
-  const [robbed, thief] = [s.visitor(), s.visitor()];
-  const held = await s.within("the lock is granted", robbed.locks.acquire("house"));
+  const [preempted, stealer] = [s.visitor(), s.visitor()];
+  const held = await s.within("the lock is granted", preempted.locks.acquire("house"));
   let stolen: Promise<unknown> = Promise.resolve();
-  await noticeIsLost(s, "stolen", robbed, () => {
-    stolen = thief.locks.acquire("house", { steal: true });
+  await noticeIsLost(s, "stolen", preempted, () => {
+    stolen = stealer.locks.acquire("house", { steal: true });
   });
   await s.until("the new primary says it again", () => held.signal.aborted);
-  await s.within("the thief has the lock", stolen);
+  await s.within("the steal is granted", stolen);
   await s.writableView("bc");
 });
 

@@ -4,7 +4,7 @@ import type { Load, Stage } from "./stage.ts";
 
 const GRANTS_THAT_SHOW_SERVICE = 10;
 const MAX_GRANTS = 60;
-/** Nobody waits longer for a lock: one view change, and all who are before him in the line. */
+/** The longest wait for a lock: one view change, and all the requests ahead in the line. */
 const MAX_WAIT_MS = 4_000;
 const WHOLE_PASS_MS = 20_000;
 const LAST_PART_MS = 10_000;

@@ -10,7 +10,7 @@ import type { Host } from "../../../src/simulator/world/process.ts";
 /** Whether this is the moment. */
 export type Saying = (message: PeerMessage) => boolean;
 
-/** Who has a new entry, and who does not. */
+/** Which nodes have a new entry, and which do not. */
 export interface Reach {
   readonly primary: string;
   readonly has: string;

@@ -1,4 +1,4 @@
-// Large state, rolling restarts, and disks that lose, corruption or are full (scenarios 31 to 35).
+// Large state, rolling restarts, and disks that lose data, corrupt it or are full (scenarios 31 to 35).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { CORE_DEFAULTS } from "../../../src/protocol/options.ts";
@@ -135,7 +135,7 @@ scenario(33, "a node's data directory is wiped, it restarts under the same id", 
 const SURELY_MARKED = 0.8;
 
 /** Flips one bit of the oldest part of the newest log file. */
-function rotLog(s: Stage, id: string): void {
+function corruptLog(s: Stage, id: string): void {
   const { disk } = s.node(id);
   const name = [...disk.files.keys()]
     .filter((file) => /^log-\d+$/.test(file))
@@ -154,7 +154,7 @@ scenario(34, "one bit of an acknowledged log record is flipped on one node, whic
   const id = s.random.pick([..."abc"]);
   const before = incarnationOf(s, id);
   s.kill(id);
-  rotLog(s, id);
+  corruptLog(s, id);
   await s.passes(s.random.between(0, 200));
   s.restart(id);
   await comesBackAnew(s, id, before);
@@ -186,7 +186,7 @@ for (const [id, who] of [
   });
 }
 
-scenario(35, "the disk of a learner has room for its log, and not for the snapshot", large, async (s) => {
+scenario(35, "the disk of a learner has space for its log, and not for the snapshot", large, async (s) => {
   const fill = await largeWithoutC(s);
   await fill(VALUES);
   const { disk } = s.node("c");

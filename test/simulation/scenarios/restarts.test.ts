@@ -53,7 +53,8 @@ scenario(21, "all nodes are killed at once and restarted", three, async (s) => {
   await s.writableView("abc");
   for (const key of keys) assert.is(await s.within(`${key} is read`, client.get(key)), key);
   held.assertHeld();
-  // The holder has to say whether it uses the lock. If nobody told it that the power had gone, it speaks when it is due to.
+  // The holder has to say whether it uses the lock. If it was not told that the power had gone, it speaks when it is
+  // due to.
   const second = others.request("house", { ifAvailable: true }, (lock) => lock);
   assert.is(await s.within("the second client is answered", second, TTL_MS), null);
 });

@@ -55,19 +55,19 @@ for (const [call, fault] of Object.entries(FAULTS))
 
 for (const refused of ["", "set-aside", "log-"])
   for (const isCorrupt of refused === "" ? [false, true] : [true])
-    test(`a start with no room for ${refused}* ${isCorrupt ? "keeps" : "removes"} the previous files`, async () => {
+    test(`a start with no space for ${refused}* ${isCorrupt ? "keeps" : "removes"} the previous files`, async () => {
       const directory = fs.mkdtempSync(join(tmpdir(), "viewstamp-full-"));
       const hasPrevious = () => fs.readdirSync(directory).includes("previous-snapshot-00000002");
-      const lacksRoom = (path, flags) => /^w/.test(flags) && path.includes(`${directory}/${refused}`) && hasPrevious();
+      const lacksSpace = (path, flags) => /^w/.test(flags) && path.includes(`${directory}/${refused}`) && hasPrevious();
       const storage = fileStorage(directory);
       const real = { open: fs.open, openSync: fs.openSync };
       try {
         await saveTwice(storage);
         await close(storage);
         if (isCorrupt) fs.truncateSync(join(directory, "snapshot-00000003"), 30);
-        fs.open = (...args) => (lacksRoom(...args) ? fail : real.open)(...args);
+        fs.open = (...args) => (lacksSpace(...args) ? fail : real.open)(...args);
         fs.openSync = (...args) => {
-          if (lacksRoom(...args)) throw full;
+          if (lacksSpace(...args)) throw full;
           return real.openSync(...args);
         };
         syncBuiltinESMExports();

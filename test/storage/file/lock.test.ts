@@ -176,7 +176,7 @@ function locked(directory: string, watchMs: number): Promise<DirectoryLock> {
 }
 
 needing(files, POSIX)("refuses what has the name of a lock and is no file, in words", async () => {
-  const strangers: Readonly<Record<string, (path: string) => void>> = {
+  const foreignFiles: Readonly<Record<string, (path: string) => void>> = {
     pipe: (path) => void execFileSync("mkfifo", [path]),
     folder: (path) => void mkdirSync(path),
     "link to a pipe": (path) => {
@@ -186,18 +186,18 @@ needing(files, POSIX)("refuses what has the name of a lock and is no file, in wo
     "link that leads nowhere": (path) => symlinkSync("/nowhere/at/all", path),
     "device without an end": (path) => symlinkSync("/dev/zero", path),
   };
-  for (const [what, make] of Object.entries(strangers)) {
+  for (const [what, make] of Object.entries(foreignFiles)) {
     for (const leftOver of [[], ["lock-1"]]) {
       const directory = newDirectory();
       mkdirSync(directory, { recursive: true });
       for (const name of leftOver) writeFileSync(join(directory, name), "");
-      const stranger = join(directory, `lock-${leftOver.length + 1}`);
-      make(stranger);
+      const foreign = join(directory, `lock-${leftOver.length + 1}`);
+      make(foreign);
       const opened = open(quickStorage(directory)).catch((fault: unknown) => fault);
       const error = (await within(PROCESS_START_MS, "the start ends", opened)) as ViewstampError;
       assert.is(error.code, "StorageFailed", what);
-      assert.match(error.message, `${stranger} is named like a lock file but is not a regular file`);
-      assert.ok(readdirSync(directory).includes(basename(stranger)), "it is nobody's to remove");
+      assert.match(error.message, `${foreign} is named like a lock file but is not a regular file`);
+      assert.ok(readdirSync(directory).includes(basename(foreign)), "it is nobody's to remove");
     }
   }
 });
@@ -391,7 +391,7 @@ files("writes nothing any more once its lock is lost, however long it stood stil
   }
 });
 
-files("who holds a lock looks at it by itself, too", async () => {
+files("the holder of a lock looks at it by itself, too", async () => {
   const directory = newDirectory();
   const storage = quickStorage(directory, { trustMs: 1e9 });
   await open(storage);

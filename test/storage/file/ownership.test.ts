@@ -1,4 +1,4 @@
-// Law: at most one process answers from a directory, and a former owner cannot damage its successor's data.
+// Law: at most one process answers from a directory, and a former owner cannot corrupt its successor's data.
 
 import { spawnSync } from "node:child_process";
 import fs, { chownSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
