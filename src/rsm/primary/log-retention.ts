@@ -20,7 +20,10 @@ const RETAINED_SNAPSHOT_INTERVALS = 4;
  */
 const RETAINED_PER_LOADED_BYTE = 2;
 
-/** The growth is bounded, because a learner that receives more slowly than the cluster writes would never catch up. */
+/**
+ * Extends the retention while a learner needs the log, and returns whether it is retained. The growth is bounded,
+ * because a learner that receives more slowly than the cluster writes would never catch up.
+ */
 export function renewLogRetention(node: Dependencies, followers: Iterable<Progress>, now: number): boolean {
   const { policy } = node.snapshots;
   const { suspectMs, snapshotEveryBytes } = node.options;
