@@ -304,7 +304,7 @@ export class Config {
 
   #onPrepare(from: Identity, message: Prepare, now: number): View | undefined {
     if (this.view === undefined) {
-      // A node learns its first view only from `genesis`, which has extra checks.
+      // A node learns its first view only from `genesis`, which has extra checks, so we fetch that.
       this.#output.send(from.id, { type: "fetch", vid: 0 }, 0);
       return undefined;
     }
@@ -439,7 +439,7 @@ export class Config {
 
   #onGenesis(from: Identity, message: Genesis, now: number): View | undefined {
     if (this.#clusterId !== undefined && this.#clusterId !== message.clusterId) return undefined;
-    // A node that knows a view is no longer fresh, whatever it reported before.
+    // A node that knows a view is no longer fresh, whatever it reported before, so we forget its report.
     this.#bootstrap?.forget(from.id);
     if (this.#isFresh() && this.#bootstrap?.mayTake(message, from) !== true) return undefined;
     if (message.view.vid <= this.#newest.vid) return undefined;

@@ -18,7 +18,7 @@ export function kindOf(
   isCounted: boolean,
 ): Kind | undefined {
   if (!grows) return claim === "worker" || claim === "follow" ? claim : undefined;
-  // Once the machine knows of the shortage, it bounds records itself.
+  // Once the machine knows of the shortage, it bounds records itself, so we set no limit here.
   const isShort = usage.counted.work?.shortage !== undefined;
   if (isShort && claim === "record") return undefined;
   if (isShort && claim === "firstRecord") return claim;
@@ -62,7 +62,8 @@ export function freeForAddedJobs(
       ((addsTo.length === 1 || addsTo.includes(addsFrom)) && backlog <= memory.backlogOf(addsFrom)));
   // Ids outlast their jobs, so running more jobs would not free them.
   const fillsWithIds = keepsIds === true && areIdsLarger(usage) && usage.counted.idBytes > reserve;
-  // The session of an undo may also be the one that floods a queue.
+  // The session of an undo may also be the one that floods a queue, so its claim holds only for a backlog below the
+  // reserve.
   const isClaimed = claim === "undo" ? backlog < reserve : claim !== undefined;
   if ((drains || isClaimed) && !fillsWithIds) return undefined;
   // Clients may keep a queue full, so a commit has the free quota of an empty one.

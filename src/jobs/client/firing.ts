@@ -24,7 +24,8 @@ export class Firing {
 
   fireAll(session: SessionId, { due, date }: WorkReply): void {
     if (due.length === 0 || this.#closing.aborted) return;
-    // Schedules that are due together mostly have the same timing, and its slots take a millisecond or two to compute.
+    // Schedules that are due together mostly have the same timing, and its slots take a millisecond or two to compute,
+    // so we compute them once.
     const computed = new Map<string, number[]>();
     const slotsOf = (schedule: DueSchedule): number[] => {
       const timing = `${schedule.nextAt} ${schedule.timeZone} ${schedule.cron}`;

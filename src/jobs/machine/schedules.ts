@@ -105,7 +105,7 @@ export function runSchedule(execution: Execution, { name, queue }: ScheduleRef):
 }
 
 function wouldOverlap(tables: Tables, { overlap, name, queue, lastSlot, lastJob }: Schedule): boolean {
-  // Version 1 has recorded only the slot.
+  // Version 1 has recorded only the slot, so we derive the job's id from that.
   const previous = overlap === "skip" ? tables.job(queue, lastJob ?? `${name}@${lastSlot}`) : undefined;
   return previous !== undefined && !isRetained(previous);
 }
@@ -128,7 +128,7 @@ export function fire(execution: Execution, { name, queue, revision, slots }: Fir
   if (next === undefined) return false;
 
   const isAfterGap = slot > dueAt || date - dueAt > MISSED_AFTER_MS;
-  // The first slot of a new timing may be one that the old timing has already fired.
+  // The first slot of a new timing may be one that the old timing has already fired, so only a later slot gives a job.
   const givesJob = !(isAfterGap && row.missed === "skip") && slot > (row.lastSlot ?? -1) && !wouldOverlap(tables, row);
   const id = `${name}@${slot}`;
   if (givesJob) insert(execution, row, { id, data: row.data, at: execution.date, slot });

@@ -73,7 +73,7 @@ export function u32At(source: Uint8Array, at: number): number {
 /** Writes eight bytes, big-endian. The caller ensures that they fit. */
 export function putF64(target: Uint8Array, at: number, value: number): void {
   if (Number.isNaN(value)) {
-    // Engines differ in the bits of NaN.
+    // Engines differ in the bits of NaN, so we write one fixed pattern.
     scratchView.setUint32(0, 0x7ff80000);
     scratchView.setUint32(4, 0);
   } else {

@@ -173,7 +173,8 @@ export class MemoryLimits {
     if (this.#wait.letsPass(kind, request.body.length, this.#now)) return ifItFits;
     // The estimate of the growth may be too high, so it only makes the client wait.
     if (free > 0) return MEASURING;
-    // The session's last command may have been a delete that freed quota.
+    // The session's last command may have been a delete that freed quota, so we measure before we refuse, unless this
+    // kind is refused at once.
     const isCurrent = state.appliedSeqno >= live.lastCommandAt && meter.through >= live.lastUncountedAt;
     return isRefusedAtOnce(kind, usage) || isCurrent ? this.#quotaExceeded(request, access) : MEASURING;
   }

@@ -95,7 +95,7 @@ export class CheckpointRun extends Run implements StepRun {
         connection.flushAdds();
         const input = { queue, id: taken.id, token: taken.token, ...step };
         await connection.client.step(input, { session, timeoutMs: Infinity });
-        // The replies to many handlers arrive together, and each may go on to compute.
+        // The replies to many handlers arrive together, and each may go on to compute, so they take turns.
         return await new Promise((resolve) => connection.scheduler.take(resolve));
       } catch (error) {
         if (hasCode(error, "SessionExpired")) this.#checkLive();

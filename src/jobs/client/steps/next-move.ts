@@ -39,7 +39,7 @@ export function nextMove(run: IdleRun): Move {
   for (const call of trying) if (!hasLost(call) && !isNested(call)) return GO_ON;
   const awaited = [...run.pending].filter((call) => !trying.has(call) && !hasLost(call));
   const enclosed = awaited.filter(({ scopes }) => scopes.some(isOpen));
-  // A handler that has only put its waits aside is busy with something else.
+  // A handler that has only put its waits aside is busy with something else, so we let it go on.
   if (!awaited.some(({ step, promise }) => step !== undefined || promise.isUsed)) return GO_ON;
   // A step inside a lock or another step spends its backoff in this run.
   if (enclosed.some(({ step }) => step !== undefined)) return GO_ON;

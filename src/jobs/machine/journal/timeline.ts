@@ -148,7 +148,7 @@ export function findStepResult(tables: Tables, { queue, id, name }: StepRef): un
   const job = tables.job(queue, id);
   if (job === undefined) return undefined;
   const journal = new Journal(tables, job);
-  // A closed journal has no index of names.
+  // A closed journal has no index of names, so we scan it.
   for (let index = journal.length - 1; index >= 0; index--) {
     const head = journal.head(index);
     if (head.name === name) return head.state === "done" ? journal.value(index) : undefined;

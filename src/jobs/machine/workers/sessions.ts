@@ -57,7 +57,7 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
   const key = workerKey(session, number);
   const old = tables.workers.get(key);
   if (old === undefined && !leave) checkWorkerLimits(tables, session, queue);
-  // The caller's rights were checked against `queue` only.
+  // The caller's rights were checked against `queue` only, so we refuse a worker of another queue.
   if (old !== undefined && old.queue !== queue) throw refusal({ code: "WorkerOfOtherQueue" });
 
   const retriedLost = tables.sessions.get(session)?.retriedLost.size ?? 0;
