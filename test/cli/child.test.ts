@@ -119,6 +119,23 @@ test("a lock that was stolen while the command ran is lost, also if only the rel
   assert.equal(messages, ['viewstamp: the lock "door" was stolen while the command ran']);
 });
 
+test("the client's hold limit releases the lock of a command that still runs, without the lock delay", async () => {
+  const world = new FakeLockService({ cache: false });
+  const locks = new ClusterLocks(new FakeCore(world, "1"), { cache: false });
+  const held = await inTime(world, locks.acquireAll(["door"], { maxHoldMs: 100, lockDelayMs: 5000 }));
+  const next = watch(world.client().locks.acquire("door"));
+  const ended = runHolding(
+    locks,
+    held,
+    ["sleep", "60"],
+    { maxHoldMs: undefined, graceMs: 1 },
+    recordingTerminal().terminal,
+  );
+  await world.clock.advance(110);
+  assert.ok(next.value);
+  assert.is(await ended, 4);
+});
+
 test("a command that cannot be started has the exit code that a shell gives", async () => {
   const file = join(folder, "text");
   writeFileSync(file, "");

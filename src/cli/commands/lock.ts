@@ -5,7 +5,7 @@
 
 import type { AcquiredLocks, ClusterLocks, GroupOptions } from "../../entry/locks.ts";
 import { describeLocks } from "../../locks/client/errors.ts";
-import { stolenNameOf } from "../../locks/client/held-locks.ts";
+import { skipDelayAtLimit, stolenNameOf } from "../../locks/client/held-locks.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { Arguments } from "../arguments.ts";
 import { runChild } from "../child/run.ts";
@@ -136,6 +136,8 @@ export async function runHolding(
   terminal: Terminal,
 ): Promise<number> {
   const { signal } = held;
+  // The client's limit already includes the command's grace period.
+  skipDelayAtLimit(held);
   const stop = stopOf(signal, maxHoldMs);
   const env = environmentOf(held);
   const outcome = await runChild(command, { env, signal: stop.signal, graceMs, print: terminal.message });

@@ -36,15 +36,17 @@ export interface LockOptions {
   readonly timeoutMs?: number;
   /**
    * Releases the lock after this many milliseconds. The holder is told first, by a `LockLost` error whose `data.reason`
-   * is `maxHoldMs`. The client enforces the limit with its monotonic clock. If the client is paused or dead, the lock
-   * ends with its session, so others wait at most `maxHoldMs` plus the session TTL. Default: no limit.
+   * is `maxHoldMs`. With `lockDelayMs`, the release then waits for that delay, unless the callback returns or the holder
+   * calls `release` first. The client enforces the limit with its monotonic clock. If the client is paused or dead, the
+   * lock ends with its session, and the delay begins anew. So others wait at most `maxHoldMs` plus `lockDelayMs` for a
+   * running client, and the session TTL plus `lockDelayMs` longer for one that dies. Default: no limit.
    */
   readonly maxHoldMs?: number;
   /**
    * If the session expires while it holds the lock, the lock stays unavailable for this many milliseconds (at most
    * 60,000), so that writes in flight can finish or fail. Only for exclusive requests. A steal ignores the delay. A
    * lock with a delay is never cached. A graceful stop applies the delay too, if the callback throws after its signal
-   * has aborted or outlasts the grace period. Default 0.
+   * has aborted or outlasts the grace period. So does `maxHoldMs`. Default 0.
    */
   readonly lockDelayMs?: number;
   /**

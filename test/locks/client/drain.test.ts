@@ -96,14 +96,15 @@ test("a plain close during a drain waits for it, also from a listener of the sig
 
 for (const [how, options, lose] of [
   ["stolen", {}, ({ other }) => void other.acquire("a", { steal: true })],
-  ["past its maxHoldMs", { maxHoldMs: 50 }, () => {}],
+  ["past its maxHoldMs without a delay", { maxHoldMs: 50, lockDelayMs: 0 }, () => {}],
+  ["past its maxHoldMs and its delay", { maxHoldMs: 50, lockDelayMs: 20 }, () => {}],
   ["lost with its session", {}, ({ core }) => core.lose("planned", "SessionExpired", true)],
 ])
   for (const when of ["before", "during"])
     test(`a lock that is ${how} ${when} the drain is not waited for`, async () => {
       const setup = setUp();
       const { locks, pass } = setup;
-      void locks.request("a", { ...options, lockDelayMs: 5000 }, never);
+      void locks.request("a", { lockDelayMs: 5000, ...options }, never);
       await pass();
       let closed = when === "during" && watch(locks.close(DRAIN));
       lose(setup);

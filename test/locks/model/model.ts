@@ -103,6 +103,8 @@ export class Model {
   readonly #holders: Map<string, Ask[]> = new Map();
   readonly #claimed: Map<string, Claimed> = new Map();
   readonly #bars: Map<string, Bar> = new Map();
+  /** The requests past their `maxHoldMs`, which keep their locks for the lock delay. */
+  readonly #overrun: Set<Ask> = new Set();
   #grants = 0;
   /** The earliest moment at which what is granted now may have been granted, if that is not when the command began. */
   #grantedFrom: number | undefined;
@@ -168,7 +170,7 @@ export class Model {
     const [name] = ask.wish.names as [string];
     const robbed = this.holdersOf(name);
     this.#bars.delete(name);
-    for (const holder of robbed) holder.state = "lost: stolen";
+    for (const holder of robbed) if (holder.state === "held") holder.state = "lost: stolen";
     this.#holders.set(name, []);
     this.grant(ask);
     for (const holder of robbed) this.#standAgain(holder);
@@ -285,7 +287,7 @@ export class Model {
   get #dues(): Due[] {
     const dues: Due[] = [];
     for (const ask of this.asks) {
-      const { timeoutMs, maxHoldMs, names } = ask.wish;
+      const { timeoutMs, maxHoldMs, lockDelayMs, names } = ask.wish;
       if (ask.state === "waits" && timeoutMs !== undefined) {
         const at = ask.at + timeoutMs;
         dues.push({ least: at, most: at, names, end: () => this.#remove(ask, "timed out") });
@@ -294,8 +296,15 @@ export class Model {
       if (!isHeld || maxHoldMs === undefined || ask.granted === undefined) continue;
       const [least, most] = ask.granted;
       const lost = ask.state === "held" ? "lost: maxHoldMs" : ask.state;
-      const times = { least: least + maxHoldMs * (1 - MOST_DRIFT), most: most + maxHoldMs * (1 + MOST_DRIFT) };
-      dues.push({ ...times, names, end: () => this.#remove(ask, lost) });
+      const isOverrun = this.#overrun.has(ask);
+      const afterMs = maxHoldMs + (isOverrun ? lockDelayMs : 0);
+      const times = { least: least + afterMs * (1 - MOST_DRIFT), most: most + afterMs * (1 + MOST_DRIFT) };
+      const end = (): void => {
+        if (isOverrun || lockDelayMs === 0) return this.#remove(ask, lost);
+        ask.state = lost;
+        this.#overrun.add(ask);
+      };
+      dues.push({ ...times, names, end });
     }
     for (const [name, { least, most }] of this.#bars)
       dues.push({ least, most, names: [name], end: () => this.#bars.delete(name) });

@@ -118,7 +118,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: CLAIMS,
-        find: `use.end(lossOf(use.claim.name, use.token, "maxHoldMs"));\n    use.notifyLoss();`,
+        find: `use.endAtLimit(lossOf(use.claim.name, use.token, "maxHoldMs"));\n    use.notifyLoss();`,
         replace: "",
       },
     ],
