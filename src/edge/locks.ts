@@ -7,7 +7,7 @@ import { checkOption, invalidOption } from "../protocol/option-checks.ts";
 import { checkOptions } from "./checks.ts";
 import { hold, type Lease, sendLease, trustedMs } from "./lease.ts";
 import { enterLocalQueue } from "./local-queue.ts";
-import { type Answer, newKey, type Settings, send } from "./send.ts";
+import { type Answer, type Call, newKey, type Settings, send } from "./send.ts";
 import { startStopwatch } from "./stopwatch.ts";
 import type { EdgeLock, EdgeLockOptions } from "./types.ts";
 
@@ -45,9 +45,9 @@ export async function requestLock(
   const waitMs = (): number => (ifAvailable ? 0 : Math.max(1, Math.floor(timeoutMs - elapsed())));
   // The node ends the wait. The client allows time for that answer, which distinguishes a busy lock from a failed cluster.
   const limitMs = (): number => timeoutMs + settings.silenceMs - elapsed();
-  const ask = (key: string, wait: () => number, timeoutMs: number, signal?: AbortSignal): Promise<Answer> => {
+  const ask = (wait: () => number, call: Pick<Call, "key" | "isRepeat" | "timeoutMs" | "signal">): Promise<Answer> => {
     const body = (): string => JSON.stringify({ ttlMs, waitMs: wait(), mode, owner, steal });
-    return send(settings, { what, method: "POST", path, body, key, timeoutMs, signal });
+    return send(settings, { what, method: "POST", path, body, ...call });
   };
   const leaseOf = ({ value }: Answer): Lease => {
     const { lease: id, token } = value as { readonly lease: string; readonly token: string };
@@ -59,7 +59,7 @@ export async function requestLock(
    * finds a grant whose answer was lost. If this fails too, the grant ends with its TTL.
    */
   const withdraw = async (key: string): Promise<void> => {
-    const answer = await ask(key, () => 0, 3 * settings.silenceMs);
+    const answer = await ask(() => 0, { key, isRepeat: true, timeoutMs: 3 * settings.silenceMs });
     if (answer.refusal === undefined) await release(answer);
   };
 
@@ -72,7 +72,7 @@ export async function requestLock(
     const key = newKey(settings);
     let granted: Answer | undefined;
     try {
-      let answer = await ask(key, waitMs, limitMs(), signal).finally(leaveLocalQueue);
+      let answer = await ask(waitMs, { key, timeoutMs: limitMs(), signal }).finally(leaveLocalQueue);
       if (answer.refusal !== undefined) {
         if (ifAvailable) return Promise.resolve(null).then(callback);
         break;

@@ -54,7 +54,12 @@ test("a free lock takes two requests, and is released whether the callback retur
 test("bad requests are refused", async () => {
   const { locks } = clientOf(await oneNode());
   const bad = [{ ttlMs: 1 }, { ttlMs: 1000.5 }, { mode: "both" }, { owner: 5 }, { maxHoldMs: 5 }, { timeoutMs: -1 }];
-  for (const options of [...bad, { steal: true, ifAvailable: true }, { steal: true, mode: "shared" }])
+  for (const options of [
+    ...bad,
+    { lockDelayMs: 5 },
+    { steal: true, ifAvailable: true },
+    { steal: true, mode: "shared" },
+  ])
     await rejection(locks.request("a", options as never, notCalled), "InvalidOptions");
   for (const name of [5, "\ud800", "-reserved", "x".repeat(100_000)])
     await rejection(locks.request(name as string, notCalled), "InvalidOptions");
@@ -148,6 +153,36 @@ test("an aborted request gives up its place or its grant, even if a proxy hides 
     stop.abort("enough");
     assert.is(await request, "enough");
     await until("the request is withdrawn", async () => (await rows()) === holders);
+  }
+});
+
+test("an aborted request that arrives after its withdrawal takes no lock", async () => {
+  const cluster = await oneNode();
+  const sockets = await socketLocks(cluster);
+  for (const isHeld of [false, true]) {
+    const holder = isHeld ? await sockets.acquire("a") : undefined;
+    let answers = 0;
+    const network = async (request, at) => {
+      if (at === 0) return never();
+      const response = await request.pass();
+      const read = new Response(await response.text(), response);
+      answers++;
+      return read;
+    };
+    const client = clientOf(cluster, network, PATIENT);
+    const stop = new AbortController();
+    const request = client.locks.request("a", { ...LONG, signal: stop.signal }, notCalled).catch((error) => error);
+    await until("the request is on its way", () => client.sent.length === 1);
+    stop.abort("enough");
+    assert.is(await request, "enough");
+    // The withdrawal of a free lock takes it, and then releases it.
+    await until("the request is withdrawn", () => answers === (isHeld ? 1 : 2));
+    // The first write may leave before the withdrawal's answer is read, so only the second surely acknowledges it.
+    for (const name of ["b", "c"]) await client.locks.request(name, () => {});
+    await holder?.release();
+    // A refusal is never acknowledged, so it stays the key's answer.
+    assert.is((await client.sent[0]!.pass({ signal: null })).status, isHeld ? 409 : 422);
+    assert.equal(await sockets.query(), { held: [], pending: [] });
   }
 });
 
