@@ -147,6 +147,62 @@ eitherWay("a preempted leader is elected again when the steal request releases",
   assert.is(told.list.length, 2);
 });
 
+const never = () => new Promise(() => {});
+const pause = (world, ms) => new Promise((resolve) => world.clock.at(world.clock.now() + ms, resolve));
+
+for (const [what, warnings, body] of [
+  ["hangs", 1, never],
+  ["ends with its signal", 0, ({ signal }) => new Promise((resolve) => signal.addEventListener("abort", resolve))],
+  ["ends 9 s into the next term", 0, (_, world) => pause(world, 9000)],
+  ["leaves the loop 9 s into the next term", 0, (_, world) => pause(world, 9000).then(() => "leave")],
+  [
+    "polls its election",
+    0,
+    async (_, world, election) => {
+      for (;;) await pause(world, 5000).then(() => election.leadership);
+    },
+  ],
+] as const)
+  test(`a leader that is elected again warns ${warnings} times if its first body ${what}`, async () => {
+    const world = newService(false);
+    const election = candidate(world).locks.elect("x");
+    const operator = candidate(world).locks;
+    const [warn, warned] = [console.warn, []];
+    console.warn = (text) => warned.push(text);
+    try {
+      void (async () => {
+        for await (const term of election) if ((await body(term, world, election)) === "leave") break;
+      })();
+      await world.clock.advance(100);
+      for (const before of [0, warnings]) {
+        await inTime(
+          world,
+          operator.request("x", { steal: true }, () => {}),
+        );
+        await world.clock.advance(9900);
+        assert.is(warned.length, before);
+        await world.clock.advance(20_000);
+        assert.is(warned.length, warnings);
+      }
+    } finally {
+      console.warn = warn;
+    }
+    for (const text of warned) assert.match(text, /has led "x" for 10 s.* end this process/);
+    assert.ok(election.leadership, "it keeps campaigning");
+    await inTime(world, election.close());
+    assert.is(await timersLeft(world), 0);
+  });
+
+test("a term that ends within 10 s of a hung body's re-election leaves no timer", async () => {
+  const world = newService(false);
+  const election = candidate(world).locks.elect("x");
+  const { value: first } = await inTime(world, election[Symbol.asyncIterator]().next());
+  await inTime(world, first.resign());
+  await world.clock.advance(5000);
+  await inTime(world, election.close());
+  assert.is(await timersLeft(world), 0);
+});
+
 eitherWay("a term lasts for maxHoldMs at most, then others have their turn", async (cache) => {
   const world = newService(cache);
   const [a, b] = [candidate(world), candidate(world)];
