@@ -73,7 +73,7 @@ test("a timeout names the cluster if it has not answered, and not if the lock is
   }
 });
 
-test("request warns once about each near miss of an option, and is silent about other unknown options", async () => {
+test("request warns once about each unknown option, and query only about a near miss", async () => {
   const { world, locks } = setUp();
   const misses = {
     timeout: "timeoutMs",
@@ -85,7 +85,7 @@ test("request warns once about each near miss of an option, and is silent about 
     maxHold: "maxHoldMs",
     Mode: "mode",
   };
-  const options = { ...misses, traceId: 1, priority: 2, timeoutMs: 1000 };
+  const options = { ...misses, ttlMs: 5, priority: 2, timeoutMs: 1000 };
   const [warn, warnings] = [console.warn, []];
   console.warn = (text) => warnings.push(text);
   try {
@@ -97,15 +97,47 @@ test("request warns once about each near miss of an option, and is silent about 
         ),
         n,
       );
+    await inTime(world, locks.query({ priority: 2, name: ["x"] }));
   } finally {
     console.warn = warn;
   }
-  assert.equal(
-    warnings,
-    Object.entries(misses).map(
+  const all = "mode, ifAvailable, steal, signal, timeoutMs, maxHoldMs, lockDelayMs, owner";
+  assert.equal(warnings, [
+    ...Object.entries(misses).map(
       ([given, meant]) => `viewstamp: request() ignores the unknown option "${given}". Did you mean "${meant}"?`,
     ),
-  );
+    `viewstamp: request() ignores the unknown option "ttlMs". Its options are ${all}`,
+    `viewstamp: request() ignores the unknown option "priority". Its options are ${all}`,
+    'viewstamp: query() ignores the unknown option "name". Did you mean "names"?',
+  ]);
+});
+
+test("a name that is an array or has no text of its own is converted, and each kind warns once", async () => {
+  const { world, locks } = setUp();
+  const [warn, warnings] = [console.warn, []];
+  const nameOf = (name) =>
+    inTime(
+      world,
+      locks.request(name, (lock) => lock.name),
+    );
+  console.warn = (text) => warnings.push(text);
+  try {
+    const id = { toString: () => "id" };
+    for (const name of [5, 5n, true, new URL("https://a.example/"), id, "[object Object]", "undefined", "a,b"])
+      assert.is(await nameOf(name), String(name));
+    await inTime(
+      world,
+      locks.requestAll(["a", 5], () => {}),
+    );
+    assert.equal(warnings, []);
+    for (const name of [["a", "b"], Promise.resolve("a"), ["c"], {}, undefined, null])
+      assert.is(await nameOf(name), String(name));
+  } finally {
+    console.warn = warn;
+  }
+  assert.is(warnings.length, 2);
+  assert.match(warnings[0], /the one lock "a,b".* acquireAll\(names\) or requestAll/);
+  assert.match(warnings[1], /the lock "\[object Promise\]".* Pass a string/);
 });
 
 test("a range error shows the value as given and the range that applies", async () => {
