@@ -171,4 +171,24 @@ test("verrou: a lock has one owner, which can extend and release it from another
   assert.is(await theirs.acquireImmediately(), true);
 });
 
+test("verrou: a lock outlives its client, and ends by its TTL or by force, which only a later call reveals", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const [first, second] = [await cluster.connect(), await cluster.connect()];
+  const [here, there] = [verrouStore(first).factory(), verrouStore(second).factory()];
+  for (const [key, ttl] of [
+    ["kept", null],
+    ["forced", null],
+    ["brief", 50],
+  ] as const)
+    assert.ok(await here.save(key, "me", ttl));
+  await there.forceDelete("forced");
+  for (const key of ["forced", "brief"]) {
+    await until(`${key} is free`, () => there.save(key, "other", null));
+    for (const call of [here.extend(key, "me", 1000), here.delete(key, "me")].map((one) => one.catch((error) => error)))
+      assert.instance(await call, E_LOCK_NOT_OWNED);
+  }
+  await first.close();
+  assert.not(await there.save("kept", "other", null));
+});
+
 test.run();

@@ -119,6 +119,23 @@ test("a lock that was stolen while the command ran is lost, also if only the rel
   assert.equal(messages, ['viewstamp: the lock "door" was stolen while the command ran']);
 });
 
+test("a steal stops the command of lock, and says why", async () => {
+  const world = new FakeLockService({ cache: false });
+  const { locks } = world.client();
+  const held = await inTime(world, locks.acquireAll(["door"], { lockDelayMs: 60_000 }));
+  const { terminal, messages } = recordingTerminal();
+  const ended = runHolding(
+    locks as ClusterLocks,
+    held,
+    ["sleep", "60"],
+    { maxHoldMs: undefined, graceMs: 1 },
+    terminal,
+  );
+  await inTime(world, world.client().locks.acquire("door", { steal: true }));
+  assert.is(await ended, 4);
+  assert.match(messages.join(), "was lost: it was stolen by another request; the command was stopped");
+});
+
 test("the client's hold limit releases the lock of a command that still runs, without the lock delay", async () => {
   const world = new FakeLockService({ cache: false });
   const locks = new ClusterLocks(new FakeCore(world, "1"), { cache: false });

@@ -58,22 +58,23 @@ program("an empty node reports that the cluster is not new if other nodes have q
   await Promise.all([a.exited, b.exited]);
 });
 
-program("delays the next grant after the holder is killed", async () => {
-  const [url] = await serve("--memory");
-  const delay = ["--ttl-ms", "1000", "--lock-delay-ms", "60000"];
-  await using locks = await connectLocks({ cluster: [url] });
-  const killed = start("lock", "door", "--cluster", url, ...delay, "--", "sh", "-c", "kill -KILL $PPID");
-  await within(PROCESS_START_MS, "it is killed", killed.exited);
-  const whenLost = async (): Promise<number> => {
-    for (;;) {
-      const [holder] = (await locks.query()).held;
-      assert.ok(holder, "nobody else can have it");
-      if (holder.availableInMs !== undefined) return holder.availableInMs;
-    }
-  };
-  // While a busy machine gives a node no time its clock stands still, and so do its clients' sessions.
-  assert.ok((await within(2 * PROCESS_START_MS, "its session is lost", whenLost())) > 50_000);
-});
+for (const command of ["lock", "elect"])
+  program(`${command} delays the next grant after the holder is killed`, async () => {
+    const [url] = await serve("--memory");
+    const delay = ["--ttl-ms", "1000", "--lock-delay-ms", "60000"];
+    await using locks = await connectLocks({ cluster: [url] });
+    const killed = start(command, "door", "--cluster", url, ...delay, "--", "sh", "-c", "kill -KILL $PPID");
+    await within(PROCESS_START_MS, "it is killed", killed.exited);
+    const whenLost = async (): Promise<number> => {
+      for (;;) {
+        const [holder] = (await locks.query()).held;
+        assert.ok(holder, "nobody else can have it");
+        if (holder.availableInMs !== undefined) return holder.availableInMs;
+      }
+    };
+    // While a busy machine gives a node no time its clock stands still, and so do its clients' sessions.
+    assert.ok((await within(2 * PROCESS_START_MS, "its session is lost", whenLost())) > 50_000);
+  });
 
 program("explains a wait for a lock when no node answers", async () => {
   const [url, node] = await serve("--memory");
