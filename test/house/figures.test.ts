@@ -219,6 +219,7 @@ const CLAIMS = {
     says`at most ${jobs("RETAINED_JOBS")} done jobs. Their data, results and steps may take ${jobs("RETAINED_BYTES")}.`,
     says`kept for at most ${RETAINED_MS.done}, and failed jobs for ${RETAINED_MS.failed}.`,
   ],
+  "guides/elections": [says`after ${src("locks/recipes/election")("WARN_AFTER_MS")} of such a term`],
   "guides/lock-cache": [
     says`| minReuses | ${lockCache("minReuses")} |`,
     says`| idleMs | ${lockCache("idleMs")} |`,
