@@ -14,6 +14,7 @@ export const RELEASED_LINKS: Record<string, readonly string[]> = {
   "docs/operations/divergence.md": ["before-edit", "--force --machine"],
   "docs/operations/growing.md": ["WrongCluster", "members remove", "recover"],
   "docs/operations/security.md": ["viewstamp secret", "--allow-anonymous"],
+  "docs/operations/troubleshooting.md#two-holders-have-the-same-lock": ["different clusters"],
   ...Object.fromEntries(
     ERROR_CODES.trim()
       .split(/\s+/)

@@ -38,7 +38,7 @@ export class StrayCheck {
         warn(
           `${url} belongs to cluster ${clusterId}, but ${link.url} to cluster ${welcome.clusterId}, so a lock can ` +
             "have a holder in each. Correct this client's addresses, or stop the node that was started without the " +
-            "others in its list. See docs/operations/troubleshooting.md",
+            "others in its list. See docs/operations/troubleshooting.md#two-holders-have-the-same-lock",
         );
       },
       received: () => {},
