@@ -127,7 +127,7 @@ program("steals a lock, and does not mistake a semaphore of the same name for it
   await ann.close();
 });
 
-program("explains a lock that has waiters but no holder, and says whom a steal preempts", async () => {
+program("explains a lock that has waiters but no holder, and names the holders that a steal preempts", async () => {
   const [url] = await serve("--memory");
   const run = (command: string, ...args: string[]) => viewstamp(command, "--cluster", url, ...args);
   await using ann = await connectLocks({ cluster: [url], owner: "ann" });

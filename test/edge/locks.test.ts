@@ -66,7 +66,7 @@ test("bad requests are refused", async () => {
   await rejection(locks.request("a", {}, undefined as never), "InvalidOptions");
 });
 
-test("it shares locks with WebSocket clients, in both modes", async () => {
+test("the HTTP client shares locks with WebSocket clients, in both modes", async () => {
   const cluster = await oneNode();
   const [{ locks }, sockets] = [clientOf(cluster), await socketLocks(cluster)];
   await locks.request("a b+c", { mode: "shared", owner: "edge" }, async () => {
@@ -97,7 +97,7 @@ test("a waiter keeps its place while its attempts are replaced, and renews befor
   assert.equal(order, ["edge after PUT", "socket"]);
 });
 
-test("it renews after even a short wait", async () => {
+test("the HTTP client renews after even a short wait", async () => {
   const cluster = await oneNode();
   const [client, sockets] = [clientOf(cluster, undefined, PATIENT), await socketLocks(cluster)];
   const held = await sockets.acquire("a");
@@ -309,7 +309,7 @@ test("a release whose answer is lost, or that no node answers, does not fail the
   assert.is(await cut.locks.request("a", { ttlMs: 2000 }, () => "done"), "done");
 });
 
-test("HTTP and WebSocket clients never overlap through a fail-over, and tokens rise", async () => {
+test("HTTP and WebSocket clients never overlap through a failover, and tokens rise", async () => {
   const cluster = await Cluster.ready(["a", "b", "c"]);
   const { locks } = edgeClient({ cluster: cluster.addresses });
   const sockets = await socketLocks(cluster);

@@ -116,7 +116,7 @@ export function detailOf(error: unknown): string | undefined {
       for (const next of [cause].concat(errors)) if (next !== undefined && chain.size <= MAX_CAUSES) chain.add(next);
     }
   } catch {
-    // A getter has thrown, so the chain ends here. The lines so far are still of use.
+    // A getter has thrown, but the lines so far are still of use.
   }
   const text = lines.map((line) => line.slice(0, MAX_LINE_LENGTH)).join("\n");
   return text.slice(0, MAX_DETAIL_LENGTH) || undefined;

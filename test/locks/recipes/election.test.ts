@@ -209,7 +209,7 @@ eitherWay("a term lasts for maxHoldMs at most, then others have their turn", asy
   const first = a.locks.elect("x", { maxHoldMs: 500 });
   const ofA = terms(first);
   await world.clock.advance(600);
-  assert.is(ofA.list.length, 2, "it is elected again where nobody else stands");
+  assert.is(ofA.list.length, 2, "it is elected again where there is no other candidate");
   assert.ok(ofA.list[0]!.signal.aborted);
   assert.is((ofA.list[0]!.signal.reason as ViewstampError).data["reason"], "maxHoldMs");
   const ofB = terms(b.locks.elect("x"));
