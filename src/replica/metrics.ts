@@ -18,7 +18,7 @@ export interface Distribution {
   readonly count: number;
 }
 
-export class Histogram implements Distribution {
+class Histogram implements Distribution {
   readonly #counts = new Float64Array(BOUNDS_MS.length + 1);
   sumMs = 0;
   count = 0;

@@ -23,7 +23,7 @@ const monotonicClock = real("performance");
 const wallClock = real("Date");
 
 /** On Node, Bun and Deno, timers and ports keep the process alive unless they are unreferenced. */
-export interface Referenced {
+interface Referenced {
   ref?(): void;
   unref?(): void;
 }

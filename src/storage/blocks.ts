@@ -24,7 +24,7 @@ export const ID_OFFSET = 8;
 export const ID_BYTES = 8;
 
 /** A longer block counts as corrupt, so a corrupt length cannot exhaust the memory. */
-export const MAX_CONTENT_BYTES: number = 64 << 20;
+const MAX_CONTENT_BYTES: number = 64 << 20;
 
 export type FileKind = "log" | "snapshot" | "note" | "backup" | "mark" | "result";
 const KINDS: Readonly<Record<FileKind, number>> = { log: 1, snapshot: 2, note: 3, backup: 4, mark: 5, result: 6 };

@@ -80,7 +80,7 @@ export function areUntouched(names: readonly string[]): boolean {
 }
 
 /** Whether the directory shows no sign that a replica has ever used it. */
-export function isUntouched({ segments, strays, snapshots, watermarks, hasNote, lastQuarantine }: Inventory): boolean {
+function isUntouched({ segments, strays, snapshots, watermarks, hasNote, lastQuarantine }: Inventory): boolean {
   return segments.length + strays.length + snapshots.length + watermarks.length + lastQuarantine === 0 && !hasNote;
 }
 

@@ -22,7 +22,7 @@ const ACKNOWLEDGE_BYTES = 4 * 1024;
 const REPLY_OVERHEAD_BYTES = 64;
 
 /** A command that has no reply yet, or whose reply arrived before those of earlier commands. */
-export class Pending implements Holder {
+class Pending implements Holder {
   number: number;
   /** `undefined` once the caller has given up. The number is then sent as a skip, a no-op that lets later commands run. */
   call: Call | undefined;

@@ -9,7 +9,7 @@ import type { ClusterId, Incarnation, Invitation, Member, NodeId, View, Viewstam
 import { badMessage } from "./bytes.ts";
 
 export const MAX_ID_LENGTH = 64;
-export const MAX_URL_LENGTH = 2048;
+const MAX_URL_LENGTH = 2048;
 /** The sender truncates human-readable text to this length. */
 export const MAX_TEXT_LENGTH = 2048;
 const MAX_NAME_LENGTH = 256;

@@ -17,7 +17,7 @@ import { InFlight } from "./in-flight.ts";
 /** The wait between two probes doubles at most this often. */
 const MAX_PROBE_DOUBLINGS = 6;
 
-export type ProgressState = "probing" | "snapshotting" | "replicating";
+type ProgressState = "probing" | "snapshotting" | "replicating";
 
 /** A snapshot that is being sent to a learner. Chunks are counted from 0. */
 export interface Transfer {

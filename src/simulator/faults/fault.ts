@@ -41,7 +41,7 @@ export function later(ctx: FaultContext, random: Random, min: number, max: numbe
   });
 }
 
-export function upNode(ctx: FaultContext, random: Random): SimNode | undefined {
+function upNode(ctx: FaultContext, random: Random): SimNode | undefined {
   const up = ctx.nodes.filter((node) => node.up);
   // Faults of the primary find the most bugs.
   const primary = up.find((node) => node.core?.role === "primary");

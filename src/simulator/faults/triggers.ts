@@ -28,7 +28,7 @@ export interface Trigger {
 type MessageFilter = (transmission: Transmission) => boolean;
 
 /** One pending action per client, which runs once when its event occurs. */
-export class ClientTrigger {
+class ClientTrigger {
   readonly #actions: Map<Host, () => void> = new Map();
 
   set(client: Host, fire: () => void): void {

@@ -13,7 +13,7 @@ import { chained, ORIGIN_CHAIN } from "./hashes.ts";
  * A log reduced to each entry's view and a hash chain. Two logs with the same chain at an index are equal up to that
  * index.
  */
-export class LogModel {
+class LogModel {
   base: Viewstamp = ORIGIN;
   /** The chain at `base`; `undefined` if only a snapshot is known and the oracle has not seen that index committed. */
   baseChain: number | undefined = ORIGIN_CHAIN;

@@ -12,7 +12,7 @@ import type { Host, SimProcess } from "./process.ts";
 import type { Random } from "./random.ts";
 import type { World } from "./world.ts";
 
-export const NO_FRAME_FAULTS: FrameFaults = { drop: 0, repeat: 0, reorder: 0 };
+const NO_FRAME_FAULTS: FrameFaults = { drop: 0, repeat: 0, reorder: 0 };
 
 const FAST: Link = { delay: { min: 0.1, max: 1, rare: 10 }, rate: 100_000, cut: false, refuses: false };
 const RARE = 0.01;

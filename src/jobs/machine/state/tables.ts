@@ -55,7 +55,7 @@ import {
 export type Timer = Job | Worker | Schedule | Settings;
 
 /** What one session has. The order of these collections differs between replicas, so sort before acting on them. */
-export class SessionIndex {
+class SessionIndex {
   readonly workers: Map<number, Worker> = new Map();
   /** By `jobKey`. */
   readonly followed: Set<string> = new Set();
