@@ -7,7 +7,10 @@ import { cluster } from "./cluster.mjs";
 // `viewstamp locks` and the dashboard show the owner beside each of this client's locks.
 const owner = process.argv[2] ?? `${hostname()}/${process.pid}`;
 const say = (text) => console.log(`${owner}: ${text}`);
-const locks = await connectLocks({ cluster, transport: webSocket(), owner });
+const locks = await connectLocks({ cluster, transport: webSocket(), owner }).catch((error) => {
+  say(`I cannot connect: ${error.message}`);
+  process.exit(1);
+});
 
 // `drainLocks` aborts `lock.signal`, and gives the callback time to end before its lock is released.
 const close = () => locks.close({ drainLocks: true });

@@ -54,6 +54,12 @@ for (const runtime of ["node", "bun", "deno"] as const) {
   });
 }
 
+test("without a cluster, the client says so and exits with 1", async () => {
+  using example = await copyLockServer(project, "node");
+  assert.is(await example.start("client.mjs", "ada").exited(), 1);
+  await example.untilPrinted("ada: I cannot connect");
+});
+
 test("the README's client takes a lock", async () => {
   using example = await copyLockServer(project, "node");
   for (const id of "abc") example.start("server.mjs", id);

@@ -29,13 +29,19 @@ export async function copyLockServer(project: Project, runtime: "node" | "bun" |
   const address = `127.0.0.1:${ports[1]}`;
 
   return {
+    folder,
     address,
+    addresses: ports.map((port) => `127.0.0.1:${port}`),
     printed,
     write,
     run: (file: string) => project.run(binary, [...flags, file], folder),
     cli: (...args: string[]) => project.node("node_modules/viewstamp/dist/entry/cli.js", ...args, "--cluster", address),
     start(file: string, name: string) {
-      const child = spawn(binary, [...flags, file, name], { cwd: folder, stdio: ["pipe", "pipe", "inherit"] });
+      const child = spawn(binary, [...flags, file, name], {
+        cwd: folder,
+        env: project.env,
+        stdio: ["pipe", "pipe", "inherit"],
+      });
       const closed = once(child, "close");
       children.push(child);
       createInterface({ input: child.stdout }).on("line", (line) => printed.push(line));
