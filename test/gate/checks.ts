@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { isNode } from "../harness/program.ts";
-import { getRuntime, type Runtime, type RuntimeName, root, thisRuntime } from "../runtimes.ts";
+import { getRuntime, isNewerNode, type Runtime, type RuntimeName, root, thisRuntime } from "../runtimes.ts";
 import { bundleSuites } from "./bundles.ts";
 import type { Job } from "./queue.ts";
 import { judgeSuite, type Report } from "./report.ts";
@@ -87,12 +87,23 @@ export function groupsOf({ runtimes, report, match, tier, home }: Plan): Record<
       ...(full ? [deno("publish --dry-run", "--allow-dirty")] : []),
       ...(hasDeno ? [deno("doc --lint", ...jsrEntries())] : []),
     ],
-    consumer: () =>
-      [
+    consumer: () => [
+      ...[
         ["types", tool("typescript/bin/tsc", "-p", home)],
         ...["bundles", "sizes"].map((name) => [name, [process.execPath, join(root, `test/package/${name}.mjs`)]]),
         ...runtimes.flatMap(consumersOn),
       ].map(([name, command]) => check(`consumer ${name}`, command, { needs, cwd: home })),
+      ...runtimes
+        .filter(({ name }) => !isNewerNode(name))
+        .map(({ name }) =>
+          check(`consumer with only ${name}`, [...run, "test/package/one-runtime.ts", name], {
+            ...(name === "node" && { needs, env: { VIEWSTAMP_TARBALL: tarball } }),
+            judge: judgeSuite,
+            limitMs: 6 * MINUTE,
+            seconds: 30,
+          }),
+        ),
+    ],
     async unit() {
       const files = selected(".test.ts", (file) => !rowOf(file).isSlow);
       const bundled = runtimes.some(isNode) ? files.filter((file) => !rowOf(file).unbundled) : [];

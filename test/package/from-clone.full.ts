@@ -1,4 +1,4 @@
-// The installs of the tarball, beside a folder that holds it. one-runtime.test.ts has the installs of the sources.
+// The installs of the tarball, beside a folder that holds it. one-runtime.ts has the installs of the sources.
 import { copyFileSync, mkdirSync, readFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { test } from "uvu";
