@@ -2,12 +2,16 @@
  * Binds a server to an address, and explains why that failed.
  * @module
  */
+
 import type { Server } from "node:net";
 import { ViewstampError } from "../src/protocol/errors.ts";
+import { invalidOption } from "../src/protocol/option-checks.ts";
+import { lacksPermission } from "../src/protocol/permission-errors.ts";
 import type { ListenOptions } from "../src/protocol/transport.ts";
 import { backoffMs } from "../src/util/backoff.ts";
+import { unlessThrown } from "../src/util/unless-thrown.ts";
 import { type Address, formatAddress } from "./websocket-address.ts";
-import { lookUp, lookUpFailure } from "./websocket-dns.ts";
+import { lookUp, lookUpFailure, netDenial } from "./websocket-dns.ts";
 
 /** A Kubernetes pod's name resolves within seconds to a minute. A name that takes this long is probably mistyped. */
 const MAX_DNS_WAIT_MS = 300_000;
@@ -18,6 +22,7 @@ const BACKLOG = 16_384;
 /** @throws {ViewstampError} `AddressInUse`, `InvalidOptions`, or `Closed` if `options.signal` ends the wait for DNS */
 export async function bind(server: Server, address: Address, options: ListenOptions): Promise<void> {
   const host = await ownIp(address, options);
+  checkPermission(host, address);
   if (isLoopback(host) && !isLoopback(address.host)) options.warn?.(loopbackText(address, host));
   return new Promise((resolve, reject) => {
     const fail = (error: NodeJS.ErrnoException): void => reject(bindFailure(address, error));
@@ -36,6 +41,21 @@ export function boundAddress(server: Server): string | undefined {
   return `${found.address.includes(":") ? `[${found.address}]` : found.address}:${found.port}`;
 }
 
+interface DenoGlobal {
+  readonly permissions: { requestSync(permission: { name: "net"; host: string }): { readonly state: string } };
+}
+
+/** Deno's `listen` would throw in a later tick, where no caller can catch the error. */
+function checkPermission(ip: string, address: Address): void {
+  const host = `${ip.includes(":") ? `[${ip}]` : ip}:${address.port}`;
+  // Deno cannot parse every address here, such as one with a zone.
+  const permission = unlessThrown(() =>
+    (globalThis as { Deno?: DenoGlobal }).Deno?.permissions.requestSync({ name: "net", host }),
+  );
+  if (permission?.state === "denied")
+    throw invalidOption("listen", `cannot listen at ${formatAddress(address)}: ${netDenial(host)}`);
+}
+
 async function ownIp(address: Address, { signal, warn }: ListenOptions): Promise<string> {
   const url = formatAddress(address);
   const advice = `check the name, or listen at ${everyInterface(address)} (listen, --listen)`;
@@ -47,6 +67,7 @@ async function ownIp(address: Address, { signal, warn }: ListenOptions): Promise
     } catch (cause) {
       const waitedMs = performance.now() - began;
       const failure = lookUpFailure(address.host, cause);
+      if (lacksPermission(failure)) throw invalidOption("listen", `cannot listen at ${url} because ${failure}`);
       if (signal === undefined || waitedMs >= MAX_DNS_WAIT_MS) {
         const text = `cannot listen at ${url} because ${failure}: ${advice}`;
         throw new ViewstampError("InvalidOptions", text, { cause, data: { url } });

@@ -3,12 +3,14 @@
  * @module
  */
 import { isCertificateError } from "../src/protocol/certificate-errors.ts";
+import { lacksPermission } from "../src/protocol/permission-errors.ts";
 import type { Closed } from "../src/protocol/transport.ts";
 
 /** These errors mean that this machine has no route to an address. They reveal nothing about the listener. */
 const UNROUTABLE = ["ENETUNREACH", "EADDRNOTAVAIL", "EAFNOSUPPORT"];
 
 export function dialFailureOf(error: unknown, message: string): Closed {
+  if (lacksPermission(message)) return { refused: false, untrusted: true, reason: message };
   const code = String(codeOf(error));
   if (!isCertificateError(code)) return { refused: isRefusal(error), reason: withAdvice(code, message) };
   const reason = `the TLS certificate is not trusted (${message}); ${certificateAdvice(code)}`;

@@ -53,5 +53,12 @@ export async function lookUp(host: string, hints = 0): Promise<Addresses> {
 
 export function lookUpFailure(host: string, error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException;
-  return `the DNS look-up of "${host}" failed (${code ?? message})`;
+  // Deno reports a missing permission here only by this code.
+  const isDenied = code === "EPERM" && "Deno" in globalThis;
+  return `the DNS look-up of "${host}" failed (${isDenied ? netDenial(host) : (code ?? message)})`;
+}
+
+/** In the words that Deno uses elsewhere. */
+export function netDenial(host: string): string {
+  return `Requires net access to "${host}", run again with the --allow-net flag`;
 }

@@ -2,11 +2,13 @@
  * What the end of one HTTP attempt means for its call.
  * @module
  */
+
 import { fromJson } from "../client/http/json.ts";
 import { STATUSES } from "../client/http/statuses.ts";
 import { withJson } from "../locks/client/inspect.ts";
 import { isCertificateError } from "../protocol/certificate-errors.ts";
 import { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
+import { lacksPermission } from "../protocol/permission-errors.ts";
 
 export interface Answered {
   readonly value: unknown;
@@ -82,6 +84,7 @@ export function classifyFetchError(error: unknown, target: string, url: string):
   // Node gives the code in the cause, Bun in the error, and Deno in the text. Browsers give none.
   const { cause = error } = Object(error);
   const reason = shortened(String(cause?.code ?? cause).replaceAll(target, url));
+  if (lacksPermission(reason)) return { type: "error", code: "InvalidOptions", reason, mayHaveRun: false };
   if (isCertificateError(reason)) return { type: "untrusted", reason, cause: error, mayHaveRun: false };
   return { type: "retry", reason, mayHaveRun: !/ECONNREFUSED|Connection ?refused/i.test(reason) };
 }

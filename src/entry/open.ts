@@ -2,9 +2,11 @@
  * `open`: locks, keys and jobs in one handle, with or without a node in this process.
  * @module
  */
+
 import type { App } from "../app/app.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import type { AnyMachine } from "../machine/definition.ts";
+import { rethrowTyped } from "../protocol/permission-errors.ts";
 import type { AppNode, OpenOptions } from "../setup/open-options.ts";
 
 /** Loaded on demand, as a browser lacks its modules. Waiting calls share it, or Bun may resume them out of order. */
@@ -35,5 +37,5 @@ export async function open<
   options: OpenOptions<Machines> = {},
 ): Promise<App<Queues, Returns, Machines> & { readonly node: AppNode | undefined }> {
   const { openHost } = await (host ??= import("../host/open-host.ts")).finally(() => (host = undefined));
-  return (await openHost(options)) as never;
+  return (await openHost(options).catch(rethrowTyped)) as never;
 }

@@ -181,7 +181,7 @@ export class LocalListener {
       server.on("error", reject).listen({ path: shortened(path, server), exclusive: true }, resolve);
     }).catch((error: NodeJS.ErrnoException) => {
       const who = which === "outer" ? "other processes" : "other containers";
-      const why = `it cannot open a local socket (${error.code ?? error.name})`;
+      const why = `it cannot open a local socket (${error.code ?? error.message})`;
       warn(
         `${who} cannot reach this node by ${directory}, because ${why}: if they need to, give it a port with listen`,
       );

@@ -3,7 +3,7 @@
  * @module
  */
 import { cgroupLimitBytes } from "./cgroup.ts";
-import { hasEveryPermission } from "./runtime.ts";
+import { hasEveryPermission, isGranted } from "./runtime.ts";
 
 const MIB = 1024 * 1024;
 
@@ -30,7 +30,8 @@ function containerBytes(): number {
   const { process } = globalThis;
   if (process === undefined) return Infinity;
   const isDeno = process.versions["deno"] !== undefined;
-  // On Deno this would need a further permission.
+  // Deno would prompt, or throw.
+  if (!isGranted({ name: "sys", kind: "systemMemoryInfo" })) return Infinity;
   const machineBytes = isDeno ? undefined : process.getBuiltinModule?.("node:os").totalmem();
   const fs = process.platform === "linux" && hasEveryPermission() ? process.getBuiltinModule?.("node:fs") : undefined;
   const groupBytes = fs === undefined ? Infinity : cgroupLimitBytes((path) => fs.readFileSync(path, "utf8"));

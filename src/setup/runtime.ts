@@ -40,13 +40,22 @@ function isOlder(version: string, than: string): boolean {
   return (differences.find((difference) => difference !== 0) ?? 0) < 0;
 }
 
+interface Permission {
+  readonly name: string;
+  readonly kind?: string;
+}
+
 interface DenoGlobal {
-  readonly permissions: { querySync(permission: { name: string }): { readonly state: string } };
+  readonly permissions: { querySync(permission: Permission): { readonly state: string } };
+}
+
+/** Never prompts. Other runtimes than Deno grant everything. */
+export function isGranted(permission: Permission): boolean {
+  const deno = (globalThis as { Deno?: DenoGlobal }).Deno;
+  return deno === undefined || deno.permissions.querySync(permission).state === "granted";
 }
 
 /** Otherwise Deno stops and prompts when `/proc` or `/sys` is read. */
 export function hasEveryPermission(): boolean {
-  const deno = (globalThis as { Deno?: DenoGlobal }).Deno;
-  const needed = ["read", "write", "net", "env", "sys", "run", "ffi"];
-  return deno === undefined || needed.every((name) => deno.permissions.querySync({ name }).state === "granted");
+  return ["read", "write", "net", "env", "sys", "run", "ffi"].every((name) => isGranted({ name }));
 }

@@ -5,7 +5,6 @@
 
 import * as fs from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import process from "node:process";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { KeptCopy } from "../../protocol/rows.ts";
 import type { Done } from "../../protocol/storage.ts";
@@ -30,7 +29,7 @@ import type { LockTimes } from "./lease.ts";
 import { type DirectoryLock, lockDirectory } from "./lock.ts";
 import { isLockName } from "./lock-files.ts";
 import { copyAside, removePrevious, SPARE_RESERVE_BYTES } from "./spare-files.ts";
-import { giveNewDirectories, giveToUser } from "./user.ts";
+import { giveNewDirectories, giveToUser, ownUid } from "./user.ts";
 
 /** `times` overrides the timing of the directory lock. `call` makes small syncs. */
 export function fileDisk(directory: string, times?: LockTimes, call: CallDisk = onThreadPool): Disk {
@@ -201,7 +200,7 @@ class FileDisk implements Disk {
       if (error !== null) return done(error, undefined);
       if (found.blocks === 0) return done(new Error("the file system does not report its size"), undefined);
       // Some blocks are reserved for root.
-      const blocks = process.getuid?.() === 0 ? found.bfree : found.bavail;
+      const blocks = ownUid() === 0 ? found.bfree : found.bavail;
       // Blocks are counted in `frsize`, which only newer runtimes give. On virtiofs, `bsize` is 256 times as large.
       const bytes = blocks * ((found as { frsize?: number }).frsize || found.bsize);
       if (bytes < SPARE_RESERVE_BYTES && removePrevious(this.name)) return this.freeBytes(done);

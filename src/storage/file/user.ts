@@ -2,6 +2,7 @@
  * Gives the files that root creates in a data directory to the directory's user, which could not open them otherwise.
  * @module
  */
+
 import {
   closeSync,
   fchownSync,
@@ -15,6 +16,7 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import process from "node:process";
+import { unlessThrown } from "../../util/unless-thrown.ts";
 import { FILE_MODE } from "./calls.ts";
 
 /** A volume often belongs to root and is writable by others. Its log then shows the user. */
@@ -61,4 +63,9 @@ export function createSmallFile(path: string, text: () => string = () => ""): vo
   } finally {
     closeSync(descriptor);
   }
+}
+
+/** `undefined` on Windows, and on Deno without `--allow-sys`. */
+export function ownUid(): number | undefined {
+  return unlessThrown(() => process.getuid?.());
 }
