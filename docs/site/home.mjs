@@ -1,4 +1,4 @@
-// The home page: a headline and six cards, followed by the README's samples, figures and limits.
+// The home page: a headline and six cards, followed by most of the README.
 const hero = {
   name: "viewstamp",
   text: "A replicated state machine inside your service",
@@ -43,7 +43,7 @@ const features = [
 
 /** Leaves out the parts of the README that the headline, the cards and the navigation replace. */
 export function homePage(readme) {
-  const sections = readme.slice(readme.indexOf("In a clone")).split(/^(?=## )/m);
+  const sections = readme.replace(/^# .*\n+/, "").split(/^(?=## )/m);
   const body = sections.filter((section) => !/^## (What it offers|Documentation)/.test(section)).join("");
   return `---\n${JSON.stringify({ layout: "home", hero, features })}\n---\n\n## A first look\n\n${body}`;
 }

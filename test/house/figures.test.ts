@@ -267,15 +267,22 @@ test("every default and limit in the tables of options and limits is checked", (
   }
 });
 
-test("each row of the README's comparison has the figures of one row of the benchmarks", () => {
-  const figuresOf = (text) => (text.match(/(?<=^\|[^|\n]*\|) \d.*/gm) ?? []).map((row) => row.match(/\d+([,.]\d+)*/g));
-  const [quoted, measured] = ["README.md", "docs/reference/benchmarks.md"].map((page) => figuresOf(read(page)));
-  assert.ok(quoted.length > 0);
-  const isMeasured = (row) => measured.some((other) => row.every((figure) => other.includes(figure)));
-  assert.equal(
-    quoted.filter((row) => !isMeasured(row)),
-    [],
-  );
+test("the README's figures are those of the benchmarks, rounded to one digit", () => {
+  const [readme, benchmarks] = ["README.md", "docs/reference/benchmarks.md"].map(read);
+  const cellsOf = (row) => benchmarks.split(`\n| ${row} |`).at(-1).split("\n")[0].split("|");
+  const ratioIn = (cell) => Number(/\(([\d.]+) ×/.exec(cell)[1]);
+  const secondsIn = (cell) => Number.parseInt(cell.replace(",", ""), 10) / 1000;
+  const about = (figure) => `about ${figure.toPrecision(1)}`;
+  const beside = (ratio) => (Math.abs(ratio - 1) <= 0.25 ? "about equal to" : `${about(ratio)} × as fast as`);
+
+  const [, etcd, , redlock] = cellsOf("lock and unlock | 64");
+  assert.match(readme, `${beside(ratioIn(etcd))} etcd, and ${beside(ratioIn(redlock))} Redlock`);
+  const [, quietEtcd, , quietRedlock] = benchmarks.match(/(?<=\| lock and unlock, median ms \|).*/)[0].split("|");
+  assert.match(readme, `${beside(ratioIn(quietEtcd))} etcd, and ${about(1 / ratioIn(quietRedlock))} × slower than`);
+  const [ours, theirs] = cellsOf("killed").map(secondsIn);
+  assert.match(readme, `${about(ours)} s, where etcd takes ${about(theirs)} s`);
+  const [, bullMq] = cellsOf("3 steps, 64 in flight");
+  assert.match(readme, `${beside(Number.parseFloat(bullMq))} BullMQ`);
 });
 
 test("every option of the core has a row", () => {

@@ -1,5 +1,5 @@
 // `openTest` from the packed tarball under each test runner: with real timers, and with fake ones that are installed
-// before or after the import. The first programs of the README and of getting-started run here too, as printed.
+// before or after the import. The programs of `open` in the README and in getting-started run here too, as printed.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
@@ -149,8 +149,9 @@ test("close does not wait for its socket under Sinon's default fakes", async () 
   assert.match(project.node("sinon.mjs"), "held: 0");
 });
 
-test("the README's first sample runs, and runs again on its data", () => {
-  project.write({ "app.mjs": /```ts\n(.*?)```/s.exec(readFileSync(join(root, "README.md"), "utf8"))[1] });
+test("the README's sample of open runs, and runs again on its data", () => {
+  const [, sample] = /```ts\n(import \{ open \}.*?)```/s.exec(readFileSync(join(root, "README.md"), "utf8"));
+  project.write({ "app.mjs": sample });
   for (let run = 0; run < 2; run++) assert.is(project.node("app.mjs"), "mailed ada\n");
 });
 

@@ -1,4 +1,4 @@
-// The README's first sample under a watch mode, whose command is the arguments. Runs where the tarball is installed.
+// The README's sample of `open` under a watch mode, whose command is the arguments. Runs where the tarball is installed.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 
 const [binary, ...flags] = process.argv.slice(2);
-const [, sample] = /```ts\n(.*?)```/s.exec(readFileSync("node_modules/viewstamp/README.md", "utf8"));
+const [, sample] = /```ts\n(import \{ open \}.*?)```/s.exec(readFileSync("node_modules/viewstamp/README.md", "utf8"));
 const cwd = mkdtempSync("watched-");
 writeFileSync(join(cwd, "app.mjs"), sample);
 
