@@ -1,7 +1,7 @@
 // Takes the place of the node behind `open` in browsers and edge runtimes.
 import { ViewstampError } from "../../src/protocol/errors.ts";
 
-export async function openHost() {
+export async function loadAndOpen() {
   throw new ViewstampError(
     "InvalidOptions",
     'this code was bundled for a browser or an edge runtime, which cannot run a node: import open from "viewstamp/app"',

@@ -16,7 +16,7 @@ import { readTls } from "../auth/settings.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
-import { APP_OPTION_NAMES, type AppOptions, startApp } from "../setup/app-client.ts";
+import { APP_OPTION_NAMES, type AppOptions, makeApp } from "../setup/app-client.ts";
 import { environmentSource, withEnvironment } from "../setup/app-environment.ts";
 
 /**
@@ -43,7 +43,7 @@ export async function open<
   refuseUnknown(options, APP_OPTION_NAMES, "open");
   const source = await environmentSource();
   const tls = options.transport === undefined ? readTls(source) : undefined;
-  const app = startApp({ ...withEnvironment(options, source), ...(tls && { transport: webSocketDialer({ tls }) }) });
+  const app = makeApp({ ...withEnvironment(options, source), ...(tls && { transport: webSocketDialer({ tls }) }) });
   return app as unknown as App<Queues, Returns, Machines>;
 }
 

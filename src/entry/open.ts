@@ -36,6 +36,6 @@ export async function open<
 >(
   options: OpenOptions<Machines> = {},
 ): Promise<App<Queues, Returns, Machines> & { readonly node: AppNode | undefined }> {
-  const { openHost } = await (host ??= import("../host/open-host.ts")).finally(() => (host = undefined));
-  return (await openHost(options).catch(rethrowTyped)) as never;
+  const { loadAndOpen } = await (host ??= import("../host/open-host.ts")).finally(() => (host = undefined));
+  return (await loadAndOpen(options).catch(rethrowTyped)) as never;
 }

@@ -8,7 +8,7 @@ import { LEFT_TO_EXPIRE } from "../client/contract.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { CORE_DEFAULTS } from "../protocol/options.ts";
 import type { Transport } from "../protocol/transport.ts";
-import { type AppOptions, type DirectoryNode, startApp } from "../setup/app-client.ts";
+import { type AppOptions, type DirectoryNode, makeApp } from "../setup/app-client.ts";
 import type { AppNode } from "../setup/open-options.ts";
 import type { NodeSettings, RunningNode, Takeover } from "./contract.ts";
 import { waitForDrainingInstances } from "./leaving.ts";
@@ -29,30 +29,28 @@ export interface HandleSetup {
   readonly warn: (text: string) => void;
 }
 
-export async function openAlone({ settings, client: given, take, hooks }: HandleSetup): Promise<Handle | undefined> {
+export async function exclusiveHandle(setup: HandleSetup): Promise<Handle | undefined> {
+  const { settings, client: given, take } = setup;
   const { data, cluster } = settings;
   const share = await take(settings.dataWaitMs);
   if (share === undefined) return undefined;
   const { node } = share;
   node.pin();
   const client = { ...given, ...routesOf(node, cluster, node.dial, given.transport) };
-  const app = await startOn(data, cluster, client, hooks, {
+  let role: App["role"] = "node";
+  void node.stopped.then((error) => error && (role = "client"));
+  // A node that has failed stays in the handle, because programs read `node.stopped` to learn why.
+  const publicNode = publicPartOf(node);
+  return connectHandle(setup, cluster, client, {
+    current: () => ({ role, node: publicNode }),
     clusterId: cluster && node.clusterId,
     gone: cluster === undefined ? node.stopped.then((error) => error && stoppedError(data, error)) : undefined,
     stop: (graceMs) => release(share, settings, client, graceMs),
   });
-  // `node` stays, because programs read `node.stopped` to learn why.
-  void node.stopped.then((error) => error && Object.assign(app, { role: "client" }));
-  return Object.assign(app, { node: publicPartOf(node) });
 }
 
-export async function openShared({
-  settings,
-  client: given,
-  take,
-  warn,
-  hooks,
-}: HandleSetup): Promise<Handle | undefined> {
+export async function sharedHandle(setup: HandleSetup): Promise<Handle | undefined> {
+  const { settings, client: given, take, warn } = setup;
   const { data } = settings;
   const sharing = new Sharing({
     directory: data,
@@ -74,33 +72,35 @@ export async function openShared({
     // A single node trusts its directory's processes, and its next owner may have another secret.
     secret: cluster && given.secret,
   };
-  const app = await startOn(data, cluster, client, hooks, {
+  return connectHandle(setup, cluster, client, {
+    current: () => ({ role: sharing.node ? "node" : "client", node: sharing.node && publicPartOf(sharing.node) }),
     clusterId: cluster && address.clusterId,
     stop: async (graceMs) => release(await sharing.leave(), settings, client, graceMs),
   });
-  return Object.defineProperties(app as Handle, {
-    role: { enumerable: true, get: () => (sharing.node === undefined ? "client" : "node") },
-    node: { enumerable: true, get: () => sharing.node && publicPartOf(sharing.node) },
-  });
 }
 
-async function startOn(
-  directory: string,
+async function connectHandle(
+  { settings, hooks }: HandleSetup,
   cluster: NodeSettings["cluster"],
   client: AppOptions,
-  hooks: AppHooks,
-  node: DirectoryNode,
-): Promise<App> {
+  { current, ...node }: DirectoryNode & { readonly current: () => Pick<Handle, "role" | "node"> },
+): Promise<Handle> {
+  // A client may close during a takeover, before its session has ended. The next node needs the note then,
+  // and also for a session that is left to expire.
+  const onSession: DirectoryNode["onSession"] = (change) => {
+    if (change.type === "opened" || (current().role === "node" && change.reason !== LEFT_TO_EXPIRE))
+      noteSession(settings.data, change);
+  };
   try {
-    if (cluster !== undefined) return startApp(client, node, hooks);
-    // A client may close during a takeover, before its session has ended. The next node needs the note then,
-    // and also for a session that is left to expire.
-    const onSession: DirectoryNode["onSession"] = (change) => {
-      if (change.type === "opened" || (app.role === "node" && change.reason !== LEFT_TO_EXPIRE))
-        noteSession(directory, change);
+    return {
+      ...makeApp(client, cluster === undefined ? { ...node, onSession } : node, hooks),
+      get role() {
+        return current().role;
+      },
+      get node() {
+        return current().node;
+      },
     };
-    const app = startApp(client, { ...node, onSession }, hooks);
-    return app;
   } catch (error) {
     await node.stop(0);
     throw error;
@@ -114,7 +114,7 @@ async function release(
   graceMs: number,
 ): Promise<void> {
   if (share === undefined || !share.release()) return;
-  const connect = (): App => startApp({ ...client, onTrouble: () => {} });
+  const connect = (): App => makeApp({ ...client, onTrouble: () => {} });
   await waitForDrainingInstances(share.node, connect, graceMs, replica.suspectMs ?? CORE_DEFAULTS.suspectMs);
   await share.node.stop();
 }

@@ -19,9 +19,9 @@ const PROGRAM = {
 /** One import keeps the calls in order. Later ones have nothing left to load, and may find their node running. */
 let rest: Promise<typeof import("./open-app.ts")> | undefined;
 
-export async function openHost(options: OpenOptions): Promise<Handle> {
+export async function loadAndOpen(options: OpenOptions): Promise<Handle> {
   const threads = new Threads(threadProgram);
-  if (rest === undefined && isNode() && isPlainNode(Object(options))) threads.startSpare();
+  if (rest === undefined && isNode() && isPlainNode(Object(options))) threads.spawnSpare();
   try {
     rest ??= import("./open-app.ts");
     rest.catch(() => (rest = undefined));

@@ -5,13 +5,14 @@
 
 import type { Transport } from "../protocol/transport.ts";
 import type { OpenOptions } from "../setup/open-options.ts";
-import { announceMainThread, BUNDLED } from "./advice.ts";
+import { announceMainThread } from "./advice.ts";
 import type { NodeSettings, RunningNode } from "./contract.ts";
 import { reporterOf } from "./reporter.ts";
-import { startThread } from "./thread.ts";
+import { NoThread, startInOwnThread } from "./thread.ts";
 import type { Threads } from "./threads.ts";
 
-export async function startOwnNode(
+/** Resolves to `undefined` if the data shows that this process is only a client. */
+export async function startInSomeThread(
   settings: NodeSettings,
   options: OpenOptions,
   transport: Transport,
@@ -19,19 +20,23 @@ export async function startOwnNode(
 ): Promise<RunningNode | undefined> {
   const { tls, machines = [] } = options;
   const observer = reporterOf(options.observer);
-  const program = threads.programFor(settings.modules);
-  const currentTls = typeof tls === "object" ? () => tls : tls;
-  const thread = program === undefined ? undefined : { program, threads, settings, tls: currentTls, observer };
-  let node = whyNoThread(options) ?? (thread === undefined ? BUNDLED : await startThread(thread));
-  if (typeof node === "string") {
-    const reason = node;
+  const inMainThread = async (reason: string, current: NodeSettings): Promise<RunningNode | undefined> => {
     const { startInMainThread } = await import("./main-thread.ts").catch((cause: Error) => {
       const text = `the node's code could not be loaded (${cause.message}). If the package was replaced, restart this process`;
       throw new Error(text, { cause });
     });
-    const parts = { machines, transport, observer, thread: `main thread: ${reason}` };
-    node = await startInMainThread(thread?.settings ?? settings, parts);
-    if (node !== undefined && whyNoThread(options) === undefined) announceMainThread(reason, observer);
+    return startInMainThread(current, { machines, transport, observer, thread: `main thread: ${reason}` });
+  };
+  let node: RunningNode | undefined;
+  const reason = whyMainThread(options);
+  try {
+    node = await (reason === undefined
+      ? startInOwnThread({ threads, settings, observer, tls: typeof tls === "object" ? () => tls : tls })
+      : inMainThread(reason, settings));
+  } catch (error) {
+    if (!(error instanceof NoThread)) throw error;
+    node = await inMainThread(error.message, error.settings);
+    if (node !== undefined) announceMainThread(error.message, observer);
   }
   const unshared =
     settings.cluster === undefined ? "calls fail until it is opened again" : "this process is now only a client";
@@ -43,7 +48,7 @@ export async function startOwnNode(
   return node;
 }
 
-function whyNoThread({ server, transport, machines = [], machinesUrl }: OpenOptions): string | undefined {
+function whyMainThread({ server, transport, machines = [], machinesUrl }: OpenOptions): string | undefined {
   if (server !== undefined) return "it shares the application's server";
   if (transport !== undefined) return "it uses the application's transport";
   return machines.length > 0 && machinesUrl === undefined ? "its machines were given without machinesUrl" : undefined;

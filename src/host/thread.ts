@@ -13,6 +13,7 @@ import type { ReplicaEvent } from "../replica/contract.ts";
 import { systemEnvironment } from "../setup/environment.ts";
 import type { KernelLock } from "../storage/file/kernel-lock.ts";
 import { removeLocksOfThread } from "../storage/file/lock.ts";
+import { BUNDLED } from "./advice.ts";
 import { Channel } from "./channel.ts";
 import type { FromThread, NodeSettings, RunningNode, ToThread } from "./contract.ts";
 import { claim } from "./directory.ts";
@@ -25,55 +26,65 @@ const STUCK_MS = 5000;
 
 export interface ThreadOptions {
   readonly threads: Threads;
-  /** The URL of the thread's program. */
-  readonly program: string;
-  /** Updated once the directory is claimed, so that a takeover stays one if the node must be started another way. */
-  settings: NodeSettings;
+  readonly settings: NodeSettings;
   readonly tls: (() => TlsOptions) | undefined;
   readonly observer: (event: ReplicaEvent) => void;
 }
 
-/** The node, `undefined` for a client, or the reason why no thread can run the node. */
-type Start = RunningNode | undefined | string;
+/** No thread can run the node, so the main thread must. The message says why. */
+export class NoThread extends Error {
+  /** As they were after the directory was claimed, so that a takeover stays one. */
+  readonly settings: NodeSettings;
+
+  constructor(reason: string, settings: NodeSettings) {
+    super(reason);
+    this.settings = settings;
+  }
+}
+
+/** Resolves to `undefined` if the data shows that this process is only a client. */
+type Starting = Promise<RunningNode | undefined>;
 
 /** Starts a thread in the place of one that broke for that reason. `url` is where that one's node listened. */
-type Replace = (reason: string, url: string | undefined) => Promise<Start>;
+type Replace = (reason: string, settings: NodeSettings, url: string | undefined) => Starting;
 
-/** Machines may need the application's preloads. But one that opens a port, say, cannot run twice in a process. */
-export function startThread(options: ThreadOptions): Promise<Start> {
-  const { program, settings, observer } = options;
+/** @throws {NoThread} */
+export async function startInOwnThread(options: ThreadOptions): Starting {
+  const { threads, settings, observer } = options;
+  const program = threads.programFor(settings.modules);
+  if (program === undefined) throw new NoThread(BUNDLED, settings);
+  // Machines may need the application's preloads. But one that opens a port, say, cannot run twice in a process.
   const [flags, withoutPreloads] = threadFlags(settings.modules.length > 0 || program.endsWith(".ts"));
-  if (withoutPreloads === undefined) return startWith(flags, options);
-  return startWith(flags, options, async (reason, url) => {
+  if (withoutPreloads === undefined) return claimAndSpawn(program, flags, options);
+  return claimAndSpawn(program, flags, options, async (reason, claimed, url) => {
     // The application may have published the port that the system chose.
     const listen = settings.listen === undefined ? undefined : (url ?? settings.listen);
-    const node = await startWith(withoutPreloads, { ...options, settings: { ...options.settings, listen } });
+    const node = await claimAndSpawn(program, withoutPreloads, { ...options, settings: { ...claimed, listen } });
     const text =
       `the node's thread failed (${reason}), and was started again without ${flags.preloads.join(" ")}. ` +
       "Preloads also run in that thread: check isMainThread of node:worker_threads before doing what must happen once";
-    if (typeof node === "object") observer({ event: "warning", text });
+    if (node !== undefined) observer({ event: "warning", text });
     return node;
   });
 }
 
-async function startWith(flags: ThreadFlags, options: ThreadOptions, replace?: Replace): Promise<Start> {
+async function claimAndSpawn(program: string, flags: ThreadFlags, options: ThreadOptions, replace?: Replace): Starting {
   const tls = options.tls?.();
-  const { result: kernel, settings } = await claim(options.settings, (text) =>
-    options.observer({ event: "warning", text }),
-  );
-  options.settings = settings;
+  const warn = (text: string): void => options.observer({ event: "warning", text });
+  const { result: kernel, settings } = await claim(options.settings, warn);
   let thread: Thread;
   try {
-    thread = options.threads.start(options.program, flags, { settings, kernelScope: kernel.scope, tls });
+    thread = options.threads.spawn(program, flags, { settings, kernelScope: kernel.scope, tls });
   } catch (error) {
     kernel.release();
-    return (error as Error).message;
+    throw new NoThread((error as Error).message, settings);
   }
-  return new Promise((resolve, reject) => new NodeThread(thread, options, { resolve, reject, replace, kernel }));
+  const claimed = { ...options, settings };
+  return new Promise((resolve, reject) => new NodeThread(thread, claimed, { resolve, reject, replace, kernel }));
 }
 
 interface Starter {
-  resolve(start: Start | Promise<Start>): void;
+  resolve(node: Awaited<Starting> | Starting): void;
   reject(error: ViewstampError): void;
   readonly replace: Replace | undefined;
   /** Released when the thread has ended. */
@@ -96,7 +107,7 @@ class NodeThread {
   #phase: "loading" | "loaded" | "running" | "stopping" | "ended" = "loading";
   #url: string | undefined;
   /** Set once this thread has broken while its node ran. The application's `RunningNode` then stands for the new one. */
-  #successor: { readonly starting: Promise<RunningNode | undefined>; node?: RunningNode | undefined } | undefined;
+  #successor: { readonly starting: Starting; node?: RunningNode | undefined } | undefined;
   #isPinned = false;
   #lastAsked = 0;
   #tlsTimer: Timer | undefined;
@@ -207,25 +218,27 @@ class NodeThread {
 
   #failed(reason: string, cause?: unknown): void {
     if (this.#phase === "ended") return;
-    const unusable = `the thread could not load its code: ${reason}`;
+    const { settings } = this.#options;
+    const unusable = (): Starting =>
+      Promise.reject(new NoThread(`the thread could not load its code: ${reason}`, settings));
     const isOutOfMemory = (cause as NodeJS.ErrnoException | undefined)?.code === "ERR_WORKER_OUT_OF_MEMORY";
     const advice = isOutOfMemory ? ". If the data has outgrown this process's heap, raise --max-old-space-size" : "";
     const error = new ViewstampError("Internal", `the node's thread failed: ${reason}${advice}`, { cause });
     const { replace } = this.#start;
     if (replace !== undefined && this.#phase !== "stopping" && !isOutOfMemory) {
       const wasRunning = this.#phase === "running";
-      const next = this.#terminate(error).then(() => replace(reason, this.#url));
+      const next = this.#terminate(error).then(() => replace(reason, settings, this.#url));
       if (wasRunning) return void this.#handOver(next, error);
-      return this.#start.resolve(next.then((node) => (typeof node === "string" ? unusable : node)));
+      return this.#start.resolve(next.catch((again) => (again instanceof NoThread ? unusable() : next)));
     }
-    if (this.#phase === "loading") return this.#start.resolve(this.#terminate(error).then(() => unusable));
+    if (this.#phase === "loading") return this.#start.resolve(this.#terminate(error).then(unusable));
     this.#report(error);
     void this.#end(error);
   }
 
-  async #handOver(next: Promise<Start>, error: ViewstampError): Promise<void> {
+  async #handOver(next: Starting, error: ViewstampError): Promise<void> {
     // If the second thread fails too, the first failure is the one to fix.
-    const starting = next.catch(String).then((node) => (typeof node === "string" ? undefined : node));
+    const starting = next.catch(() => undefined);
     this.#successor = { starting };
     const node = await starting;
     this.#successor.node = node;

@@ -26,15 +26,15 @@ export class Threads {
   }
 
   /** Starts a thread for the built-in machines before it is known to be needed. It runs none of the user's code. */
-  startSpare(): void {
+  spawnSpare(): void {
     try {
       const program = this.programFor([]);
       const [flags] = threadFlags(false);
       if (!program?.endsWith(".js") || flags.preloads.length > 0) return;
-      this.#spare = spawn(program, [], flags);
+      this.#spare = newThread(program, [], flags);
       this.#spare.worker.on("error", () => this.dropSpare()).on("exit", () => this.dropSpare());
     } catch {
-      // `start` meets the same failure, and its caller reports it.
+      // `spawn` meets the same failure, and its caller reports it.
     }
   }
 
@@ -45,10 +45,10 @@ export class Threads {
   }
 
   /** Throws if the runtime refuses a thread, or cannot copy `start` to it. */
-  start(program: string, flags: ThreadFlags, start: ThreadStart): Thread {
+  spawn(program: string, flags: ThreadFlags, start: ThreadStart): Thread {
     const { modules } = start.settings;
     if (modules.length > 0) this.dropSpare();
-    const { worker, port } = this.#spare ?? spawn(program, modules, flags);
+    const { worker, port } = this.#spare ?? newThread(program, modules, flags);
     this.#spare = undefined;
     try {
       port.postMessage(start);
@@ -61,7 +61,7 @@ export class Threads {
   }
 }
 
-function spawn(program: string, modules: readonly string[], flags: ThreadFlags): Thread {
+function newThread(program: string, modules: readonly string[], flags: ThreadFlags): Thread {
   const { port1, port2 } = new MessageChannel();
   const workerData: ThreadData = { viewstampRelease: VERSION, port: port2 };
   try {

@@ -9,7 +9,7 @@ import { generateSecret, startReplica } from "../../mod.ts";
 import { DRAINING_LOCK } from "../../src/client/shutdown.ts";
 import { waitForDrainingInstances } from "../../src/host/leaving.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
-import { startApp } from "../../src/setup/app-client.ts";
+import { makeApp } from "../../src/setup/app-client.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
@@ -170,7 +170,7 @@ test("a stopping node stays for a copy whose session and request for the lock it
     const real = await node.status();
     return polls < 15 ? { ...real, applied: 0, sessions: 0 } : real;
   };
-  await waitForDrainingInstances({ ...node, status }, () => startApp({ cluster: node.url }), 30_000, 10_000);
+  await waitForDrainingInstances({ ...node, status }, () => makeApp({ cluster: node.url }), 30_000, 10_000);
   assert.ok(polls >= 18, `it left after ${polls} polls`);
 });
 
