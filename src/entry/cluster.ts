@@ -15,7 +15,7 @@ import type { Storage } from "../protocol/storage.ts";
 import type { Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
 import type { ReplicaEvent } from "../replica/contract.ts";
-import type { Replica } from "../replica/replica.ts";
+import type { ReplicaDriver } from "../replica/replica.ts";
 import { systemEnvironment } from "../setup/environment.ts";
 import type { ReplicaOptions } from "../setup/replica-setup.ts";
 import { memoryStorage } from "../storage/memory.ts";
@@ -115,10 +115,10 @@ export async function startCluster(options: AnyClusterOptions): Promise<LocalClu
       "InvalidOptions",
       `nodes must be a whole number from 1 to ${MAX_NODES}, not ${shownValue(nodes)}`,
     );
-  const { launch, loadHost, setupOf } = await import("../setup/launch.ts");
+  const { loadPlatform, resolveSetup, startDriver } = await import("../setup/node-code.ts");
   // Connections in memory use no file descriptors, so the limit on open files does not apply.
-  const { security } = await loadHost(options);
-  const cluster = new Cluster(options, nodes, (node) => launch(setupOf(node, { security })));
+  const { security } = await loadPlatform(options);
+  const cluster = new Cluster(options, nodes, (node) => startDriver(resolveSetup(node, { security })));
   try {
     await cluster.start();
   } catch (error) {
@@ -146,11 +146,11 @@ interface AnyClusterOptions extends LocalClusterOptions {
   readonly machines?: readonly AnyMachine[];
 }
 
-type Launch = (options: ReplicaOptions) => Promise<Replica>;
+type StartDriver = (options: ReplicaOptions) => Promise<ReplicaDriver>;
 
 interface Node {
   readonly storage: Storage;
-  replica: Replica | undefined;
+  replica: ReplicaDriver | undefined;
   /** Set while the node starts. Settles once `replica` is set or the start has failed. */
   starting: Promise<unknown> | undefined;
 }
@@ -160,7 +160,7 @@ class Cluster implements LocalCluster<ClientClose> {
   readonly urls: readonly string[];
   readonly transport: Transport;
   readonly #options: AnyClusterOptions;
-  readonly #launch: Launch;
+  readonly #startDriver: StartDriver;
   readonly #network: MemoryNetwork = memoryNetwork();
   readonly #cluster: Readonly<Record<NodeId, string>>;
   readonly #nodes: Map<NodeId, Node>;
@@ -168,8 +168,8 @@ class Cluster implements LocalCluster<ClientClose> {
   #becameActive: () => void = () => {};
   #closed = false;
 
-  constructor(options: AnyClusterOptions, nodes: number, launch: Launch) {
-    this.#launch = launch;
+  constructor(options: AnyClusterOptions, nodes: number, startDriver: StartDriver) {
+    this.#startDriver = startDriver;
     this.#options = options;
     this.ids = Array.from({ length: nodes }, (_, index) => String.fromCharCode("a".charCodeAt(0) + index));
     this.#cluster = Object.fromEntries(this.ids.map((id) => [id, `memory://${id}`]));
@@ -245,7 +245,7 @@ class Cluster implements LocalCluster<ClientClose> {
         return observer?.(id, event);
       },
     };
-    const starting = this.#launch(options).then((replica) => {
+    const starting = this.#startDriver(options).then((replica) => {
       node.replica = replica;
       // A replica can also stop by itself, after an error.
       void replica.stopped.then(() => {

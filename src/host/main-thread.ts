@@ -6,7 +6,7 @@ import { invalidOption } from "../protocol/option-checks.ts";
 import { Channel } from "./channel.ts";
 import type { NodeSettings, RunningNode } from "./contract.ts";
 import { machinesIn } from "./machines.ts";
-import { type NodeParts, startNode } from "./node.ts";
+import { type NodeParts, startInThisThread } from "./node.ts";
 
 export async function startInMainThread(settings: NodeSettings, parts: NodeParts): Promise<RunningNode | undefined> {
   const given = parts.machines;
@@ -17,7 +17,7 @@ export async function startInMainThread(settings: NodeSettings, parts: NodeParts
   });
   const machines = [...given, ...loaded.filter(({ name }) => !given.some((one) => one.name === name))];
   // A hanging disk must not block the application.
-  const node = await startNode({ ...settings, inlineSync: false }, { ...parts, machines });
+  const node = await startInThisThread({ ...settings, inlineSync: false }, { ...parts, machines });
   if (node === undefined) return undefined;
   const near: Channel = new Channel((message) => void Promise.resolve().then(() => far.receive(message)));
   const far: Channel = new Channel((message) => void Promise.resolve().then(() => near.receive(message)), node.accept);

@@ -5,17 +5,14 @@
  */
 import { ViewstampError } from "../protocol/errors.ts";
 import type { Divergence } from "../protocol/results.ts";
-import type { Replica } from "../replica/replica.ts";
+import type { ReplicaDriver } from "../replica/replica.ts";
 import { knownFault } from "../rsm/results/texts.ts";
 import { wait } from "../setup/clock.ts";
 
 const POLL_MS = 5;
 
-/**
- * `impurity` names a handler that has used a clock or randomness.
- * @throws {ViewstampError} `Diverged`, or the error that stopped the node
- */
-export async function awaitReplay(replica: Replica, data: string, impurity: () => string | undefined): Promise<void> {
+/** @throws {ViewstampError} `Diverged`, or the error that stopped the node */
+export async function awaitReplay(replica: ReplicaDriver, data: string): Promise<void> {
   for (let through: number | undefined; ; await wait(POLL_MS)) {
     const { divergence, applied, commit, viewstamp, machines } = await replica.status().catch(async (error) => {
       throw (await replica.stopped) ?? error;
@@ -24,9 +21,10 @@ export async function awaitReplay(replica: Replica, data: string, impurity: () =
     if (divergence === undefined && applied >= through) return;
     if (divergence === undefined) continue;
     await replica.stop();
+    const impurity = replica.run.setup.impurity?.();
     const text =
       `the replay of the log in ${data} gives other replies than clients got, at or before log index ${divergence.seqno}. ` +
-      `No data was changed. ${causeOf(divergence, impurity())}${knownFault(machines)}. To accept the new results, which ` +
+      `No data was changed. ${causeOf(divergence, impurity)}${knownFault(machines)}. To accept the new results, which ` +
       `changes what clients were told, copy the directory and pass acceptResultsThrough: ${viewstamp.seqno} to open`;
     throw new ViewstampError("Diverged", text, { data: { ...divergence } });
   }

@@ -11,7 +11,7 @@ import type { SessionChange } from "../client/contract.ts";
 import { parseSessionId } from "../protocol/session.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import type { Viewstamp } from "../protocol/view.ts";
-import type { Replica } from "../replica/replica.ts";
+import type { NodeRun } from "../replica/node-run.ts";
 import { isProcessGone, originOf, ownerIn, placeOf, thisProcess } from "../storage/file/owner.ts";
 import { createSmallFile } from "../storage/file/user.ts";
 
@@ -39,12 +39,12 @@ export async function dropNotesBeyond(directory: string, { entries, snapshot }: 
 export async function endAbandonedSessions(
   directory: string,
   names: readonly string[],
-  replica: Pick<Replica, "hasSession" | "expireSession">,
+  run: Pick<NodeRun, "hasSession" | "expireSession">,
 ): Promise<void> {
   for (const { path, session } of notesAmong(directory, names)) {
     const owner = ownerIn(await readFile(path, "utf8").catch(() => ""));
-    if (replica.hasSession(session) === false) await unlink(path).catch(() => {});
-    else if (isProcessGone(owner) && originOf(path, owner) === "original") replica.expireSession(session);
+    if (run.hasSession(session) === false) await unlink(path).catch(() => {});
+    else if (isProcessGone(owner) && originOf(path, owner) === "original") run.expireSession(session);
   }
 }
 

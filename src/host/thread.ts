@@ -71,7 +71,7 @@ export async function startInOwnThread(options: ThreadOptions): Starting {
 async function claimAndSpawn(program: string, flags: ThreadFlags, options: ThreadOptions, replace?: Replace): Starting {
   const tls = options.tls?.();
   const warn = (text: string): void => options.observer({ event: "warning", text });
-  const { result: kernel, settings } = await claim(options.settings, warn);
+  const { held: kernel, settings } = await claim(options.settings, warn);
   let thread: Thread;
   try {
     thread = options.threads.spawn(program, flags, { settings, kernelScope: kernel.scope, tls });

@@ -13,7 +13,7 @@ import { borrowKernelLock } from "../storage/file/kernel-lock.ts";
 import { Channel } from "./channel.ts";
 import type { FromThread, ThreadData, ThreadStart, ToThread } from "./contract.ts";
 import { machinesIn } from "./machines.ts";
-import { type StartedNode, startNode } from "./node.ts";
+import { type StartedNode, startInThisThread } from "./node.ts";
 
 const { viewstampRelease, port } = workerData as ThreadData;
 let tls: TlsOptions | undefined;
@@ -43,7 +43,7 @@ async function run({ settings, kernelScope, tls: firstTls, machines }: Loaded): 
   post({ type: "loaded" });
   borrowKernelLock(settings.data, kernelScope);
   const { origins, idleTimeoutMs } = settings;
-  const node = await startNode(settings, {
+  const node = await startInThisThread(settings, {
     machines,
     transport: webSocket({ origins, idleTimeoutMs, tls: tls && (() => tls as TlsOptions) }),
     observer: (event) => post({ type: "event", event }),

@@ -1,19 +1,20 @@
 /**
- * Opens a node's storage, checks that this build may use the data, and restores the newest snapshot.
+ * Checks that this node and this build may use the stored data, and restores the newest snapshot.
  * @module
  */
 
 import type { Entry } from "../protocol/entry.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import type { Restoration, SupportedVersions } from "../protocol/machine.ts";
+import type { ReplicatedMachine, SupportedVersions } from "../protocol/machine.ts";
 import { supportedVersionsText } from "../protocol/machine-versions.ts";
 import type { DurableState, SnapshotInfo, Storage } from "../protocol/storage.ts";
-import type { Incarnation, NodeId, Viewstamp } from "../protocol/view.ts";
-import { type Call, call, run, type Steps } from "../storage/steps.ts";
+import type { Incarnation, Viewstamp } from "../protocol/view.ts";
+import { type Call, call, type Steps } from "../storage/steps.ts";
+import type { CoreFactory, ReplicaSetup } from "./contract.ts";
 import { refuseForeign } from "./data-owner.ts";
 import { refuseData } from "./data-versions.ts";
-import { brokenInvariant, storageFailure } from "./failures.ts";
+import { storageFailure } from "./failures.ts";
 
 /** What a node starts with. */
 export interface Booted {
@@ -29,42 +30,22 @@ export interface Booted {
   readonly restorePauseMs: number;
 }
 
-export interface BootOptions {
-  readonly id: NodeId;
-  readonly storage: Storage;
-  readonly environment: Environment;
-  readonly supported: readonly SupportedVersions[];
-  readonly restore: (at: Viewstamp) => Restoration;
-  /** A state is restored in slices of about this long. */
-  readonly sliceMs: number;
-  /**
-   * Reports whether the storage was opened. A storage that was refused must not be closed, because another replica may
-   * be using it.
-   */
-  readonly opened: (isOpen: boolean) => void;
-  /** Called if another process takes over the data directory. */
-  readonly failed: (error: Error) => void;
+interface Booting {
+  readonly setup: ReplicaSetup;
+  readonly machine: Pick<ReplicatedMachine, "supported">;
+  readonly coreFactory: CoreFactory;
 }
 
-export type BootDone = (error: ViewstampError | undefined, booted: Booted | undefined) => void;
-
-export function boot(options: BootOptions, done: BootDone): void {
-  options.storage.open((error, durable) => {
-    options.opened(durable !== undefined);
-    if (durable === undefined) return done(storageFailure(error), undefined);
-    run(bootFrom(options, durable), (failure, booted) => done(failure && brokenInvariant(failure), booted));
-  }, options.failed);
-}
-
-/** Throws a `ViewstampError`. Anything else is a bug. */
-function* bootFrom(options: BootOptions, stored: DurableState): Steps<Booted> {
-  const foreign = refuseForeign(options.id, stored);
+/** `stored` is what opening the storage has read. Throws a `ViewstampError`; anything else is a bug. */
+export function* boot(run: Booting, stored: DurableState): Steps<Booted> {
+  const { setup, machine } = run;
+  const foreign = refuseForeign(setup.id, stored);
   if (foreign !== undefined) throw foreign;
-  const upgrades = yield* findUpgrades(options.environment, stored.entries);
-  const refusal = refuseData(options.supported, stored, upgrades);
+  const upgrades = yield* findUpgrades(setup.environment, stored.entries);
+  const refusal = refuseData(machine.supported, stored, upgrades);
   if (refusal !== undefined) throw refusal;
-  const identity = stored.identity ?? (yield* createIdentity(options, stored));
-  const restorePauseMs = stored.snapshot === undefined ? 0 : yield* restore(options, stored.snapshot);
+  const identity = stored.identity ?? (yield* createIdentity(setup, stored));
+  const restorePauseMs = stored.snapshot === undefined ? 0 : yield* restore(run, stored.snapshot);
   const isNew = stored.identity === undefined;
   const durable = isNew ? { ...stored, identity } : stored;
   const mayBootstrap = stored.setAside === undefined;
@@ -87,7 +68,7 @@ function* findUpgrades(environment: Environment, entries: readonly Entry[]): Ste
 
 /** Gives empty storage a new incarnation, which is durable before any peer learns of it. */
 function* createIdentity(
-  { storage, environment }: BootOptions,
+  { storage, environment }: ReplicaSetup,
   durable: DurableState,
 ): Steps<NonNullable<DurableState["identity"]>> {
   const identity = { incarnation: environment.randomId(), clusterId: durable.setAside?.clusterId };
@@ -100,18 +81,16 @@ function* createIdentity(
 }
 
 /** Returns the longest pause. Each chunk is read while the previous one is restored. */
-function* restore(
-  { storage, environment, supported, restore: begin, sliceMs }: BootOptions,
-  { at, chunks }: SnapshotInfo,
-): Steps<number> {
-  const restoration = begin(at);
+function* restore({ setup, machine, coreFactory }: Booting, { at, chunks }: SnapshotInfo): Steps<number> {
+  const { storage, environment, limits } = setup;
+  const restoration = coreFactory.restore(at);
   let longestMs = 0;
   const timed = (work: () => void): void => {
     const began = environment.now();
     try {
       work();
     } catch (error) {
-      throw unrestored(at, supported, error);
+      throw unrestored(at, machine.supported, error);
     }
     longestMs = Math.max(longestMs, environment.now() - began);
   };
@@ -120,7 +99,7 @@ function* restore(
   let reading = readAhead(0);
   for (let next = 1; ; next++) {
     // In-memory storage returns each chunk synchronously, so yield to the event loop.
-    if (environment.now() - sliceBegan >= sliceMs) {
+    if (environment.now() - sliceBegan >= limits.sliceMs) {
       yield nextIteration(environment);
       sliceBegan = environment.now();
     }

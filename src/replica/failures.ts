@@ -34,6 +34,10 @@ export function listenFailure(error: unknown): ViewstampError {
   return new ViewstampError("InvalidOptions", `cannot listen: ${textOf(error)}`, { cause: error });
 }
 
+export function stoppedEarly(id: string): ViewstampError {
+  return new ViewstampError("Closed", `replica "${id}" was stopped before it had started`);
+}
+
 function textOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -9,7 +9,7 @@ import { exposureWarning } from "../../src/auth/exposure.ts";
 import { forbiddenText, formatRight, missingRight, parseRight } from "../../src/auth/rights.ts";
 import { parseSecrets } from "../../src/auth/secrets.ts";
 import { kv } from "../../src/kv/machine.ts";
-import { loadSecurity } from "../../src/setup/host.ts";
+import { loadSecurity } from "../../src/setup/platform.ts";
 import { memory } from "../../transports/memory.ts";
 import { type Transport, webSocket } from "../../transports/websocket.ts";
 import { OTHER_SECRET, SECRET } from "./kit.ts";

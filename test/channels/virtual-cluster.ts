@@ -1,7 +1,7 @@
 // Real nodes and clients of kv in virtual time, so that an outage can outlast the messages.
 import { connectClient } from "../../src/client/connect.ts";
 import { kv } from "../../src/kv/machine.ts";
-import { launch, setupOf } from "../../src/setup/launch.ts";
+import { resolveSetup, startDriver } from "../../src/setup/node-code.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { VirtualClock } from "../harness/virtual-clock.ts";
 
@@ -37,8 +37,8 @@ export class VirtualCluster {
   async start() {
     for (const id of this.ids.filter((one) => !this.running.has(one))) {
       const storage = (this.storages[id] ??= memoryStorage());
-      const setup = setupOf({ ...this.#options, id, storage, transport: this.#transport() });
-      this.running.set(id, await this.run(launch({ ...setup, environment: this.clock })));
+      const setup = resolveSetup({ ...this.#options, id, storage, transport: this.#transport() });
+      this.running.set(id, await this.run(startDriver({ ...setup, environment: this.clock })));
     }
     return this;
   }

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { kv } from "../../src/kv/machine.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { startReplica } from "../../src/setup/replica.ts";
-import { type ReplicaOptions, setupOf } from "../../src/setup/replica-setup.ts";
+import { type ReplicaOptions, resolveSetup } from "../../src/setup/replica-setup.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { memory } from "../../transports/memory.ts";
 
@@ -13,7 +13,7 @@ const good: ReplicaOptions = { id: "a", cluster, machine: kv, storage: memorySto
 
 function refusal(changes: object): ViewstampError {
   try {
-    setupOf({ ...good, ...changes });
+    resolveSetup({ ...good, ...changes });
   } catch (error) {
     assert.instance(error, ViewstampError);
     return error as ViewstampError;
@@ -22,7 +22,7 @@ function refusal(changes: object): ViewstampError {
 }
 
 test("what a user leaves out has a default", () => {
-  const setup = setupOf(good);
+  const setup = resolveSetup(good);
   assert.is(setup.listen, "memory://a");
   assert.is(setup.advertise, "memory://a");
   assert.is(setup.options.minCopies, 2);
@@ -35,25 +35,25 @@ test("what a user leaves out has a default", () => {
 });
 
 test("setting suspectMs turns the early suspicion of backups off, unless minSuspectMs is set too", () => {
-  assert.is(setupOf(good).options.minSuspectMs, 200);
-  assert.is(setupOf({ ...good, suspectMs: 500 }).options.minSuspectMs, 500);
-  assert.is(setupOf({ ...good, suspectMs: 2000, minSuspectMs: 300 }).options.minSuspectMs, 300);
+  assert.is(resolveSetup(good).options.minSuspectMs, 200);
+  assert.is(resolveSetup({ ...good, suspectMs: 500 }).options.minSuspectMs, 500);
+  assert.is(resolveSetup({ ...good, suspectMs: 2000, minSuspectMs: 300 }).options.minSuspectMs, 300);
   assert.match(refusal({ minSuspectMs: 199 }).message, "minSuspectMs");
 });
 
 test("a cluster of one node keeps one copy, and may listen on any free port", () => {
-  const setup = setupOf({ ...good, cluster: { a: "ws://127.0.0.1:0" } });
+  const setup = resolveSetup({ ...good, cluster: { a: "ws://127.0.0.1:0" } });
   assert.is(setup.options.minCopies, 1);
   assert.is(setup.advertise, undefined);
 });
 
 test("how many clients it takes can be said", () => {
-  assert.is(setupOf(good).limits.maxClients, 10_000);
-  assert.is(setupOf({ ...good, maxClients: 5 }).limits.maxClients, 5);
+  assert.is(resolveSetup(good).limits.maxClients, 10_000);
+  assert.is(resolveSetup({ ...good, maxClients: 5 }).limits.maxClients, 5);
 });
 
 test("addresses in a record, listen and advertise may be spelled as for clients", () => {
-  const { cluster, listen, advertise } = setupOf({
+  const { cluster, listen, advertise } = resolveSetup({
     ...good,
     transport: undefined,
     cluster: { a: "h:1", b: "http://h:2/", c: "https://h" },
@@ -68,19 +68,19 @@ test("addresses in a record, listen and advertise may be spelled as for clients"
 
 test("the cluster can be one string", () => {
   assert.equal(
-    setupOf({ ...good, cluster: "a = memory://a; b=memory://b,c=memory://c," }).cluster,
-    setupOf(good).cluster,
+    resolveSetup({ ...good, cluster: "a = memory://a; b=memory://b,c=memory://c," }).cluster,
+    resolveSetup(good).cluster,
   );
 });
 
 test("listen and advertise are two options", () => {
-  const { listen, advertise } = setupOf({ ...good, listen: "memory://inside" });
+  const { listen, advertise } = resolveSetup({ ...good, listen: "memory://inside" });
   assert.equal([listen, advertise], ["memory://inside", "memory://a"]);
-  assert.is(setupOf({ ...good, advertise: "memory://outside" }).advertise, "memory://outside");
+  assert.is(resolveSetup({ ...good, advertise: "memory://outside" }).advertise, "memory://outside");
 });
 
 test("a node that an operator adds is named by its listen address", () => {
-  const setup = setupOf({ ...good, id: "d", listen: "memory://d" });
+  const setup = resolveSetup({ ...good, id: "d", listen: "memory://d" });
   assert.equal(setup.cluster.at(-1), { id: "d", url: "memory://d" });
 });
 

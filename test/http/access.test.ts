@@ -5,7 +5,7 @@ import { generateSecret, issueCredential } from "../../mod.ts";
 import { nodeCredential } from "../../src/auth/node-credential.ts";
 import { builtInMachines } from "../../src/cli/built-in.ts";
 import { openApi } from "../../src/http/api/openapi.ts";
-import { loadSecurity } from "../../src/setup/host.ts";
+import { loadSecurity } from "../../src/setup/platform.ts";
 import { acquisition, bodyOf, outcome, TestNode } from "../auth/kit.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Api, type Init, keyed } from "./api.ts";

@@ -4,8 +4,8 @@ import * as assert from "uvu/assert";
 import { EventMemory } from "../../src/http/api/event-memory.ts";
 import { httpRoutes } from "../../src/http/app.ts";
 import { kv } from "../../src/kv/machine.ts";
-import { launch } from "../../src/replica/replica.ts";
-import { setupOf } from "../../src/setup/replica-setup.ts";
+import { startDriver } from "../../src/replica/start.ts";
+import { resolveSetup } from "../../src/setup/replica-setup.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { until } from "../harness/until.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
@@ -15,9 +15,15 @@ test.after.each(cleanUp);
 
 /** A node that believes in a small heap. Without a socket nothing is buffered, so a stream advances only when it is read. */
 async function nodeWithHeap(mebibytes: number, options = {}): Promise<Api> {
-  const setup = setupOf({ id: "a", cluster: "a=ws://127.0.0.1:0", machine: kv, storage: memoryStorage(), ...options });
+  const setup = resolveSetup({
+    id: "a",
+    cluster: "a=ws://127.0.0.1:0",
+    machine: kv,
+    storage: memoryStorage(),
+    ...options,
+  });
   const limits = { ...setup.limits, heapBytes: mebibytes * 2 ** 20 };
-  const replica = await launch({ ...setup, limits, http: httpRoutes });
+  const replica = await startDriver({ ...setup, limits, http: httpRoutes });
   afterwards(() => replica.stop());
   const api = new Api(replica.url);
   api.fetch = async (url, init) => replica.fetch!(new Request(url, init));

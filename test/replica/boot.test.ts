@@ -4,10 +4,11 @@ import * as assert from "uvu/assert";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import { encodeUpgrade } from "../../src/protocol/codec/upgrade-body.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
-import type { Environment } from "../../src/protocol/environment.ts";
-import type { DurableState, Storage } from "../../src/protocol/storage.ts";
+import type { DurableState } from "../../src/protocol/storage.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
 import { type Booted, boot } from "../../src/replica/boot.ts";
+import { DRIVER_LIMITS } from "../../src/replica/contract.ts";
+import { run } from "../../src/storage/steps.ts";
 
 const COUNT = 100_000;
 const MOST_PER_TURN = 20_000;
@@ -38,24 +39,10 @@ test("a long log is scanned in slices for changes of machine versions, and none 
   const turns: (() => void)[] = [];
   const environment = { now: () => 0, afterIteration: (callback: () => void) => turns.push(callback) };
   let booted: Booted | undefined;
-  const storage = { open: (done: (error: undefined, state: DurableState) => void) => done(undefined, durable) };
-  boot(
-    {
-      id: "a",
-      storage: storage as unknown as Storage,
-      environment: environment as unknown as Environment,
-      supported: [{ name: "m", versions: [1] }],
-      restore: () => {
-        throw new Error("there is no snapshot");
-      },
-      sliceMs: 5,
-      opened: () => {},
-      failed: () => {},
-    },
-    (_error, result) => {
-      booted = result;
-    },
-  );
+  const setup = { id: "a", environment, limits: DRIVER_LIMITS };
+  run(boot({ setup, machine: { supported: [{ name: "m", versions: [1] }] } }, durable), (_error, result) => {
+    booted = result;
+  });
   for (let turn = turns.shift(); ; turn = turns.shift()) {
     assert.ok(looks <= MOST_PER_TURN, `${looks} in a turn`);
     looks = 0;

@@ -15,7 +15,8 @@ import type {
   ReplicaSetup,
 } from "../../src/replica/contract.ts";
 import { DRIVER_LIMITS } from "../../src/replica/contract.ts";
-import { Replica } from "../../src/replica/replica.ts";
+import type { ReplicaDriver } from "../../src/replica/replica.ts";
+import { createDriver } from "../../src/replica/start.ts";
 import type { CoreEvent, Effect } from "../../src/rsm/events.ts";
 import { VirtualClock } from "../harness/virtual-clock.ts";
 
@@ -352,14 +353,14 @@ export class Stage {
   }
 
   /** Starts it, and gives it 20 ms. */
-  async start(options: Partial<CoreOptions> = {}, limits: Partial<DriverLimits> = {}): Promise<Replica> {
+  async start(options: Partial<CoreOptions> = {}, limits: Partial<DriverLimits> = {}): Promise<ReplicaDriver> {
     this.setup = {
       ...this.setup,
       options: { ...this.setup.options, ...options },
       limits: { ...this.setup.limits, ...limits },
     };
     let failure: ViewstampError | undefined;
-    const replica = new Replica(this.setup, (error) => {
+    const replica = createDriver(this.setup, (error) => {
       failure = error;
     });
     await this.clock.advance(20);

@@ -7,7 +7,9 @@ import { ViewstampError } from "../../src/protocol/errors.ts";
 import { VERSION } from "../../src/protocol/release.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
 import type { ReplicaEvent } from "../../src/replica/contract.ts";
-import { Replica } from "../../src/replica/replica.ts";
+import { OpenedStorage } from "../../src/replica/opened-storage.ts";
+import type { ReplicaDriver } from "../../src/replica/replica.ts";
+import { createDriver } from "../../src/replica/start.ts";
 import { rejection } from "../harness/rejection.ts";
 import { VirtualClock } from "../harness/virtual-clock.ts";
 import { NOTHING_DURABLE } from "./kit.ts";
@@ -347,12 +349,42 @@ test("a replica killed while it opens its data does not start later", async () =
 
 test("a replica killed while it opens its data closes the storage", async () => {
   const stage = new Stage();
-  const replica = new Replica(stage.setup, () => {});
+  const replica = createDriver(stage.setup, () => {});
   const killed = replica.kill();
   await stage.clock.advance(50);
   await killed;
   assert.equal(stage.disk.calls, ["open", "close"]);
 });
+
+test("a storage that was opened ahead is opened again only after a quarantine", async () => {
+  const stage = new Stage();
+  const opened = new OpenedStorage(stage.disk);
+  await stage.clock.advance(5);
+  createDriver(stage.setup, () => {}, opened);
+  await stage.clock.advance(20);
+  assert.equal([stage.disk.calls, stage.lives.length], [["open"], 1]);
+  assert.throws(() => opened.durable, "the stored log is not kept");
+  stage.core.answer = ({ type }) =>
+    type === "tick" && stage.lives.length === 1 ? [{ type: "setAside", reason: "it lacks entry 4" }] : [];
+  await stage.clock.advance(1000);
+  assert.equal([stage.disk.calls, stage.lives.length], [["open", "setAside", "open", "write"], 2]);
+});
+
+for (const when of ["before", "after"]) {
+  test(`a storage that was opened ahead, and is taken over ${when} the start, stops its node`, async () => {
+    const stage = new Stage();
+    const opened = new OpenedStorage(stage.disk);
+    const error = new ViewstampError("DataInUse", "process 7 has it");
+    await stage.clock.advance(5);
+    if (when === "before") stage.disk.lose(error);
+    const replica = createDriver(stage.setup, () => {}, opened);
+    await stage.clock.advance(20);
+    if (when === "after") stage.disk.lose(error);
+    await stage.clock.advance(20);
+    assert.is(await replica.stopped, error);
+    assert.equal([stage.disk.calls, stage.lives.length], [["open", "close"], when === "before" ? 0 : 1]);
+  });
+}
 
 test("status asks the core", async () => {
   const stage = new Stage();
@@ -381,7 +413,7 @@ for (const wanted of ["setAside", "rejected"]) {
       isCorrupt = false;
       return [{ type: "setAside", reason: "damaged" }];
     };
-    let replica: Replica | undefined;
+    let replica: ReplicaDriver | undefined;
     const observer = ({ event }: ReplicaEvent): void => void (event === wanted && replica?.stop());
     stage.setup = { ...stage.setup, observer };
     replica = await stage.start();

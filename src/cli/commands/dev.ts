@@ -8,8 +8,9 @@ import { httpRoutes } from "../../http/app.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import type { NodeId } from "../../protocol/view.ts";
-import { launch, type Replica } from "../../replica/replica.ts";
-import { setupOf } from "../../setup/replica-setup.ts";
+import type { ReplicaDriver } from "../../replica/replica.ts";
+import { startDriver } from "../../replica/start.ts";
+import { resolveSetup } from "../../setup/replica-setup.ts";
 import { loadUptime } from "../../setup/uptime.ts";
 import { fileStorage } from "../../storage/file.ts";
 import { memoryStorage } from "../../storage/memory.ts";
@@ -69,7 +70,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const ended = new Promise<number>((resolve) => {
     stopWatching = onInterruption(() => resolve(exitCode.ok));
   });
-  const replicas: Replica[] = [];
+  const replicas: ReplicaDriver[] = [];
   try {
     for (const id of Object.keys(cluster)) replicas.push(await startOne(id, cluster, machines, args, terminal));
     if (!isJson) {
@@ -106,21 +107,16 @@ async function startOne(
   machines: readonly AnyMachine[],
   args: Arguments,
   terminal: Terminal,
-): Promise<Replica> {
+): Promise<ReplicaDriver> {
   const storage = args.has("data") ? fileStorage(join(args.text("data"), id)) : memoryStorage();
   const observer = eventLogger(id, args.has("json"), terminal);
   const transport = transportOf(args, ["localhost", ...originsOf(args)]);
-  return launch({
-    ...setupOf(
-      { id, cluster, machines, storage, transport, observer, ...coreOptionsOf(args) },
-      { uptime: await loadUptime() },
-    ),
-    http: httpRoutes,
-  });
+  const options = { id, cluster, machines, storage, transport, observer, ...coreOptionsOf(args) };
+  return startDriver({ ...resolveSetup(options, { uptime: await loadUptime() }), http: httpRoutes });
 }
 
 /** Resolves only if the replica fails. The failure has already been logged as an event. */
-function failureOf({ stopped }: Replica): Promise<number> {
+function failureOf({ stopped }: ReplicaDriver): Promise<number> {
   return new Promise((resolve) => {
     void stopped.then((error: ViewstampError | undefined) => error !== undefined && resolve(exitCodeOf(error)));
   });

@@ -8,7 +8,8 @@ import type { CoreOptions } from "../../protocol/options.ts";
 import type { Storage } from "../../protocol/storage.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { Address, DriverLimits, MakeCoreFactory, ReplicaEvent, ReplicaSetup } from "../../replica/contract.ts";
-import { Replica } from "../../replica/replica.ts";
+import type { ReplicaDriver } from "../../replica/replica.ts";
+import { createDriver } from "../../replica/start.ts";
 import type { CoreEvent, Effect } from "../../rsm/events.ts";
 import { logStorage } from "../../storage/log-storage.ts";
 import { DataFacts } from "../oracle/facts.ts";
@@ -56,7 +57,7 @@ export class SimNode {
   /** Without it, the node counts no downtime. */
   uptime: ReplicaSetup["uptime"];
   readonly #setup: NodeSetup;
-  #replica: Replica | undefined;
+  #replica: ReplicaDriver | undefined;
   #core: ObservedCore | undefined;
   #haltReason = "";
   /**
@@ -88,7 +89,7 @@ export class SimNode {
     return this.up ? this.#core : undefined;
   }
 
-  get replica(): Replica | undefined {
+  get replica(): ReplicaDriver | undefined {
     return this.up ? this.#replica : undefined;
   }
 
@@ -191,11 +192,11 @@ export class SimNode {
     return true;
   }
 
-  #run(proc: SimProcess): Replica {
+  #run(proc: SimProcess): ReplicaDriver {
     const { network, oracle, cluster, machine, makeCoreFactory, options, limits, framed } = this.#setup;
     const { trace } = network.world;
     let lastStepEnded = 0;
-    return new Replica(
+    return createDriver(
       {
         id: this.id,
         cluster,

@@ -1,0 +1,76 @@
+/**
+ * A storage from the call of its `open` on, and what that call has read until a run takes it.
+ * @module
+ */
+import { assert } from "../protocol/errors.ts";
+import type { Done, DurableState, Storage } from "../protocol/storage.ts";
+import type { View } from "../protocol/view.ts";
+import type { Steps } from "../storage/steps.ts";
+import { storageFailure } from "./failures.ts";
+
+export class OpenedStorage {
+  readonly storage: Storage;
+  #phase: "opening" | "open" | "refused" = "opening";
+  /** Why the storage was refused, or that another process has taken it over. */
+  #error: Error | undefined;
+  /** The whole log. The storage keeps its callbacks for life, so this and `#waiting` are dropped after use. */
+  #durable: DurableState | undefined;
+  readonly #waiting: (() => void)[] = [];
+  #onLoss: ((error: Error) => void) | undefined;
+
+  static async open(storage: Storage): Promise<OpenedStorage> {
+    const opened = new OpenedStorage(storage);
+    await new Promise<void>((resolve) => opened.#waiting.push(resolve));
+    if (opened.#phase === "refused") throw opened.#error;
+    return opened;
+  }
+
+  constructor(storage: Storage) {
+    this.storage = storage;
+    const lost = (error: Error): void => {
+      this.#error = error;
+      this.#onLoss?.(error);
+    };
+    storage.open((error, durable) => {
+      this.#durable = durable;
+      this.#phase = durable === undefined ? "refused" : "open";
+      if (durable === undefined) this.#error = error;
+      for (const proceed of this.#waiting.splice(0)) proceed();
+    }, lost);
+  }
+
+  get durable(): DurableState {
+    assert(this.#durable !== undefined, "the storage is open, and no run has taken it");
+    return this.#durable;
+  }
+
+  /** `onLoss` is called if another process takes over the data. */
+  *take(onLoss: (error: Error) => void): Steps<DurableState> {
+    if (this.#error !== undefined) throw storageFailure(this.#error);
+    this.#onLoss = onLoss;
+    if (this.#phase === "opening") yield (done) => this.#waiting.push(() => done(undefined));
+    if (this.#phase === "refused") throw storageFailure(this.#error);
+    const { durable } = this;
+    this.#durable = undefined;
+    return durable;
+  }
+
+  /** Stores a newer view. That is one record, so a crash leaves the old view or the new one. */
+  async adopt(view: View): Promise<void> {
+    await new Promise<void>((resolve, reject) =>
+      this.storage.write([{ kind: "view", view }], (error) => (error === undefined ? resolve() : reject(error))),
+    );
+    this.#durable = { ...this.durable, promised: undefined, accepted: undefined, level: undefined, view };
+  }
+
+  /** A storage that is closed while it opens would keep its lock. One that was refused may be another replica's. */
+  close(done: Done): void {
+    if (this.#phase === "opening") this.#waiting.unshift(() => this.close(done));
+    else if (this.#phase === "open") this.storage.close(done);
+    else done(undefined);
+  }
+
+  closed(): Promise<unknown> {
+    return new Promise((resolve) => this.close(resolve));
+  }
+}

@@ -1,0 +1,8 @@
+/**
+ * The code of a node. `startReplica` and `startCluster` load it on demand, so that importing the package does not.
+ * @module
+ */
+export { startDriver, startNode } from "../replica/start.ts";
+export { loadPlatform } from "./platform.ts";
+export { resolveSetup } from "./replica-setup.ts";
+export { checkRuntimeForNode } from "./runtime.ts";
