@@ -2,8 +2,9 @@
  * Locks a data directory for an offline command, so that no node starts on it meanwhile.
  * @module
  */
+
 import { fileDisk } from "../storage/file/disk.ts";
-import { done } from "./promisify.ts";
+import { callAsync } from "../storage/steps.ts";
 
 /**
  * Holds the directory's lock until `work` ends or calls `unlock`.
@@ -15,12 +16,12 @@ export async function withDirectoryLock<T>(
 ): Promise<T> {
   const disk = fileDisk(directory);
   let lost: Error | undefined;
-  await done((locked) =>
+  await callAsync((locked) =>
     disk.lock(locked, (error) => {
       lost = error;
     }),
   );
-  const release = (): Promise<void> => done((released) => disk.unlock(released));
+  const release = (): Promise<void> => callAsync((released) => disk.unlock(released));
   try {
     return await work(async () => {
       if (lost !== undefined) throw lost;

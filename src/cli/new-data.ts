@@ -33,7 +33,7 @@ import { MUTEX_NAME } from "../storage/file/kernel-lock.ts";
 import { userOf } from "../storage/file/user.ts";
 import { fileStorage } from "../storage/file.ts";
 import { firstBeside, newBeside } from "../storage/names.ts";
-import { done, got } from "./promisify.ts";
+import { callAsync, runAsync } from "../storage/steps.ts";
 
 /** A fencing token is a log index times 2^24, and must stay below 2^63. */
 const MAX_LOG_INDEX = 2 ** 39;
@@ -236,20 +236,20 @@ async function makeData(prefix: string, cluster: NewCluster, member: Member, sig
 function abortable(signal: AbortSignal, cluster: NewCluster): NewCluster {
   const { snapshot } = cluster;
   if (snapshot === undefined) return cluster;
-  const chunk: typeof snapshot.chunk = (index, found) => {
-    if (signal.aborted) found(signal.reason, undefined);
-    else snapshot.chunk(index, found);
+  const chunk: typeof snapshot.chunk = (index) => {
+    signal.throwIfAborted();
+    return snapshot.chunk(index);
   };
   return { ...cluster, snapshot: { ...snapshot, chunk } };
 }
 
 async function fill(directory: string, cluster: NewCluster, { incarnation }: Member): Promise<void> {
   const storage = fileStorage(directory);
-  await got<DurableState>((opened) => storage.open(opened));
+  await callAsync<DurableState>((opened) => storage.open(opened));
   try {
-    await done((written) => writeNewData(storage, cluster, incarnation, written));
+    await runAsync(writeNewData(storage, cluster, incarnation));
   } finally {
-    await done((closed) => storage.close(closed));
+    await callAsync((closed) => storage.close(closed));
   }
 }
 
@@ -262,17 +262,7 @@ async function renameDirectory(from: string, to: string, renamed: () => void = (
     await rmdir(to).catch((error: { code?: string }) => {
       if (error.code !== "ENOENT") throw error;
     });
-    await done((ended) =>
-      retrying(
-        isOpenElsewhere,
-        (tried) =>
-          rename(from, to).then(
-            () => tried(undefined, undefined),
-            (error) => tried(error, undefined),
-          ),
-        ended,
-      ),
-    );
+    await retrying(isOpenElsewhere, () => rename(from, to));
     renamed();
   } catch (error) {
     const { code, path = to } = error as NodeJS.ErrnoException;

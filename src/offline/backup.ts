@@ -3,19 +3,19 @@
  * state, except the last, which describes the backup and proves that it is complete.
  * @module
  */
+
 import * as v from "valibot";
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
 import { clusterId, count, parse, type Schema, versions, viewstamp } from "../protocol/codec/wire-schemas.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
-import type { Done } from "../protocol/storage.ts";
 import type { ClusterId, Viewstamp } from "../protocol/view.ts";
 import { blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf } from "../storage/blocks.ts";
-import type { Callback, Disk, DiskFile, DiskReader } from "../storage/disk.ts";
-import { Corruption, codeIn } from "../storage/errors.ts";
+import type { Disk, DiskFile, DiskReader } from "../storage/disk.ts";
+import { Corruption, codeIn, tryDecoding } from "../storage/errors.ts";
 import { temporaryName } from "../storage/names.ts";
-import { type Block, readBlock, readFileId, scanWhole } from "../storage/scan.ts";
+import { readBlock, readFileHead, scanWhole } from "../storage/scan.ts";
 import { checkFreeSpace, SYNC_EVERY_BYTES } from "../storage/snapshot-writer.ts";
-import { errorOf, inSequence, type Step, then } from "../storage/steps.ts";
+import { callAsync, runAsync, type Steps } from "../storage/steps.ts";
 
 /** What a backup is of. */
 export interface BackupInfo {
@@ -76,67 +76,54 @@ export class BackupWriter {
     this.#encoder = new BackupEncoder(randomId);
   }
 
-  begin(done: Done): void {
-    this.#disk.create(
-      this.#temporary,
-      then(done, (file) => {
-        this.#file = file;
-        this.#isMade = true;
-        this.#append(this.#encoder.head(), done);
-      }),
-    );
-  }
-
-  chunk(chunk: Uint8Array, done: Done): void {
-    const block = this.#encoder.chunk(chunk);
-    inSequence([(next) => this.#append(block, next), (next) => this.#syncSome(next)], done);
+  async begin(): Promise<void> {
+    this.#file = await callAsync<DiskFile>((done) => this.#disk.create(this.#temporary, done));
+    this.#isMade = true;
+    await this.#append(this.#encoder.head());
   }
 
   /** A node's log may share this disk. One large sync would stall that log, and a full disk would stop the node. */
-  #syncSome(done: Done): void {
-    if (this.#bytes - this.#synced < SYNC_EVERY_BYTES) return done(undefined);
+  async chunk(chunk: Uint8Array): Promise<void> {
+    await this.#append(this.#encoder.chunk(chunk));
+    if (this.#bytes - this.#synced < SYNC_EVERY_BYTES) return;
     this.#synced = this.#bytes;
-    this.#file!.sync((error) => (error === undefined ? checkFreeSpace(this.#disk, done) : done(error)));
+    await callAsync((done) => this.#file!.sync(done));
+    await runAsync(checkFreeSpace(this.#disk));
   }
 
-  finish(info: BackupInfo, done: Done): void {
-    const file = this.#file!;
-    inSequence(
-      [
-        (next) => this.#append(this.#encoder.end(info), next),
-        (next) => file.sync(next),
-        (next) => this.#close(next),
-        (next) => this.#disk.rename(this.#temporary, this.#name, next),
-        (next) => {
-          this.#isMade = false;
-          syncBackupDirectory(this.#disk, next);
-        },
-      ],
-      done,
-    );
+  async finish(info: BackupInfo): Promise<void> {
+    await this.#append(this.#encoder.end(info));
+    await callAsync((done) => this.#file!.sync(done));
+    await this.#close();
+    await callAsync((done) => this.#disk.rename(this.#temporary, this.#name, done));
+    this.#isMade = false;
+    await syncBackupDirectory(this.#disk);
   }
 
   /** Removes the temporary file, after a failure at any step. */
-  abandon(done: Done): void {
-    const steps: Step[] = [
-      // The caller already has an error to report, so a failure to close is ignored.
-      (next) => this.#close(() => next(undefined)),
-      (next) => (this.#isMade ? this.#disk.remove(this.#temporary, next) : next(undefined)),
-    ];
-    inSequence(steps, done);
+  async abandon(): Promise<void> {
+    // The caller already has an error to report, so a failure to close is ignored.
+    await this.#close().catch(() => {});
+    if (this.#isMade) await callAsync((done) => this.#disk.remove(this.#temporary, done));
   }
 
-  #close(next: Done): void {
+  async #close(): Promise<void> {
     const file = this.#file;
     this.#file = undefined;
-    if (file === undefined) next(undefined);
-    else file.close(next);
+    if (file !== undefined) await callAsync((done) => file.close(done));
   }
 
-  #append(bytes: Uint8Array, done: Done): void {
+  #append(bytes: Uint8Array): Promise<void> {
     this.#bytes += bytes.length;
-    this.#file!.append(bytes, done);
+    return callAsync((done) => this.#file!.append(bytes, done));
   }
+}
+
+/** Some network shares cannot sync a directory, and a backup there is better than none. A data directory must fail instead. */
+export async function syncBackupDirectory(disk: Disk): Promise<void> {
+  await callAsync((done) => disk.syncDirectory(done)).catch((error: unknown) => {
+    if (!/^(EINVAL|EBADF|ENOSYS|ENOTSUP|EOPNOTSUPP)$/.test(codeIn(error))) throw error;
+  });
 }
 
 /** A verified backup, with the offsets of its chunks. */
@@ -148,45 +135,26 @@ export interface Backup {
   readonly bytes: number;
 }
 
-/** Verifies the whole file. Fails with `Corruption` if it is corrupt or incomplete. */
-export function readBackup(disk: DiskReader, name: string, bytes: number, done: Callback<Backup>): void {
-  const failed: Done = (error) => done(error, undefined);
+/** Verifies the whole file. Throws `Corruption` if it is corrupt or incomplete. */
+export function* readBackup(disk: DiskReader, name: string, bytes: number): Steps<Backup> {
+  const { id } = yield* readFileHead(disk, name, "backup");
   let last = new Uint8Array(0);
   const offsets: number[] = [];
-  const see = ({ content, offset }: Block): void => {
+  yield* scanWhole(disk, { name, id, from: HEAD_BYTES, limit: bytes }, ({ content, offset }) => {
     offsets.push(offset);
     last = content.slice();
-  };
-  readFileId(
-    disk,
-    name,
-    "backup",
-    then(failed, (id) =>
-      scanWhole(disk, { name, id, from: HEAD_BYTES, limit: bytes }, see, (error) => {
-        if (error !== undefined) return failed(error);
-        let info: BackupInfo | undefined;
-        const fault = errorOf(() => {
-          const end = parse(endSchema, decodeValue(last), "backup");
-          if (end.chunks === offsets.length - 1) info = end.info;
-        });
-        if (fault !== undefined || info === undefined) return failed(new Corruption(`${name} is incomplete`));
-        done(undefined, { info, name, id, offsets: offsets.slice(0, -1), bytes });
-      }),
-    ),
-  );
-}
-
-export function readBackupChunk(disk: DiskReader, backup: Backup, index: number, done: Callback<Uint8Array>): void {
-  const { name, id, offsets, bytes } = backup;
-  readBlock(disk, { name, id, from: offsets[index]!, limit: bytes }, (error, block) => {
-    const fault = error ?? (block === undefined ? new Corruption(`chunk ${index} of ${name} is corrupt`) : undefined);
-    done(fault, block?.content);
   });
+  const end = tryDecoding(() => parse(endSchema, decodeValue(last), "backup"));
+  if (end?.chunks !== offsets.length - 1) throw new Corruption(`${name} is incomplete`);
+  return { info: end.info, name, id, offsets: offsets.slice(0, -1), bytes };
 }
 
-/** Some network shares cannot sync a directory, and a backup there is better than none. A data directory must fail instead. */
-export function syncBackupDirectory(disk: Disk, done: Done): void {
-  disk.syncDirectory((error) =>
-    done(/^(EINVAL|EBADF|ENOSYS|ENOTSUP|EOPNOTSUPP)$/.test(codeIn(error)) ? undefined : error),
-  );
+export function* readBackupChunk(
+  disk: DiskReader,
+  { name, id, offsets, bytes }: Backup,
+  index: number,
+): Steps<Uint8Array> {
+  const block = yield* readBlock(disk, { name, id, from: offsets[index]!, limit: bytes });
+  if (block === undefined) throw new Corruption(`chunk ${index} of ${name} is corrupt`);
+  return block.content;
 }

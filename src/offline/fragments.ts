@@ -3,15 +3,16 @@
  * So a fragment after the corruption may still continue from the snapshot, and one before it from the start of the log.
  * @module
  */
+
 import type { Entry } from "../protocol/entry.ts";
 import { assert } from "../protocol/errors.ts";
 import { ORIGIN, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
-import type { Callback, DiskReader } from "../storage/disk.ts";
+import type { DiskReader } from "../storage/disk.ts";
 import { LogShape } from "../storage/log-shape.ts";
 import { type Inventory, segmentName } from "../storage/names.ts";
 import type { Checkpoint, LogRecord, Metadata } from "../storage/records.ts";
 import { readSegmentHead } from "../storage/segment.ts";
-import { errorOf, inSequence, type Step } from "../storage/steps.ts";
+import { errorOf, ignoringFailure, type Steps } from "../storage/steps.ts";
 import { StoredState } from "../storage/stored-state.ts";
 import { areDifferentIds } from "./mentions.ts";
 import { type Piece, survey } from "./survey.ts";
@@ -111,11 +112,7 @@ function knowing(facts: Metadata | undefined): StoredState {
 }
 
 /** The fragments of all segments in order, including those before a missing segment. Fails only on an I/O error. */
-export function readFragments(
-  disk: DiskReader,
-  { strays, segments, bytesOf }: Inventory,
-  done: Callback<readonly Fragment[]>,
-): void {
+export function* readFragments(disk: DiskReader, { strays, segments, bytesOf }: Inventory): Steps<readonly Fragment[]> {
   const fragments: Fragment[] = [];
   let isIntact = false;
   const begin = (beginning: Beginning): void => {
@@ -142,22 +139,18 @@ export function readFragments(
       else begin({ facts, start: shape.end, shape });
     } else if (content.type !== "block" || errorOf(() => take(content.records)) !== undefined) isIntact = false;
   };
-  const steps = [...strays, ...segments].map(
-    (number, index, all): Step =>
-      (next) => {
-        if (all[index - 1] !== number - 1) isIntact = false;
-        const bytesIn = (one: number): number => bytesOf.get(segmentName(one)) ?? 0;
-        readSegmentHead(disk, number + 1, bytesIn(number + 1), (_, follower) => {
-          const visitBefore = (piece: Piece): void => {
-            // Bytes beyond the length that the next checkpoint records are ignored.
-            const isFollowed = follower !== undefined && goesOn(follower.checkpoint);
-            const limit = isFollowed ? follower.checkpoint.previousBytes : Number.POSITIVE_INFINITY;
-            if (piece.offset + piece.bytes <= limit) visit(piece);
-            else if (piece.offset < limit) isIntact = false;
-          };
-          survey(disk, { name: segmentName(number), kind: "log", bytes: bytesIn(number) }, visitBefore, next);
-        });
-      },
-  );
-  inSequence(steps, (error) => done(error, error === undefined ? fragments : undefined));
+  const bytesIn = (number: number): number => bytesOf.get(segmentName(number)) ?? 0;
+  const numbers = [...strays, ...segments];
+  for (const [index, number] of numbers.entries()) {
+    if (numbers[index - 1] !== number - 1) isIntact = false;
+    const follower = yield* ignoringFailure(readSegmentHead(disk, number + 1, bytesIn(number + 1)));
+    yield* survey(disk, { name: segmentName(number), kind: "log", bytes: bytesIn(number) }, (piece) => {
+      // Bytes beyond the length that the next checkpoint records are ignored.
+      const isFollowed = follower !== undefined && goesOn(follower.checkpoint);
+      const limit = isFollowed ? follower.checkpoint.previousBytes : Number.POSITIVE_INFINITY;
+      if (piece.offset + piece.bytes <= limit) visit(piece);
+      else if (piece.offset < limit) isIntact = false;
+    });
+  }
+  return fragments;
 }

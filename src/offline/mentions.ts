@@ -3,11 +3,12 @@
  * contradict, and must not reuse any log index that they name.
  * @module
  */
+
 import type { ClusterId, Incarnation } from "../protocol/view.ts";
-import type { Callback, DiskReader } from "../storage/disk.ts";
+import type { DiskReader } from "../storage/disk.ts";
 import { type Inventory, segmentName } from "../storage/names.ts";
 import type { LogRecord, SnapshotRef } from "../storage/records.ts";
-import { inSequence, type Step } from "../storage/steps.ts";
+import type { Steps } from "../storage/steps.ts";
 import { type Piece, survey } from "./survey.ts";
 
 export interface SnapshotMention {
@@ -37,20 +38,13 @@ export function areDifferentIds<Id extends ClusterId | Incarnation>(
 }
 
 /** Fails only on an I/O error. */
-export function readMentions(
-  disk: DiskReader,
-  { strays, segments, bytesOf }: Inventory,
-  done: Callback<Mentions>,
-): void {
+export function* readMentions(disk: DiskReader, { strays, segments, bytesOf }: Inventory): Steps<Mentions> {
   const notes = new MentionCollector();
-  const steps = [...strays, ...segments].map(segmentName).map(
-    (name): Step =>
-      (next) => {
-        notes.beginFile();
-        survey(disk, { name, kind: "log", bytes: bytesOf.get(name) ?? 0 }, (piece) => notes.visit(piece), next);
-      },
-  );
-  inSequence(steps, (error) => done(error, error === undefined ? notes : undefined));
+  for (const name of [...strays, ...segments].map(segmentName)) {
+    notes.beginFile();
+    yield* survey(disk, { name, kind: "log", bytes: bytesOf.get(name) ?? 0 }, (piece) => notes.visit(piece));
+  }
+  return notes;
 }
 
 class MentionCollector implements Mentions {

@@ -4,19 +4,19 @@
  * (docs/internals/lock-protocol.md).
  * @module
  */
+
 import { decodeCall } from "../protocol/calls.ts";
 import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion, ReplicatedMachine } from "../protocol/machine.ts";
 import { canRun, oldestOf, SYSTEM_MACHINE, versionsText, withoutSystem } from "../protocol/machine-versions.ts";
-import type { Done, DurableMachines, Storage } from "../protocol/storage.ts";
+import type { DurableMachines, Storage } from "../protocol/storage.ts";
 import type { ClusterId, Incarnation, Member, View, Viewstamp } from "../protocol/view.ts";
 import { ReplicatedState } from "../rsm/state/state.ts";
 import { movedHeader } from "../rsm/state/state-chunks.ts";
-import type { Callback } from "../storage/disk.ts";
 import { readChunk } from "../storage/snapshot-reader.ts";
-import { errorOf, inSequence, type Step, then } from "../storage/steps.ts";
+import { call, errorOf, type Steps } from "../storage/steps.ts";
 import { movedEntries, movedViewstamp } from "./relocation.ts";
 import type { Salvaged } from "./salvage.ts";
 
@@ -41,7 +41,7 @@ export interface NewSnapshot extends ChunkList {
 
 export interface ChunkList {
   readonly count: number;
-  readonly chunk: (index: number, done: Callback<Uint8Array>) => void;
+  readonly chunk: (index: number) => Steps<Uint8Array>;
 }
 
 /** The state in a backup. */
@@ -96,51 +96,37 @@ export interface SalvageOptions {
  * replies that clients have seen must stay true. Only the resulting state moves to a higher index. A build that lacks
  * the machines can only renumber the entries, and reports that in `isRenumbered`.
  *
- * Fails with `InvalidInput` if the machines that the log starts with are unknown or missing from this build.
+ * Throws `InvalidInput` if the machines that the log starts with are unknown or missing from this build.
  */
-export function clusterFromSalvage(
-  options: SalvageOptions,
-  done: Callback<NewCluster & { readonly isRenumbered: boolean }>,
-): void {
+export function* clusterFromSalvage(options: SalvageOptions): Steps<NewCluster & { readonly isRenumbered: boolean }> {
   const { clusterId, found, member, machine } = options;
   const { facts, base, entries, highest } = found;
   const end = entries.at(-1) ?? base;
   const last = Math.max(facts.view?.vid ?? 0, base.vid, entries.at(-1)?.vid ?? 0);
   const stored = storedChunks(found);
-  const failed: Done = (error) => done(error, undefined);
   const common = { clusterId, view: firstView([member], last) };
   const machines = machinesKnown(found) ?? (stored === undefined ? machinesGuessed(options) : undefined);
   if (machines === undefined && stored === undefined && versionsCalled(entries).size > 0)
-    return failed(unknownBeginning(entries, machine));
+    throw unknownBeginning(entries, machine);
   const given = { ...common, machines: forEntries(machines, entries, 0) };
-  if (options.skip === 0)
-    return done(undefined, { ...given, snapshot: snapshotAt(base, stored), entries, isRenumbered: false });
+  if (options.skip === 0) return { ...given, snapshot: snapshotAt(base, stored), entries, isRenumbered: false };
   const skip = highest - end.seqno + options.skip;
   // The starting state is saved first, because a failed execution leaves the machine in an unusable state.
   let begun = stored;
   const lacking = errorOf(() => {
     begun ??= emptyState(machine, machines?.origin);
   });
-  const executed = (error: Error | undefined, chunks: ChunkList | undefined): void => {
-    if (error !== undefined) return failed(error);
-    if (chunks !== undefined)
-      return done(undefined, {
-        ...given,
-        snapshot: movedSnapshot(movedViewstamp(end, skip), chunks),
-        entries: [],
-        isRenumbered: false,
-      });
-    if (begun === undefined) return failed(lacking!);
-    done(undefined, {
-      ...common,
-      machines: forEntries(machines, entries, skip),
-      snapshot: movedSnapshot(movedViewstamp(base, skip), begun),
-      entries: movedEntries(entries, base, skip),
-      isRenumbered: entries.length > 0,
-    });
+  const chunks = entries.length === 0 ? stored : yield* executeAll(options, machines?.origin, stored);
+  if (chunks !== undefined)
+    return { ...given, snapshot: movedSnapshot(movedViewstamp(end, skip), chunks), entries: [], isRenumbered: false };
+  if (begun === undefined) throw lacking;
+  return {
+    ...common,
+    machines: forEntries(machines, entries, skip),
+    snapshot: movedSnapshot(movedViewstamp(base, skip), begun),
+    entries: movedEntries(entries, base, skip),
+    isRenumbered: entries.length > 0,
   };
-  if (entries.length === 0) executed(undefined, stored);
-  else executeAll(options, machines?.origin, stored, executed);
 }
 
 /**
@@ -200,12 +186,7 @@ function unknownBeginning(entries: readonly Entry[], machine: ReplicatedMachine 
 }
 
 function storedChunks({ disk, snapshot }: Salvaged): ChunkList | undefined {
-  return (
-    snapshot && {
-      count: snapshot.note.chunks,
-      chunk: (index, done) => readChunk(disk, snapshot, index, done),
-    }
-  );
+  return snapshot && { count: snapshot.note.chunks, chunk: (index) => readChunk(disk, snapshot, index) };
 }
 
 function snapshotAt(at: Viewstamp, chunks: ChunkList | undefined): NewSnapshot | undefined {
@@ -213,69 +194,48 @@ function snapshotAt(at: Viewstamp, chunks: ChunkList | undefined): NewSnapshot |
 }
 
 /** The state after all entries, or `undefined` if this build cannot execute them. */
-function executeAll(
+function* executeAll(
   { found, machine }: SalvageOptions,
   origin: readonly MachineVersion[] | undefined,
   stored: ChunkList | undefined,
-  done: Callback<ChunkList>,
-): void {
-  if (machine === undefined) return done(undefined, undefined);
+): Steps<ChunkList | undefined> {
+  if (machine === undefined) return undefined;
   const { base, entries } = found;
   const state = new ReplicatedState(machine);
-  const failed: Done = (error) => done(error, undefined);
-  const execute = (): void => {
-    let chunks: ChunkList | undefined;
-    const refusal = errorOf(() => {
-      for (const entry of entries) state.apply(entry, found.facts.machines?.outcomes);
-      chunks = chunksOf(state);
-    });
-    done(undefined, refusal === undefined ? chunks : undefined);
-  };
-  if (stored === undefined) {
-    if (origin === undefined) return done(undefined, undefined);
-    state.begin(origin);
-    return execute();
+  if (stored !== undefined) {
+    const restoration = state.restore(base);
+    for (let index = 0; index < stored.count; index++) {
+      const bytes = yield* stored.chunk(index);
+      if (errorOf(() => restoration.chunk(bytes)) !== undefined) return undefined;
+    }
+    if (errorOf(() => restoration.finish()) !== undefined) return undefined;
+  } else if (origin !== undefined) state.begin(origin);
+  else return undefined;
+  try {
+    for (const entry of entries) state.apply(entry, found.facts.machines?.outcomes);
+    return chunksOf(state);
+  } catch {
+    return undefined;
   }
-  const restoration = state.restore(base);
-  const next = (index: number): void => {
-    if (index < stored.count)
-      return stored.chunk(
-        index,
-        then(failed, (bytes) => restored(index, bytes)),
-      );
-    if (errorOf(() => restoration.finish()) === undefined) execute();
-    else done(undefined, undefined);
-  };
-  const restored = (index: number, bytes: Uint8Array): void => {
-    if (errorOf(() => restoration.chunk(bytes)) === undefined) next(index + 1);
-    else done(undefined, undefined);
-  };
-  next(0);
 }
 
 /** Durably writes one node's data into an open, empty storage. */
-export function writeNewData(storage: Storage, cluster: NewCluster, incarnation: Incarnation, done: Done): void {
+export function* writeNewData(storage: Storage, cluster: NewCluster, incarnation: Incarnation): Steps {
   const { clusterId, view, machines, snapshot, entries } = cluster;
   const identity = { kind: "identity", incarnation, clusterId } as const;
   const appended = entries.length > 0 ? [{ kind: "append", entries } as const] : [];
   const begun = machines === undefined ? [] : [{ kind: "machines", ...machines } as const];
   const records = [identity, ...begun, ...appended, { kind: "view", view } as const];
-  const written: Step = (next) => storage.write(records, next);
-  if (snapshot === undefined) return written(done);
-  const based: Step = (next) => storage.write([{ kind: "base", at: snapshot.at }], next);
-  inSequence([(next) => writeSnapshot(storage, snapshot, next), based, written], done);
-}
-
-function writeSnapshot(storage: Storage, { at, count, chunk }: NewSnapshot, done: Done): void {
-  const writer = storage.writeSnapshot(at);
-  const next = (index: number): void => {
-    if (index === count) return writer.commit(done);
-    chunk(
-      index,
-      then(done, (bytes) => writer.write(bytes, (error) => (error === undefined ? next(index + 1) : done(error)))),
-    );
-  };
-  next(0);
+  if (snapshot !== undefined) {
+    const writer = storage.writeSnapshot(snapshot.at);
+    for (let index = 0; index < snapshot.count; index++) {
+      const bytes = yield* snapshot.chunk(index);
+      yield (done) => writer.write(bytes, done);
+    }
+    yield (done) => writer.commit(done);
+    yield (done) => storage.write([{ kind: "base", at: snapshot.at }], done);
+  }
+  yield (done) => storage.write(records, done);
 }
 
 /**
@@ -297,15 +257,10 @@ function forEntries(
 
 /** The same state at another log index. */
 function movedSnapshot(at: Viewstamp, { count, chunk }: ChunkList): NewSnapshot {
-  const moved = (index: number, done: Callback<Uint8Array>): void =>
-    chunk(index, (error, bytes) => {
-      if (error !== undefined || index > 0) return done(error, bytes);
-      let header: Uint8Array | undefined;
-      const fault = errorOf(() => {
-        header = movedHeader(bytes!, at);
-      });
-      done(fault, header);
-    });
+  function* moved(index: number): Steps<Uint8Array> {
+    const bytes = yield* chunk(index);
+    return index === 0 ? movedHeader(bytes, at) : bytes;
+  }
   return { at, count, chunk: moved };
 }
 
@@ -327,5 +282,5 @@ function chunksOf(state: ReplicatedState): ChunkList {
   const chunks: Uint8Array[] = [];
   const made = state.snapshot();
   for (let next = made.next(); next.done !== true; next = made.next()) chunks.push(next.value);
-  return { count: chunks.length, chunk: (index, done) => done(undefined, chunks[index]) };
+  return { count: chunks.length, chunk: (index) => call((done) => done(undefined, chunks[index])) };
 }

@@ -1,15 +1,9 @@
-/**
- * Finds what is left in a corrupt data directory, and which parts belong together. A snapshot file does not name its
- * cluster; only the log record that refers to it does.
- * @module
- */
-import type { Done } from "../protocol/storage.ts";
-import type { Callback, DiskReader } from "../storage/disk.ts";
+import type { DiskReader } from "../storage/disk.ts";
 import { Corruption } from "../storage/errors.ts";
 import { type Inventory, snapshotName } from "../storage/names.ts";
 import type { Metadata } from "../storage/records.ts";
 import { type StoredSnapshot, verifySnapshot } from "../storage/snapshot-reader.ts";
-import { inSequence, type Step, then } from "../storage/steps.ts";
+import { catching, type Steps } from "../storage/steps.ts";
 import { type Fragment, readFragments } from "./fragments.ts";
 import { findIntactSnapshots, type ViewstampOfState } from "./intact-snapshots.ts";
 import { areDifferentIds, type Mentions, readMentions, type SnapshotMention } from "./mentions.ts";
@@ -26,54 +20,31 @@ export interface Remnants {
 }
 
 /** Fails only on an I/O error. */
-export function findRemnants(
-  disk: DiskReader,
-  inventory: Inventory,
-  viewstampOf: ViewstampOfState,
-  done: Callback<Remnants>,
-): void {
-  const failed: Done = (error) => done(error, undefined);
-  const findRest = (mentions: Mentions, named: readonly RecordedSnapshot[]): void => {
-    const snapshots = inventory.snapshots.filter((number) => named.every(({ note }) => note.number !== number));
-    const found = (whole: readonly StoredSnapshot[]): void =>
-      readFragments(disk, inventory, (error, fragments) =>
-        done(error, fragments && { mentions, fragments, named, whole }),
-      );
-    findIntactSnapshots(disk, { ...inventory, snapshots }, viewstampOf, then(failed, found));
-  };
-  const findNamed = (mentions: Mentions): void =>
-    findNamedSnapshots(
-      disk,
-      inventory,
-      mentions,
-      then(failed, (named) => findRest(mentions, named)),
-    );
-  readMentions(disk, inventory, then(failed, findNamed));
+export function* findRemnants(disk: DiskReader, inventory: Inventory, viewstampOf: ViewstampOfState): Steps<Remnants> {
+  const mentions = yield* readMentions(disk, inventory);
+  const named = yield* findNamedSnapshots(disk, inventory, mentions);
+  const snapshots = inventory.snapshots.filter((number) => named.every(({ note }) => note.number !== number));
+  const whole = yield* findIntactSnapshots(disk, { ...inventory, snapshots }, viewstampOf);
+  return { mentions, named, whole, fragments: yield* readFragments(disk, inventory) };
 }
 
 /**
  * The snapshots that match their records, in log order. Most records refer to snapshots that were replaced since. Fails
  * only on an I/O error.
  */
-export function findNamedSnapshots(
+export function* findNamedSnapshots(
   disk: DiskReader,
   { bytesOf }: Inventory,
   { snapshots }: Mentions,
-  done: Callback<readonly RecordedSnapshot[]>,
-): void {
+): Steps<readonly RecordedSnapshot[]> {
   const found: RecordedSnapshot[] = [];
   // Each segment's checkpoint repeats the newest record.
   const namings = new Map(snapshots.map((naming) => [`${naming.note.number} ${naming.note.id}`, naming]));
-  const there = [...namings.values()].filter(({ note }) => bytesOf.has(snapshotName(note.number)));
-  const steps = there.map(
-    ({ note, clusterId }): Step =>
-      (next) =>
-        verifySnapshot(disk, note, bytesOf.get(snapshotName(note.number)), (error, snapshot) => {
-          if (snapshot !== undefined) found.push({ ...snapshot, clusterId });
-          next(error instanceof Corruption ? undefined : error);
-        }),
-  );
-  inSequence(steps, (error) => done(error, error === undefined ? found : undefined));
+  for (const { note, clusterId } of namings.values()) {
+    const snapshot = yield* catching(Corruption, verifySnapshot(disk, note, bytesOf.get(snapshotName(note.number))));
+    if (!(snapshot instanceof Corruption)) found.push({ ...snapshot, clusterId });
+  }
+  return found;
 }
 
 /** The newest snapshot that a log with this metadata may continue from. */

@@ -3,10 +3,10 @@
  * read is lost.
  * @module
  */
+
 import type { Entry } from "../protocol/entry.ts";
-import type { Done } from "../protocol/storage.ts";
 import { type ClusterId, ORIGIN, type Viewstamp } from "../protocol/view.ts";
-import type { Callback, DiskReader, FileInfo } from "../storage/disk.ts";
+import type { DiskReader, FileInfo } from "../storage/disk.ts";
 import { Corruption } from "../storage/errors.ts";
 import { examine, type Finding, findSnapshot, hasBegun, whatLacks } from "../storage/examination.ts";
 import {
@@ -20,8 +20,9 @@ import {
 import { namesBelow } from "../storage/quarantine.ts";
 import type { Metadata } from "../storage/records.ts";
 import { LogReplay } from "../storage/replay.ts";
+import { listFiles } from "../storage/scan.ts";
 import type { StoredSnapshot } from "../storage/snapshot-reader.ts";
-import { inSequence, then } from "../storage/steps.ts";
+import { catching, type Steps } from "../storage/steps.ts";
 import { isOfMember, type StoredState } from "../storage/stored-state.ts";
 import { Fragment } from "./fragments.ts";
 import type { ViewstampOfState } from "./intact-snapshots.ts";
@@ -56,18 +57,12 @@ export interface Other {
   readonly through: Viewstamp | undefined;
 }
 
-/** Fails with `Corruption` if nothing is usable. `viewstampOf` is used for snapshots that no log record refers to. */
-export function salvage(disk: DiskReader, viewstampOf: ViewstampOfState, done: Callback<Salvaged>): void {
-  const failed: Done = (error) => done(error, undefined);
-  examine(
-    disk,
-    { keepsEntries: false },
-    then(failed, (finding) => {
-      const sources = sourcesIn(disk, finding).map((source) => ({ ...source, viewstampOf }));
-      if (sources.length === 0) failed(new Corruption(`there is no data in ${disk.name}`));
-      else takeFurthest(sources, done);
-    }),
-  );
+/** Throws `Corruption` if nothing is usable. `viewstampOf` is used for snapshots that no log record refers to. */
+export function* salvage(disk: DiskReader, viewstampOf: ViewstampOfState): Steps<Salvaged> {
+  const finding = yield* examine(disk, { keepsEntries: false });
+  const sources = sourcesIn(disk, finding).map((source) => ({ ...source, viewstampOf }));
+  if (sources.length === 0) throw new Corruption(`there is no data in ${disk.name}`);
+  return yield* takeFurthest(sources);
 }
 
 /** The current and the quarantined sets of files, newest first. Each set is presented under its original file names. */
@@ -79,7 +74,7 @@ function sourcesIn(disk: DiskReader, { files, note, verdict }: Finding): FileSet
   const quarantines = [...numbers].sort((a, b) => b - a);
   const present = names.filter((name) => quarantineNumberOf(name) === undefined && !spared.includes(name));
   const isNew = quarantines.length === 0 && note === undefined;
-  const counts = verdict.type === "damaged" || (verdict.type === "sound" && isNew) || hasBegun(verdict);
+  const counts = verdict.type === "corrupt" || (verdict.type === "sound" && isNew) || hasBegun(verdict);
   const setOf = (nameOf: ReadonlyMap<string, string>, quarantine: number | undefined): FileSet => {
     // A quarantine does not rename the previous files, but covers them by their numbers. Release 0.7.0 could choose too
     // low a number, so the newest quarantine also has those that no later data can have written.
@@ -131,40 +126,34 @@ function listed(nameOf: ReadonlyMap<string, string>, { bytesOf }: Inventory): Fi
  * Reads every set of files, because the newest set may not have the longest log. Older data of the same cluster is
  * never preferred to an intact member's data.
  */
-function takeFurthest(sources: readonly Source[], done: Callback<Salvaged>): void {
+function* takeFurthest(sources: readonly Source[]): Steps<Salvaged> {
   let furthest: Candidate | undefined;
-  let fault: Error | undefined;
+  let fault: Corruption | undefined;
   const others: Other[] = [];
   const clusters = new Set<ClusterId>();
   let highest = 0;
   const noteSeqno = (seqno: number): void => {
     highest = Math.max(highest, seqno);
   };
-  const steps = sources.map((source) => (next: Done) => {
-    readWithPrevious(source, noteSeqno, (error, candidate) => {
-      if (candidate === undefined && !(error instanceof Corruption)) return next(error);
-      if (candidate !== undefined) noteSeqno(lastOf(candidate).seqno);
-      const clusterId = candidate?.facts.identity?.clusterId;
-      if (clusterId !== undefined) clusters.add(clusterId);
-      if (candidate === undefined) {
-        fault ??= error;
-        others.push({ quarantine: source.quarantine, vid: 0, through: undefined });
-      } else if (
-        furthest === undefined ||
-        (!isIntactMember(furthest) && isBefore(reachOf(furthest), reachOf(candidate)))
-      ) {
-        if (furthest !== undefined) others.push(otherOf(furthest));
-        furthest = candidate;
-      } else others.push(otherOf(candidate));
-      next(undefined);
-    });
-  });
-  inSequence(steps, (error) => {
-    if (error !== undefined || furthest === undefined) return done(error ?? fault, undefined);
-    const mixed = `the directory holds data of several clusters (${[...clusters].join(", ")}). "viewstamp log dump DIR" shows what each file holds; move the files of the clusters that you do not want to recover elsewhere`;
-    const warnings = clusters.size > 1 ? [...furthest.warnings, mixed] : furthest.warnings;
-    done(undefined, { ...furthest, warnings, others, highest });
-  });
+  for (const source of sources) {
+    const candidate = yield* readWithPrevious(source, noteSeqno);
+    if (candidate instanceof Corruption) {
+      fault ??= candidate;
+      others.push({ quarantine: source.quarantine, vid: 0, through: undefined });
+      continue;
+    }
+    noteSeqno(lastOf(candidate).seqno);
+    const clusterId = candidate.facts.identity?.clusterId;
+    if (clusterId !== undefined) clusters.add(clusterId);
+    if (furthest === undefined || (!isIntactMember(furthest) && isBefore(reachOf(furthest), reachOf(candidate)))) {
+      if (furthest !== undefined) others.push(otherOf(furthest));
+      furthest = candidate;
+    } else others.push(otherOf(candidate));
+  }
+  if (furthest === undefined) throw fault;
+  const mixed = `the directory holds data of several clusters (${[...clusters].join(", ")}). "viewstamp log dump DIR" shows what each file holds; move the files of the clusters that you do not want to recover elsewhere`;
+  const warnings = clusters.size > 1 ? [...furthest.warnings, mixed] : furthest.warnings;
+  return { ...furthest, warnings, others, highest };
 }
 
 function otherOf(candidate: Candidate): Other {
@@ -201,53 +190,40 @@ function knowsMore(one: Candidate, other: Candidate): boolean {
 }
 
 /** Corrupt data is read again together with the previous snapshot and log, which count only if they do better. */
-function readWithPrevious(source: Source, noteSeqno: (seqno: number) => void, done: Callback<Candidate>): void {
-  read(source, noteSeqno, (error, own) => {
-    const corruption = error instanceof Corruption ? error.message : own?.corruption;
-    if (corruption === undefined || source.withPrevious === undefined) return done(error, own);
-    read({ ...source, disk: source.withPrevious }, noteSeqno, (fault, found) => {
-      if (fault !== undefined && !(fault instanceof Corruption)) return done(fault, undefined);
-      if (found === undefined || (own !== undefined && knowsMore(own, found))) return done(error, own);
-      // The later snapshot wins a tie, because the code that wrote the entries before it may be edited or deleted.
-      if (own !== undefined && !knowsMore(found, own) && found.base.seqno <= own.base.seqno) return done(error, own);
-      done(undefined, { ...found, corruption, warnings: [...found.warnings, "reading the older files previous-*"] });
-    });
-  });
+function* readWithPrevious(source: Source, noteSeqno: (seqno: number) => void): Steps<Reading> {
+  const own = yield* read(source, noteSeqno);
+  const corruption = corruptionOf(own);
+  if (corruption === undefined || source.withPrevious === undefined) return own;
+  const found = yield* read({ ...source, disk: source.withPrevious }, noteSeqno);
+  if (found instanceof Corruption) return own;
+  if (!(own instanceof Corruption)) {
+    // The later snapshot wins a tie, because the code that wrote the entries before it may be edited or deleted.
+    if (knowsMore(own, found) || (!knowsMore(found, own) && found.base.seqno <= own.base.seqno)) return own;
+  }
+  return { ...found, corruption, warnings: [...found.warnings, "reading the older files previous-*"] };
 }
 
 /** Calls `noteSeqno` with the log indexes that corrupt data mentions. */
-function read(source: Source, noteSeqno: (seqno: number) => void, done: Callback<Candidate>): void {
-  const failed: Done = (error) => done(error, undefined);
-  const readCorrupt = (inventory: Inventory, corruption: Corruption, candidate: Candidate | undefined): void =>
-    findRemnants(
-      source.disk,
-      inventory,
-      source.viewstampOf,
-      then(failed, (remnants) => {
-        noteSeqno(remnants.mentions.highest);
-        for (const { note } of remnants.whole) noteSeqno(note.at.seqno);
-        const other = bestOf(source, remnants, corruption);
-        const best =
-          candidate === undefined || (other !== undefined && knowsMore(other, candidate)) ? other : candidate;
-        const warnings = warningsOf(remnants, best?.snapshot);
-        if (best === undefined) failed(new Corruption([corruption.message, ...warnings].join("; ")));
-        else done(undefined, { ...best, warnings });
-      }),
-    );
-  source.disk.list(
-    then(failed, (files) =>
-      readNewest(source, files, undefined, (error, candidate) => {
-        const corruption =
-          candidate === undefined ? error : candidate.corruption && new Corruption(candidate.corruption);
-        if (corruption instanceof Corruption) readCorrupt(takeInventory(files), corruption, candidate);
-        else done(error, candidate);
-      }),
-    ),
-  );
+function* read(source: Source, noteSeqno: (seqno: number) => void): Steps<Reading> {
+  const files = yield* listFiles(source.disk);
+  const newest = yield* readNewest(source, files);
+  const corruption = corruptionOf(newest);
+  if (corruption === undefined) return newest;
+  const remnants = yield* findRemnants(source.disk, takeInventory(files), source.viewstampOf);
+  noteSeqno(remnants.mentions.highest);
+  for (const { note } of remnants.whole) noteSeqno(note.at.seqno);
+  const other = bestOf(source, remnants, corruption);
+  const best = newest instanceof Corruption || (other !== undefined && knowsMore(other, newest)) ? other : newest;
+  const warnings = warningsOf(remnants, best?.snapshot);
+  return best === undefined ? new Corruption([corruption, ...warnings].join("; ")) : { ...best, warnings };
+}
+
+function corruptionOf(reading: Reading): string | undefined {
+  return reading instanceof Corruption ? reading.message : reading.corruption;
 }
 
 /** The log fragment that continues furthest from a snapshot or from the start of the log. */
-function bestOf({ disk, quarantine }: Source, remnants: Remnants, corruption: Corruption): Candidate | undefined {
+function bestOf({ disk, quarantine }: Source, remnants: Remnants, corruption: string): Candidate | undefined {
   // An empty fragment lets a snapshot be used without any log.
   const nothing = new Fragment({ facts: undefined, start: undefined });
   const candidates = [nothing, ...remnants.fragments].flatMap((fragment) =>
@@ -256,7 +232,7 @@ function bestOf({ disk, quarantine }: Source, remnants: Remnants, corruption: Co
       const entries = fragment.after(base);
       if (entries === undefined && snapshot === undefined) return [];
       const state = { facts: fragment.facts, snapshot, base, entries: entries ?? [] };
-      return [{ disk, quarantine, corruption: corruption.message, warnings: [], ...state }];
+      return [{ disk, quarantine, corruption, warnings: [], ...state }];
     }),
   );
   // On a tie the later fragment wins, because its metadata is newer.
@@ -268,63 +244,54 @@ function bestOf({ disk, quarantine }: Source, remnants: Remnants, corruption: Co
 
 type Candidate = Omit<Salvaged, "others" | "highest">;
 
+/** What a set of files holds, or why it is unusable. */
+type Reading = Candidate | Corruption;
+
 type FileSet = Pick<Salvaged, "disk" | "quarantine"> & { readonly withPrevious?: DiskReader };
 
 type Source = FileSet & { readonly viewstampOf: ViewstampOfState };
 
-/**
- * Tries the newest consecutive segments, then those before the gap, then the snapshot alone. `corruption` is the first
- * problem that was found.
- */
-function readNewest(
-  source: Source,
-  files: readonly FileInfo[],
-  corruption: string | undefined,
-  done: Callback<Candidate>,
-): void {
-  const { disk, quarantine } = source;
+/** Tries the newest consecutive segments, then those before the gap, then a snapshot alone. */
+function* readNewest({ disk, quarantine }: Source, all: readonly FileInfo[]): Steps<Reading> {
   const common = { disk, quarantine, warnings: [] };
-  const inventory = takeInventory(files);
+  /** The first problem that was found. */
+  let corruption: string | undefined;
+  let snapshotAlone: Candidate | undefined;
+  for (let files = all; ; ) {
+    const inventory = takeInventory(files);
+    const { stored, snapshot, problem } = yield* readLog(disk, inventory);
+    const lacking = stored && whatLacks(stored, snapshot);
+    corruption ??= problem ?? lacking;
+    if (stored !== undefined && lacking === undefined) return { ...common, corruption, ...stateOf(stored, snapshot) };
+    if (stored !== undefined && snapshot !== undefined)
+      snapshotAlone = { ...common, corruption, facts: stored.facts, snapshot, base: snapshot.note.at, entries: [] };
+    // If the first segment is unreadable, later ones may still refer to a snapshot.
+    const useless = inventory.segments.slice(0, stored === undefined ? 1 : undefined).map(segmentName);
+    if (inventory.strays.length + inventory.segments.length === useless.length)
+      return snapshotAlone ?? new Corruption(corruption);
+    files = files.filter(({ name }) => !useless.includes(name));
+  }
+}
+
+interface ReadLog {
+  /** `undefined` if not even the first checkpoint is readable. */
+  readonly stored: StoredState | undefined;
+  readonly snapshot: StoredSnapshot | undefined;
+  readonly problem: string | undefined;
+}
+
+/** Replays the newest consecutive segments as far as they are intact, and finds the newest intact snapshot they name. */
+function* readLog(disk: DiskReader, inventory: Inventory): Steps<ReadLog> {
   const replay = new LogReplay(disk, inventory, true);
-  const without = (useless: readonly number[], why: string, rest: Candidate | undefined): void => {
-    const names = useless.map(segmentName);
-    const others = files.filter(({ name }) => !names.includes(name));
-    const isLast = inventory.strays.length + inventory.segments.length === useless.length;
-    const known = corruption ?? why;
-    const tried: Callback<Candidate> = (error, found) => {
-      if (found === undefined && (rest === undefined || !(error instanceof Corruption))) done(error, undefined);
-      else done(undefined, found ?? rest);
-    };
-    if (isLast) tried(new Corruption(known), undefined);
-    else readNewest(source, others, known, tried);
-  };
-  replay.run((error) => {
-    if (error !== undefined && !(error instanceof Corruption)) return done(error, undefined);
-    const { stored } = replay;
-    // The first segment is unreadable, but later ones may refer to a snapshot.
-    if (stored === undefined) return without(inventory.segments.slice(0, 1), error!.message, undefined);
-    findSnapshot(disk, inventory, stored, (fault, named) => {
-      if (fault !== undefined && !(fault instanceof Corruption)) return done(fault, undefined);
-      const found = (error ?? fault)?.message;
-      const conclude = (snapshot: StoredSnapshot | undefined): void => {
-        const lacking = whatLacks(stored, snapshot);
-        if (lacking === undefined) {
-          return done(undefined, { ...common, corruption: corruption ?? found, ...stateOf(stored, snapshot) });
-        }
-        const why = found ?? lacking;
-        const alone = snapshot && { facts: stored.facts, snapshot, base: snapshot.note.at, entries: [] };
-        without(inventory.segments, why, alone && { ...common, corruption: corruption ?? why, ...alone });
-      };
-      if (found === undefined) return conclude(named);
-      readMentions(disk, { ...inventory, strays: [] }, (unread, mentions) => {
-        if (mentions === undefined) return done(unread, undefined);
-        findNamedSnapshots(disk, inventory, mentions, (failure, all) => {
-          if (all === undefined) done(failure, undefined);
-          else conclude(newestFor(stored.facts, all) ?? named);
-        });
-      });
-    });
-  });
+  const replayed = yield* catching(Corruption, replay.run());
+  const { stored } = replay;
+  const named = stored && (yield* catching(Corruption, findSnapshot(disk, inventory, stored)));
+  const problem = [replayed, named].find((result) => result instanceof Corruption)?.message;
+  const snapshot = named instanceof Corruption ? undefined : named;
+  if (stored === undefined || problem === undefined) return { stored, snapshot, problem };
+  const mentions = yield* readMentions(disk, { ...inventory, strays: [] });
+  const intact = yield* findNamedSnapshots(disk, inventory, mentions);
+  return { stored, snapshot: newestFor(stored.facts, intact) ?? snapshot, problem };
 }
 
 function stateOf(

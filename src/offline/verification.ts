@@ -2,9 +2,10 @@
  * Reports what a node would do with a data directory at its next start, and the state of each file.
  * @module
  */
-import type { Done, SnapshotInfo } from "../protocol/storage.ts";
+
+import type { SnapshotInfo } from "../protocol/storage.ts";
 import type { ClusterId, Incarnation, Viewstamp } from "../protocol/view.ts";
-import type { Callback, DiskReader } from "../storage/disk.ts";
+import type { DiskReader } from "../storage/disk.ts";
 import { examine, type Finding, hasBegun } from "../storage/examination.ts";
 import {
   COPY_NAME,
@@ -21,7 +22,7 @@ import {
 import { readResult, readRows } from "../storage/result-file.ts";
 import { readSegmentHead } from "../storage/segment.ts";
 import { infoOf } from "../storage/snapshot-reader.ts";
-import { inSequence, then } from "../storage/steps.ts";
+import { ignoringFailure, type Steps } from "../storage/steps.ts";
 import { isOfMember } from "../storage/stored-state.ts";
 import { readWatermark } from "../storage/watermark.ts";
 import { type Piece, type Surveyed, survey } from "./survey.ts";
@@ -96,60 +97,28 @@ export interface Verification {
 export type PieceVisitor = (file: string, piece: Piece) => void;
 
 /** Reads every file and changes nothing. `visit` is called for each piece. */
-export function verify(disk: DiskReader, visit: PieceVisitor, done: Callback<Verification>): void {
-  const failed: Done = (error) => done(error, undefined);
-  examine(
-    disk,
-    { keepsEntries: false },
-    then(failed, (finding) => {
-      boundsOf(disk, finding, (limits, durableBytes) => {
-        const files: FileReport[] = [];
-        const names = [...finding.files.bytesOf].sort(([a], [b]) => (a < b ? -1 : 1));
-        const steps = names.map(([name, bytes]) => (next: Done) => {
-          const file = { name, bytes, limit: limits.get(name), durableBytes: durableBytes.get(name) ?? 0 };
-          inspect(disk, file, finding, visit, (error, report) => {
-            if (report !== undefined) files.push(report);
-            next(error);
-          });
-        });
-        inSequence(steps, (error) => {
-          if (error === undefined) done(undefined, conclude(finding, files));
-          else failed(error);
-        });
-      });
-    }),
-  );
+export function* verify(disk: DiskReader, visit: PieceVisitor): Steps<Verification> {
+  const finding = yield* examine(disk, { keepsEntries: false });
+  const { inventory, verdict } = finding;
+  const limits = yield* limitsOf(disk, inventory);
+  // A running node's watermark may be newer than the measured file sizes, so it is only used to locate corruption.
+  const watermark = verdict.type === "corrupt" ? yield* ignoringFailure(readWatermark(disk, inventory)) : undefined;
+  const files: FileReport[] = [];
+  for (const [name, bytes] of [...finding.files.bytesOf].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    const durableBytes = watermark !== undefined && name === segmentName(watermark.number) ? watermark.bytes : 0;
+    files.push(yield* inspect(disk, { name, bytes, limit: limits.get(name), durableBytes }, finding, visit));
+  }
+  return { ...judgementOf(finding, files), summary: summaryOf(finding), asideOf: finding.note?.clusterId, files };
 }
 
-type Bounds = ReadonlyMap<string, number>;
-
-/**
- * For each segment: its length according to the next checkpoint, and, if the data is corrupt, its durable watermark.
- */
-function boundsOf(
-  disk: DiskReader,
-  { inventory, verdict }: Finding,
-  done: (limits: Bounds, durableBytes: Bounds) => void,
-): void {
-  limitsOf(disk, inventory, (limits) => {
-    // A running node's watermark may be newer than the measured file sizes, so it is only used to locate corruption.
-    if (verdict.type !== "damaged") return done(limits, new Map());
-    readWatermark(disk, inventory, (_, watermark) => {
-      done(limits, new Map(watermark === undefined ? [] : [[segmentName(watermark.number), watermark.bytes]]));
-    });
-  });
-}
-
-/** An unreadable checkpoint sets no limit. */
-function limitsOf(disk: DiskReader, { segments, bytesOf }: Inventory, done: (limits: Bounds) => void): void {
+/** Each segment's length according to the next checkpoint. An unreadable checkpoint sets no limit. */
+function* limitsOf(disk: DiskReader, { segments, bytesOf }: Inventory): Steps<ReadonlyMap<string, number>> {
   const limits = new Map<string, number>();
-  const steps = segments.slice(1).map((number) => (next: Done) => {
-    readSegmentHead(disk, number, bytesOf.get(segmentName(number)) ?? 0, (_, head) => {
-      if (head !== undefined) limits.set(segmentName(number - 1), head.checkpoint.previousBytes);
-      next(undefined);
-    });
-  });
-  inSequence(steps, () => done(limits));
+  for (const number of segments.slice(1)) {
+    const head = yield* ignoringFailure(readSegmentHead(disk, number, bytesOf.get(segmentName(number)) ?? 0));
+    if (head !== undefined) limits.set(segmentName(number - 1), head.checkpoint.previousBytes);
+  }
+  return limits;
 }
 
 interface Inspected {
@@ -160,33 +129,22 @@ interface Inspected {
   readonly durableBytes: number;
 }
 
-function inspect(
-  disk: DiskReader,
-  file: Inspected,
-  finding: Finding,
-  visit: PieceVisitor,
-  done: Callback<FileReport>,
-): void {
+function* inspect(disk: DiskReader, file: Inspected, finding: Finding, visit: PieceVisitor): Steps<FileReport> {
   const { name, bytes } = file;
   const use = useOf(name, finding);
   const plain: FileReport = { name, bytes, state: use.state, blocks: 0, records: 0, entries: 0, faults: [] };
   if (name === RESULT_NAME || name === ROWS_NAME) {
     // A starting node ignores this file if it is unreadable, so that never counts as a fault of the data.
-    const report = (record: object | undefined): void =>
-      done(
-        undefined,
-        record === undefined ? { ...plain, state: "left over" } : { ...plain, state: "sound", blocks: 1 },
-      );
-    return name === RESULT_NAME ? readResult(disk, report) : readRows(disk, bytes, report);
+    const record = name === RESULT_NAME ? yield* readResult(disk) : yield* readRows(disk, bytes);
+    return record === undefined ? { ...plain, state: "left over" } : { ...plain, state: "sound", blocks: 1 };
   }
-  if (use.kind === undefined) return done(undefined, plain);
+  if (use.kind === undefined) return plain;
   const tally = new VerificationTally();
-  const see = (piece: Piece): void => {
+  yield* survey(disk, { name, bytes, kind: use.kind }, (piece) => {
     tally.add(piece);
     visit(name, piece);
-  };
-  const surveyed: Surveyed = { name, bytes, kind: use.kind };
-  survey(disk, surveyed, see, (error) => done(error, error === undefined ? tally.report(file, use) : undefined));
+  });
+  return tally.report(file, use);
 }
 
 interface Use {
@@ -275,14 +233,9 @@ class VerificationTally {
   }
 }
 
-function conclude(finding: Finding, files: readonly FileReport[]): Verification {
-  const summary = summaryOf(finding);
-  return { ...judgementOf(finding, files), summary, asideOf: finding.note?.clusterId, files };
-}
-
 function judgementOf(finding: Finding, files: readonly FileReport[]): Pick<Verification, "verdict" | "reason"> {
   const { verdict, note } = finding;
-  if (verdict.type === "damaged") return { verdict: "damaged", reason: verdict.reason };
+  if (verdict.type === "corrupt") return { verdict: "damaged", reason: verdict.reason };
   if (note !== undefined && !hasBegun(verdict)) return { verdict: "aside", reason: note.reason };
   if (verdict.type === "empty") return { verdict: "empty", reason: "there is no data" };
   const { last, end } = verdict.replayed;

@@ -1,5 +1,6 @@
 /**
- * Errors about the data itself, as opposed to I/O errors.
+ * Tells three kinds of failure apart. Only `Corruption` leads to a quarantine. An I/O error says nothing about the data,
+ * and is reported as `StorageFailed`. Neither does a bug of ours, which is reported as `Internal`.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
@@ -37,6 +38,21 @@ export function codeIn(error: unknown): string {
   return QUOTA_ERRNOS.includes(errno) || /quota exceeded \(os error/i.test(message) ? "EDQUOT" : String(code);
 }
 
+/** The errors that the engine throws at faulty code. Those of `node:fs` have a code. */
+export function isBug(error: unknown): boolean {
+  return [TypeError, RangeError, ReferenceError].some((kind) => error instanceof kind) && codeIn(error) === "";
+}
+
+/** `undefined` if the decoder refuses the bytes. */
+export function tryDecoding<T>(decode: () => T): T | undefined {
+  try {
+    return decode();
+  } catch (error) {
+    if (isBug(error)) throw error;
+    return undefined;
+  }
+}
+
 export function isGone(error: unknown): boolean {
   return codeIn(error) === "ENOENT";
 }
@@ -49,6 +65,8 @@ export function messageOf(error: unknown): string {
 export function asStorageError(error: unknown, location: string): ViewstampError {
   if (error instanceof ViewstampError) return error;
   const what = messageOf(error);
+  if (isBug(error))
+    return new ViewstampError("Internal", `a bug in the storage of ${location}: ${what}`, { cause: error });
   if (error instanceof NewerFormat) {
     return new ViewstampError(
       "StorageFailed",

@@ -3,15 +3,16 @@
  * always agree.
  * @module
  */
-import type { Done } from "../protocol/storage.ts";
+
 import type { ClusterId } from "../protocol/view.ts";
-import type { Callback, DiskReader } from "./disk.ts";
+import type { DiskReader } from "./disk.ts";
 import { Corruption } from "./errors.ts";
 import { type Inventory, snapshotName, takeInventory } from "./names.ts";
 import { type QuarantineNote, readNote } from "./quarantine.ts";
 import { LogReplay, type Replayed } from "./replay.ts";
+import { listFiles } from "./scan.ts";
 import { type StoredSnapshot, verifySnapshot } from "./snapshot-reader.ts";
-import { then } from "./steps.ts";
+import { catching, type Steps } from "./steps.ts";
 import type { StoredState } from "./stored-state.ts";
 
 export type Verdict =
@@ -20,7 +21,7 @@ export type Verdict =
   /** The log continues at `replayed.end`. Later bytes are a torn write that was never acknowledged. */
   | { readonly type: "sound"; readonly replayed: Replayed; readonly snapshot: StoredSnapshot | undefined }
   /** Durable bytes have changed, so all the data must be quarantined. */
-  | { readonly type: "damaged"; readonly reason: string; readonly clusterId: ClusterId | undefined };
+  | { readonly type: "corrupt"; readonly reason: string; readonly clusterId: ClusterId | undefined };
 
 export interface Finding {
   /** All files. */
@@ -36,68 +37,60 @@ export interface ExamineOptions {
   readonly keepsEntries: boolean;
 }
 
-/** Fails on an I/O error, or if a later release wrote the data. */
-export function examine(disk: DiskReader, { keepsEntries }: ExamineOptions, done: Callback<Finding>): void {
-  const failed: Done = (error) => done(error, undefined);
-  disk.list(
-    then(failed, (list) => {
-      const files = takeInventory(list);
-      findNote(disk, files, (error, note) => {
-        const inventory = note === undefined ? files : withoutQuarantined(files, note);
-        const conclude = (verdict: Verdict): void => done(undefined, { files, inventory, note, verdict });
-        if (error instanceof Corruption) examineWithoutNote(disk, files, error.message, keepsEntries, done);
-        else if (error !== undefined) failed(error);
-        else judge(disk, inventory, keepsEntries, then(failed, conclude));
-      });
-    }),
-  );
+/** Corruption is a verdict. Any other failure is thrown: an I/O error, or data that a later release wrote. */
+export function* examine(disk: DiskReader, { keepsEntries }: ExamineOptions): Steps<Finding> {
+  const files = takeInventory(yield* listFiles(disk));
+  const note = yield* catching(Corruption, readNote(disk, files));
+  if (note instanceof Corruption) return yield* examineWithoutNote(disk, files, note.message, keepsEntries);
+  const inventory = note === undefined ? files : withoutQuarantined(files, note);
+  return { files, inventory, note, verdict: yield* judge(disk, inventory, keepsEntries) };
 }
 
-function findNote(disk: DiskReader, files: Inventory, done: Callback<QuarantineNote>): void {
-  if (files.hasNote) readNote(disk, files, done);
-  else
-    done(
-      files.lastQuarantine > 0 ? new Corruption("the note that describes the quarantined data is missing") : undefined,
-      undefined,
-    );
+/** The log and the snapshot that it names must both be intact. An older snapshot never stands in for the newest. */
+function* judge(disk: DiskReader, inventory: Inventory, keepsEntries: boolean): Steps<Verdict> {
+  const { segments, snapshots, watermarks } = inventory;
+  if (segments.length + snapshots.length + watermarks.length === 0) return { type: "empty" };
+  const replay = new LogReplay(disk, inventory, keepsEntries);
+  try {
+    const replayed = yield* replay.run();
+    const snapshot = yield* findSnapshot(disk, inventory, replayed.stored);
+    const lacking = whatLacks(replayed.stored, snapshot);
+    if (lacking !== undefined) throw new Corruption(lacking);
+    return { type: "sound", replayed, snapshot };
+  } catch (error) {
+    if (!(error instanceof Corruption)) throw error;
+    return { type: "corrupt", reason: error.message, clusterId: replay.clusterId };
+  }
 }
 
 /**
  * The quarantine note is missing or corrupt, but the names of quarantined files carry its number. A node that has
  * received data since needs no note. Any other must not be mistaken for a new node, so it is quarantined again.
  */
-function examineWithoutNote(
+function* examineWithoutNote(
   disk: DiskReader,
   files: Inventory,
   reason: string,
   keepsEntries: boolean,
-  done: Callback<Finding>,
-): void {
-  const failed: Done = (error) => done(error, undefined);
+): Steps<Finding> {
   const note: QuarantineNote = { clusterId: undefined, reason, from: files.lastQuarantine };
   const inventory = withoutQuarantined(files, note);
-  const condemn = (clusterId: ClusterId | undefined): void => {
-    done(undefined, { files, inventory: files, note: undefined, verdict: { type: "damaged", reason, clusterId } });
+  const verdict = yield* judge(disk, inventory, keepsEntries);
+  if (files.lastQuarantine > 0 && hasBegun(verdict)) return { files, inventory, note, verdict };
+  // The note held the cluster id, so we take that from as much of the log as is readable.
+  const replay = new LogReplay(disk, files, false);
+  yield* catching(Corruption, replay.run());
+  return {
+    files,
+    inventory: files,
+    note: undefined,
+    verdict: { type: "corrupt", reason, clusterId: replay.clusterId },
   };
-  const conclude = (verdict: Verdict): void => {
-    if (files.lastQuarantine > 0 && hasBegun(verdict)) done(undefined, { files, inventory, note, verdict });
-    else findCluster(disk, files, then(failed, condemn));
-  };
-  judge(disk, inventory, keepsEntries, then(failed, conclude));
 }
 
 /** Whether the node has received state from its cluster, or become a member, since its data was created. */
 export function hasBegun(verdict: Verdict): boolean {
   return verdict.type === "sound" && verdict.replayed.stored.hasBegun(verdict.snapshot !== undefined);
-}
-
-/** Reads the cluster id from the log, for when the quarantine note is unreadable. */
-function findCluster(disk: DiskReader, files: Inventory, done: Callback<ClusterId | undefined>): void {
-  const replay = new LogReplay(disk, files, false);
-  replay.run((error) => {
-    if (error === undefined || error instanceof Corruption) done(undefined, replay.clusterId);
-    else done(error, undefined);
-  });
 }
 
 /** An interrupted quarantine leaves files under their old names, so they are filtered by number. */
@@ -111,41 +104,14 @@ function withoutQuarantined(files: Inventory, { from }: QuarantineNote): Invento
   };
 }
 
-function judge(disk: DiskReader, inventory: Inventory, keepsEntries: boolean, done: Callback<Verdict>): void {
-  const { segments, snapshots, watermarks } = inventory;
-  if (segments.length + snapshots.length + watermarks.length === 0) return done(undefined, { type: "empty" });
-  const replay = new LogReplay(disk, inventory, keepsEntries);
-  const failed: Done = (error) => {
-    if (error instanceof Corruption) {
-      done(undefined, { type: "damaged", reason: error.message, clusterId: replay.clusterId });
-    } else done(error, undefined);
-  };
-  replay.run(
-    then(failed, (replayed) =>
-      findSnapshot(
-        disk,
-        inventory,
-        replayed.stored,
-        then(failed, (snapshot) => {
-          const lacking = whatLacks(replayed.stored, snapshot);
-          if (lacking === undefined) done(undefined, { type: "sound", replayed, snapshot });
-          else failed(new Corruption(lacking));
-        }),
-      ),
-    ),
-  );
-}
-
-/** The snapshot that the log refers to. Fails with `Corruption` unless it is intact. */
-export function findSnapshot(
+/** The snapshot that the log refers to. Throws `Corruption` unless it is intact. */
+export function* findSnapshot(
   disk: DiskReader,
   inventory: Inventory,
   stored: StoredState,
-  done: Callback<StoredSnapshot | undefined>,
-): void {
+): Steps<StoredSnapshot | undefined> {
   const note = stored.facts.snapshot;
-  if (note === undefined) return done(undefined, undefined);
-  verifySnapshot(disk, note, inventory.bytesOf.get(snapshotName(note.number)), done);
+  return note && (yield* verifySnapshot(disk, note, inventory.bytesOf.get(snapshotName(note.number))));
 }
 
 /** What log and snapshot lack to form a complete state; `undefined` if nothing. */

@@ -1,9 +1,5 @@
-/**
- * Errors that mean a resource has run out. They say nothing about the data, so a lack of file descriptors is retried.
- * @module
- */
-import type { Callback } from "./disk.ts";
 import { codeIn } from "./errors.ts";
+import type { Call, Steps } from "./steps.ts";
 
 /** Between two attempts. */
 export const RETRY_MS = 100;
@@ -19,15 +15,19 @@ export function isFull(error: unknown): boolean {
   return ["ENOSPC", "EDQUOT"].includes(codeIn(error));
 }
 
+/** For tidying up. On a full disk even a removal can fail, and a later start then removes the file. */
+export function* unlessFull(operation: Call): Steps {
+  yield (done) => operation((error) => done(isFull(error) ? undefined : error));
+}
+
 /** Retries after a transient error, for ten seconds at most. */
-export function retrying<T>(
-  isTransient: (error: unknown) => boolean,
-  attempt: (done: Callback<T>) => void,
-  done: Callback<T>,
-  left: number = MAX_RETRIES,
-): void {
-  attempt((error, value) => {
-    if (left === 0 || !isTransient(error)) done(error, value);
-    else setTimeout(() => retrying(isTransient, attempt, done, left - 1), RETRY_MS);
-  });
+export async function retrying<T>(isTransient: (error: unknown) => boolean, attempt: () => Promise<T>): Promise<T> {
+  for (let left = MAX_RETRIES; ; left--) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (left === 0 || !isTransient(error)) throw error;
+    }
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+  }
 }

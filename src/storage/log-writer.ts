@@ -4,6 +4,7 @@
  * it is written.
  * @module
  */
+
 import { featureLevel } from "../protocol/machine-versions.ts";
 import type { Done } from "../protocol/storage.ts";
 import { Batch } from "./batch.ts";
@@ -12,7 +13,7 @@ import { PaddedFile } from "./padded-file.ts";
 import type { PreviousFiles } from "./previous.ts";
 import type { LogRecord } from "./records.ts";
 import { makeSegment, type OpenSegment } from "./segment.ts";
-import { errorOf, inSequence, then } from "./steps.ts";
+import { closeQuietly, errorOf, inSequence, run, type Steps } from "./steps.ts";
 import type { StoredState } from "./stored-state.ts";
 import type { WatermarkFile } from "./watermark.ts";
 
@@ -112,7 +113,7 @@ export class LogWriter {
     const maxBytes = !this.#segment.isPadded && this.#mayPad ? Math.min(segmentBytes, paddingBytes / 8) : segmentBytes;
     const isFull = this.#bytes - this.#segment.from >= maxBytes;
     if (this.#queue.length === 0) this.#becameIdle();
-    else if (isFull) this.#roll();
+    else if (isFull) run(this.#roll(), this.#ended);
     else this.#commit(this.#nextBatch());
   }
 
@@ -150,7 +151,8 @@ export class LogWriter {
         this.#bytes = bytes;
         this.#batch.clear();
         for (const done of this.#committing.splice(0)) done(undefined);
-        this.#remove(obsolete, () => this.#finished());
+        if (obsolete.length === 0) this.#ended(undefined);
+        else run(this.#retire(obsolete), this.#ended);
       },
     );
   }
@@ -163,59 +165,41 @@ export class LogWriter {
   /**
    * The new segment is durable before the old one is sealed, so a sealed segment without a successor proves data loss.
    */
-  #roll(): void {
+  *#roll(): Steps {
     this.#isBusy = true;
     const { disk, stored, randomId } = this.#options;
     const old = this.#segment;
     const file = this.#file;
     const checkpoint = stored.checkpoint(old.number + 1, this.#bytes);
-    const failed: Done = (error) => this.#fail(error!);
-    makeSegment(
-      disk,
-      old.number + 1,
-      checkpoint,
-      randomId(),
-      this.#mayPad,
-      then(failed, (made) => {
-        this.#batch.add({ kind: "seal", next: made.number });
-        const seal = this.#batch.finish(old.id, this.#bytes, this.#bytes);
-        inSequence(
-          [
-            (next) => file.trim(next),
-            (next) => file.append(seal, next),
-            (next) => file.sync(next),
-            (next) => file.close(next),
-          ],
-          (error) => {
-            if (error === undefined) this.#begin(made);
-            else made.file.close(() => this.#fail(error));
-          },
-        );
-      }),
-    );
-  }
-
-  #begin(segment: OpenSegment): void {
-    const { stored } = this.#options;
-    stored.closeSegment(this.#segment.number);
+    const made = yield* makeSegment(disk, old.number + 1, checkpoint, randomId(), this.#mayPad);
+    this.#batch.add({ kind: "seal", next: made.number });
+    const seal = this.#batch.finish(old.id, this.#bytes, this.#bytes);
+    try {
+      yield (done) => file.trim(done);
+      yield (done) => file.append(seal, done);
+      yield (done) => file.sync(done);
+      yield (done) => file.close(done);
+    } catch (error) {
+      yield* closeQuietly(made.file);
+      throw error;
+    }
+    stored.closeSegment(old.number);
     this.#batch.clear();
-    this.#segment = segment;
-    this.#file = this.#fileOf(segment);
-    this.#bytes = segment.bytes;
-    this.#remove(stored.obsoleteSegments, () => this.#finished());
+    this.#segment = made;
+    this.#file = this.#fileOf(made);
+    this.#bytes = made.bytes;
+    yield* this.#retire(stored.obsoleteSegments);
   }
 
-  #remove(segments: readonly number[], then: () => void): void {
-    inSequence(
-      segments.map((number) => (next) => this.#options.previous.retireSegment(number, next)),
-      (error) => (error === undefined ? then() : this.#fail(error)),
-    );
+  *#retire(segments: readonly number[]): Steps {
+    for (const number of segments) yield* this.#options.previous.retireSegment(number);
   }
 
-  #finished(): void {
+  readonly #ended: Done = (error) => {
+    if (error !== undefined) return this.#fail(error);
     this.#isBusy = false;
     this.#next();
-  }
+  };
 
   #becameIdle(): void {
     this.#idle?.();

@@ -3,10 +3,11 @@
  * file system must also commit its journal; a file that keeps its size needs only its data written.
  * @module
  */
+
 import type { Done } from "../protocol/storage.ts";
 import type { DiskFile } from "./disk.ts";
 import { isFull } from "./exhaustion.ts";
-import { inSequence, type Step } from "./steps.ts";
+import { type Call, inSequence } from "./steps.ts";
 
 /**
  * Padding doubles the bytes written. That is worthwhile only if it saves the journal commit of at least this many
@@ -36,7 +37,7 @@ export class PaddedFile implements Pick<DiskFile, "append" | "sync" | "close"> {
     this.#end += bytes.length;
     if (padding > 0 && bytes.length <= padding) return file.overwrite(at, bytes, done);
     this.#size = this.#end;
-    const steps: Step[] = [(next) => file.append(bytes.subarray(padding), next)];
+    const steps: Call[] = [(next) => file.append(bytes.subarray(padding), next)];
     if (padding > 0) steps.unshift((next) => file.overwrite(at, bytes.subarray(0, padding), next));
     if (bytes.length * MIN_APPENDS < this.#paddingBytes) steps.push((next) => this.#pad(next));
     inSequence(steps, done);

@@ -3,19 +3,19 @@
  * next start completes an interrupted quarantine.
  * @module
  */
+
 import * as v from "valibot";
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
 import { clusterId, count, parse, type Schema, text } from "../protocol/codec/wire-schemas.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import type { Done } from "../protocol/storage.ts";
 import type { ClusterId } from "../protocol/view.ts";
 import { blockOf, fileIdOf, HEAD_BYTES, headOf } from "./blocks.ts";
-import type { Callback, Disk, DiskReader } from "./disk.ts";
-import { Corruption } from "./errors.ts";
+import type { Disk, DiskReader } from "./disk.ts";
+import { Corruption, tryDecoding } from "./errors.ts";
 import { type Inventory, NOTE_NAME, quarantinedName, segmentName, snapshotName, watermarkName } from "./names.ts";
 import { makeFile } from "./new-file.ts";
-import { readBlock, readFileId } from "./scan.ts";
-import { errorOf, inSequence, then } from "./steps.ts";
+import { readFirstBlock } from "./scan.ts";
+import type { Steps } from "./steps.ts";
 
 export interface QuarantineNote {
   readonly clusterId: ClusterId | undefined;
@@ -33,38 +33,27 @@ const noteSchema: Schema<QuarantineNote> = v.strictObject({
 });
 
 /** Writes the note, then renames every segment, snapshot and watermark file below `note.from`. */
-export function quarantineFiles(
-  disk: Disk,
-  note: QuarantineNote,
-  randomId: string,
-  inventory: Inventory,
-  done: Done,
-): void {
+export function* quarantineFiles(disk: Disk, note: QuarantineNote, randomId: string, inventory: Inventory): Steps {
   const id = fileIdOf(randomId);
   const bounded = { ...note, reason: note.reason.slice(0, MAX_REASON_LENGTH) };
   const block = blockOf(encodeValue(bounded), id, HEAD_BYTES, HEAD_BYTES);
-  makeFile(
-    disk,
-    NOTE_NAME,
-    Uint8Array.from([...headOf("note", id), ...block]),
-    then(done, (file) =>
-      inSequence([(next) => file.close(next), (next) => renameQuarantined(disk, note.from, inventory, next)], done),
-    ),
-  );
+  const file = yield* makeFile(disk, NOTE_NAME, Uint8Array.from([...headOf("note", id), ...block]));
+  yield (done) => file.close(done);
+  yield* renameQuarantined(disk, note.from, inventory);
 }
 
 /** Renames every segment, snapshot and watermark file below `from`, so that it is no longer read. */
-export function renameQuarantined(disk: Disk, from: number, inventory: Inventory, done: Done): void {
+export function* renameQuarantined(disk: Disk, from: number, inventory: Inventory): Steps {
   const old = namesBelow(inventory, from);
-  if (old.length === 0) return done(undefined);
+  if (old.length === 0) return;
   // Quarantined data may be the last copy, so it is never overwritten.
   const late = old.find((name) => inventory.bytesOf.has(quarantinedName(name, from)));
   if (late !== undefined) {
     const text = `${late} was copied into a directory that holds quarantined data of the same name. Copy the data into an empty directory instead`;
-    return done(new ViewstampError("StorageFailed", text));
+    throw new ViewstampError("StorageFailed", text);
   }
-  const renames = old.map((name) => (next: Done) => disk.rename(name, quarantinedName(name, from), next));
-  inSequence([...renames, (next) => disk.syncDirectory(next)], done);
+  for (const name of old) yield (done) => disk.rename(name, quarantinedName(name, from), done);
+  yield (done) => disk.syncDirectory(done);
 }
 
 /** The files that a note with this number covers and that still have their old names. */
@@ -76,27 +65,15 @@ export function namesBelow({ strays, segments, snapshots, watermarks }: Inventor
   ];
 }
 
-/** Fails with `Corruption` if the note is unreadable. */
-export function readNote(disk: DiskReader, inventory: Inventory, done: Callback<QuarantineNote>): void {
-  const failed: Done = (error) => done(error, undefined);
-  const limit = inventory.bytesOf.get(NOTE_NAME) ?? 0;
-  readFileId(
-    disk,
-    NOTE_NAME,
-    "note",
-    then(failed, (id) =>
-      readBlock(
-        disk,
-        { name: NOTE_NAME, id, from: HEAD_BYTES, limit },
-        then(failed, (block) => {
-          let note: QuarantineNote | undefined;
-          const fault = errorOf(() => {
-            if (block !== undefined) note = parse(noteSchema, decodeValue(block.content), "note");
-          });
-          const isRead = fault === undefined && note !== undefined;
-          done(isRead ? undefined : new Corruption(`${NOTE_NAME} is corrupt`), note);
-        }),
-      ),
-    ),
-  );
+/** `undefined` if no data was ever quarantined here. Throws `Corruption` if the note is missing or unreadable. */
+export function* readNote(
+  disk: DiskReader,
+  { hasNote, lastQuarantine, bytesOf }: Inventory,
+): Steps<QuarantineNote | undefined> {
+  if (!hasNote && lastQuarantine === 0) return undefined;
+  if (!hasNote) throw new Corruption("the note that describes the quarantined data is missing");
+  const block = yield* readFirstBlock(disk, NOTE_NAME, "note", bytesOf.get(NOTE_NAME) ?? 0);
+  const note = block && tryDecoding(() => parse(noteSchema, decodeValue(block.content), "note"));
+  if (note === undefined) throw new Corruption(`${NOTE_NAME} is corrupt`);
+  return note;
 }

@@ -1,20 +1,29 @@
 /**
- * Opens a data directory according to the verdict of `examination.ts`. It truncates a torn write, quarantines corrupt
- * data, and makes the state durable before returning it (docs/internals/storage.md).
+ * Opens a data directory according to the verdict of `examination.ts` (docs/internals/storage.md):
+ *
+ * - empty: a new log begins.
+ * - sound: a torn write is cut off, the rest is made durable, and the log continues.
+ * - corrupt: the log or the newest snapshot has changed or is missing. No older snapshot is tried. The log, the
+ *   snapshots and the watermark are all renamed to `aside-*`, and a new log begins. The state is empty and has
+ *   `setAside`, so the node may only rejoin its cluster. Only `viewstamp recover --force` uses the old data again.
+ *
+ * An I/O error or a bug is thrown, and quarantines nothing.
  * @module
  */
-import type { Done, DurableState } from "../protocol/storage.ts";
+
+import type { DurableState } from "../protocol/storage.ts";
+import type { Viewstamp } from "../protocol/view.ts";
 import { Batch } from "./batch.ts";
 import { blockOf } from "./blocks.ts";
-import type { Callback, Disk, DiskFile } from "./disk.ts";
-import { examine, type Finding } from "./examination.ts";
-import { isFull } from "./exhaustion.ts";
+import type { Disk, DiskFile } from "./disk.ts";
+import { examine } from "./examination.ts";
+import { unlessFull } from "./exhaustion.ts";
 import { type Inventory, numberAbove, segmentName, snapshotName, watermarkName } from "./names.ts";
-import { type QuarantineNote, quarantineFiles, renameQuarantined } from "./quarantine.ts";
+import { quarantineFiles, renameQuarantined } from "./quarantine.ts";
 import type { Replayed } from "./replay.ts";
-import { makeSegment, type OpenSegment, type SegmentHead, sealSegment } from "./segment.ts";
+import { makeSegment, type OpenSegment, sealSegment } from "./segment.ts";
 import { infoOf, type StoredSnapshot } from "./snapshot-reader.ts";
-import { inSequence, then } from "./steps.ts";
+import { call, closeQuietly, type Steps } from "./steps.ts";
 import { StoredState } from "./stored-state.ts";
 import { createWatermark, type WatermarkFile } from "./watermark.ts";
 
@@ -29,208 +38,141 @@ export interface Recovered {
   readonly nextSnapshot: number;
 }
 
-export function recover(disk: Disk, randomId: () => string, done: Callback<Recovered>): void {
-  examine(
-    disk,
-    { keepsEntries: true },
-    then(
-      (error) => done(error, undefined),
-      (finding) => new Recovery(disk, randomId, finding, done).run(),
-    ),
-  );
+type RandomId = () => string;
+
+export function* recover(disk: Disk, randomId: RandomId): Steps<Recovered> {
+  const finding = yield* examine(disk, { keepsEntries: true });
+  const { files, inventory, verdict } = finding;
+  for (const name of files.temporary) yield (done) => disk.remove(name, done);
+  // A crash may have interrupted an earlier quarantine.
+  let { note } = finding;
+  if (note !== undefined) yield* renameQuarantined(disk, note.from, files);
+
+  if (verdict.type === "corrupt") {
+    const from = Math.max(note?.from ?? 1, numberAbove(inventory));
+    note = { clusterId: verdict.clusterId ?? note?.clusterId, reason: verdict.reason, from };
+    yield* quarantineFiles(disk, note, randomId(), inventory);
+  }
+  const { stored, segment, snapshot } =
+    verdict.type === "sound"
+      ? yield* continueLog(disk, randomId, inventory, verdict.replayed, verdict.snapshot)
+      : yield* beginLog(disk, randomId, Math.max(1, note?.from ?? 1));
+  const watermarks = inventory.watermarks.filter((number) => number >= (note?.from ?? 0));
+  const watermark = yield* renewWatermark(disk, randomId, watermarks, segment);
+
+  const setAside = note && { clusterId: note.clusterId, reason: note.reason };
+  const state = stored.durableState(snapshot && infoOf(snapshot), setAside);
+  stored.forgetEntries();
+  disk.fenced?.();
+  // The new number must also exceed those of leftover snapshots that could not be removed.
+  const nextSnapshot = Math.max(segment.number, ...inventory.snapshots) + 1;
+  return { state, stored, segment, watermark, snapshot, bytesOf: inventory.bytesOf, nextSnapshot };
 }
 
-class Recovery {
-  readonly #disk: Disk;
-  readonly #randomId: () => string;
-  readonly #done: Callback<Recovered>;
-  readonly #finding: Finding;
-  readonly #inventory: Inventory;
-  #note: QuarantineNote | undefined;
+type OpenLog = Pick<Recovered, "stored" | "segment" | "snapshot">;
 
-  constructor(disk: Disk, randomId: () => string, finding: Finding, done: Callback<Recovered>) {
-    this.#disk = disk;
-    this.#randomId = randomId;
-    this.#done = done;
-    this.#finding = finding;
-    this.#inventory = finding.inventory;
-    this.#note = finding.note;
+function* beginLog(disk: Disk, randomId: RandomId, number: number): Steps<OpenLog> {
+  const stored = new StoredState();
+  const segment = yield* makeSegment(disk, number, stored.checkpoint(number, 0), randomId(), false);
+  return { stored, segment, snapshot: undefined };
+}
+
+/**
+ * The bytes that were read may be only in the page cache, so they are synced before the state is returned. Blocks above
+ * the watermark are rewritten first: after a failed sync they are readable, but another sync would not save them.
+ */
+function* continueLog(
+  disk: Disk,
+  randomId: RandomId,
+  inventory: Inventory,
+  replayed: Replayed,
+  snapshot: StoredSnapshot | undefined,
+): Steps<OpenLog> {
+  const { stored, last, before, end, aboveWatermark } = replayed;
+  const { number, name, id, from, isPadded } = last;
+  const { isSeized } = disk;
+  const file = yield* call<DiskFile>((done) => disk.open(name, done));
+  try {
+    if (!isSeized && inventory.bytesOf.get(name) !== end) yield (done) => file.truncate(end, done);
+    for (const { offset, content, watermark } of aboveWatermark)
+      yield (done) => file.overwrite(offset, blockOf(content, id, offset, watermark), done);
+    yield (done) => file.sync(done);
+    yield (done) => disk.syncDirectory(done);
+    if (before !== undefined) yield* sealSegment(disk, before, inventory.bytesOf.get(before.name) ?? 0, last);
+    // Leftovers are removed before anything is appended, because they may fill the disk.
+    for (const leftover of leftovers(inventory, snapshot)) yield* unlessFull((done) => disk.remove(leftover, done));
+  } catch (error) {
+    yield* closeQuietly(file);
+    throw error;
   }
+  if (isSeized) yield* closeQuietly(file);
+  const segment = isSeized
+    ? yield* fence(disk, randomId, inventory, replayed)
+    : { number, id, file, from, bytes: end, isPadded };
+  const isReplaced = snapshot !== undefined && stored.isReplacedBy(snapshot.note.at);
+  return { stored, snapshot, segment: isReplaced ? yield* recordBase(stored, segment, snapshot.note.at) : segment };
+}
 
-  /** Also completes an interrupted quarantine. */
-  run(): void {
-    const { files, note, verdict } = this.#finding;
-    const cleaning = files.temporary.map((name) => (next: Done) => this.#disk.remove(name, next));
-    const renaming = note === undefined ? [] : [(next: Done) => renameQuarantined(this.#disk, note.from, files, next)];
-    inSequence([...cleaning, ...renaming], (error) => {
-      if (error !== undefined) this.#fail(error);
-      else if (verdict.type === "damaged") this.#quarantine(verdict.reason, verdict.clusterId);
-      else if (verdict.type === "sound") this.#continue(verdict.replayed, verdict.snapshot);
-      else this.#startEmpty();
-    });
+/** Obsolete segments, and snapshots that were replaced or never recorded. */
+function leftovers({ strays, snapshots }: Inventory, snapshot: StoredSnapshot | undefined): string[] {
+  const obsolete = snapshots.filter((number) => number !== snapshot?.note.number);
+  return [...strays.map(segmentName), ...obsolete.map(snapshotName)];
+}
+
+/**
+ * A former owner's pending writes may still reach the old segment, where bytes after the recorded end are ignored. They
+ * cannot reach a new segment. The old one is cut only once that end is recorded, because the cut may be late too.
+ */
+function* fence(
+  disk: Disk,
+  randomId: RandomId,
+  { bytesOf }: Inventory,
+  { stored, last, end }: Replayed,
+): Steps<OpenSegment> {
+  const number = last.number + 1;
+  const checkpoint = stored.checkpoint(number, end);
+  const segment = yield* makeSegment(disk, number, checkpoint, randomId(), last.isPadded);
+  stored.closeSegment(last.number);
+  try {
+    yield* sealSegment(disk, last, bytesOf.get(last.name) ?? 0, { number, checkpoint });
+  } catch (error) {
+    yield* closeQuietly(segment.file);
+    throw error;
   }
+  return segment;
+}
 
-  #fail(error: Error | undefined): void {
-    this.#done(error, undefined);
+/** Writes the `base` record that a crash prevented, when a snapshot was about to replace the log. */
+function* recordBase(stored: StoredState, segment: OpenSegment, at: Viewstamp): Steps<OpenSegment> {
+  const { file, id, bytes } = segment;
+  const batch = new Batch();
+  stored.apply({ kind: "base", at });
+  batch.add({ kind: "base", at });
+  const added = batch.finish(id, bytes, bytes);
+  try {
+    yield (done) => file.append(added, done);
+    yield (done) => file.sync(done);
+  } catch (error) {
+    yield* closeQuietly(file);
+    throw error;
   }
+  return { ...segment, bytes: bytes + added.length };
+}
 
-  /** Starts an empty log, in a directory that is empty or whose data is all quarantined. */
-  #startEmpty(): void {
-    const stored = new StoredState();
-    const number = Math.max(1, this.#note?.from ?? 1);
-    makeSegment(
-      this.#disk,
-      number,
-      stored.checkpoint(number, 0),
-      this.#randomId(),
-      false,
-      then(
-        (error) => this.#fail(error),
-        (segment) => this.#finish(stored, segment, undefined),
-      ),
-    );
-  }
-
-  #quarantine(reason: string, clusterId: string | undefined): void {
-    const from = Math.max(this.#note?.from ?? 1, numberAbove(this.#inventory));
-    const note: QuarantineNote = { clusterId: clusterId ?? this.#note?.clusterId, reason, from };
-    quarantineFiles(this.#disk, note, this.#randomId(), this.#inventory, (error) => {
-      if (error !== undefined) return this.#fail(error);
-      this.#note = note;
-      this.#startEmpty();
-    });
-  }
-
-  /**
-   * The bytes that were read may be only in the page cache, so they are synced before the state is returned. Blocks
-   * above the watermark are rewritten first: after a failed sync they are readable, but another sync would not save
-   * them.
-   */
-  #continue({ stored, last, before, end, aboveWatermark }: Replayed, snapshot: StoredSnapshot | undefined): void {
-    const { isSeized } = this.#disk;
-    const name = segmentName(last.number);
-    const failed: Done = (error) => this.#fail(error);
-    this.#disk.open(
-      name,
-      then(failed, (file) => {
-        const steps = [
-          ...(isSeized ? [] : this.#cut(file, name, end)),
-          ...aboveWatermark.map(({ offset, content, watermark }) => (next: Done) => {
-            file.overwrite(offset, blockOf(content, last.id, offset, watermark), next);
-          }),
-          (next: Done) => file.sync(next),
-          (next: Done) => this.#disk.syncDirectory(next),
-          ...(before === undefined ? [] : [(next: Done) => this.#seal(before, last, next)]),
-          // Leftovers are removed before anything is appended, because they may fill the disk.
-          ...this.#leftovers(snapshot),
-        ];
-        const { number, id, from, isPadded } = last;
-        const segment = { number, id, file, from, bytes: end, isPadded };
-        inSequence(steps, (error) => {
-          if (error !== undefined) file.close(() => failed(error));
-          else if (isSeized) file.close(() => this.#fence(stored, last, end, snapshot));
-          else this.#complete(stored, segment, snapshot);
-        });
-      }),
-    );
-  }
-
-  /**
-   * A former owner's pending writes may still reach the old segment, where bytes after the recorded end are ignored.
-   * They cannot reach a new segment. The old one is cut only once that end is recorded, because the cut may be late too.
-   */
-  #fence(stored: StoredState, last: SegmentHead, end: number, snapshot: StoredSnapshot | undefined): void {
-    const number = last.number + 1;
-    const checkpoint = stored.checkpoint(number, end);
-    makeSegment(this.#disk, number, checkpoint, this.#randomId(), last.isPadded, (error, segment) => {
-      if (segment === undefined) return this.#fail(error);
-      stored.closeSegment(last.number);
-      this.#seal(last, { ...segment, name: segmentName(number), checkpoint }, (fault) => {
-        if (fault === undefined) this.#complete(stored, segment, snapshot);
-        else segment.file.close(() => this.#fail(fault));
-      });
-    });
-  }
-
-  #complete(stored: StoredState, segment: OpenSegment, snapshot: StoredSnapshot | undefined): void {
-    const { file, bytes } = segment;
-    const added = this.#replacement(stored, snapshot, segment, bytes);
-    if (added.length === 0) return this.#finish(stored, segment, snapshot);
-    inSequence([(next) => file.append(added, next), (next) => file.sync(next)], (error) => {
-      if (error === undefined) this.#finish(stored, { ...segment, bytes: bytes + added.length }, snapshot);
-      else file.close(() => this.#fail(error));
-    });
-  }
-
-  /** The `base` record that a crash prevented, if a snapshot was about to replace the log. */
-  #replacement(
-    stored: StoredState,
-    snapshot: StoredSnapshot | undefined,
-    { id }: OpenSegment,
-    end: number,
-  ): Uint8Array {
-    if (snapshot === undefined || !stored.isReplacedBy(snapshot.note.at)) return new Uint8Array(0);
-    const record = { kind: "base", at: snapshot.note.at } as const;
-    stored.apply(record);
-    const batch = new Batch();
-    batch.add(record);
-    return batch.finish(id, end, end);
-  }
-
-  #seal(before: SegmentHead, last: SegmentHead, next: Done): void {
-    sealSegment(this.#disk, before, this.#inventory.bytesOf.get(before.name) ?? 0, last, next);
-  }
-
-  #cut(file: DiskFile, name: string, end: number): ((next: Done) => void)[] {
-    return this.#inventory.bytesOf.get(name) === end ? [] : [(next) => file.truncate(end, next)];
-  }
-
-  /** Removes snapshots that were replaced or never recorded, and obsolete segments. */
-  #leftovers(snapshot: StoredSnapshot | undefined): ((next: Done) => void)[] {
-    const { strays, snapshots } = this.#inventory;
-    const obsolete = snapshots.filter((number) => number !== snapshot?.note.number);
-    const names = [...strays.map(segmentName), ...obsolete.map(snapshotName)];
-    return names.map((name) => (next) => this.#disk.remove(name, (fault) => next(isFull(fault) ? undefined : fault)));
-  }
-
-  #finish(stored: StoredState, segment: OpenSegment, snapshot: StoredSnapshot | undefined): void {
-    const from = this.#note?.from ?? 0;
-    const watermarks = this.#inventory.watermarks.filter((one) => one >= from);
-    // If there are several watermark files, the last is recreated and the others are removed.
-    const number = watermarks.pop() ?? segment.number;
-    createWatermark(this.#disk, number, segment, this.#randomId(), (error, watermark) => {
-      if (watermark === undefined) {
-        segment.file.close(() => this.#fail(error));
-        return;
-      }
-      const cleaning = watermarks.map((one) => (next: Done) => this.#disk.remove(watermarkName(one), next));
-      inSequence(cleaning, (fault) => {
-        if (fault === undefined) this.#deliver(stored, segment, watermark, snapshot);
-        else segment.file.close(() => watermark.close(() => this.#fail(fault)));
-      });
-    });
-  }
-
-  #deliver(
-    stored: StoredState,
-    segment: OpenSegment,
-    watermark: WatermarkFile,
-    snapshot: StoredSnapshot | undefined,
-  ): void {
-    const setAside =
-      this.#note === undefined ? undefined : { clusterId: this.#note.clusterId, reason: this.#note.reason };
-    const state = stored.durableState(snapshot === undefined ? undefined : infoOf(snapshot), setAside);
-    stored.forgetEntries();
-    this.#disk.fenced?.();
-    this.#done(undefined, {
-      state,
-      stored,
-      segment,
-      watermark,
-      snapshot,
-      bytesOf: this.#inventory.bytesOf,
-      // The new number must also exceed those of leftover snapshots that could not be removed.
-      nextSnapshot: Math.max(segment.number, ...this.#inventory.snapshots) + 1,
-    });
+/** Recreates the last watermark file and removes the others. After a failure, the segment is closed too. */
+function* renewWatermark(
+  disk: Disk,
+  randomId: RandomId,
+  numbers: readonly number[],
+  segment: OpenSegment,
+): Steps<WatermarkFile> {
+  let watermark: WatermarkFile | undefined;
+  try {
+    watermark = yield* createWatermark(disk, numbers.at(-1) ?? segment.number, segment, randomId());
+    for (const number of numbers.slice(0, -1)) yield (done) => disk.remove(watermarkName(number), done);
+    return watermark;
+  } catch (error) {
+    yield* closeQuietly(segment.file, watermark);
+    throw error;
   }
 }

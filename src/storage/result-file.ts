@@ -3,6 +3,7 @@
  * skips a check and holds an upgrade longer, so a torn or corrupt file counts as none, and a failed write does not fail the storage.
  * @module
  */
+
 import * as v from "valibot";
 import { Reader } from "../protocol/codec/bytes.ts";
 import { servedResult } from "../protocol/codec/result-schemas.ts";
@@ -15,8 +16,8 @@ import { BLOCK_HEAD_BYTES, blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf } 
 import type { Disk, DiskFile, DiskReader } from "./disk.ts";
 import { RESULT_NAME, ROWS_NAME, temporaryName } from "./names.ts";
 import { makeFile } from "./new-file.ts";
-import { readBlock, readFileId } from "./scan.ts";
-import { errorOf, then } from "./steps.ts";
+import { readFirstBlock } from "./scan.ts";
+import { run, type Steps } from "./steps.ts";
 
 const SECTOR_BYTES = 512;
 
@@ -78,12 +79,12 @@ export class ResultFile {
       queued.done(error);
       this.#next();
     };
-    if (this.#open === undefined) return this.#create(queued.record, done);
+    if (this.#open === undefined) return run(this.#create(queued.record), done);
     const { file, id } = this.#open;
     const block = blockAround(queued.record, id);
     if (HEAD_BYTES + block.length > this.#open.bytes) {
       this.#open = undefined;
-      return file.close(() => this.#create(queued.record, done));
+      return file.close(() => run(this.#create(queued.record), done));
     }
     file.overwrite(HEAD_BYTES, block, (error) => {
       if (error === undefined && queued.sync) file.sync(done);
@@ -92,50 +93,34 @@ export class ResultFile {
   }
 
   /** The file from an earlier process run stays until the new file is complete. */
-  #create(record: object, done: Done): void {
+  *#create(record: object): Steps {
+    const disk = this.#disk;
     const id = fileIdOf(this.#randomId());
     const bytes = Uint8Array.from([...headOf("result", id), ...blockAround(record, id)]);
-    const failed: Done = (error) =>
-      this.#disk.remove(temporaryName(this.#name, this.#disk.lockNumber), () => done(error));
-    makeFile(
-      this.#disk,
-      this.#name,
-      bytes,
-      then(failed, (file) => {
-        this.#open = { file, id, bytes: bytes.length };
-        done(undefined);
-      }),
-    );
+    try {
+      this.#open = { file: yield* makeFile(disk, this.#name, bytes), id, bytes: bytes.length };
+    } catch (error) {
+      yield (done) => disk.remove(temporaryName(this.#name, disk.lockNumber), () => done(undefined));
+      throw error;
+    }
   }
 }
 
-type Found<T> = (record: T | undefined) => void;
-
-export function readResult(disk: DiskReader, done: Found<RecordedResult>): void {
-  readRecord(disk, RESULT_NAME, SECTOR_BYTES, recordSchema, done);
+export function readResult(disk: DiskReader): Steps<RecordedResult | undefined> {
+  return readRecord(disk, RESULT_NAME, SECTOR_BYTES, recordSchema);
 }
 
-export function readRows(disk: DiskReader, bytes: number, done: Found<RecordedRows>): void {
-  if (bytes === 0) done(undefined);
-  else readRecord(disk, ROWS_NAME, bytes, rowsSchema, done);
+export function* readRows(disk: DiskReader, bytes: number): Steps<RecordedRows | undefined> {
+  return bytes === 0 ? undefined : yield* readRecord(disk, ROWS_NAME, bytes, rowsSchema);
 }
 
-function readRecord<T>(disk: DiskReader, name: string, limit: number, schema: Schema<T>, done: Found<T>): void {
-  const none: Done = () => done(undefined);
-  readFileId(
-    disk,
-    name,
-    "result",
-    then(none, (id) =>
-      readBlock(disk, { name, id, from: HEAD_BYTES, limit }, (_error, block) => {
-        let record: T | undefined;
-        errorOf(() => {
-          if (block !== undefined) record = parse(schema, readValue(new Reader(block.content)), "result");
-        });
-        done(record);
-      }),
-    ),
-  );
+function* readRecord<T>(disk: DiskReader, name: string, limit: number, schema: Schema<T>): Steps<T | undefined> {
+  try {
+    const block = yield* readFirstBlock(disk, name, "result", limit);
+    return block && parse(schema, readValue(new Reader(block.content)), "result");
+  } catch {
+    return undefined;
+  }
 }
 
 function blockAround(record: object, id: FileId): Uint8Array {

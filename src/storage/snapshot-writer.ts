@@ -2,6 +2,7 @@
  * Writes a snapshot to its own file. The snapshot takes effect atomically, when the log records it.
  * @module
  */
+
 import { ViewstampError } from "../protocol/errors.ts";
 import type { Done, SnapshotWriter } from "../protocol/storage.ts";
 import type { Viewstamp } from "../protocol/view.ts";
@@ -11,7 +12,7 @@ import { isFull } from "./exhaustion.ts";
 import { snapshotName } from "./names.ts";
 import type { SnapshotRef } from "./records.ts";
 import type { StoredSnapshot } from "./snapshot-reader.ts";
-import { inSequence, then } from "./steps.ts";
+import { call, ignoringFailure, run, type Steps } from "./steps.ts";
 
 /**
  * Frequent syncs keep each one short. A file system may flush this file's new bytes before it makes the log's growth
@@ -28,7 +29,7 @@ export interface SnapshotWriterOptions {
   readonly at: Viewstamp;
   readonly randomId: string;
   /** Records the snapshot in the log, which makes it the newest. */
-  readonly record: (stored: StoredSnapshot, done: Done) => void;
+  readonly record: (stored: StoredSnapshot) => Steps;
   /** Called with every error. Returns the error to report to the caller. */
   readonly failed: (error: Error) => Error;
   readonly defer: (callback: () => void) => void;
@@ -57,34 +58,11 @@ export class SnapshotFileWriter implements SnapshotWriter {
   }
 
   write(chunk: Uint8Array, done: Done): void {
-    this.#run(done, (ended) =>
-      inSequence(
-        [
-          (next) => this.#open(next),
-          (next) => {
-            this.#offsets.push(this.#bytes);
-            this.#append(blockOf(chunk, this.#id, this.#bytes, 0), next);
-          },
-          (next) => (this.#unsynced < SYNC_EVERY_BYTES ? next(undefined) : this.#syncAndCheckSpace(next)),
-        ],
-        ended,
-      ),
-    );
+    this.#run(this.#write(chunk), done);
   }
 
   commit(done: Done): void {
-    this.#run(done, (ended) =>
-      inSequence(
-        [
-          (next) => this.#open(next),
-          (next) => this.#sync(next),
-          (next) => this.#close(next),
-          (next) => this.#options.disk.syncDirectory(next),
-          (next) => this.#record(next),
-        ],
-        ended,
-      ),
-    );
+    this.#run(this.#commit(), done);
   }
 
   abort(): void {
@@ -94,10 +72,10 @@ export class SnapshotFileWriter implements SnapshotWriter {
   }
 
   /**
-   * Runs one step at a time. An abort during a step takes effect after it, unless the log's record is already being
+   * Runs one write or commit at a time. An abort during one takes effect after it, unless the log's record is already being
    * written.
    */
-  #run(done: Done, step: (ended: Done) => void): void {
+  #run(steps: Steps, done: Done): void {
     if (this.#stage !== "writing" || this.#isBusy) {
       const error = new ViewstampError(
         "Closed",
@@ -106,7 +84,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
       return this.#options.defer(() => done(error));
     }
     this.#isBusy = true;
-    step((error) => {
+    run(steps, (error) => {
       this.#isBusy = false;
       const reported = error === undefined ? undefined : this.#options.failed(error);
       if (isFull(error) && this.#stage === "writing") {
@@ -120,73 +98,79 @@ export class SnapshotFileWriter implements SnapshotWriter {
     });
   }
 
-  #open(next: Done): void {
-    if (this.#file !== undefined) return next(undefined);
-    this.#options.disk.create(
-      this.#name,
-      then(next, (file) => {
-        this.#file = file;
-        this.#isMade = true;
-        this.#append(headOf("snapshot", this.#id), next);
-      }),
-    );
+  *#write(chunk: Uint8Array): Steps {
+    yield* this.#open();
+    this.#offsets.push(this.#bytes);
+    yield* this.#append(blockOf(chunk, this.#id, this.#bytes, 0));
+    if (this.#unsynced < SYNC_EVERY_BYTES) return;
+    yield* this.#sync();
+    yield* checkFreeSpace(this.#options.disk);
   }
 
-  #append(bytes: Uint8Array, next: Done): void {
+  *#commit(): Steps {
+    const { disk, number, at, randomId, record, ended } = this.#options;
+    yield* this.#open();
+    yield* this.#sync();
+    yield* this.#close();
+    yield (done) => disk.syncDirectory(done);
+    if (this.#stage === "aborted") return;
+    this.#stage = "committing";
+    const note: SnapshotRef = { number, id: randomId, at, chunks: this.#offsets.length, bytes: this.#bytes };
+    try {
+      yield* record({ note, offsets: this.#offsets });
+    } finally {
+      this.#stage = "ended";
+      ended();
+    }
+  }
+
+  *#open(): Steps {
+    if (this.#file !== undefined) return;
+    this.#file = yield* call<DiskFile>((done) => this.#options.disk.create(this.#name, done));
+    this.#isMade = true;
+    yield* this.#append(headOf("snapshot", this.#id));
+  }
+
+  *#append(bytes: Uint8Array): Steps {
     this.#bytes += bytes.length;
     this.#unsynced += bytes.length;
-    this.#file!.append(bytes, next);
+    yield (done) => this.#file!.append(bytes, done);
   }
 
-  #sync(next: Done): void {
+  *#sync(): Steps {
     this.#unsynced = 0;
-    this.#file!.sync(next);
+    yield (done) => this.#file!.sync(done);
   }
 
-  #syncAndCheckSpace(next: Done): void {
-    this.#sync((error) => (error === undefined ? checkFreeSpace(this.#options.disk, next) : next(error)));
-  }
-
-  #close(next: Done): void {
-    const file = this.#file!;
+  *#close(): Steps {
+    const file = this.#file;
     this.#file = undefined;
-    file.close(next);
-  }
-
-  #record(next: Done): void {
-    if (this.#stage === "aborted") return next(undefined);
-    this.#stage = "committing";
-    const { number, at, randomId, record } = this.#options;
-    const note: SnapshotRef = { number, id: randomId, at, chunks: this.#offsets.length, bytes: this.#bytes };
-    record({ note, offsets: this.#offsets }, (error) => {
-      this.#stage = "ended";
-      this.#options.ended();
-      next(error);
-    });
+    if (file !== undefined) yield (done) => file.close(done);
   }
 
   /** A file left behind by an error here is removed at the next open. */
   #discard(done: () => void = () => {}): void {
-    const { disk, ended } = this.#options;
-    const closing = this.#file === undefined ? [] : [(next: Done) => this.#close(next)];
-    const removing = this.#isMade ? [(next: Done) => disk.remove(this.#name, next)] : [];
-    inSequence([...closing, ...removing], () => {
-      ended();
+    run(this.#remove(), () => {
+      this.#options.ended();
       done();
     });
   }
+
+  *#remove(): Steps {
+    yield* this.#close();
+    if (this.#isMade) yield (done) => this.#options.disk.remove(this.#name, done);
+  }
 }
 
-/** Fails with `ENOSPC` if so little space is free that a log on this disk would soon run out. */
-export function checkFreeSpace(disk: Disk, done: Done): void {
-  if (disk.freeBytes === undefined) return done(undefined);
-  disk.freeBytes((_, bytes) => {
-    const isEnough = bytes === undefined || bytes >= LOG_RESERVE_BYTES;
-    const error = new Error(
-      `not enough disk space for a snapshot: ${bytes} bytes are free. Free some space; quarantined files (aside-*) can be moved to another disk`,
-    );
-    done(isEnough ? undefined : Object.assign(error, { code: "ENOSPC" }));
-  });
+/** Throws `ENOSPC` if so little space is free that a log on this disk would soon run out. */
+export function* checkFreeSpace(disk: Disk): Steps {
+  if (disk.freeBytes === undefined) return;
+  const bytes = yield* ignoringFailure(call<number>((done) => disk.freeBytes!(done)));
+  if (bytes === undefined || bytes >= LOG_RESERVE_BYTES) return;
+  const error = new Error(
+    `not enough disk space for a snapshot: ${bytes} bytes are free. Free some space; quarantined files (aside-*) can be moved to another disk`,
+  );
+  throw Object.assign(error, { code: "ENOSPC" });
 }
 
 function aborted(): ViewstampError {

@@ -11,6 +11,7 @@
  */
 import type { Done } from "../protocol/storage.ts";
 import type { Callback } from "./disk.ts";
+import { isBug } from "./errors.ts";
 
 /** Starts an operation, which reports to `done`. */
 export type Call<T = unknown> = (done: (error: Error | undefined, value?: T) => void) => void;
@@ -67,30 +68,56 @@ export function* call<T>(operation: Call<T>): Steps<T> {
   return (yield operation) as T;
 }
 
-export type Step = (next: Done) => void;
-
-/** Runs the steps in order, and stops at the first error. */
-export function inSequence(steps: readonly Step[], done: Done): void {
-  const run = (index: number): void => {
-    const step = steps[index];
-    if (step === undefined) done(undefined);
-    else step((error) => (error === undefined ? run(index + 1) : done(error)));
-  };
-  run(0);
-}
-
-/** Returns a callback that passes a value to `use`, or an error to `done`. */
-export function then<T>(done: Done, use: (value: T) => void): Callback<T> {
-  return (error, value) => {
-    if (error === undefined) use(value as T);
-    else done(error);
-  };
-}
-
-/** Returns what `run` throws. `run` must not call any callback, whose errors would be caught too. */
-export function errorOf(run: () => void): Error | undefined {
+/** Returns an error of this one kind instead of throwing it. */
+export function* catching<T, E>(kind: new (message: string) => E, steps: Steps<T>): Steps<T | E> {
   try {
-    run();
+    return yield* steps;
+  } catch (error) {
+    if (error instanceof kind) return error;
+    throw error;
+  }
+}
+
+/** Gives `undefined` after corruption or an I/O error. A bug is still thrown. */
+export function* ignoringFailure<T>(steps: Steps<T>): Steps<T | undefined> {
+  try {
+    return yield* steps;
+  } catch (error) {
+    if (isBug(error)) throw error;
+    return undefined;
+  }
+}
+
+/** For cleaning up after an error, which a second one must not hide. */
+export function* closeQuietly(...files: readonly ({ close(done: Done): void } | undefined)[]): Steps {
+  for (const file of files) if (file !== undefined) yield (done) => file.close(() => done(undefined));
+}
+
+/** For code that the simulator never runs. */
+export function runAsync<T>(steps: Steps<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    run(steps, (error, value) => (error === undefined ? resolve(value as T) : reject(error)));
+  });
+}
+
+export function callAsync<T = void>(operation: Call<T>): Promise<T> {
+  return runAsync(call(operation));
+}
+
+/** Makes a few calls in order, and stops at the first error. Appends to the log use it, to spare a generator each. */
+export function inSequence(calls: readonly Call[], done: Done): void {
+  const from = (index: number): void => {
+    const next = calls[index];
+    if (next === undefined) done(undefined);
+    else next((error) => (error === undefined ? from(index + 1) : done(error)));
+  };
+  from(0);
+}
+
+/** Returns what `work` throws. `work` must not call any callback, whose errors would be caught too. */
+export function errorOf(work: () => void): Error | undefined {
+  try {
+    work();
     return undefined;
   } catch (error) {
     return error instanceof Error ? error : new Error(String(error));

@@ -12,12 +12,12 @@ import { putF64, Reader } from "../protocol/codec/bytes.ts";
 import type { Done } from "../protocol/storage.ts";
 import { BytePool } from "../util/byte-pool.ts";
 import { BLOCK_HEAD_BYTES, type FileId, fileIdOf, HEAD_BYTES, headOf, ID_BYTES, sealBlock } from "./blocks.ts";
-import type { Callback, Disk, DiskFile, DiskReader } from "./disk.ts";
+import type { Disk, DiskFile, DiskReader } from "./disk.ts";
 import { Corruption } from "./errors.ts";
 import { type Inventory, watermarkName } from "./names.ts";
 import { makeFile } from "./new-file.ts";
-import { type FoundBlock, readBlock, readFileId } from "./scan.ts";
-import { then } from "./steps.ts";
+import { type FoundBlock, readFirstBlock } from "./scan.ts";
+import { catching, type Steps } from "./steps.ts";
 
 /** Every sync of the log allocates a block, so they are pooled. */
 const pool = new BytePool();
@@ -49,50 +49,27 @@ export class WatermarkFile {
 }
 
 /** Durably creates the file, replacing any of the same number. */
-export function createWatermark(
+export function* createWatermark(
   disk: Disk,
   number: number,
   watermark: Watermark,
   randomId: string,
-  done: Callback<WatermarkFile>,
-): void {
+): Steps<WatermarkFile> {
   const id = fileIdOf(randomId);
-  const failed: Done = (error) => done(error, undefined);
-  makeFile(
-    disk,
-    watermarkName(number),
-    Uint8Array.from([...headOf("mark", id), ...blockAround(watermark, id)]),
-    then(failed, (file) => done(undefined, new WatermarkFile(file, id))),
-  );
+  const bytes = Uint8Array.from([...headOf("mark", id), ...blockAround(watermark, id)]);
+  return new WatermarkFile(yield* makeFile(disk, watermarkName(number), bytes), id);
 }
 
 /**
  * `undefined` if there is no readable watermark: older data has none, and the file may be torn or corrupt. Several
  * exist only if one was copied here; the last readable one then counts.
  */
-export function readWatermark(
-  disk: DiskReader,
-  { watermarks, bytesOf }: Pick<Inventory, "watermarks" | "bytesOf">,
-  done: Callback<Watermark | undefined>,
-): void {
-  const number = watermarks.at(-1);
-  if (number === undefined) return done(undefined, undefined);
-  const name = watermarkName(number);
-  const readAnother = (): void => readWatermark(disk, { watermarks: watermarks.slice(0, -1), bytesOf }, done);
-  const failed: Done = (error) => (error instanceof Corruption ? readAnother() : done(error, undefined));
-  readFileId(
-    disk,
-    name,
-    "mark",
-    then(failed, (id) => {
-      const range = { name, id, from: HEAD_BYTES, limit: bytesOf.get(name) ?? 0 };
-      readBlock(
-        disk,
-        range,
-        then(failed, (block) => (block === undefined ? readAnother() : done(undefined, watermarkIn(block)))),
-      );
-    }),
-  );
+export function* readWatermark(disk: DiskReader, { watermarks, bytesOf }: Inventory): Steps<Watermark | undefined> {
+  for (const name of watermarks.map(watermarkName).reverse()) {
+    const block = yield* catching(Corruption, readFirstBlock(disk, name, "mark", bytesOf.get(name) ?? 0));
+    if (block !== undefined && !(block instanceof Corruption)) return watermarkIn(block);
+  }
+  return undefined;
 }
 
 /** The block has a constant length. Its header's watermark field holds the segment's durable length. */

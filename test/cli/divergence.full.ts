@@ -1,4 +1,5 @@
 // Replicas that compute other results, as real processes.
+
 import { join } from "node:path";
 import { buildSync } from "esbuild";
 import { test } from "uvu";
@@ -7,6 +8,7 @@ import { connect } from "../../mod.ts";
 import type { ClusterReport } from "../../src/client/admin/cluster-report.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { readResult } from "../../src/storage/result-file.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { Child } from "../harness/child.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
@@ -52,7 +54,7 @@ async function cluster(name: string) {
       const { nodes } = JSON.parse((await status("--json")).out);
       const applied = Math.max(...nodes.map((node) => node.status?.applied ?? 0));
       for (const id of IDS) {
-        const recorded = () => new Promise((resolve) => readResult(fileDisk(join(folder, `${name}-${id}`)), resolve));
+        const recorded = () => runAsync(readResult(fileDisk(join(folder, `${name}-${id}`))));
         await until(`the record of ${id}`, async () => (await recorded())?.served.seqno >= applied);
       }
       await stopAll("SIGKILL");

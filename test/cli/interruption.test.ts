@@ -1,4 +1,5 @@
 // Ctrl-C in the middle of what makes files: nothing stays half made, and the second one ends the program at once.
+
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
@@ -12,6 +13,7 @@ import { interruptible } from "../../src/cli/interruption.ts";
 import { createDirectories, replaceData } from "../../src/cli/new-data.ts";
 import { runCli } from "../../src/cli/run.ts";
 import { firstView, type NewCluster } from "../../src/offline/new-cluster.ts";
+import { call } from "../../src/storage/steps.ts";
 import { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";
 import { until } from "../harness/until.ts";
@@ -125,10 +127,11 @@ function clusterOf(asked: (index: number) => void): NewCluster {
     machines: { origin: [{ name: "kv", version: 1 }], promised: [] },
     snapshot: {
       ...{ at: { vid: 2, seqno: 7 }, count: 5 },
-      chunk: (index, done) => {
-        asked(index);
-        setImmediate(() => done(undefined, Uint8Array.of(index)));
-      },
+      chunk: (index) =>
+        call((done) => {
+          asked(index);
+          setImmediate(() => done(undefined, Uint8Array.of(index)));
+        }),
     },
   };
 }

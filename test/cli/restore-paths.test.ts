@@ -29,11 +29,11 @@ import { firstView } from "../../src/offline/new-cluster.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
 import type { ViewstampError } from "../../src/protocol/errors.ts";
-import type { Done } from "../../src/protocol/storage.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
 import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { fileStorage } from "../../src/storage/file.ts";
+import { callAsync } from "../../src/storage/steps.ts";
 import { crc32 } from "../../src/util/crc32.ts";
 import { entry } from "../simulation/oracle/scene.ts";
 import { close, MUTEX, open, perform } from "../storage/drive.ts";
@@ -49,19 +49,15 @@ function fresh(name: string): string {
   return join(folder, `${name}-${++made}`);
 }
 
-function step(run: (done: Done) => void): Promise<void> {
-  return new Promise((resolve, reject) => run((error) => (error === undefined ? resolve() : reject(error))));
-}
-
 async function save(name = "state.backup", savedAt = 1): Promise<void> {
   const writer = new BackupWriter(fileDisk(folder), name, "0123456789abcdef");
-  await step((done) => writer.begin(done));
+  await writer.begin();
   // The first chunk of a state: its kind, its number, and where it is.
   const at = { vid: 2, seqno: 7 };
   const header = encodeValue({ at, time: 1, hash: 2, sessions: 0 });
-  await step((done) => writer.chunk(Uint8Array.from([0, 0, 0, 0, 0, ...header]), done));
+  await writer.chunk(Uint8Array.from([0, 0, 0, 0, 0, ...header]));
   const info = { clusterId: "c1", at, savedAt, machines: [{ name: "kv", version: 1 }] };
-  await step((done) => writer.finish(info, done));
+  await writer.finish(info);
 }
 
 async function lived(directory: string = fresh("data")): Promise<string> {
@@ -303,8 +299,8 @@ places("recover uses an intact snapshot even if the whole log is missing", async
   state.apply(entry(3, 2, { session, number: 1, body: put }));
   const writer = storage.writeSnapshot(state.applied);
   for (const chunk of [...{ [Symbol.iterator]: () => state.snapshot() }])
-    await step((next) => writer.write(chunk, next));
-  await step((next) => writer.commit(next));
+    await callAsync((next) => writer.write(chunk, next));
+  await callAsync((next) => writer.commit(next));
   await close(storage);
   for (const name of readdirSync(directory)) if (!name.startsWith("snapshot-")) rmSync(join(directory, name));
   const { code, err } = await viewstamp("recover", directory);

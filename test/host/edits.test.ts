@@ -1,12 +1,13 @@
 // What a node does when a machine was edited without a new version. edits.full.ts generates such histories.
+
 import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { got } from "../../src/cli/promisify.ts";
-import { type Verification, verify } from "../../src/offline/verification.ts";
+import { verify } from "../../src/offline/verification.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { readResult, readRows } from "../../src/storage/result-file.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { cleanUp, viewstamp } from "../cli/support.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
@@ -17,7 +18,7 @@ import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support
 const edited = priced(() => 30);
 const shop = (data, machine, more = {}) => opened({ data, machines: [machine], ...more });
 const reportsOf = (app) => app.events.map(({ text = "" }) => text).filter((text) => text.includes("different rows"));
-const verified = (data) => got<Verification>((done) => verify(fileDisk(data), () => {}, done));
+const verified = (data) => runAsync(verify(fileDisk(data), () => {}));
 const previousIn = (data) => readdirSync(data).filter((name) => name.startsWith("previous-"));
 const keys = Array.from({ length: 44 }, (_, n) => `${n}`);
 /** Makes the state too large to be saved at a pause. */
@@ -30,8 +31,8 @@ test.after(cleanUp);
 async function afterKill(app, data) {
   const { applied } = await app.node.status();
   await until("the records", async () => {
-    const rows = await new Promise((resolve) => readRows(fileDisk(data), 512, resolve));
-    const result = await new Promise((resolve) => readResult(fileDisk(data), resolve));
+    const rows = await runAsync(readRows(fileDisk(data), 512));
+    const result = await runAsync(readResult(fileDisk(data)));
     return rows?.at.seqno >= applied && result?.served.seqno >= applied;
   });
   const copy = newDirectory();

@@ -1,9 +1,9 @@
 // Nodes skip the dry run of the built-in migrations, so it runs here, on the data of each release.
+
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { builtInMachines } from "../../src/cli/built-in.ts";
-import { got } from "../../src/cli/promisify.ts";
 import { withSystem } from "../../src/gateway/system.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { salvage } from "../../src/offline/salvage.ts";
@@ -12,19 +12,20 @@ import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import { viewstampOfState } from "../../src/rsm/state/state-chunks.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { readChunk } from "../../src/storage/snapshot-reader.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { RELEASES } from "../compat/release.ts";
 
 /** A copy counts as a user's machine. */
 const copies = builtInMachines.map((one) => Object.freeze(Object.create(null, Object.getOwnPropertyDescriptors(one))));
 
 async function loaded(fixture, machines) {
-  const found = await got((done) => salvage(fileDisk(join(fixture, "a")), viewstampOfState, done));
+  const found = await runAsync(salvage(fileDisk(join(fixture, "a")), viewstampOfState));
   const faults = [];
   const machine = replicated(withSystem(machines), { trace: (fault) => faults.push(fault) });
   const state = new ReplicatedState(machine);
   const restoration = state.restore(found.base);
   for (let index = 0; index < found.snapshot.note.chunks; index++)
-    restoration.chunk(await got((done) => readChunk(found.disk, found.snapshot, index, done)));
+    restoration.chunk(await runAsync(readChunk(found.disk, found.snapshot, index)));
   restoration.finish();
   for (const entry of found.entries) state.apply(entry);
   return { machine, faults };

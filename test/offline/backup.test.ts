@@ -1,36 +1,29 @@
 // A backup is there whole or not at all, whatever the disk does.
+
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { type Backup, BackupWriter, readBackup, readBackupChunk } from "../../src/offline/backup.ts";
-import type { Done } from "../../src/protocol/storage.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { CrashDisk } from "../storage/crash-disk.ts";
 
 const backups = suite("a backup");
 const NAME = "state.backup";
 const INFO = { clusterId: "c1", at: { vid: 2, seqno: 7 }, savedAt: 1, machines: [{ name: "kv", version: 1 }] };
 
-function step(run: (done: Done) => void): Promise<void> {
-  return new Promise((resolve, reject) => run((error) => (error === undefined ? resolve() : reject(error))));
-}
-
 async function save(disk: CrashDisk, chunks: number): Promise<void> {
   const writer = new BackupWriter(disk, NAME, "0123456789abcdef");
   try {
-    await step((done) => writer.begin(done));
-    for (let index = 0; index < chunks; index++) await step((done) => writer.chunk(Uint8Array.of(index), done));
-    await step((done) => writer.finish(INFO, done));
+    await writer.begin();
+    for (let index = 0; index < chunks; index++) await writer.chunk(Uint8Array.of(index));
+    await writer.finish(INFO);
   } catch (error) {
-    await step((done) => writer.abandon(done));
+    await writer.abandon();
     throw error;
   }
 }
 
 function read(files: ReadonlyMap<string, Uint8Array>): Promise<Backup> {
-  return new Promise((resolve, reject) => {
-    readBackup(new CrashDisk(files), NAME, files.get(NAME)?.length ?? 0, (error, backup) =>
-      backup === undefined ? reject(error) : resolve(backup),
-    );
-  });
+  return runAsync(readBackup(new CrashDisk(files), NAME, files.get(NAME)?.length ?? 0));
 }
 
 backups("leaves nothing behind where any call of the disk fails, and says what failed", async () => {
@@ -55,11 +48,11 @@ backups("leaves space for the log of a node on the same disk", async () => {
   const disk = new CrashDisk();
   disk.left = 1 << 20;
   const writer = new BackupWriter(disk, NAME, "0123456789abcdef");
-  await step((done) => writer.begin(done));
+  await writer.begin();
   const chunk = new Uint8Array(8 << 20);
-  const error = await step((done) => writer.chunk(chunk, done)).catch((fault: unknown) => fault);
+  const error = await writer.chunk(chunk).catch((fault: unknown) => fault);
   assert.match(String(error), "1048576 bytes are free");
-  await step((done) => writer.abandon(done));
+  await writer.abandon();
   assert.is(disk.contents.size, 0);
 });
 
@@ -91,9 +84,7 @@ backups("with one bit changed, or cut anywhere, is no backup", async () => {
   const bytes = disk.contents.get(NAME)!;
   const backup = await read(disk.contents);
   assert.equal([backup.info, backup.offsets.length], [INFO, 3]);
-  const chunk = await new Promise<Uint8Array>((resolve) => {
-    readBackupChunk(disk, backup, 2, (_, found) => resolve(found!));
-  });
+  const chunk = await runAsync(readBackupChunk(disk, backup, 2));
   assert.equal([...chunk], [2]);
   for (let place = 0; place < bytes.length; place++) {
     const flipped = bytes.map((byte, at) => (at === place ? byte ^ (1 << (place % 8)) : byte));

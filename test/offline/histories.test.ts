@@ -1,10 +1,10 @@
 // The law: whichever file of a single node is corrupt or missing, and however often a start has failed since, a recovery
 // with the last deploy's code keeps every order as it was. Only a fault in the log may lose the orders after the snapshot.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, connect, defineMachine, startReplica } from "../../mod.ts";
-import { got } from "../../src/cli/promisify.ts";
 import { withSystem } from "../../src/gateway/system.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { clusterFromSalvage } from "../../src/offline/new-cluster.ts";
@@ -13,6 +13,7 @@ import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import { viewstampOfState } from "../../src/rsm/state/state-chunks.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { memory } from "../../transports/memory.ts";
 import { rejection } from "../harness/rejection.ts";
 import { CrashDisk } from "../storage/crash-disk.ts";
@@ -65,14 +66,13 @@ async function history(random) {
 }
 
 async function recovered(disk, shop) {
-  const found = await got((done) => salvage(disk, viewstampOfState, done));
+  const found = await runAsync(salvage(disk, viewstampOfState));
   const [machine, restarted] = [replicated(withSystem(shop)), replicated(withSystem(shop))];
   const options = { clusterId: "new", found, member: { id: "a", incarnation: "a2", url }, skip: 1000, machine };
-  const { snapshot, entries } = await got((done) => clusterFromSalvage(options, done));
+  const { snapshot, entries } = await runAsync(clusterFromSalvage(options));
   assert.is(entries.length, 0, "the code can replay the log");
   const restoration = new ReplicatedState(restarted).restore(snapshot.at);
-  for (let index = 0; index < snapshot.count; index++)
-    restoration.chunk(await got((done) => snapshot.chunk(index, done)));
+  for (let index = 0; index < snapshot.count; index++) restoration.chunk(await runAsync(snapshot.chunk(index)));
   restoration.finish();
   return restarted.stateOf("shop");
 }

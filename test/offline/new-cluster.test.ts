@@ -1,4 +1,5 @@
 // A new cluster from what one node has left: what clients were told is still true there.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { kv } from "../../src/kv/machine.ts";
@@ -16,6 +17,7 @@ import { ORIGIN, type Viewstamp } from "../../src/protocol/view.ts";
 import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import { askState } from "../../src/simulator/oracle/replay.ts";
 import { LazyEntry } from "../../src/storage/lazy-entry.ts";
+import { run } from "../../src/storage/steps.ts";
 import { tester, testerOf } from "../simulation/workloads/tester-machine.ts";
 
 const SESSION = { vid: 1, seqno: 1 };
@@ -49,7 +51,8 @@ function recovered(
   const member = { id: "a", incarnation: "0123456789abcdef", url: "memory://a" };
   const machine = replicated(machines);
   let result: { made: Made | undefined; error: Error | undefined } = { made: undefined, error: undefined };
-  clusterFromSalvage({ clusterId: "c1", found: found as unknown as Salvaged, member, skip, machine }, (error, made) => {
+  const options = { clusterId: "c1", found: found as unknown as Salvaged, member, skip, machine };
+  run(clusterFromSalvage(options), (error, made) => {
     result = { made, error };
   });
   return result;
@@ -59,7 +62,7 @@ function restoreInto(state: ReplicatedState, snapshot: Made["snapshot"]): void {
   if (snapshot === undefined) return;
   const restoration = state.restore(snapshot.at);
   for (let index = 0; index < snapshot.count; index++)
-    snapshot.chunk(index, (_error, bytes) => restoration.chunk(bytes as Uint8Array));
+    run(snapshot.chunk(index), (_error, bytes) => restoration.chunk(bytes as Uint8Array));
   restoration.finish();
 }
 

@@ -1,8 +1,10 @@
 // Corrupt data, mixed with files of another cluster or with an older snapshot.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { type Salvaged, salvage } from "../../src/offline/salvage.ts";
 import { viewstampOfState } from "../../src/rsm/state/state-chunks.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { CrashDisk } from "../storage/crash-disk.ts";
 import { close, open, perform, setAside } from "../storage/drive.ts";
 import { entriesFrom, type Happening, viewNumbered } from "../storage/model.ts";
@@ -11,9 +13,7 @@ import { at, filesOf, storageOn } from "../storage/process-run.ts";
 type Files = ReadonlyMap<string, Uint8Array>;
 
 function salvaged(files: Files): Promise<Salvaged> {
-  return new Promise((resolve, reject) => {
-    salvage(new CrashDisk(files), viewstampOfState, (error, found) => (found ? resolve(found) : reject(error)));
-  });
+  return runAsync(salvage(new CrashDisk(files), viewstampOfState));
 }
 
 /** A cluster's life with so many appends of five entries; with the same number all are equally long. */

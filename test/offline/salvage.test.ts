@@ -1,4 +1,5 @@
 // A salvage of corrupt data gives everything before the corruption unchanged, or nothing.
+
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { type Salvaged, salvage } from "../../src/offline/salvage.ts";
@@ -8,6 +9,7 @@ import { viewstampOfState } from "../../src/rsm/state/state-chunks.ts";
 import { HEAD_BYTES } from "../../src/storage/blocks.ts";
 import { numberAbove, takeInventory } from "../../src/storage/names.ts";
 import { readChunk } from "../../src/storage/snapshot-reader.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { differenceOf } from "../protocol/arbitraries.ts";
 import { hexOf } from "../protocol/hex.ts";
 import { CrashDisk } from "../storage/crash-disk.ts";
@@ -18,9 +20,7 @@ import { at, filesOf, life, SMALL_SEGMENT, storageOn } from "../storage/process-
 type Files = ReadonlyMap<string, Uint8Array>;
 
 function salvaged(files: Files, placeOf = viewstampOfState): Promise<Salvaged | Error> {
-  return new Promise((resolve) => {
-    salvage(new CrashDisk(files), placeOf, (error, found) => resolve(found ?? (error as Error)));
-  });
+  return runAsync(salvage(new CrashDisk(files), placeOf)).catch((error) => error);
 }
 
 /** The end of the log and its entries, from the snapshot's place on if it has one. */
@@ -44,9 +44,7 @@ test("gives all of sound data", async () => {
     assert.is(textOf(found.base, found.entries), textOf(base, expected.entries));
     assert.equal([found.facts.view?.vid, found.facts.identity], [expected.view?.vid, expected.identity]);
     for (let index = 0; index < (expected.snapshot?.chunks ?? 0); index++) {
-      const chunk = await new Promise<Uint8Array>((resolve) => {
-        readChunk(found.disk, found.snapshot!, index, (_, bytes) => resolve(bytes!));
-      });
+      const chunk = await runAsync(readChunk(found.disk, found.snapshot!, index));
       assert.is(differenceOf(chunk, chunkOf(expected.snapshot!.at, index)), "");
     }
   }
@@ -319,9 +317,7 @@ test("gives all of data whose quarantine was interrupted, at whichever file", as
       [found.quarantine, found.corruption, found.snapshot?.note.at],
       [aside, undefined, whole.snapshot?.note.at],
     );
-    const chunk = await new Promise<Uint8Array>((resolve) => {
-      readChunk(found.disk, found.snapshot!, 0, (_, bytes) => resolve(bytes!));
-    });
+    const chunk = await runAsync(readChunk(found.disk, found.snapshot!, 0));
     assert.is(differenceOf(chunk, chunkOf(whole.snapshot!.note.at, 0)), "");
   }
 });

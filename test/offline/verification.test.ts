@@ -1,9 +1,11 @@
 // Offline verification predicts what a node's start does with a data directory.
+
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import type { Piece } from "../../src/offline/survey.ts";
 import { type Verification, verify } from "../../src/offline/verification.ts";
 import type { DiskReader } from "../../src/storage/disk.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { CrashDisk, randomOf } from "../storage/crash-disk.ts";
 import { open, perform, save, setAside, write } from "../storage/drive.ts";
 import { entriesFrom, viewNumbered } from "../storage/model.ts";
@@ -18,9 +20,7 @@ function copyOf(files: Files): Map<string, Uint8Array> {
 function verified(files: Files, visit: (file: string, piece: Piece) => void = () => {}): Promise<Verification> {
   const disk = new CrashDisk(files);
   const reader = { name: disk.name, list: disk.list.bind(disk), read: disk.read.bind(disk) };
-  return new Promise((found, failed) => {
-    verify(reader, visit, (error, verification) => (verification === undefined ? failed(error) : found(verification)));
-  });
+  return runAsync(verify(reader, visit));
 }
 
 /** Verifies, then starts: both must say the same. */
@@ -156,13 +156,7 @@ verification("a log that grew after it was measured is sound: its node runs", as
       ),
     read: disk.read.bind(disk),
   };
-  const said = await new Promise<Verification | undefined>((found) =>
-    verify(
-      reader,
-      () => {},
-      (_, one) => found(one),
-    ),
-  );
+  const said = await runAsync(verify(reader, () => {}));
   assert.is(said?.verdict, "sound", said?.reason);
 });
 

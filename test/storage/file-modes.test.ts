@@ -3,7 +3,6 @@ import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { promisify } from "node:util";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { BackupWriter } from "../../src/offline/backup.ts";
@@ -50,9 +49,9 @@ modes("existing data with wider modes opens, and its directory keeps its mode", 
 modes("a backup is 0600", async () => {
   const writer = new BackupWriter(fileDisk(folder), "state.backup", "0123456789abcdef");
   const info = { clusterId: "c1", at: { vid: 1, seqno: 1 }, savedAt: 1, machines: [{ name: "kv", version: 1 }] };
-  await promisify(writer.begin.bind(writer))();
-  await promisify(writer.chunk.bind(writer))(Uint8Array.of(1));
-  await promisify(writer.finish.bind(writer))(info);
+  await writer.begin();
+  await writer.chunk(Uint8Array.of(1));
+  await writer.finish(info);
   assert.is(modeOf(folder, "state.backup"), hasModes ? "600" : "666");
 });
 

@@ -16,13 +16,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { type Verification, verify } from "../../src/offline/verification.ts";
+import { verify } from "../../src/offline/verification.ts";
 import type { Storage } from "../../src/protocol/storage.ts";
 import { blockOf, fileIdOf, headOf } from "../../src/storage/blocks.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { isLockName } from "../../src/storage/file/lock-files.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { encodeCheckpoint } from "../../src/storage/segment.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { StoredState } from "../../src/storage/stored-state.ts";
 import { crc32 } from "../../src/util/crc32.ts";
 import { LINUX, needing, PATCHABLE_FS, POSIX } from "../harness/needs.ts";
@@ -64,13 +65,7 @@ needing(foreign, POSIX)("are left alone, and say nothing about the data", async 
   mkdirSync(join(directory, "folder.tmp"));
   copyFileSync(join(directory, "log-00000001"), join(directory, "log-000000001"));
   symlinkSync(join(folder, "nowhere"), join(directory, ".#link"));
-  const verification = await new Promise<Verification>((found, failed) => {
-    verify(
-      fileDisk(directory),
-      () => {},
-      (error, value) => (value === undefined ? failed(error) : found(value)),
-    );
-  });
+  const verification = await runAsync(verify(fileDisk(directory), () => {}));
   assert.is(verification.verdict, "sound");
   for (const name of kept) assert.is(verification.files.find((file) => file.name === name)?.state, "foreign", name);
   for (let start = 1; start <= 2; start++) {

@@ -1,9 +1,11 @@
 // A corrupt log is never mistaken for a valid or a missing one.
+
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { type Verification, verify } from "../../src/offline/verification.ts";
+import { verify } from "../../src/offline/verification.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import type { DurableState } from "../../src/protocol/storage.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { crc32 } from "../../src/util/crc32.ts";
 import { differenceOf } from "../protocol/arbitraries.ts";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
@@ -174,13 +176,7 @@ corruption("of the note, or its loss, does nothing to data that has begun since"
       assert.equal([setAside, identity?.incarnation, entries.length], [undefined, "i", 3], `start ${start}`);
       await close(storage);
     }
-    const { verdict, reason } = await new Promise<Verification>((resolve) => {
-      verify(
-        left,
-        () => {},
-        (_, found) => resolve(found!),
-      );
-    });
+    const { verdict, reason } = await runAsync(verify(left, () => {}));
     assert.equal([verdict, reason], ["sound", "all data is intact"]);
     // What was quarantined last has the highest number: a log under an old name belongs to that.
     const older = new Map([...left.contents].filter(([name]) => !name.startsWith("log-")));

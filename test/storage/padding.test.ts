@@ -1,9 +1,11 @@
 // Segments of format 3, which may end in zeros.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { type Verification, verify } from "../../src/offline/verification.ts";
 import { SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
 import type { DiskReader } from "../../src/storage/disk.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, open, write } from "./drive.ts";
 import { entriesFrom } from "./model.ts";
@@ -27,13 +29,7 @@ async function started(given?: CrashDisk, segmentBytes = LARGE, paddingBytes = P
 }
 
 function verified(disk: DiskReader): Promise<Verification> {
-  return new Promise((resolve, reject) =>
-    verify(
-      disk,
-      () => {},
-      (error, found) => (found === undefined ? reject(error) : resolve(found)),
-    ),
-  );
+  return runAsync(verify(disk, () => {}));
 }
 
 const entriesIn = async (disk: CrashDisk) => (await open(storageOn(disk, LARGE, PADDING))).entries.length;

@@ -1,10 +1,11 @@
 // The law: whichever byte of a single node's newest snapshot is corrupt, a salvage reaches the end of its log.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { got } from "../../src/cli/promisify.ts";
-import { type Salvaged, salvage } from "../../src/offline/salvage.ts";
+import { salvage } from "../../src/offline/salvage.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
 import { close, open, save, write } from "./drive.ts";
 import { entriesFrom, viewNumbered } from "./model.ts";
@@ -55,7 +56,7 @@ test("a salvage rebuilds a corrupt snapshot from the previous one, also after a 
     bytes[Math.floor(random() * bytes.length)] ^= 1;
     const corrupt = new CrashDisk(files);
     if (seed % 2 === 0) assert.ok((await open(storageOn(corrupt))).setAside);
-    const { base, entries } = await got<Salvaged>((done) => salvage(corrupt, () => undefined, done));
+    const { base, entries } = await runAsync(salvage(corrupt, () => undefined));
     assert.is(base.seqno, previous.seqno, `seed ${seed}`);
     assert.equal([entries.length, entries.at(-1)?.seqno], [end.seqno - base.seqno, end.seqno], `seed ${seed}`);
   }
@@ -69,7 +70,7 @@ test("a salvage finds the previous snapshot that a quarantine of 0.7.0 did not c
   const started = new CrashDisk(new Map(files.filter((file) => !isPrevious(file))));
   assert.ok((await open(storageOn(started))).setAside);
   const left = new CrashDisk(new Map([...started.contents, ...files.filter(isPrevious)]));
-  const { base, entries } = await got<Salvaged>((done) => salvage(left, () => undefined, done));
+  const { base, entries } = await runAsync(salvage(left, () => undefined));
   assert.ok(previous.seqno > 0);
   assert.equal([base.seqno, entries.at(-1)?.seqno], [previous.seqno, end.seqno]);
 });
@@ -93,7 +94,7 @@ test("a power loss at any step of a snapshot leaves a previous one", async () =>
       await close(restarted);
       const files = left.contents;
       files.get(named(left, "snapshot-")[0]).fill(0, 60);
-      const { entries } = await got<Salvaged>((done) => salvage(new CrashDisk(files), () => undefined, done));
+      const { entries } = await runAsync(salvage(new CrashDisk(files), () => undefined));
       assert.is(entries.at(-1)?.seqno, end.seqno, `seed ${seed}, step ${step}`);
     }
   }

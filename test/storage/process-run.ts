@@ -1,9 +1,11 @@
 /** One run of a node on the crashing disk, and the states that may be recovered afterwards. */
+
 import * as assert from "uvu/assert";
 import type { DurableState, Storage } from "../../src/protocol/storage.ts";
 import type { Viewstamp } from "../../src/protocol/view.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
 import { makeSegment } from "../../src/storage/segment.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { StoredState } from "../../src/storage/stored-state.ts";
 import { differenceOf } from "../protocol/arbitraries.ts";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
@@ -22,13 +24,10 @@ export function storageOn(disk: CrashDisk, segmentBytes: number = SMALL_SEGMENT,
 }
 
 /** An empty log of format 3, as a node has it after the switch. */
-export function paddedDisk(): Promise<CrashDisk> {
+export async function paddedDisk(): Promise<CrashDisk> {
   const disk = new CrashDisk();
-  return new Promise((resolve) =>
-    makeSegment(disk, 1, new StoredState().checkpoint(1, 0), "0123456789abcdef", true, () =>
-      resolve(new CrashDisk(disk.contents)),
-    ),
-  );
+  await runAsync(makeSegment(disk, 1, new StoredState().checkpoint(1, 0), "0123456789abcdef", true));
+  return new CrashDisk(disk.contents);
 }
 
 /** What is on the disk after all of this and an orderly end. */

@@ -1,16 +1,18 @@
 // Unreadable bytes count as corruption. A disk that fails as a whole does not.
+
 import fs, { existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { type Salvaged, salvage } from "../../src/offline/salvage.ts";
+import { salvage } from "../../src/offline/salvage.ts";
 import { type Verification, verify } from "../../src/offline/verification.ts";
 import { viewstampOfState } from "../../src/rsm/state/state-chunks.ts";
 import { Unreadable } from "../../src/storage/errors.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { fileStorage } from "../../src/storage/file.ts";
+import { runAsync } from "../../src/storage/steps.ts";
 import { LINUX, needing, PATCHABLE_FS } from "../harness/needs.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, codeOf, open, perform } from "./drive.ts";
@@ -36,13 +38,7 @@ function diskWithout(files: ReadonlyMap<string, Uint8Array>, lost: string, place
 }
 
 function verified(disk: CrashDisk | ReturnType<typeof fileDisk>): Promise<Verification> {
-  return new Promise((resolve, reject) => {
-    verify(
-      disk,
-      () => {},
-      (error, found) => (found === undefined ? reject(error) : resolve(found)),
-    );
-  });
+  return runAsync(verify(disk, () => {}));
 }
 
 const unreadable = suite("a place that cannot be read");
@@ -73,11 +69,7 @@ unreadable("quarantines the data wherever it is, and the tools say where", async
 unreadable("leaves what stands before it to a forced recovery", async () => {
   const files = await filesOf(life.slice(0, 5), 1 << 20);
   const bytes = files.get("log-00000001")!;
-  const found = await new Promise<Salvaged>((resolve, reject) => {
-    salvage(diskWithout(files, "log-00000001", bytes.length - 40), viewstampOfState, (error, salvaged) =>
-      salvaged === undefined ? reject(error) : resolve(salvaged),
-    );
-  });
+  const found = await runAsync(salvage(diskWithout(files, "log-00000001", bytes.length - 40), viewstampOfState));
   assert.is(found.entries.length, 7);
   assert.match(found.corruption ?? "", "cannot be read");
 });

@@ -2,18 +2,18 @@
  * Copies a cluster's state into a backup file or a stream, and checks such a file.
  * @module
  */
+
 import { stat } from "node:fs/promises";
 import { basename, dirname, resolve } from "node:path";
 import { type DownloadedState, downloadState } from "../../client/admin/backup.ts";
 import { type Backup, BackupEncoder, BackupWriter, readBackup } from "../../offline/backup.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import type { Done } from "../../protocol/storage.ts";
 import { systemEnvironment } from "../../setup/environment.ts";
 import { asStorageError, Corruption, OtherKind } from "../../storage/errors.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
+import { runAsync } from "../../storage/steps.ts";
 import type { ClusterAccess } from "../connection.ts";
 import { UsageError } from "../exit-codes.ts";
-import { done, got } from "../promisify.ts";
 
 /** The cluster to copy. `timeoutMs` limits the wait for each chunk. */
 export interface BackupSource extends ClusterAccess {
@@ -32,25 +32,25 @@ export function runningState(source: BackupSource): CopyState {
 export async function saveToFile(file: string, copy: CopyState, signal: AbortSignal): Promise<DownloadedState> {
   const savedAt = Date.now();
   const writer = new BackupWriter(fileDisk(dirname(resolve(file))), basename(file), systemEnvironment.randomId());
-  const written = (part: (done: Done) => void): Promise<void> =>
-    done(part).catch((error: unknown) => {
+  const written = (part: Promise<void>): Promise<void> =>
+    part.catch((error: unknown) => {
       throw asStorageError(error, file);
     });
   let writing: Promise<void> = Promise.resolve();
   const take = (chunk: Uint8Array): Promise<void> => {
-    writing = written((next) => writer.chunk(chunk, next));
+    writing = written(writer.chunk(chunk));
     return writing;
   };
   try {
-    await written((next) => writer.begin(next));
+    await written(writer.begin());
     const copied = await copy(take, signal);
     const { at, clusterId, machines } = copied;
-    await written((next) => writer.finish({ clusterId, at, savedAt, machines }, next));
+    await written(writer.finish({ clusterId, at, savedAt, machines }));
     return copied;
   } catch (error) {
     // Report the first error, not those of the clean-up. The last write must finish before the file is closed.
     await writing.catch(() => {});
-    await done((next) => writer.abandon(next)).catch(() => {});
+    await writer.abandon().catch(() => {});
     throw error;
   }
 }
@@ -84,7 +84,7 @@ export async function verifyFile(file: string, label: string = file): Promise<Ba
   const bytes = await sizeOf(file);
   if (bytes === undefined) throw new UsageError(`there is no file ${label}`);
   const disk = fileDisk(dirname(resolve(file)));
-  return await got<Backup>((read) => readBackup(disk, basename(file), bytes, read)).catch((error: unknown) => {
+  return await runAsync(readBackup(disk, basename(file), bytes)).catch((error: unknown) => {
     if (error instanceof OtherKind) {
       const text = `${label} is a ${error.kind} file from a data directory, not a backup from "viewstamp snapshot save"`;
       throw new ViewstampError("InvalidInput", text);

@@ -3,6 +3,7 @@
  * versions that it names, so the release that wrote the directory can restore the backup.
  * @module
  */
+
 import { isDeepStrictEqual } from "node:util";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { ReplicatedMachine } from "../../protocol/machine.ts";
@@ -11,11 +12,11 @@ import type { DurableState } from "../../protocol/storage.ts";
 import { ReplicatedState } from "../../rsm/state/state.ts";
 import type { DiskReader, FileInfo } from "../../storage/disk.ts";
 import { asStorageError } from "../../storage/errors.ts";
-import { examine, type Finding, hasBegun } from "../../storage/examination.ts";
+import { examine, hasBegun } from "../../storage/examination.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
 import { readResult } from "../../storage/result-file.ts";
 import { readChunk, type StoredSnapshot } from "../../storage/snapshot-reader.ts";
-import { got } from "../promisify.ts";
+import { callAsync, runAsync } from "../../storage/steps.ts";
 import type { CopyState } from "./file.ts";
 
 /** @throws {ViewstampError} `StorageFailed`, `WrongMachine`, or `DataInUse` if a node has started meanwhile */
@@ -30,12 +31,12 @@ export async function stoppedState(
     const advice = "Give the file of each machine of your own with --machine FILE";
     throw new ViewstampError("WrongMachine", `${(error as Error).message}. ${advice}`, { cause: error });
   };
-  const { files, verdict } = await got<Finding>((found) => examine(disk, { keepsEntries: true }, found)).catch(failed);
-  const after = await got<readonly FileInfo[]>((listed) => disk.list(listed)).catch(failed);
+  const { files, verdict } = await runAsync(examine(disk, { keepsEntries: true })).catch(failed);
+  const after = await callAsync<readonly FileInfo[]>((listed) => disk.list(listed)).catch(failed);
   if (!isDeepStrictEqual(files.bytesOf, new Map(after.map(({ name, bytes }) => [name, bytes]))))
     throw new ViewstampError("DataInUse", `${directory} changed while it was read; run the command again`);
   if (verdict.type !== "sound" || !hasBegun(verdict)) {
-    const what = verdict.type === "damaged" ? `is corrupt (${verdict.reason})` : "holds no state";
+    const what = verdict.type === "corrupt" ? `is corrupt (${verdict.reason})` : "holds no state";
     throw new ViewstampError(
       "StorageFailed",
       `${directory} ${what}; "viewstamp recover ${directory}" shows what is left`,
@@ -74,10 +75,10 @@ async function execute(
   else {
     const restoration = state.restore(snapshot.note.at);
     for (let index = 0; index < snapshot.note.chunks; index++)
-      restoration.chunk(await got<Uint8Array>((read) => readChunk(disk, snapshot, index, read)));
+      restoration.chunk(await runAsync(readChunk(disk, snapshot, index)));
     restoration.finish();
   }
-  const result = await new Promise<DurableState["result"]>((resolve) => readResult(disk, resolve));
+  const result = await runAsync(readResult(disk));
   const served = result?.incarnation === identity?.incarnation ? result?.served : undefined;
   for (const entry of entries) {
     if (entry.seqno <= state.applied.seqno) continue;

@@ -2,11 +2,12 @@
  * Where scheduled backups are kept, and the implementation for a directory.
  * @module
  */
+
 import { readdir, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { syncBackupDirectory } from "../../offline/backup.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
-import { done } from "../promisify.ts";
+import { callAsync } from "../../storage/steps.ts";
 
 export interface BackupStore {
   /** The absolute path or the `s3://` address, without a final slash. */
@@ -30,8 +31,8 @@ export function directoryStore(directory: string): BackupStore {
     stagingDirectory: directory,
     list: async (prefix) => (await readdir(directory)).filter((name) => name.startsWith(prefix)),
     add: async (name, file) => {
-      await done((next) => disk.rename(basename(file), name, next));
-      await done((next) => syncBackupDirectory(disk, next));
+      await callAsync((next) => disk.rename(basename(file), name, next));
+      await syncBackupDirectory(disk);
     },
     remove: (name) => rm(join(directory, name), { force: true }),
   };

@@ -2,6 +2,7 @@
  * `viewstamp log verify DIR` and `viewstamp log dump DIR`: inspect a data directory without changing it.
  * @module
  */
+
 import { readdir, stat } from "node:fs/promises";
 import { resolve } from "node:path";
 import { type PieceVisitor, type Verification, verify } from "../../offline/verification.ts";
@@ -10,6 +11,7 @@ import { asStorageError } from "../../storage/errors.ts";
 import { leftByRecovery } from "../../storage/file/advice.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
 import { holderOf } from "../../storage/file/lock.ts";
+import { runAsync } from "../../storage/steps.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
@@ -105,11 +107,8 @@ async function retried(attempts: number, check: () => Promise<Verification>): Pr
 }
 
 export function verified(directory: string, visit: PieceVisitor): Promise<Verification> {
-  return new Promise((found, failed) => {
-    verify(fileDisk(directory), visit, (error, verification) => {
-      if (verification === undefined) failed(asStorageError(error, directory));
-      else found(verification);
-    });
+  return runAsync(verify(fileDisk(directory), visit)).catch((error: unknown) => {
+    throw asStorageError(error, directory);
   });
 }
 

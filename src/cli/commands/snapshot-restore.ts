@@ -54,7 +54,7 @@ function savedState(disk: DiskReader, backup: Backup): SavedState {
     at: backup.info.at,
     machines: backup.info.machines,
     count: backup.offsets.length,
-    chunk: (index, read) => readBackupChunk(disk, backup, index, read),
+    chunk: (index) => readBackupChunk(disk, backup, index),
   };
 }
 

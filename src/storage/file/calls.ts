@@ -5,7 +5,6 @@
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import process from "node:process";
-import type { Done } from "../../protocol/storage.ts";
 import type { Callback } from "../disk.ts";
 import { codeIn, isGone } from "../errors.ts";
 import { isOutOfDescriptors, retrying } from "../exhaustion.ts";
@@ -22,60 +21,70 @@ export function isOpenElsewhere(error: unknown): boolean {
   return process.platform === "win32" && ["EBUSY", "EPERM", "EACCES"].includes(codeIn(error));
 }
 
-export function openFile(path: string, flags: number | "r+" | "wx", done: Callback<number>): void {
-  retrying(
-    (error) => isOutOfDescriptors(error) || isOpenElsewhere(error),
-    (opened) =>
-      fs.open(path, flags, FILE_MODE, (error, descriptor) =>
-        opened(error ?? undefined, error === null ? descriptor : undefined),
-      ),
-    done,
+export type FsCallback<T> = (error: Error | null, value?: T) => void;
+
+/** Awaits a function of `node:fs`. Its own promises would not give plain descriptors. */
+export function fsCall<T = void>(operation: (done: FsCallback<T>) => void): Promise<T> {
+  return new Promise((resolve, reject) => operation((error, value) => (error ? reject(error) : resolve(value as T))));
+}
+
+/** Calls `done` outside the promise, so that what it throws stays an uncaught exception. */
+export function callBack<T>(promise: Promise<T>, done: Callback<T>): void {
+  promise.then(
+    (value) => queueMicrotask(() => done(undefined, value)),
+    (error) => queueMicrotask(() => done(error, undefined)),
   );
 }
 
+export function openFile(path: string, flags: number | "r+" | "wx"): Promise<number> {
+  return retrying(
+    (error) => isOutOfDescriptors(error) || isOpenElsewhere(error),
+    () => fsCall<number>((done) => fs.open(path, flags, FILE_MODE, done)),
+  );
+}
+
+/** Closes the file when `work` has ended, and reports the first error of the two. */
+export async function closeAfter<T>(descriptor: number, work: Promise<T>): Promise<T> {
+  const close = (): Promise<void> => fsCall((done) => fs.close(descriptor, done));
+  await work.then(close, () => close().catch(() => {}));
+  return work;
+}
+
 /** `undefined` if the path does not exist. A dangling link has size 0: it exists but cannot be read. */
-export function sizeOf(path: string, done: Callback<number>): void {
-  fs.stat(path, (error, stats) => {
-    if (error === null) return done(undefined, stats.size);
-    if (!isGone(error)) return done(error, undefined);
-    fs.lstat(path, (fault) => {
-      if (fault === null) done(undefined, 0);
-      else done(isGone(fault) ? undefined : fault, undefined);
-    });
-  });
+export async function sizeOf(path: string): Promise<number | undefined> {
+  const stats = await fsCall<fs.Stats>((done) => fs.stat(path, done)).catch(unlessGone);
+  if (stats !== undefined) return stats.size;
+  const link = await fsCall<fs.Stats>((done) => fs.lstat(path, done)).catch(unlessGone);
+  return link && 0;
+}
+
+export function unlessGone(error: unknown): undefined {
+  if (!isGone(error)) throw error;
 }
 
 /** Repeats the read, because `fs.read` may return fewer bytes than requested before the end of the file. */
-export function readFully(
-  descriptor: number,
-  target: Uint8Array,
-  had: number,
-  offset: number,
-  done: Callback<Uint8Array>,
-): void {
-  if (had === target.length) return done(undefined, target);
-  fs.read(descriptor, target, had, target.length - had, offset + had, (error, count) => {
-    if (error !== null) done(error, undefined);
-    else if (count === 0) done(undefined, target.subarray(0, had));
-    else readFully(descriptor, target, had + count, offset, done);
-  });
+export async function readFully(descriptor: number, offset: number, length: number): Promise<Uint8Array> {
+  const target = new Uint8Array(length);
+  for (let had = 0; had < length; ) {
+    const count = await fsCall<number>((done) => fs.read(descriptor, target, had, length - had, offset + had, done));
+    if (count === 0) return target.subarray(0, had);
+    had += count;
+  }
+  return target;
 }
 
-export function syncDirectory(path: string, done: Done): void {
+export async function syncDirectory(path: string): Promise<void> {
   // Windows cannot sync a directory; its file system journals renames.
-  if (process.platform === "win32") return void setImmediate(() => done(undefined));
-  openFile(path, READ, (error, descriptor) => {
-    if (descriptor === undefined) return done(error);
-    fs.fsync(descriptor, (fault) => {
-      fs.close(descriptor, (failure) => done(fault ?? failure ?? undefined));
-    });
-  });
+  if (process.platform === "win32") return;
+  const descriptor = await openFile(path, READ);
+  await closeAfter(
+    descriptor,
+    fsCall((done) => fs.fsync(descriptor, done)),
+  );
 }
 
 /** Syncs `path` and its ancestors up to `last` or the root, which makes newly created directories durable. */
-export function syncUpwards(path: string, last: string | undefined, done: Done): void {
-  syncDirectory(path, (error) => {
-    if (error !== undefined || path === last || path === dirname(path)) done(error);
-    else syncUpwards(dirname(path), last, done);
-  });
+export async function syncUpwards(path: string, last: string | undefined): Promise<void> {
+  await syncDirectory(path);
+  if (path !== last && path !== dirname(path)) await syncUpwards(dirname(path), last);
 }

@@ -9,13 +9,17 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { KeptCopy } from "../../protocol/rows.ts";
 import type { Done } from "../../protocol/storage.ts";
 import type { Callback, Disk, DiskFile, FileInfo } from "../disk.ts";
-import { codeIn, Unreadable } from "../errors.ts";
+import { codeIn, messageOf, Unreadable } from "../errors.ts";
 import { examine } from "../examination.ts";
 import { isFull, isOutOfDescriptors, retrying } from "../exhaustion.ts";
 import { areUntouched, isDispensable, temporaryName } from "../names.ts";
+import { callAsync, ignoringFailure, runAsync } from "../steps.ts";
 import { isForbidden, leftByRecovery, unusable } from "./advice.ts";
 import {
+  callBack,
+  closeAfter,
   DIRECTORY_MODE,
+  fsCall,
   isOpenElsewhere,
   openFile,
   READ,
@@ -52,32 +56,40 @@ class FileDisk implements Disk {
   }
 
   lock(done: Done, lost: (error: Error) => void = () => {}): void {
+    callBack(this.#takeLock(lost), done);
+  }
+
+  async #takeLock(lost: (error: Error) => void): Promise<void> {
     const left = leftByRecovery(this.name);
-    if (left !== undefined) {
-      setImmediate(() => done(new ViewstampError("StorageFailed", left)));
-      return;
+    if (left !== undefined) throw new ViewstampError("StorageFailed", left);
+    let made: string | undefined;
+    try {
+      made = await fsCall<string>((done) => fs.mkdir(this.name, { recursive: true, mode: DIRECTORY_MODE }, done));
+    } catch (error) {
+      throw unusable(this.name, error as Error);
     }
-    fs.mkdir(this.name, { recursive: true, mode: DIRECTORY_MODE }, (error, made) => {
-      if (error !== null) return done(unusable(this.name, error));
-      giveNewDirectories(this.name, made);
-      const locked = (lock: DirectoryLock): void => {
-        this.#lock = lock;
-        lock.onLoss(lost);
-        this.#syncNames(made, (failure) => (failure === undefined ? done(failure) : this.unlock(() => done(failure))));
-      };
-      const refused = (fault: Error): void => {
-        const refusal = fault instanceof ViewstampError ? fault : unusable(this.name, fault);
-        if (!isFull(fault)) return done(refusal);
-        // Corrupt data is rebuilt from the previous files.
-        examine(this, { keepsEntries: false }, (_, finding) => {
-          if (finding?.verdict.type === "sound" && removePrevious(this.name)) this.lock(done, lost);
-          else done(refusal);
-        });
-      };
-      // Answers wait for renewals, so a node that may block keeps them out of a pool that the application can fill.
-      const call = this.#call === onThreadPool ? onThreadPool : onEventLoop;
-      lockDirectory(this.name, this.#times, call).then(locked, refused);
-    });
+    giveNewDirectories(this.name, made);
+    // Answers wait for renewals, so a node that may block keeps them out of a pool that the application can fill.
+    const renewal = this.#call === onThreadPool ? onThreadPool : onEventLoop;
+    try {
+      this.#lock = await lockDirectory(this.name, this.#times, renewal);
+    } catch (error) {
+      if (isFull(error) && (await this.#freeSpace())) return this.#takeLock(lost);
+      throw error instanceof ViewstampError ? error : unusable(this.name, error as Error);
+    }
+    this.#lock.onLoss(lost);
+    try {
+      await this.#syncNames(made);
+    } catch (error) {
+      await new Promise((resolve) => this.unlock(resolve));
+      throw error;
+    }
+  }
+
+  /** Removes the previous files, but only beside sound data, because corrupt data is rebuilt from them. */
+  async #freeSpace(): Promise<boolean> {
+    const finding = await runAsync(ignoringFailure(examine(this, { keepsEntries: false })));
+    return finding?.verdict.type === "sound" && removePrevious(this.name);
   }
 
   unlock(done: Done): void {
@@ -103,58 +115,65 @@ class FileDisk implements Disk {
   }
 
   list(done: Callback<readonly FileInfo[]>): void {
-    const read = (ended: Callback<string[]>): void =>
-      fs.readdir(this.name, (error, names) => ended(error ?? undefined, names));
-    retrying(isOutOfDescriptors, read, (error, names) => {
-      if (error !== undefined) return done(error, undefined);
-      this.#measure(names!.filter((name) => !isLockName(name)).sort(), [], done);
-    });
+    callBack(this.#list(), done);
+  }
+
+  async #list(): Promise<FileInfo[]> {
+    const names = await retrying(isOutOfDescriptors, () => this.#names());
+    const files: FileInfo[] = [];
+    for (const name of names.filter((one) => !isLockName(one)).sort()) {
+      const bytes = await sizeOf(this.#path(name));
+      // The file may have been removed after the listing, for example by a running replica.
+      if (bytes !== undefined) files.push({ name, bytes });
+    }
+    return files;
   }
 
   read(name: string, offset: number, length: number, done: Callback<Uint8Array>): void {
-    this.#readOnce(name, offset, length, (error, bytes) => {
-      if (!isLost(error)) return done(error, bytes);
-      // The error may be transient, as with a network disk, so the read is retried once.
-      setTimeout(() => {
-        this.#readOnce(name, offset, length, (again, found) => {
-          const what = `bytes ${offset} to ${offset + length} of ${name} cannot be read`;
-          done(isLost(again) ? new Unreadable(`${what}: ${again?.message}`, { cause: again }) : again, found);
-        });
-      }, READ_RETRY_MS);
-    });
+    callBack(this.#read(name, offset, length), done);
   }
 
-  #readOnce(name: string, offset: number, length: number, done: Callback<Uint8Array>): void {
-    openFile(this.#path(name), READ, (error, descriptor) => {
-      if (descriptor === undefined) return done(error, undefined);
-      readFully(descriptor, new Uint8Array(length), 0, offset, (fault, bytes) => {
-        fs.close(descriptor, (failure) => {
-          const problem = fault ?? failure ?? undefined;
-          done(problem && new Error(`${name}: ${problem.message}`, { cause: problem }), bytes);
-        });
-      });
-    });
+  async #read(name: string, offset: number, length: number, mayRetry = true): Promise<Uint8Array> {
+    const descriptor = await openFile(this.#path(name), READ);
+    try {
+      return await closeAfter(descriptor, readFully(descriptor, offset, length));
+    } catch (cause) {
+      const error = new Error(`${name}: ${messageOf(cause)}`, { cause });
+      // Only EIO says that the disk has lost the bytes, as with a bad sector.
+      if (codeIn(cause) !== "EIO") throw error;
+      const what = `bytes ${offset} to ${offset + length} of ${name} cannot be read`;
+      if (!mayRetry) throw new Unreadable(`${what}: ${error.message}`, { cause: error });
+    }
+    // The error may be transient, as with a network disk, so the read is retried once.
+    await new Promise((resolve) => setTimeout(resolve, READ_RETRY_MS));
+    return this.#read(name, offset, length, false);
   }
 
   create(name: string, done: Callback<DiskFile>): void {
-    this.#confirmLock((lost) => {
-      if (lost !== undefined) return queueMicrotask(() => done(lost, undefined));
-      openFile(this.#path(name), "wx", (error, descriptor) => {
-        if (isFull(error) && removePrevious(this.name, name)) return this.create(name, done);
-        // Without a lock this is no data directory, and a backup stays with the user that saved it.
-        if (descriptor !== undefined && this.#lock !== undefined) giveToUser(this.name, descriptor);
-        done(error, descriptor === undefined ? undefined : this.#file(descriptor, 0));
-      });
-    });
+    callBack(this.#create(name), done);
+  }
+
+  async #create(name: string): Promise<DiskFile> {
+    await callAsync(this.#confirmLock);
+    try {
+      const descriptor = await openFile(this.#path(name), "wx");
+      // Without a lock this is no data directory, and a backup stays with the user that saved it.
+      if (this.#lock !== undefined) giveToUser(this.name, descriptor);
+      return this.#file(descriptor, 0);
+    } catch (error) {
+      if (isFull(error) && removePrevious(this.name, name)) return this.#create(name);
+      throw error;
+    }
   }
 
   open(name: string, done: Callback<DiskFile>): void {
-    openFile(this.#path(name), "r+", (error, descriptor) => {
-      if (descriptor === undefined) return done(error, undefined);
-      fs.fstat(descriptor, (failure, stats) => {
-        done(failure ?? undefined, failure === null ? this.#file(descriptor, stats.size) : undefined);
-      });
-    });
+    callBack(this.#open(name), done);
+  }
+
+  async #open(name: string): Promise<DiskFile> {
+    const descriptor = await openFile(this.#path(name), "r+");
+    const { size } = await fsCall<fs.Stats>((done) => fs.fstat(descriptor, done));
+    return this.#file(descriptor, size);
   }
 
   rename(from: string, to: string, done: Done): void {
@@ -174,25 +193,17 @@ class FileDisk implements Disk {
   }
 
   #changeName(done: Done, change: (ended: (error: Error | null) => void) => void): void {
-    const once = (ended: Callback<void>): void =>
-      this.#confirmLock((lost) => {
-        if (lost !== undefined) queueMicrotask(() => ended(lost, undefined));
-        else change((error) => ended(error ?? undefined, undefined));
-      });
-    retrying(isOpenElsewhere, once, done);
+    const once = (): Promise<void> =>
+      fsCall((ended) => this.#confirmLock((lost) => (lost === undefined ? change(ended) : ended(lost))));
+    callBack(retrying(isOpenElsewhere, once), done);
   }
 
   syncDirectory(done: Done): void {
-    syncDirectory(this.name, done);
+    callBack(syncDirectory(this.name), done);
   }
 
   copyAside(files: readonly FileInfo[], done: Callback<KeptCopy>): void {
-    this.freeBytes((_, freeBytes = Number.POSITIVE_INFINITY) =>
-      copyAside(this.name, files, freeBytes).then(
-        (copy) => done(undefined, copy),
-        (error) => done(error, undefined),
-      ),
-    );
+    this.freeBytes((_, freeBytes = Number.POSITIVE_INFINITY) => callBack(copyAside(this.name, files, freeBytes), done));
   }
 
   freeBytes(done: Callback<number>): void {
@@ -218,16 +229,14 @@ class FileDisk implements Disk {
    * Makes the directory's own entry durable, and those of new ancestors. An earlier process may have created them and
    * died before syncing, so a directory without data counts as new, with all its ancestors.
    */
-  #syncNames(made: string | undefined, done: Done): void {
-    if (made !== undefined) return syncUpwards(dirname(this.name), dirname(made), done);
-    fs.readdir(this.name, (error, names) => {
-      if (error !== null || !areUntouched(names)) return done(error ?? undefined);
-      syncDirectory(dirname(this.name), (fault) => {
-        if (fault !== undefined && !isForbidden(fault)) return done(fault);
-        // Errors further up are ignored, because this process probably did not create those directories.
-        syncUpwards(dirname(dirname(this.name)), undefined, () => done(undefined));
-      });
+  async #syncNames(made: string | undefined): Promise<void> {
+    if (made !== undefined) return syncUpwards(dirname(this.name), dirname(made));
+    if (!areUntouched(await this.#names())) return;
+    await syncDirectory(dirname(this.name)).catch((error) => {
+      if (!isForbidden(error)) throw error;
     });
+    // Errors further up are ignored, because this process probably did not create those directories.
+    await syncUpwards(dirname(dirname(this.name)), undefined).catch(() => {});
   }
 
   #file(descriptor: number, bytes: number): DiskFile {
@@ -238,16 +247,8 @@ class FileDisk implements Disk {
     return join(this.name, name);
   }
 
-  #measure(names: readonly string[], files: readonly FileInfo[], done: Callback<readonly FileInfo[]>): void {
-    const name = names[files.length];
-    if (name === undefined) return done(undefined, files);
-    sizeOf(this.#path(name), (error, bytes) => {
-      if (error !== undefined) return done(error, undefined);
-      if (bytes !== undefined) return this.#measure(names, [...files, { name, bytes }], done);
-      // The file was removed after the listing, for example by a running replica.
-      const others = names.filter((one) => one !== name);
-      this.#measure(others, files, done);
-    });
+  #names(): Promise<string[]> {
+    return fsCall((done) => fs.readdir(this.name, done));
   }
 }
 
@@ -349,9 +350,4 @@ class FileOnDisk implements DiskFile {
       else done(undefined);
     });
   }
-}
-
-/** Whether the disk reports that it cannot read the bytes, as for a bad sector. */
-function isLost(error: Error | undefined): boolean {
-  return error?.cause !== undefined && codeIn(error.cause) === "EIO";
 }

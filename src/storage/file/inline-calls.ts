@@ -3,8 +3,10 @@
  * two threads (docs/internals/event-loop.md).
  * @module
  */
+
 import { pbkdf2 } from "node:crypto";
 import type { Callback } from "../disk.ts";
+import type { FsCallback } from "./calls.ts";
 
 /** A call that takes longer than this shows that the disk is slow. */
 const SLOW_MS = 10;
@@ -12,9 +14,6 @@ const SLOW_MS = 10;
 /** After a slow call, the thread pool is used for this many times as long, so slow calls block the loop for about 1 % of the time. */
 const POOL_FACTOR = 100;
 const MAX_POOL_MS = 600_000;
-
-/** The callback of `node:fs`. */
-type FsCallback<T> = (error: Error | null, value?: T) => void;
 
 /** Makes one call in its blocking or in its pooled form. `done` never runs before this function has returned. */
 export type CallDisk = <T>(blocking: () => T, pooled: (done: FsCallback<T>) => void, done: Callback<T>) => void;

@@ -15,8 +15,8 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
 import { isGone } from "../errors.ts";
 import { isOutOfDescriptors, MAX_RETRIES, RETRY_MS, retrying } from "../exhaustion.ts";
-import { then } from "../steps.ts";
-import { isOpenElsewhere } from "./calls.ts";
+import { callAsync } from "../steps.ts";
+import { callBack, type FsCallback, fsCall, isOpenElsewhere, unlessGone } from "./calls.ts";
 import { afterPoolTrips, type CallDisk, onEventLoop } from "./inline-calls.ts";
 import type { Owner } from "./owner.ts";
 
@@ -117,16 +117,17 @@ export class Lease {
     this.#isEnding = true;
     clearInterval(this.#timer);
     if (this.#renewing !== undefined) this.#renewing.waiting.push(() => this.end(done));
-    else retrying(isOpenElsewhere, (ended) => this.#remove((error) => ended(error, undefined)), done);
+    else
+      callBack(
+        retrying(isOpenElsewhere, () => this.#remove().catch(unlessGone)),
+        done,
+      );
   }
 
   /** Removes the file only if it is still this owner's. A paused owner may have lost it without noticing. */
-  #remove(done: Done): void {
-    const finish = (error: Error | null): void => done(error === null || isGone(error) ? undefined : error);
-    readFile(this.#path, "utf8", (error, text) => {
-      if (error !== null || !text.includes(this.#id)) finish(error);
-      else unlink(this.#path, finish);
-    });
+  async #remove(): Promise<void> {
+    const text = await fsCall<string>((done) => readFile(this.#path, "utf8", done));
+    if (text.includes(this.#id)) await fsCall((done) => unlink(this.#path, done));
   }
 
   #isTrusted(): boolean {
@@ -145,7 +146,7 @@ export class Lease {
     setTimeout(() => {
       if (this.#renewing !== renewal || renewal.delay === "disk" || this.#isEnding) return;
       const began = clocks();
-      this.#write(onEventLoop, (error) => {
+      callBack(this.#write(onEventLoop), (error) => {
         if (error === undefined ? this.#isPrompt(began) : isLoss(error)) this.#settle(renewal, began, error);
       });
     }, this.#times.beatMs / 2).unref();
@@ -161,7 +162,7 @@ export class Lease {
   #renewNow({ waiting }: Renewal, retries: number = MAX_RETRIES): void {
     const [began, renewal] = [clocks(), { waiting }];
     this.#renewing = renewal;
-    this.#write(this.#call, (error) => {
+    callBack(this.#write(this.#call), (error) => {
       // After these errors the lock's state is unknown. Writers wait while the renewal is retried.
       if ((isOutOfDescriptors(error) || isOpenElsewhere(error)) && retries > 0 && !this.#isEnding)
         return void setTimeout(() => this.#renewNow(renewal, retries - 1), RETRY_MS);
@@ -187,33 +188,26 @@ export class Lease {
     resume?.();
   }
 
-  #write(call: CallDisk, done: Done): void {
+  async #write(callDisk: CallDisk): Promise<void> {
     const path = this.#path;
-    const checkOthers = then(done, (names: string[]) => {
-      if (!names.includes(basename(path))) return done(new TakenOver("it was removed"));
-      done(names.some(this.#isHigher) ? new TakenOver("another process created a newer lock file") : undefined);
-    });
-    const list = then<void>(done, () => {
-      call(
-        () => readdirSync(dirname(path)),
-        (ended) => readdir(dirname(path), ended),
-        checkOthers,
-      );
-    });
-    const rewrite = then(done, (text: string) => {
-      if (!text.includes(this.#id)) return done(new TakenOver("another process overwrote it"));
-      const beat = lockText(this.#owner, this.#id, ++this.#beat);
-      call(
-        () => writeFileSync(path, beat, IN_PLACE),
-        (ended) => writeFile(path, beat, IN_PLACE, ended),
-        list,
-      );
-    });
-    call(
+    const onDisk = <T>(blocking: () => T, pooled: (done: FsCallback<T>) => void): Promise<T> =>
+      callAsync<T>((done) => callDisk(blocking, pooled, done));
+    const text = await onDisk<string>(
       () => readFileSync(path, "utf8"),
-      (ended) => readFile(path, "utf8", ended),
-      rewrite,
+      (done) => readFile(path, "utf8", done),
     );
+    if (!text.includes(this.#id)) throw new TakenOver("another process overwrote it");
+    const beat = lockText(this.#owner, this.#id, ++this.#beat);
+    await onDisk(
+      () => writeFileSync(path, beat, IN_PLACE),
+      (done) => writeFile(path, beat, IN_PLACE, done),
+    );
+    const names = await onDisk<string[]>(
+      () => readdirSync(dirname(path)),
+      (done) => readdir(dirname(path), done),
+    );
+    if (!names.includes(basename(path))) throw new TakenOver("it was removed");
+    if (names.some(this.#isHigher)) throw new TakenOver("another process created a newer lock file");
   }
 
   #lose(cause: Error): void {

@@ -5,7 +5,6 @@
 import { constants, existsSync, readdirSync, unlinkSync } from "node:fs";
 import { copyFile, mkdir, open, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import type { KeptCopy } from "../../protocol/rows.ts";
 import type { FileInfo } from "../disk.ts";
 import { COPY_NAME, NOTE_NAME, originalOfPrevious, temporaryName } from "../names.ts";
@@ -51,9 +50,9 @@ export async function copyAside(directory: string, files: readonly FileInfo[], f
         .finally(() => file.close());
     }
     giveToUser(directory, temporary);
-    await promisify(syncDirectory)(temporary);
+    await syncDirectory(temporary);
     await rename(temporary, path);
-    await promisify(syncDirectory)(directory);
+    await syncDirectory(directory);
     return { path, isNew: true };
   } finally {
     await rm(temporary, { recursive: true, force: true });

@@ -56,8 +56,8 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/storage/recovery.ts",
-        find: "return this.#inventory.bytesOf.get(name) === end ? []",
-        replace: "return this.#inventory.bytesOf.get(name) !== undefined ? []",
+        find: "inventory.bytesOf.get(name) !== end",
+        replace: "inventory.bytesOf.get(name) === undefined",
       },
     ],
   },
@@ -67,8 +67,8 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/storage/recovery.ts",
-        find: "this.#note = note;\n      this.#startEmpty();",
-        replace: "this.#startEmpty();",
+        find: "yield* quarantineFiles(disk, note, randomId(), inventory);",
+        replace: "yield* quarantineFiles(disk, note, randomId(), inventory); note = finding.note;",
       },
     ],
   },
@@ -78,7 +78,7 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/storage/snapshot-writer.ts",
-        find: "          (next) => this.#options.disk.syncDirectory(next),\n",
+        find: "    yield (done) => disk.syncDirectory(done);\n",
         replace: "",
       },
     ],
@@ -172,8 +172,8 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/offline/new-cluster.ts",
-        find: "else executeAll(options, machines?.origin, stored, executed);",
-        replace: "else executed(undefined, undefined);",
+        find: "yield* executeAll(options, machines?.origin, stored);",
+        replace: "undefined;",
       },
     ],
     why: "an entry that compares a version finds another one: what it wrote was acknowledged, and is gone",

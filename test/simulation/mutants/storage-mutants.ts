@@ -25,8 +25,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SCAN,
-        find: "const isCorrupt = failure === undefined && watermark! > end;",
-        replace: "const isCorrupt = failure === undefined && watermark! < 0;",
+        find: "if (watermark <= end) return end;",
+        replace: "if (watermark >= 0) return end;",
       },
     ],
   },
@@ -78,8 +78,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/storage/recovery.ts",
-        find: "...aboveWatermark.map(",
-        replace: "...aboveWatermark.slice(0, 0).map(",
+        find: "of aboveWatermark)",
+        replace: "of aboveWatermark.slice(0, 0))",
       },
     ],
     why: "the disk never has it, though it was given away and marked: with the power it is gone",
@@ -88,13 +88,19 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: "a new file's name is not synced",
     rules: [11],
     patches: [
-      { file: "src/storage/new-file.ts", find: "          (next) => disk.syncDirectory(next),\n", replace: "" },
+      { file: "src/storage/new-file.ts", find: "    yield (done) => disk.syncDirectory(done);\n", replace: "" },
     ],
   },
   {
     name: "a snapshot counts before it is synced",
     rules: [11, 15],
-    patches: [{ file: "src/storage/snapshot-writer.ts", find: "          (next) => this.#sync(next),\n", replace: "" }],
+    patches: [
+      {
+        file: "src/storage/snapshot-writer.ts",
+        find: "yield* this.#sync();\n    yield* this.#close();",
+        replace: "yield* this.#close();",
+      },
+    ],
   },
   {
     name: "the old snapshot is removed before the new one counts",
@@ -102,14 +108,12 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/storage/log-storage.ts",
-        find: `log.write([{ kind: "snapshot", note: stored.note }], (error) => {
-      if (error !== undefined) return done(error);
-      const old = this.#snapshot;`,
+        find: `yield (done) => log.write([{ kind: "snapshot", note: stored.note }], done);
+    const old = this.#snapshot;`,
         replace: `const gone = this.#snapshot;
     if (gone !== undefined) this.#options.disk.remove(snapshotName(gone.note.number), () => {});
-    log.write([{ kind: "snapshot", note: stored.note }], (error) => {
-      if (error !== undefined) return done(error);
-      const old = undefined;`,
+    yield (done) => log.write([{ kind: "snapshot", note: stored.note }], done);
+    const old = undefined;`,
       },
     ],
     overrides: { faults: ["crash at the disk"] },

@@ -13,7 +13,6 @@ import {
 } from "../../../src/offline/new-cluster.ts";
 import { salvage } from "../../../src/offline/salvage.ts";
 import type { ReplicatedMachine } from "../../../src/protocol/machine.ts";
-import type { Done } from "../../../src/protocol/storage.ts";
 import type { Member } from "../../../src/protocol/view.ts";
 import { viewstampOfState } from "../../../src/rsm/state/state-chunks.ts";
 import type { ObservedState } from "../../../src/simulator/oracle/observed.ts";
@@ -22,8 +21,8 @@ import type { Plan } from "../../../src/simulator/plan.ts";
 import type { ClusterParts, SimCluster } from "../../../src/simulator/world/cluster.ts";
 import type { SimNode } from "../../../src/simulator/world/node.ts";
 import type { Random } from "../../../src/simulator/world/random.ts";
-import type { Callback, DiskReader } from "../../../src/storage/disk.ts";
-import { inSequence, type Step, then } from "../../../src/storage/steps.ts";
+import type { DiskReader } from "../../../src/storage/disk.ts";
+import { call, run, type Steps } from "../../../src/storage/steps.ts";
 import type { Question } from "../workloads/load.ts";
 
 import { MEMBERS, RestoredCluster, type RestoredData } from "./restored-cluster.ts";
@@ -91,7 +90,7 @@ export class RestoreCheck {
     node.die(this.#random.chance(0.5) ? "power" : "kill");
     let read: { readonly error: Error | undefined; readonly cluster: NewCluster | undefined } | undefined;
     node.host.start((proc) =>
-      readRemains(node.disk.for(proc), machine, (error, cluster) => {
+      run(readRemains(node.disk.for(proc), machine), (error, cluster) => {
         read = { error, cluster };
       }),
     );
@@ -111,43 +110,19 @@ export class RestoreCheck {
 }
 
 /** What `viewstamp recover --force` makes of an intact disk. */
-function readRemains(disk: DiskReader, machine: ReplicatedMachine, done: Callback<NewCluster>): void {
-  const failed: Done = (error) => done(error, undefined);
-  salvage(
-    disk,
-    viewstampOfState,
-    then(failed, (found) => {
-      if (found.corruption !== undefined) return failed(new Error(found.corruption));
-      const remains = { clusterId: CLUSTER_ID, found, member: MEMBERS[0] as Member, skip: DEFAULT_SKIP, machine };
-      clusterFromSalvage(
-        remains,
-        then(failed, (cluster) => readAll(cluster, done)),
-      );
-    }),
-  );
-}
-
-/** Reads all chunks now, because the disk is gone when they are needed. */
-function readAll(cluster: NewCluster, done: Callback<NewCluster>): void {
+function* readRemains(disk: DiskReader, machine: ReplicatedMachine): Steps<NewCluster> {
+  const found = yield* salvage(disk, viewstampOfState);
+  if (found.corruption !== undefined) throw new Error(found.corruption);
+  const member = MEMBERS[0] as Member;
+  const cluster = yield* clusterFromSalvage({ clusterId: CLUSTER_ID, found, member, skip: DEFAULT_SKIP, machine });
   const { snapshot } = cluster;
-  if (snapshot === undefined) return done(undefined, cluster);
+  if (snapshot === undefined) return cluster;
+  // All chunks are read now, because the disk is gone when they are needed.
   const chunks: Uint8Array[] = [];
-  const steps = Array.from({ length: snapshot.count }, (_, index): Step => {
-    const keep = (chunk: Uint8Array, next: Done): void => {
-      chunks.push(chunk);
-      next(undefined);
-    };
-    return (next) =>
-      snapshot.chunk(
-        index,
-        then(next, (chunk) => keep(chunk, next)),
-      );
-  });
-  inSequence(steps, (error) => {
-    done(error, error === undefined ? { ...cluster, snapshot: { at: snapshot.at, ...inMemory(chunks) } } : undefined);
-  });
+  for (let index = 0; index < snapshot.count; index++) chunks.push(yield* snapshot.chunk(index));
+  return { ...cluster, snapshot: { at: snapshot.at, ...inMemory(chunks) } };
 }
 
 function inMemory(chunks: readonly Uint8Array[]): ChunkList {
-  return { count: chunks.length, chunk: (index, done) => done(undefined, chunks[index]) };
+  return { count: chunks.length, chunk: (index) => call((done) => done(undefined, chunks[index])) };
 }

@@ -18,6 +18,7 @@ import { Host, type SimProcess } from "../../../src/simulator/world/process.ts";
 import { sleeper } from "../../../src/simulator/world/sim-client.ts";
 import { World } from "../../../src/simulator/world/world.ts";
 import { logStorage } from "../../../src/storage/log-storage.ts";
+import { run } from "../../../src/storage/steps.ts";
 import type { Question } from "../workloads/load.ts";
 
 export interface RestoredData {
@@ -144,7 +145,7 @@ export class RestoredCluster {
       });
       storage.open((error: Error | undefined, state: DurableState | undefined) => {
         if (state === undefined) return fail(error as Error);
-        writeNewData(storage, cluster, incarnation, (failure) => {
+        run(writeNewData(storage, cluster, incarnation), (failure) => {
           if (failure !== undefined) return fail(failure);
           storage.close(() => {
             isDone = true;

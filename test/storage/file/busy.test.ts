@@ -1,4 +1,5 @@
 // Law: a busy application does not cost its node the lease, and the lock does not block the application.
+
 import childProcess from "node:child_process";
 import { once } from "node:events";
 import fs from "node:fs";
@@ -8,10 +9,10 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { got } from "../../../src/cli/promisify.ts";
 import { onThreadPool } from "../../../src/storage/file/inline-calls.ts";
 import { createMutex, tryKernelLock } from "../../../src/storage/file/kernel-lock.ts";
 import { lockDirectory } from "../../../src/storage/file/lock.ts";
+import { callAsync } from "../../../src/storage/steps.ts";
 import { LINUX, needing, PATCHABLE_FS } from "../../harness/needs.ts";
 import { PROCESS_START_MS, within } from "../../harness/within.ts";
 import { codeOf } from "../drive.ts";
@@ -36,7 +37,7 @@ onNode("with a full thread pool the lease is renewed, and its loss is noticed", 
   const fifo = join(directory, "fifo");
   spawnSync("mkfifo", [fifo]);
   const readers = Array.from({ length: 16 }, () => fs.promises.open(fifo, "r"));
-  const confirmed = () => within(PROCESS_START_MS, "a renewal", got(lock.confirm));
+  const confirmed = () => within(PROCESS_START_MS, "a renewal", callAsync(lock.confirm));
   try {
     for (let count = 0; count < 3; count++) await confirmed();
     fs.writeFileSync(join(directory, `lock-${lock.number + 1}`), "");
@@ -45,7 +46,7 @@ onNode("with a full thread pool the lease is renewed, and its loss is noticed", 
     const writer = fs.openSync(fifo, "r+");
     for (const reader of readers) await (await reader).close();
     fs.closeSync(writer);
-    await got(lock.release);
+    await callAsync(lock.release);
   }
 });
 
@@ -54,17 +55,17 @@ onNode("a disk that hangs is not called on the event loop", async () => {
   const hang = new Promise((resolve) => (resume = resolve));
   const call = (...all) => hang.then(() => onThreadPool(...all));
   const lock = await lockDirectory(directory, { beatMs: 1200, trustMs: 0, watchMs: 9000 }, call);
-  const confirmed = got(lock.confirm).then(() => "renewed");
+  const confirmed = callAsync(lock.confirm).then(() => "renewed");
   assert.is(await Promise.race([confirmed, sleep(2000, "waiting")]), "waiting");
   resume();
   await confirmed;
-  await got(lock.release);
+  await callAsync(lock.release);
 });
 
 test("a lock whose renewals are all late confirms nothing, and can be released", async () => {
   const lock = await lockDirectory(directory, { beatMs: 1e6, trustMs: 0, watchMs: 0 });
-  const confirmed = got(lock.confirm).catch((error) => error.message);
-  await got(lock.release);
+  const confirmed = callAsync(lock.confirm).catch((error) => error.message);
+  await callAsync(lock.release);
   assert.match(await confirmed, "being released");
 });
 

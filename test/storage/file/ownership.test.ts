@@ -7,12 +7,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { got } from "../../../src/cli/promisify.ts";
 import { fileDisk } from "../../../src/storage/file/disk.ts";
 import { createMutex, tryKernelLock } from "../../../src/storage/file/kernel-lock.ts";
 import { lockDirectory } from "../../../src/storage/file/lock.ts";
 import { fileStorage } from "../../../src/storage/file.ts";
 import { logStorage } from "../../../src/storage/log-storage.ts";
+import { callAsync } from "../../../src/storage/steps.ts";
 import { equipment, LINUX, needing, PATCHABLE_FS, POSIX, ROOT } from "../../harness/needs.ts";
 import { settled } from "../../harness/virtual-clock.ts";
 import { close, codeOf, MUTEX, open, write } from "../drive.ts";
@@ -31,7 +31,7 @@ const view = (vid) => ({ kind: "view", view: viewNumbered(vid) });
 async function isSeized(directory, work = () => {}) {
   const lock = await locked(directory);
   work(lock);
-  await got(lock.release);
+  await callAsync(lock.release);
   return lock.isSeized;
 }
 
@@ -52,7 +52,7 @@ needing(test, KERNEL_LOCK)(
       const lock = await locked(directory);
       const result = !hasWaited;
       assert.ok(lock.isSeized);
-      await got(lock.release);
+      await callAsync(lock.release);
       return result;
     };
     assert.is(await isAtOnce(), kernel.scope !== undefined);
@@ -114,7 +114,7 @@ needing(test, POSIX)("two directories with one hard-linked mutex do not exclude 
   const lock = await locked(one);
   fs.linkSync(join(one, "mutex"), join(other, "mutex"));
   assert.not(await isSeized(other));
-  await got(lock.release);
+  await callAsync(lock.release);
 });
 
 test("a lock file that vanishes between two attempts is waited out", async () => {
