@@ -13,8 +13,15 @@ import type { SessionId } from "../protocol/session.ts";
 import type { Transport } from "../protocol/transport.ts";
 import type { CallOptions, ClientCore, CommandOptions, LiveOptions, QueryOptions, SessionChange } from "./contract.ts";
 import { connectCore } from "./core.ts";
+import { explained } from "./habits.ts";
 import { liveQuery } from "./live.ts";
-import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "./options.ts";
+import {
+  type ClientTuning,
+  type ClusterAddresses,
+  checkCommandOptions,
+  checkQueryOptions,
+  TUNING_NAMES,
+} from "./options.ts";
 
 /** The method for one command or query. Its input is optional if the schema allows `undefined`. */
 export type Caller<Input, Options, Output> = undefined extends Input
@@ -237,11 +244,15 @@ function callsOf(core: ClientCore, machine: Signature): Record<string, unknown> 
 
 /** Bad input rejects before anything is sent. */
 function checked(machine: Signature, kind: "command" | "query", name: string, call: UntypedCaller): UntypedCaller {
+  const checkOptions = kind === "command" ? checkCommandOptions : checkQueryOptions;
   return (input, options) => {
     try {
       checkInput(machine, kind, name, input);
+      if (options !== undefined) checkOptions(options);
     } catch (error) {
-      return Promise.reject(error);
+      // A user's machine may also be named `kv`, but is no bare signature and has no methods.
+      const isBuiltIn = !isMachine(machine) || machine.client?.methods !== undefined;
+      return Promise.reject(explained(error, isBuiltIn ? `${machine.name}.${name}` : "", input));
     }
     return call(input, options);
   };

@@ -64,8 +64,27 @@ export function shownValue(value: unknown): string {
   if (typeof value === "string") return `${JSON.stringify(value.slice(0, 100))} (a string)`;
   if (typeof value === "bigint") return `${value}n (a bigint)`;
   if (typeof value === "function") return "a function";
-  if (Array.isArray(value)) return "an array";
-  return typeof value === "object" && value !== null ? "an object" : String(value);
+  if (typeof value !== "object" || value === null) return String(value);
+  return `${Array.isArray(value) ? "an array" : "an object"}${awaitHint(value)}`;
+}
+
+const MAX_SEARCHED_VALUES = 1000;
+
+/** An addition to an error message if `given` is a promise, or has one in its arrays and plain objects. */
+export function awaitHint(given: unknown): string {
+  const values = new Set([given]);
+  for (const value of values) {
+    if (isPromise(value)) return " (found a promise; is an await missing?)";
+    const isData = Array.isArray(value) || Object(value).constructor === Object;
+    if (!isData || values.size > MAX_SEARCHED_VALUES) continue;
+    // Descriptors call no getter.
+    for (const field of Object.values(Object.getOwnPropertyDescriptors(Object(value)))) values.add(field.value);
+  }
+  return "";
+}
+
+export function isPromise(value: unknown): boolean {
+  return typeof (value as Partial<Promise<unknown>> | undefined)?.then === "function";
 }
 
 /** The type of a value that may be secret, for an error message. */

@@ -3,6 +3,7 @@
  * says which were `Buffer`s. It has a digit for each byte array in the order of encoding, and its last digit repeats.
  * @module
  */
+import { explained } from "../../client/habits.ts";
 import { decodeValue, encodeShortLived } from "../../protocol/codec/values.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { MAX_NOTE_LENGTH, MAX_VALUE_DEPTH } from "../machine/limits.ts";
@@ -23,7 +24,12 @@ const NOTHING: Captured = { value: undefined, buffers: undefined, bytes: 1 };
 /** @throws {ViewstampError} `InvalidInput` */
 export function capture(value: unknown, what: string, max: number): Captured {
   if (value === undefined) return NOTHING;
-  const encoded = encodeShortLived(value, MAX_VALUE_DEPTH);
+  let encoded: Uint8Array;
+  try {
+    encoded = encodeShortLived(value, MAX_VALUE_DEPTH);
+  } catch (error) {
+    throw explained(error, what, value);
+  }
   const bytes = encoded.length;
   if (bytes > max) {
     const message = `${what} has ${bytes} bytes, and the limit is ${max}; store it elsewhere and pass a reference`;

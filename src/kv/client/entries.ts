@@ -2,8 +2,9 @@
  * Reads all pages of `list`.
  * @module
  */
+
 import type { QueryOptions } from "../../client/contract.ts";
-import { refuseUnknown } from "../../protocol/option-checks.ts";
+import { checkFields } from "../../client/habits.ts";
 import { type KvList, type KvPage, MAX_PAGE_ENTRIES } from "../pages.ts";
 import type { KvEntry } from "../values.ts";
 
@@ -17,7 +18,7 @@ export async function* entriesOf(
   range: Omit<KvList, "limit"> = {},
   options?: QueryOptions,
 ): AsyncGenerator<KvEntry, void, undefined> {
-  refuseUnknown(range, ["prefix", "after"], "entriesOf");
+  checkFields(range, ["prefix", "after"], "entriesOf");
   let { prefix, after } = range;
   do {
     const page = await client.list({ prefix, after, limit: MAX_PAGE_ENTRIES }, options);

@@ -6,14 +6,16 @@
  * the copy has reached that index, it is no older than that moment.
  * @module
  */
+
 import { firstOf, sleep, unlessAborted } from "../../client/aborts.ts";
 import type { CallOptions, ClientCore, LiveOptions } from "../../client/contract.ts";
+import { checkFields } from "../../client/habits.ts";
 import { Handlers } from "../../client/handlers.ts";
 import { subscription } from "../../client/live.ts";
 import { checkCallOptions } from "../../client/options.ts";
 import { SuspendAwareClock } from "../../client/session/trust.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import { checkOption, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../../protocol/option-checks.ts";
+import { checkOption, MAX_TIMEOUT_MS, shownValue } from "../../protocol/option-checks.ts";
 import type { KvChanges } from "../history.ts";
 import type { KvEntry, KvVersioned } from "../values.ts";
 import { keepRunning } from "./keep-running.ts";
@@ -64,7 +66,7 @@ export async function mirror(
   options: KvMirrorOptions = {},
   callOptions: CallOptions = {},
 ): Promise<KvMirror> {
-  refuseUnknown(options, ["prefix", "maxStaleMs"], "mirror");
+  checkFields(options, ["prefix", "maxStaleMs"], "mirror");
   const { prefix = "", maxStaleMs = DEFAULT_MAX_STALE_MS } = options;
   checkPrefix(prefix);
   const isValid = typeof maxStaleMs === "number" && maxStaleMs >= MIN_STALE_MS;

@@ -5,11 +5,12 @@
 
 import { firstOf, sleep } from "../../client/aborts.ts";
 import type { CallOptions, ClientCore } from "../../client/contract.ts";
+import { checkFields } from "../../client/habits.ts";
 import { Handlers } from "../../client/handlers.ts";
 import { liveQuery } from "../../client/live.ts";
 import { checkCallOptions } from "../../client/options.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
-import { checkOption, refuseUnknown } from "../../protocol/option-checks.ts";
+import { checkOption } from "../../protocol/option-checks.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { isPlainPut, type KvValue, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../values.ts";
 import { keepRunning } from "./keep-running.ts";
@@ -51,7 +52,7 @@ export async function register(
   options: KvRegisterOptions,
   callOptions: CallOptions = {},
 ): Promise<KvRegistration> {
-  refuseUnknown(options, ["key", "value", "onError"], "register");
+  checkFields(options, ["key", "value", "onError"], "register");
   checkCallOptions(callOptions);
   const { key, value: given, onError = () => {} } = options;
   checkOption(typeof onError === "function", "onError", "a function", onError);
