@@ -34,7 +34,8 @@ export function isShownBy(output: string, printed: string): boolean {
 }
 
 /** How every warning of the checks of a machine ends. */
-export const CHECK_WARNING = /add checks: \{ \w+: false \} to the machine/;
+export const CHECK_WARNING =
+  /add checks: \{ \w+: false \} to the machine|the unknown (name|option)|got a (promise|function) in place of|takes every WebSocket/;
 
 /** Same lines, so that places stay right; only the stars are gone. */
 function headOf(text: string): string {
