@@ -17,7 +17,7 @@ import { FAILED, NO_DATE } from "../machine/runner.ts";
 import type { CallAccess, Need } from "../protocol/access.ts";
 import { type Call, encodeReply } from "../protocol/calls.ts";
 import { MachineError } from "../protocol/errors.ts";
-import type { Applied, EntryContext, Notice } from "../protocol/machine.ts";
+import type { Applied, EntryContext, Notice, Tick } from "../protocol/machine.ts";
 import { FEATURE_LEVELS, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { COMMIT_CALL, type CommitInput, MAX_COMMIT_ITEMS, refusal } from "./calls.ts";
@@ -127,8 +127,8 @@ export class CommitExecutor implements Executor {
     return this.#inner.endSession(session, isLost, context);
   }
 
-  tick(context: EntryContext): readonly Notice[] {
-    return this.#inner.tick(context);
+  tick(context: EntryContext, tick: Tick): readonly Notice[] {
+    return this.#inner.tick(context, tick);
   }
 
   outstanding(session: SessionId): readonly Uint8Array[] {

@@ -9,7 +9,7 @@ import type { CallKind } from "../machine/access.ts";
 import { type Executor, type QueryRequest, type Running, tryDecodeCall } from "../machine/interceptor.ts";
 import type { CallAccess } from "../protocol/access.ts";
 import { type Call, encodeNotice, encodeReply } from "../protocol/calls.ts";
-import type { Applied, EntryContext, Notice } from "../protocol/machine.ts";
+import type { Applied, EntryContext, Notice, Tick } from "../protocol/machine.ts";
 import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { GATEWAY_CALL, type GatewayCommand, type GatewaySchemas, gatewaySchemas, lowestVersionOf } from "./calls.ts";
@@ -57,8 +57,8 @@ export class Gateway implements Executor {
     return this.#routed(this.#inner.endSession(session, isLost, context), context, (step) => step.nodeGone(session));
   }
 
-  tick(context: EntryContext): readonly Notice[] {
-    return this.#routed(this.#inner.tick(context), context, (step) => step.expire());
+  tick(context: EntryContext, tick: Tick): readonly Notice[] {
+    return this.#routed(this.#inner.tick(context, tick), context, (step) => step.expire());
   }
 
   /** Adds the tickets of a node's waiters whose request has been granted or has failed. */

@@ -3,7 +3,7 @@
  * @module
  */
 import type { Call } from "../protocol/calls.ts";
-import type { Applied, EntryContext, Gauge, MachineWork, Notice, Stopwatch } from "../protocol/machine.ts";
+import type { Applied, EntryContext, Gauge, MachineWork, Notice, Stopwatch, Tick } from "../protocol/machine.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { QueryRequest } from "./interceptor.ts";
 import { MachineRunner } from "./runner.ts";
@@ -23,11 +23,10 @@ export class TimedRunner extends MachineRunner {
     return this.stopwatch.time(this.name, "query", () => super.ask(call, request), call.name);
   }
 
-  override tick(context: EntryContext): readonly Notice[] {
+  override tick(context: EntryContext, tick: Tick): readonly Notice[] {
     const before = this.stopwatch.spentMs;
-    const notices = this.stopwatch.time(this.name, "tick", () => super.tick(context));
-    const isForHandlers = [context.downtimeMs, context.keepBytes, context.shortage].every((one) => one === undefined);
-    if (isForHandlers) this.#lastTickMs = this.stopwatch.spentMs - before;
+    const notices = this.stopwatch.time(this.name, "tick", () => super.tick(context, tick));
+    if (tick.kind === "due") this.#lastTickMs = this.stopwatch.spentMs - before;
     return notices;
   }
 

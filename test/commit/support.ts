@@ -43,7 +43,7 @@ export class SteppedMachines {
   }
 
   tick(): void {
-    this.machine.tick(this.#next());
+    this.machine.tick(this.#next(), { kind: "due" });
   }
 
   commit(input: unknown, session = SESSION) {

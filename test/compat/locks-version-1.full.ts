@@ -53,7 +53,7 @@ test("replies, notifications and snapshots equal those of the release", () => {
         const input = generated ?? grants.get(session);
         const [expected, actual] = [released, current].map((machine) => {
           if (command === "end") return machine.endSession(session, true, context);
-          if (command === "tick") return machine.tick(context);
+          if (command === "tick") return machine.tick(context, { kind: "due" });
           return machine.apply(encodeCall("locks", command, input), session, context);
         });
         assert.equal(actual, expected);

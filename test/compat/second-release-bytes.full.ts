@@ -86,7 +86,7 @@ test("replies, notifications, deadlines and snapshots equal those of 0.2.0, also
         const context = { now: 100 * index, viewstamp: { vid: 2, seqno: index + 10 } };
         const [expected, actual] = [released, current].map((machine) => {
           if (command === "end") return machine.endSession(session, true, context);
-          return command === "tick" ? machine.tick(context) : machine.apply(command, session, context);
+          return command === "tick" ? machine.tick(context, { kind: "due" }) : machine.apply(command, session, context);
         });
         assert.equal(actual, expected);
         assert.equal(current.outstanding(session), released.outstanding(session));

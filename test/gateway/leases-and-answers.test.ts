@@ -39,7 +39,8 @@ class Replica {
 
   advance(ms: number): void {
     this.now += ms;
-    while ((this.machine.nextDeadline() ?? Infinity) <= this.now) this.notices.push(...this.machine.tick(this.#next()));
+    while ((this.machine.nextDeadline() ?? Infinity) <= this.now)
+      this.notices.push(...this.machine.tick(this.#next(), { kind: "due" }));
   }
 
   endSession(node: string): void {

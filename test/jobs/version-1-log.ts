@@ -21,7 +21,7 @@ export function execute(machine, { kind, body, session, date }: Loose, seqno: nu
     query: () => ({ reply: machine.query(body, 0, undefined, undefined, undefined, date) }),
     expire: () => machine.endSession(session, true, context),
     close: () => machine.endSession(session, false, context),
-    tick: () => machine.tick(context),
+    tick: () => machine.tick(context, { kind: "due" }),
     snapshot: () => chunksOf(machine),
   }[kind]();
   const bytes = encodeValue([result, machine.nextDeadline(0)]);

@@ -37,7 +37,10 @@ test("the upgrade keeps every job and schedule, and makes the workers call", () 
   assert.ok(machine.upgrade([{ name: "viewstampJobs", version: 2 }]));
   restore(machine);
   assert.equal(contents(), before);
-  const [first] = machine.tick({ now: 0, calendarOffset: date, viewstamp: { vid: 1, seqno: log.length + 1 } });
+  const [first] = machine.tick(
+    { now: 0, calendarOffset: date, viewstamp: { vid: 1, seqno: log.length + 1 } },
+    { kind: "due" },
+  );
   assert.equal(decodeNotice(first.body).value, { type: "resync" });
 });
 

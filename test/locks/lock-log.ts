@@ -43,7 +43,7 @@ export class LockLog {
     const due = this.#machine.nextDeadline();
     this.told = [];
     if (due === undefined || due > this.now) return false;
-    this.told = this.#machine.tick(this.#next()).map(toldOf);
+    this.told = this.#machine.tick(this.#next(), { kind: "due" }).map(toldOf);
     return true;
   }
 

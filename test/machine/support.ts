@@ -54,7 +54,7 @@ export class Host {
   }
 
   tick(): void {
-    this.took(this.machine.tick(this.context()));
+    this.took(this.machine.tick(this.context(), { kind: "due" }));
   }
 
   outstanding(session: SessionId): unknown[] {

@@ -77,7 +77,7 @@ export class Driver {
   }
 
   tick(keepBytes?: number) {
-    this.machine.tick({ ...this.#context(), keepBytes });
+    this.machine.tick(this.#context(), keepBytes === undefined ? { kind: "due" } : { kind: "drop", keepBytes });
   }
 
   /** What counts towards the quota, and that with what can be dropped. */

@@ -16,8 +16,8 @@ export interface Entry {
   session: string;
   body?: Uint8Array;
   versions?: { name: string; version: number }[];
-  /** For a tick about memory. */
-  quota?: object;
+  /** For a tick of another kind than `due`. */
+  tick?: object;
 }
 
 /** A user's machine, which reaches the jobs machine through `ctx.addJob`. */
@@ -98,9 +98,9 @@ export class Replica {
     return this;
   }
 
-  #run({ kind, seqno, now, calendarOffset, session, body, versions, quota }: Entry): Loose {
+  #run({ kind, seqno, now, calendarOffset, session, body, versions, tick = { kind: "due" } }: Entry): Loose {
     const { machine } = this;
-    const context = { now, calendarOffset, viewstamp: { vid: 2, seqno }, ...quota };
+    const context = { now, calendarOffset, viewstamp: { vid: 2, seqno } };
     switch (kind) {
       case "begin":
       case "upgrade":
@@ -113,7 +113,8 @@ export class Replica {
       case "close":
         return { notices: machine.endSession(session, kind === "expire", context) };
       case "tick":
-        return { notices: machine.tick(context) };
+        // Releases up to 0.11.0 take the fields of a tick in its context.
+        return { notices: machine.tick({ ...context, ...tick }, tick) };
       case "snapshot":
         return { result: this.snapshot() };
       case "restart":
@@ -141,8 +142,8 @@ export function shown(value: unknown): string {
   return inspect(readable(value), options).replaceAll(/ \w+: undefined,?/g, "");
 }
 
-export function describe({ seqno, kind, session, now, body, versions, quota }: Entry): string {
-  return `entry ${seqno} at ${now}: ${kind} of ${session} ${shown(body ?? versions ?? quota ?? "")}`;
+export function describe({ seqno, kind, session, now, body, versions, tick }: Entry): string {
+  return `entry ${seqno} at ${now}: ${kind} of ${session} ${shown(body ?? versions ?? tick ?? "")}`;
 }
 
 /** The path to the first difference between two trees of plain values, with what each has there. */

@@ -12,6 +12,7 @@ import type {
   Gauge,
   Notice,
   ReplicatedMachine,
+  Tick,
 } from "../../protocol/machine.ts";
 import { versionsText } from "../../protocol/machine-versions.ts";
 import type { SessionId } from "../../protocol/session.ts";
@@ -99,8 +100,8 @@ export class WatchedMachine implements ReplicatedMachine {
     return this.#step("endSession", session, context, () => `sessionEnded of ${session}`, take).notices;
   }
 
-  tick(context: EntryContext): readonly Notice[] {
-    const take: Take = (machine, own) => silent(machine.tick(own));
+  tick(context: EntryContext, tick: Tick): readonly Notice[] {
+    const take: Take = (machine, own) => silent(machine.tick(own, tick));
     const due = this.nextDeadline(context.calendarOffset);
     const { notices } = this.#step("tick", "", context, () => "tick", take);
     const isStalled = due !== undefined && due <= context.now && this.nextDeadline(context.calendarOffset) === due;
