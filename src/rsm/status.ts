@@ -43,7 +43,7 @@ export function statusOf(
   const { config, log, state } = node;
   const { view, self } = config;
   const { status: hold, outages } = node.readiness.hold;
-  const memory = state.machine.memory?.uses();
+  const memory = state.machine.memory.uses();
   const pending = withoutSystem(withoutPassive(state.machine.supported, state.machine.passive)).filter(
     ({ name }) => versionOf(state.versions, name) === 0,
   );
@@ -76,8 +76,8 @@ export function statusOf(
     ...(pending.length > 0 && { pendingMachines: pending.map(({ name }) => name) }),
     ...(hold && { hold }),
     ...(outages.length > 0 && { notes: outages }),
-    gauges: gaugesOf(node, now, memory ?? []),
-    ...(memory && { memory }),
+    gauges: gaugesOf(node, now, memory),
+    ...(memory.length > 0 && { memory }),
     ...(node.results.divergence && { divergence: node.results.divergence }),
   };
 }
@@ -89,7 +89,7 @@ function gaugesOf(
 ): readonly Gauge[] {
   const { sessions, machine } = state;
   const usage = meter.usage(config.view);
-  const backlogs = uses.map(({ queue }) => (queue === undefined ? 0 : machine.memory!.backlogOf(queue)));
+  const backlogs = uses.map(({ queue }) => (queue === undefined ? 0 : machine.memory.backlogOf(queue)));
   return [
     { name: "sessions", value: sessions.size, limit: options.maxSessions },
     ...(usage ? quotaGauges(usage, Math.max(0, ...backlogs)) : []),
@@ -112,7 +112,7 @@ function stateProblem({ snapshots, readiness, results, state }: Components, rece
     return `it has started ${receiver.transfersStarted} snapshot transfers without catching up: writes arrive faster than it can load them, or its connections keep breaking`;
   return readiness.hasFailed
     ? "it cannot upgrade its machines because migrate fails; its log output has the error"
-    : (state.machine.problem?.() ?? "");
+    : (state.machine.problem() ?? "");
 }
 
 function hangText(writingMs: number, suspectMs: number): string {

@@ -24,7 +24,7 @@ import { buildsOf } from "./workload/builds.ts";
 import { setTraps } from "./workload/traps.ts";
 import { type UserSimulation, UserWorkload } from "./workload/user.ts";
 import { type ReportViolation, UserMachines } from "./workload/user-machine.ts";
-import { WatchedMachine } from "./workload/watched-machine.ts";
+import { watchedMachine } from "./workload/watched-machine.ts";
 import { Random } from "./world/random.ts";
 
 /** What went wrong in one seed. */
@@ -207,7 +207,7 @@ class SeedParts {
   readonly parts = (plan: Plan, timeoutMs: number): Parts => ({
     machine: (_, node, build) => {
       const machines = this.#machines as UserMachines;
-      return new WatchedMachine(node, machines.instanceFor(node, build), machines);
+      return watchedMachine(node, machines.instanceFor(node, build), machines);
     },
     makeCoreFactory: realCoreFactory,
     connect: (transport, proc, urls) =>

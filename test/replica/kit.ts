@@ -1,4 +1,5 @@
 // Fakes around the replica driver: a network that can be cut, a disk that is slow on purpose, a scripted core.
+
 import type { ClusterInfo } from "../../src/protocol/client-messages.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import type { ReplicatedMachine, SupportedVersions } from "../../src/protocol/machine.ts";
@@ -18,6 +19,7 @@ import { DRIVER_LIMITS } from "../../src/replica/contract.ts";
 import type { ReplicaDriver } from "../../src/replica/replica.ts";
 import { createDriver } from "../../src/replica/start.ts";
 import type { CoreEvent, Effect } from "../../src/rsm/events.ts";
+import { PLAIN_MACHINE } from "../harness/plain-machine.ts";
 import { VirtualClock } from "../harness/virtual-clock.ts";
 
 /** One end of a fake connection. */
@@ -284,6 +286,7 @@ export class Script implements CoreLike {
 export const ABLE: readonly SupportedVersions[] = [{ name: "kv", versions: [1] }];
 
 const machine: ReplicatedMachine = {
+  ...PLAIN_MACHINE,
   versions: [{ name: "kv", version: 1 }],
   supported: ABLE,
   begin: () => {},

@@ -4,6 +4,7 @@
  */
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import type { Applied, ReplicatedMachine } from "../../src/protocol/machine.ts";
+import { PLAIN_MACHINE } from "../harness/plain-machine.ts";
 
 export interface Tally extends ReplicatedMachine {
   readonly commands: readonly string[];
@@ -29,6 +30,7 @@ export function tally(
   const encode = (value: string): Uint8Array => new TextEncoder().encode(value);
   const isBad = (): boolean => commands.includes("bad") && !commands.includes("good");
   return {
+    ...PLAIN_MACHINE,
     get commands() {
       return commands;
     },

@@ -114,7 +114,7 @@ export class ClockPoll {
   }
 
   get #hasCalendarMachine(): boolean {
-    const { calendarVersions = [], passive = [], versions } = this.#node.state.machine;
+    const { calendarVersions, passive, versions } = this.#node.state.machine;
     return calendarVersions.some(({ name }) => !passive.includes(name) || versionOf(versions, name) > 0);
   }
 

@@ -110,10 +110,10 @@ export class MemoryLimits {
     if (entry.kind !== "command") return;
     live.lastCommandAt = entry.seqno;
     const { options, state, meter } = this.#node;
-    const callee = state.machine.memory?.calleeOf(entry.body);
+    const callee = state.machine.memory.calleeOf(entry.body);
     if (callee?.isCounted !== true) live.lastUncountedAt = entry.seqno;
     const budget = meter.budgetOf(callee);
-    const bytes = options.maxStateBytes === undefined ? 0 : (state.machine.memory?.expectedBytes(entry.body) ?? 0);
+    const bytes = options.maxStateBytes === undefined ? 0 : state.machine.memory.expectedBytes(entry.body);
     this.#firstSeqno ??= entry.seqno;
     this.#inputs.push({ callee, inputBytes: bytes, budget });
     this.#pending.commands++;
@@ -154,10 +154,10 @@ export class MemoryLimits {
     const ifItFits = access.grows && access.reserve !== "heldLocks" ? overReplies : undefined;
     if (fitsAny) return ifItFits;
     const { memory } = state.machine;
-    const callee = memory?.calleeOf(request.body);
+    const callee = memory.calleeOf(request.body);
     const isCounted = callee?.isCounted === true;
-    const claim = access.invalid === undefined ? memory?.claimOf(request.body, live.session.id) : undefined;
-    const freeJobBytes = memory && access.grows ? freeForAddedJobs(usage, memory, access, claim) : undefined;
+    const claim = access.invalid === undefined ? memory.claimOf(request.body, live.session.id) : undefined;
+    const freeJobBytes = access.grows ? freeForAddedJobs(usage, memory, access, claim) : undefined;
     // A user's command changes its own machine too, so its growth is estimated as that of any write.
     const kind =
       freeJobBytes === undefined || access.addsFrom === ANY_QUEUE ? kindOf(access, claim, usage, isCounted) : "jobs";
@@ -198,7 +198,7 @@ export class MemoryLimits {
    */
   #sessionRefusal({ session }: LiveSession, { body, number }: Request): Refusal | undefined {
     const { state, log } = this.#node;
-    let free = state.machine.freeInSession?.(body, session.id);
+    let free = state.machine.freeInSession(body, session.id);
     if (free === undefined) return undefined;
     if (number === session.lastNumber + 1) return free < 0 ? SESSION_FULL : undefined;
     for (let seqno = state.applied.seqno + 1; seqno <= log.end && free >= 0; seqno++) {
@@ -211,10 +211,10 @@ export class MemoryLimits {
   #quotaExceeded({ scope }: Request, { reserve, addsTo, keepsIds }: CallAccess): Refusal {
     const { meter, config, state } = this.#node;
     const usage = meter.knownUsage(config.view);
-    if (this.#uses.usage !== usage) this.#uses = { usage, list: state.machine.memory?.uses() ?? [] };
+    if (this.#uses.usage !== usage) this.#uses = { usage, list: state.machine.memory.uses() };
     const largest = largestUseText(
       this.#uses.list.filter((use) => isReadable(use, scope)),
-      state.machine.memory?.kvGauges(),
+      state.machine.memory.kvGauges(),
     );
     // A number for maxStateBytes would end the larger budget outside the heap.
     const isAutomatic = usage !== undefined && usage.outsideWeight < 1;

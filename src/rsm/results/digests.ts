@@ -59,7 +59,7 @@ export class Digests {
     for (const [client, job] of this.#byClient) {
       if (job.running !== undefined || !sameViewstamp(job.asked.endOf, session)) continue;
       this.#attempt(client, job, () => {
-        job.running = { seqno, chunks: state.snapshot(), digest: new StateDigest(state.machine.digester?.()) };
+        job.running = { seqno, chunks: state.snapshot(), digest: new StateDigest(state.machine.digester()) };
         this.#node.scheduler.requestContinue();
       });
     }

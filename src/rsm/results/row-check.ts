@@ -46,7 +46,7 @@ export class RowCheck {
   executed(): void {
     const { state, results, output } = this.#node;
     if (this.#phase.kind === "replaying" && state.appliedSeqno === this.#phase.recorded.at.seqno) {
-      const own = new Map(state.machine.tableDigests?.());
+      const own = new Map(state.machine.tableDigests());
       const changed = this.#phase.recorded.digests.filter(([name, digest]) => digest !== (own.get(name) ?? 0));
       const tables = changed.map(([name]) => name);
       this.#phase = tables.length === 0 ? { kind: "recording" } : { kind: "differs", tables };
@@ -67,7 +67,7 @@ export class RowCheck {
     const { applied } = state;
     const action = this.#timing.due(this.#node, applied.seqno, applied.seqno > this.#writtenSeqno, now, isStopping);
     if (action === "wait") return;
-    const digests = state.machine.tableDigests?.() ?? [];
+    const digests = state.machine.tableDigests();
     if (digests.length === 0) return;
     const record = { at: applied, incarnation: config.self.incarnation, digests };
     output.push({ type: "recordRows", record, sync: action === "sync" });

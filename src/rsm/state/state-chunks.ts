@@ -139,18 +139,18 @@ function tagged(tag: number, number: number, body: Uint8Array): Uint8Array {
 
 /** Hashes the chunks of one snapshot in a way that does not depend on where they are cut. */
 export class StateDigest {
-  readonly #machines: MachineDigester | undefined;
+  readonly #machines: MachineDigester;
   #sessions = 0;
   /** A session's replies may continue in the next chunk, which repeats its record. */
   #lastSession = -1;
 
-  constructor(machines: MachineDigester | undefined) {
+  constructor(machines: MachineDigester) {
     this.#machines = machines;
   }
 
   chunk(bytes: Uint8Array): void {
     const body = bytes.subarray(TAG_BYTES);
-    if (bytes[0] === MACHINE) this.#machines?.chunk(body);
+    if (bytes[0] === MACHINE) this.#machines.chunk(body);
     else if (bytes[0] === HEADER) this.#add(headerOf(decodeValue(body)));
     else if (bytes[0] === SESSIONS) {
       for (const [record, replies] of decodeValue(body) as [SessionRecord, unknown[]][]) {
@@ -162,7 +162,7 @@ export class StateDigest {
   }
 
   finish(): Pick<Digest, "sessions" | "machines"> {
-    return { sessions: this.#sessions, machines: this.#machines?.finish() ?? [] };
+    return { sessions: this.#sessions, machines: this.#machines.finish() };
   }
 
   #add(value: unknown): void {

@@ -40,7 +40,7 @@ const ENTRY_BYTES = 256;
 type Quotas = Pick<CoreOptions, "maxStateBytes" | "maxOutsideBytes">;
 
 interface Measurement {
-  readonly steps: Iterator<Measured> | undefined;
+  readonly steps: Iterator<Measured>;
   readonly startedAt: number;
   readonly through: number;
   /** What the machines that are not measured had counted at the start. */
@@ -90,7 +90,7 @@ export class StateMeter {
     if (quota === undefined) return undefined;
     if (this.#usage?.quota === quota) return this.#usage;
     this.#outsideWeight = Math.min(1, quota / (this.#outsideQuota(view) ?? quota));
-    this.#usage = usageOf(quota, this.#outsideWeight, this.#counted(), last);
+    this.#usage = usageOf(quota, this.#outsideWeight, this.#state.machine.memory.counted(), last);
     return this.#usage;
   }
 
@@ -104,10 +104,6 @@ export class StateMeter {
       quota = Math.min(quota, peer?.maxOutsideBytes ?? peer?.maxStateBytes ?? quota);
     }
     return quota;
-  }
-
-  #counted(): Counted {
-    return this.#state.machine.memory?.counted() ?? NOTHING_COUNTED;
   }
 
   /** A command was delayed or refused, so the next measurement is urgent. */
@@ -148,7 +144,7 @@ export class StateMeter {
     if (kind === "open" || kind === "skip") return;
     this.#changedAt = seqno;
     this.#usage = undefined;
-    const callee = kind === "command" ? this.#state.machine.memory?.calleeOf(body) : undefined;
+    const callee = kind === "command" ? this.#state.machine.memory.calleeOf(body) : undefined;
     this.#unmeasured.add(callee, 1, body.length + ENTRY_BYTES);
     // The last measurement stays in use until the new one ends. Otherwise every upgrade would stop writes for a whole
     // measurement.
@@ -167,7 +163,7 @@ export class StateMeter {
   }
 
   #restartMeasuring(): void {
-    this.#running?.steps?.return?.();
+    this.#running?.steps.return?.();
     this.#running = undefined;
     this.#isComparable = false;
   }
@@ -182,8 +178,8 @@ export class StateMeter {
     const running = (this.#running ??= this.#begin(now));
     this.#usage = undefined;
     for (const slice = newSlice(); !slice.isFull; ) {
-      const step = running.steps?.next();
-      if (step === undefined || step.done === true) {
+      const step = running.steps.next();
+      if (step.done === true) {
         this.#finish(running);
         return false;
       }
@@ -214,20 +210,11 @@ export class StateMeter {
   }
 
   #begin(startedAt: number): Measurement {
-    const { machine, applied } = this.#state;
+    const { memory } = this.#state.machine;
     this.#unmeasured.measuring();
-    const steps = machine.memory?.measure();
-    const counted = this.#counted();
     this.#isAwaited = false;
-    return {
-      steps,
-      startedAt,
-      through: applied.seqno,
-      counted,
-      bytes: 0,
-      lockBytes: 0,
-      work: 0,
-    };
+    const through = this.#state.applied.seqno;
+    return { steps: memory.measure(), startedAt, through, counted: memory.counted(), bytes: 0, lockBytes: 0, work: 0 };
   }
 
   #finish(done: Measurement): void {

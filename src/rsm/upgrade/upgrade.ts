@@ -114,7 +114,7 @@ export class Upgrade {
   /** A running machine keeps its version until the date that the newer one needs is known. Otherwise it would miss session ends. */
   #withoutEarlyCalendar(wanted: MachineVersion): MachineVersion {
     const { calendarOffset, machine, versions } = this.#node.state;
-    const needsDate = machine.calendarVersions?.some((one) => sameVersions([one], [wanted])) === true;
+    const needsDate = machine.calendarVersions.some((one) => sameVersions([one], [wanted]));
     if (!needsDate || calendarOffset !== undefined) return wanted;
     return versions.find(({ name }) => name === wanted.name) ?? wanted;
   }

@@ -3,17 +3,9 @@
  * index.
  * @module
  */
-import type { CallAccess } from "../../protocol/access.ts";
 import { decodeCall, encodeReply } from "../../protocol/calls.ts";
-import type {
-  Applied,
-  CheckedRestoration,
-  EntryContext,
-  Gauge,
-  Notice,
-  ReplicatedMachine,
-  Tick,
-} from "../../protocol/machine.ts";
+import type { Applied, EntryContext, Notice, ReplicatedMachine } from "../../protocol/machine.ts";
+import { NOTHING_COUNTED } from "../../protocol/machine-memory.ts";
 import { versionsText } from "../../protocol/machine-versions.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { NodeId } from "../../protocol/view.ts";
@@ -28,149 +20,129 @@ const MAX_STALLED_TICKS = 300;
 
 type Take = (machine: ReplicatedMachine, context: EntryContext) => Applied;
 
-export class WatchedMachine implements ReplicatedMachine {
-  readonly supported: ReplicatedMachine["supported"];
-  readonly #node: NodeId;
-  readonly #instance: Instance;
-  readonly #machine: ReplicatedMachine;
-  readonly #all: UserMachines;
-  #stalledTicks = 0;
+export function watchedMachine(node: NodeId, instance: Instance, all: UserMachines): ReplicatedMachine {
+  const { machine: own } = instance;
+  const run = <Result>(what: string, code: () => Result): Result => all.run(() => what, code);
+  const nextDeadline = (offset?: number): number | undefined => run("deadline", () => own.nextDeadline(offset));
+  let stalledTicks = 0;
 
-  constructor(node: NodeId, instance: Instance, all: UserMachines) {
-    this.#node = node;
-    this.#instance = instance;
-    this.#machine = instance.machine;
-    this.supported = instance.machine.supported;
-    this.#all = all;
-  }
-
-  get calendarVersions(): ReplicatedMachine["calendarVersions"] {
-    return this.#machine.calendarVersions;
-  }
-
-  get versions(): ReplicatedMachine["versions"] {
-    return this.#machine.versions;
-  }
-
-  begin(versions: ReplicatedMachine["versions"]): void {
-    this.#all.begins(versions);
-    this.#all.run(
-      () => "init",
-      () => this.#machine.begin(versions),
-    );
-  }
-
-  dryRunMigration(): ReturnType<ReplicatedMachine["dryRunMigration"]> {
-    return this.#machine.dryRunMigration();
-  }
-
-  upgrade(to: ReplicatedMachine["versions"]): boolean {
-    const what = (): string => `migrate to ${versionsText(to)}`;
-    let migrated = false;
-    const take = (machine: ReplicatedMachine): Applied => {
-      const value = machine.upgrade(to);
-      if (machine === this.#machine) migrated = value;
-      return { reply: encodeReply({ type: "ok", value }), notices: [] };
-    };
-    const applied = this.#all.run(what, () => take(this.#machine));
-    this.#all.took(this.#node, { key: what(), at: "the switch", what, take }, applied);
-    return migrated;
-  }
-
-  apply(command: Uint8Array, session: SessionId, context: EntryContext): Applied {
-    const what = (): string => nameOf("command", command);
-    return this.#step("apply", session, context, what, (machine, own) => machine.apply(command, session, own));
-  }
-
-  query(...[query, now, , , , calendarOffset]: Parameters<ReplicatedMachine["query"]>): Uint8Array {
-    const ask = (machine: ReplicatedMachine): Uint8Array =>
-      machine.query(query, now, undefined, undefined, undefined, calendarOffset);
-    const what = (): string => nameOf("query", query);
-    const before = this.#all.mayEncode ? this.#all.encoded(this.#instance) : undefined;
-    const reply = this.#all.run(what, () => ask(this.#machine));
-    if (before !== undefined && !areEqual(before, this.#all.encoded(this.#instance)))
-      this.#all.changedByQuery(what(), this.#node);
-    this.#all.askEmptyState(what, query, this.versions);
-    this.#all.compareQuery(what, ask);
-    return reply;
-  }
-
-  endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {
-    const take: Take = (machine, own) => silent(machine.endSession(session, isLost, own));
-    return this.#step("endSession", session, context, () => `sessionEnded of ${session}`, take).notices;
-  }
-
-  tick(context: EntryContext, tick: Tick): readonly Notice[] {
-    const take: Take = (machine, own) => silent(machine.tick(own, tick));
-    const due = this.nextDeadline(context.calendarOffset);
-    const { notices } = this.#step("tick", "", context, () => "tick", take);
-    const isStalled = due !== undefined && due <= context.now && this.nextDeadline(context.calendarOffset) === due;
-    this.#stalledTicks = isStalled ? this.#stalledTicks + 1 : 0;
-    if (isStalled && this.#stalledTicks === MAX_STALLED_TICKS) this.#all.tickStalled(due, MAX_STALLED_TICKS);
-    return notices;
-  }
-
-  access(kind: "command" | "query", body: Uint8Array): CallAccess {
-    return this.#machine.access(kind, body);
-  }
-
-  refusal(command: Uint8Array): string | undefined {
-    return this.#machine.refusal?.(command);
-  }
-
-  canWait(command: Uint8Array): boolean {
-    return this.#machine.canWait?.(command) === true;
-  }
-
-  gauges(now?: number, calendarOffset?: number): readonly Gauge[] {
-    return this.#machine.gauges(now, calendarOffset);
-  }
-
-  nextDeadline(calendarOffset?: number): number | undefined {
-    return this.#all.run(
-      () => "deadline",
-      () => this.#machine.nextDeadline(calendarOffset),
-    );
-  }
-
-  outstanding(session: SessionId): readonly Uint8Array[] {
-    return this.#all.run(
-      () => "notices",
-      () => this.#machine.outstanding(session),
-    );
-  }
-
-  snapshot(): Iterator<Uint8Array> {
-    const run = <Result>(code: () => Result): Result => this.#all.run(() => "snapshot", code);
-    const chunks = run(() => this.#machine.snapshot());
-    return {
-      next: () => run(() => chunks.next()),
-      return: () => run(() => chunks.return?.() ?? { done: true, value: undefined }),
-    };
-  }
-
-  restore(): CheckedRestoration {
-    const run = <Result>(code: () => Result): Result => this.#all.run(() => "restore", code);
-    const restoration = run(() => this.#machine.restore());
-    return {
-      chunk: (bytes) => run(() => restoration.chunk(bytes)),
-      check: () => run(() => restoration.check()),
-      finish: () => run(() => restoration.finish()),
-    };
-  }
-
-  #step(kind: string, session: SessionId, context: EntryContext, what: () => string, takeIn: Take): Applied {
+  function step(kind: string, session: SessionId, context: EntryContext, what: () => string, takeIn: Take): Applied {
     const { now, viewstamp } = context;
     const take = (machine: ReplicatedMachine): StepResult => {
       const jobs: Uint8Array[] = [];
       return { ...takeIn(machine, { ...context, onEffect: (job) => jobs.push(job) }), jobs };
     };
-    const applied = this.#all.run(what, () => take(this.#machine));
+    const applied = all.run(what, () => take(own));
     for (const job of applied.jobs ?? []) context.onEffect?.(job);
     const at = `${viewstamp.vid}.${viewstamp.seqno} (ctx.now ${now})`;
-    this.#all.took(this.#node, { key: `${viewstamp.seqno} ${kind} ${session}`, at, what, take }, applied);
+    all.took(node, { key: `${viewstamp.seqno} ${kind} ${session}`, at, what, take }, applied);
     return applied;
   }
+
+  return {
+    // Left out of a simulation: the state counts as empty, and the core gets no hints, digests or problems.
+    passive: [],
+    countsDowntime: false,
+    lastUserCommand: undefined,
+    tableDigests: () => [],
+    timeWith: () => {},
+    changedNames: () => undefined,
+    freeInSession: () => undefined,
+    problem: () => undefined,
+    backingOff: () => [],
+    digester: () => ({ chunk: () => {}, finish: () => [] }),
+    memory: {
+      counted: () => NOTHING_COUNTED,
+      measure: () => [].values(),
+      bytes: () => 0,
+      calleeOf: () => undefined,
+      backlogOf: () => 0,
+      expectedBytes: () => 0,
+      claimOf: () => undefined,
+      uses: () => [],
+      kvGauges: () => [],
+    },
+
+    supported: own.supported,
+    calendarVersions: own.calendarVersions,
+    get versions() {
+      return own.versions;
+    },
+    dryRunMigration: () => own.dryRunMigration(),
+    access: (kind, body) => own.access(kind, body),
+    refusal: (command) => own.refusal(command),
+    canWait: (command) => own.canWait(command),
+    gauges: (now, calendarOffset) => own.gauges(now, calendarOffset),
+    nextDeadline,
+    outstanding: (session) => run("notices", () => own.outstanding(session)),
+
+    begin(versions) {
+      all.begins(versions);
+      run("init", () => own.begin(versions));
+    },
+
+    upgrade(to) {
+      const what = (): string => `migrate to ${versionsText(to)}`;
+      let migrated = false;
+      const take = (machine: ReplicatedMachine): Applied => {
+        const value = machine.upgrade(to);
+        if (machine === own) migrated = value;
+        return { reply: encodeReply({ type: "ok", value }), notices: [] };
+      };
+      const applied = all.run(what, () => take(own));
+      all.took(node, { key: what(), at: "the switch", what, take }, applied);
+      return migrated;
+    },
+
+    apply(command, session, context) {
+      const take: Take = (machine, entry) => machine.apply(command, session, entry);
+      return step("apply", session, context, () => nameOf("command", command), take);
+    },
+
+    query(query, now, _scope, _onThrown, _onTimeRead, calendarOffset) {
+      const ask = (machine: ReplicatedMachine): Uint8Array =>
+        machine.query(query, now, undefined, undefined, undefined, calendarOffset);
+      const what = (): string => nameOf("query", query);
+      const before = all.mayEncode ? all.encoded(instance) : undefined;
+      const reply = all.run(what, () => ask(own));
+      if (before !== undefined && !areEqual(before, all.encoded(instance))) all.changedByQuery(what(), node);
+      all.askEmptyState(what, query, own.versions);
+      all.compareQuery(what, ask);
+      return reply;
+    },
+
+    endSession(session, isLost, context) {
+      const take: Take = (machine, entry) => silent(machine.endSession(session, isLost, entry));
+      return step("endSession", session, context, () => `sessionEnded of ${session}`, take).notices;
+    },
+
+    tick(context, tick) {
+      const take: Take = (machine, entry) => silent(machine.tick(entry, tick));
+      const due = nextDeadline(context.calendarOffset);
+      const { notices } = step("tick", "", context, () => "tick", take);
+      const isStalled = due !== undefined && due <= context.now && nextDeadline(context.calendarOffset) === due;
+      stalledTicks = isStalled ? stalledTicks + 1 : 0;
+      if (isStalled && stalledTicks === MAX_STALLED_TICKS) all.tickStalled(due, MAX_STALLED_TICKS);
+      return notices;
+    },
+
+    snapshot() {
+      const chunks = run("snapshot", () => own.snapshot());
+      return {
+        next: () => run("snapshot", () => chunks.next()),
+        return: () => run("snapshot", () => chunks.return?.() ?? { done: true, value: undefined }),
+      };
+    },
+
+    restore() {
+      const restoration = run("restore", () => own.restore());
+      return {
+        chunk: (bytes) => run("restore", () => restoration.chunk(bytes)),
+        check: () => run("restore", () => restoration.check()),
+        finish: () => run("restore", () => restoration.finish()),
+      };
+    },
+  };
 }
 
 const NOTHING = new Uint8Array();
