@@ -16,8 +16,14 @@ export interface Entry {
   session: string;
   body?: Uint8Array;
   versions?: { name: string; version: number }[];
-  /** For a tick of another kind than `due`. */
-  tick?: object;
+  /** The fields of a tick about memory or uptime. The recorded logs of test/compat store them under this name. */
+  room?: object;
+}
+
+function tickKindOf(fields: object = {}) {
+  if ("keepBytes" in fields) return "drop";
+  if ("shortage" in fields) return "shortage";
+  return "downtimeMs" in fields ? "uptime" : "due";
 }
 
 /** A user's machine, which reaches the jobs machine through `ctx.addJob`. */
@@ -98,9 +104,10 @@ export class Replica {
     return this;
   }
 
-  #run({ kind, seqno, now, calendarOffset, session, body, versions, tick = { kind: "due" } }: Entry): Loose {
+  #run({ kind, seqno, now, calendarOffset, session, body, versions, room }: Entry): Loose {
     const { machine } = this;
-    const context = { now, calendarOffset, viewstamp: { vid: 2, seqno } };
+    // Releases up to 0.11.0 take the fields of a tick in its context.
+    const context = { now, calendarOffset, viewstamp: { vid: 2, seqno }, ...room };
     switch (kind) {
       case "begin":
       case "upgrade":
@@ -113,8 +120,7 @@ export class Replica {
       case "close":
         return { notices: machine.endSession(session, kind === "expire", context) };
       case "tick":
-        // Releases up to 0.11.0 take the fields of a tick in its context.
-        return { notices: machine.tick({ ...context, ...tick }, tick) };
+        return { notices: machine.tick(context, { kind: tickKindOf(room), ...room }) };
       case "snapshot":
         return { result: this.snapshot() };
       case "restart":
@@ -142,8 +148,8 @@ export function shown(value: unknown): string {
   return inspect(readable(value), options).replaceAll(/ \w+: undefined,?/g, "");
 }
 
-export function describe({ seqno, kind, session, now, body, versions, tick }: Entry): string {
-  return `entry ${seqno} at ${now}: ${kind} of ${session} ${shown(body ?? versions ?? tick ?? "")}`;
+export function describe({ seqno, kind, session, now, body, versions, room }: Entry): string {
+  return `entry ${seqno} at ${now}: ${kind} of ${session} ${shown(body ?? versions ?? room ?? "")}`;
 }
 
 /** The path to the first difference between two trees of plain values, with what each has there. */

@@ -41,14 +41,12 @@ export function primaryActions(g: Generator): Actions {
       reserveBytes: pick(200, 4000, 1e5),
       maxBegunBytes: pick(500, 5000, 1e6),
     };
-    if (g.versions[SYSTEM] >= FEATURE_LEVELS.shortages)
-      g.entry("tick", { tick: { kind: "shortage", shortage: pick(shortage, null) } });
+    if (g.versions[SYSTEM] >= FEATURE_LEVELS.shortages) g.entry("tick", { room: { shortage: pick(shortage, null) } });
   };
   const countDowntime = () => {
     if (g.versions[SYSTEM] >= FEATURE_LEVELS.downtime)
       g.entry("tick", {
-        tick: {
-          kind: "uptime",
+        room: {
           downtimeMs: pick(0, 70, 900, DAY_MS),
           uptime: pick(undefined, { clockId: "host", uptimeMs: 1.5, wallMs: 2.5, errorMs: 10 }),
         },
@@ -60,7 +58,7 @@ export function primaryActions(g: Generator): Actions {
     stepDate: [1, stepDate],
     endSession: [2, () => endSession(g, pick("expire", "expire", "close"))],
     setShortage: [2, setShortage],
-    drop: [1, () => g.entry("tick", { tick: { kind: "drop", keepBytes: pick(0, 1000, 20_000) } })],
+    drop: [1, () => g.entry("tick", { room: { keepBytes: pick(0, 1000, 20_000) } })],
     snapshot: [1, () => g.entry(chance(0.2) ? "restart" : "snapshot")],
   };
 }
