@@ -33,10 +33,8 @@ function fromEnvironment(names: readonly string[], specs: OptionSpecs, variables
     const label = variableOf(name);
     const text = specs[name]?.environment ? variableText(name, variables[label]) : undefined;
     if (text === undefined) continue;
-    settings.set(name, {
-      label,
-      value: specs[name]?.type === "boolean" ? variableSwitch(name, text) : text,
-    });
+    const value = specs[name]?.type === "boolean" ? variableSwitch(name, text) : text;
+    settings.set(name, { label, value });
   }
   return settings;
 }
