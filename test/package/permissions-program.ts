@@ -1,4 +1,5 @@
 // One use of the package, for permissions.test.ts. It prints "ok", or the code and the message of a typed error.
+import { join } from "node:path";
 import { open, startCluster, startReplica, ViewstampError } from "../../mod.ts";
 import { connect } from "../../src/entry/client.ts";
 import { edgeClient } from "../../src/entry/edge.ts";
@@ -38,6 +39,7 @@ const uses = {
   "open a directory": () => useHandle({ data }),
   "open a port": () => useHandle({ data, listen: 0 }),
   "open a shared directory": () => useHandle({ data, shared: true }),
+  "join a shared directory": () => useHandle({ data: join(data, "../cluster"), shared: true }),
   "open without an id": () => useHandle({ data, cluster: `other=${cluster}` }),
   startReplica: () => useReplica("127.0.0.1"),
   "startReplica by name": () => useReplica("localhost"),

@@ -17,6 +17,7 @@ const ROWS = {
   "a node on disk": {
     "open a directory": "read write",
     "open a shared directory": "read write",
+    "join a shared directory": "net read write",
     "open a port": "net read write",
     "open without an id": "net read sys",
     startReplica: "net read write",
@@ -47,7 +48,7 @@ async function outcomeOf(use: string, flags: string[], variables = {}): Promise<
 }
 
 test.before(async () => {
-  app = await open({ data: join(project.folder, "cluster"), listen: "ws://127.0.0.1:0" });
+  app = await open({ data: join(project.folder, "cluster"), shared: true, listen: "ws://127.0.0.1:0" });
 });
 test.after(() => app.close());
 
