@@ -30,7 +30,7 @@ for (const name of readdirSync(join(root, "examples")).filter((one) => !["deploy
     const folder = join(scratch, name);
     cpSync(join(root, "examples", name), folder, { recursive: true, filter: (path) => !path.endsWith("dist") });
     const read = (file: string) => readFileSync(join(folder, file), "utf8");
-    assert.match(read("README.md"), /^npm start\b/m);
+    assert.match(read("README.md"), /^(npm start|node in-memory\.mjs)\b/m);
     // Deno would look for a listed dependency on npm, and lock-server is to be copied on Deno too.
     const listed = JSON.parse(read("package.json")).dependencies?.viewstamp;
     assert.is(listed, name === "lock-server" ? undefined : `^${version}`);

@@ -113,6 +113,13 @@ law("every entry point loads, and open runs its node in a thread", () => {
   assert.match(example.run("open.mjs"), /^1 own thread$/m);
 });
 
+law("the uvu test of the guide on testing passes", () => {
+  const guide = readFileSync(join(root, "docs/guides/testing.md"), "utf8");
+  example.write("printer.test.mjs", /^\/\/ printer\.test\.mjs.*?(?=^```)/ms.exec(guide)[0]);
+  const [, add, run] = new RegExp(`^\\| ${runtime} \\| \`(.*)\` \\| \`(.*)\``, "im").exec(guide);
+  assert.match(sh(`${add} && ${run}`), /Passed: +1$/m);
+});
+
 law("the user's code type-checks", () => {
   example.write("user.ts", TYPED);
   sh(check);
