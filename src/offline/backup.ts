@@ -119,7 +119,10 @@ export class BackupWriter {
   }
 }
 
-/** Some network shares cannot sync a directory, and a backup there is better than none. A data directory must fail instead. */
+/**
+ * Some network shares cannot sync a directory, and a backup there is better than none. A data directory must fail
+ * instead.
+ */
 export async function syncBackupDirectory(disk: Disk): Promise<void> {
   await callAsync((done) => disk.syncDirectory(done)).catch((error: unknown) => {
     if (!/^(EINVAL|EBADF|ENOSYS|ENOTSUP|EOPNOTSUPP)$/.test(codeIn(error))) throw error;

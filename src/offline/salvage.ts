@@ -280,7 +280,7 @@ interface ReadLog {
   readonly problem: string | undefined;
 }
 
-/** Replays the newest consecutive segments as far as they are intact, and finds the newest intact snapshot they name. */
+/** Replays the segments as far as they are intact, and finds the newest intact snapshot that they name. */
 function* readLog(disk: DiskReader, inventory: Inventory): Steps<ReadLog> {
   const replay = new LogReplay(disk, inventory, true);
   const replayed = yield* catching(Corruption, replay.run());

@@ -84,7 +84,7 @@ function* walk(
       const rest = { name, id, from: gap, limit };
       const end = (yield* findBlock(disk, rest))?.offset ?? limit;
       const padding = isPadded && end === limit ? yield* findPadding(disk, rest) : end;
-      // A running node may have overwritten its padding since this offset was read, and written beyond the measured size.
+      // A running node may have overwritten its padding since we read it, and written beyond the measured size.
       const late = yield* ignoringFailure(readBlock(disk, { ...rest, limit: isPadded ? Infinity : limit }));
       if (late !== undefined) take({ ...late, offset: gap });
       else {

@@ -1,6 +1,6 @@
 /**
- * Tells three kinds of failure apart. Only `Corruption` leads to a quarantine. An I/O error says nothing about the data,
- * and is reported as `StorageFailed`. Neither does a bug of ours, which is reported as `Internal`.
+ * Tells three kinds of failure apart. Only `Corruption` says something about the data, and leads to a quarantine. An
+ * I/O error is reported as `StorageFailed`, and a bug of ours as `Internal`.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";

@@ -25,7 +25,7 @@ export class PreviousFiles {
     this.#isEnabled = isEnabled;
   }
 
-  /** A newer snapshot is recorded. The log's base does not pass `old` meanwhile, so no retained file is still needed. */
+  /** A newer snapshot is recorded. The log's base does not pass `old` meanwhile, so no retained file is needed. */
   *replaceSnapshot(old: SnapshotRef | undefined): Steps {
     this.#after = old?.at.seqno ?? 0;
     const name = old && snapshotName(old.number);

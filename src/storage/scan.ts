@@ -95,7 +95,7 @@ export function* scanTorn(
     if (end === range.limit) return end;
     watermark = yield* highestWatermark(disk, { ...range, from: end }, watermark);
     if (watermark <= end) return end;
-    // A running node may have overwritten its padding since this offset was read. If we cannot tell, the first read counts.
+    // A running node may have overwritten its padding meanwhile. If this read fails, the first one counts.
     const block = yield* ignoringFailure(readBlock(disk, { ...range, from: end }));
     if (block === undefined)
       throw new Corruption(

@@ -72,8 +72,8 @@ export class SnapshotFileWriter implements SnapshotWriter {
   }
 
   /**
-   * Runs one write or commit at a time. An abort during one takes effect after it, unless the log's record is already being
-   * written.
+   * Runs one write or commit at a time. An abort during one takes effect after it, unless the log's record is
+   * already being written.
    */
   #run(steps: Steps, done: Done): void {
     if (this.#stage !== "writing" || this.#isBusy) {

@@ -1,6 +1,6 @@
 /**
- * Runs callback-style calls from a generator, so that each step is a line and a failure is a `throw`. The storage avoids
- * promises so that the simulator decides when each step completes.
+ * Runs callback-style calls from a generator, so that each step is a line and a failure is a `throw`. The storage
+ * avoids promises so that the simulator decides when each step completes.
  *
  * ```ts
  * const file = yield* call<DiskFile>((done) => disk.open(name, done)); // a call with a result
