@@ -11,7 +11,7 @@ export const exitCode = {
   unreachable: 3,
   lockLost: 4,
   notFound: 5,
-  damaged: 6,
+  corrupt: 6,
   wrongVersion: 7,
   notAvailable: 8,
   denied: 9,

@@ -117,7 +117,7 @@ test("no lock is lost from open to secured, through a failover and through a rot
       }
     };
 
-    await underLoad({ strangerWithLocks: () => connect(renewing("tester", 60_000)) }, async (load) => {
+    await underLoad({ unmanagedLocks: () => connect(renewing("tester", 60_000)) }, async (load) => {
       const restart = async (id: Id, how: "stop" | "kill", settings: Settings): Promise<void> => {
         await load.randomMoment();
         await cluster.end(id, how);

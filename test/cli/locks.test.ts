@@ -277,7 +277,7 @@ program("leaves the queue when its terminal is gone", async () => {
   for (const waiter of waiters) {
     assert.is((await within(PROCESS_START_MS, "a waiter ends", waiter.exited)).code, 128 + 1);
   }
-  await within(PROCESS_START_MS, "nobody waits", untilPending(locks, 0));
+  await within(PROCESS_START_MS, "no request waits", untilPending(locks, 0));
   await held.release();
   await locks.close();
 });
@@ -348,7 +348,7 @@ program("stands for election again only when the command of the last term has en
   assert.is((await viewstamp("steal", "chief", "--cluster", url)).code, 0);
   await says("asked", 1);
   const ann = await connectLocks({ cluster: [url], owner: "ann" });
-  const held = await within(PROCESS_START_MS, "nobody is in the way", ann.acquire("chief"));
+  const held = await within(PROCESS_START_MS, "the lock is free", ann.acquire("chief"));
   writeFileSync(done, "");
   await untilPending(ann, 1);
   await held.release();

@@ -68,7 +68,7 @@ for (const command of ["lock", "elect"])
     const whenLost = async (): Promise<number> => {
       for (;;) {
         const [holder] = (await locks.query()).held;
-        assert.ok(holder, "nobody else can have it");
+        assert.ok(holder, "no other client can have it");
         if (holder.availableInMs !== undefined) return holder.availableInMs;
       }
     };
@@ -82,7 +82,7 @@ program("explains a wait for a lock when no node answers", async () => {
   const said = (words: string) => () => chief.complaints.includes(words);
   await until("it is elected", said("elected"), PROCESS_START_MS);
   node.signal("SIGKILL");
-  await until("its trouble is told", said('waiting for the lock "chief": no node answers'), PROCESS_START_MS);
+  await until("its problem is reported", said('waiting for the lock "chief": no node answers'), PROCESS_START_MS);
   chief.signal("SIGTERM");
   await within(PROCESS_START_MS, "it ends", chief.exited);
 });

@@ -67,7 +67,7 @@ reports("lists as problems only what needs an operator's attention", () => {
   const whole = { members: view.acceptors };
   const [a, b, c] = [answer("a", whole), answer("b", { ...whole, role: "primary" }), answer("c", whole)];
   const problems = (...nodes: NodeAnswer[]): readonly string[] => reportOf(nodes).problems;
-  assert.equal(problems(a, b, c, answer("d", {})), [], "d is barred: nobody misses it");
+  assert.equal(problems(a, b, c, answer("d", {})), [], "d is barred, so it is not missed");
   assert.equal(problems(answer("a", {}), answer("b", { role: "primary" }), answer("c", { active: false })), [
     "c: not in the view",
   ]);
@@ -178,7 +178,7 @@ reports("describes the serving cluster, even if a forgotten node has a later vie
   assert.equal([reportOf([forgotten, serving]).vid, reportOf([forgotten, serving]).serving], [4, true]);
   const renewed = (id: string): NodeAnswer => answer(id, { role: "backup", active: false, incarnation: "new" });
   const lines = reportLines(reportOf([renewed("a"), renewed("b"), forgotten]), plain).join("\n");
-  assert.not.match(lines, "is gone", "nobody has lost anything of the other cluster");
+  assert.not.match(lines, "is gone", "no node has lost anything of the other cluster");
 });
 
 reports("reports each gauge at its limit as a problem, and lists unauthenticated connections", () => {

@@ -293,7 +293,7 @@ test("a copy that is given up ends at once, whatever it waits for, and asks for 
   for (const [waitsFor, answers, takeMs] of [
     ["a status", false, 0],
     ["a chunk", true, 0],
-    ["whoever takes the chunk", true, 300],
+    ["the receiver of the chunk", true, 300],
   ] as const) {
     const world = new ScriptedCluster();
     const asked: number[] = [];

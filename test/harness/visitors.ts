@@ -36,11 +36,11 @@ export class Visitors {
   }
 
   async locks(options: Partial<ConnectLocksOptions> = {}): Promise<ClusterLocks> {
-    return this.#welcome(await this.strangerWithLocks(options));
+    return this.#welcome(await this.unmanagedLocks(options));
   }
 
   /** The caller closes it. */
-  strangerWithLocks(options: Partial<ConnectLocksOptions> = {}): Promise<ClusterLocks> {
+  unmanagedLocks(options: Partial<ConnectLocksOptions> = {}): Promise<ClusterLocks> {
     return connectLocks({ cluster: this.#cluster, cache: this.cache, ...options });
   }
 

@@ -77,7 +77,7 @@ test("variables fill in the options that are not given", async () => {
   }
 });
 
-test("the host's name is the default id, and an unlisted copy says that it is a client", async () => {
+test("the host's name is the default id, and an unlisted instance says that it is a client", async () => {
   const cluster = await clusterOf(hostname(), "b", "c");
   assert.is((await opened({ cluster, data: newDirectory() })).node.id, hostname());
   const data = newDirectory();
@@ -141,7 +141,7 @@ test("a single node with corrupt data refuses to open, each time", async () => {
   for (let run = 0; run < 2; run++) assert.match((await rejection(opened({ data }))).message, "viewstamp recover");
 });
 
-test("when all copies close at once, the nodes stay until the last job is recorded", async () => {
+test("when all instances close at once, the nodes stay until the last job is recorded", async () => {
   const cluster = await clusterOf("a", "b", "c");
   const copies = ["a", "b", "c", "d"].map((id) => ({ cluster, id, data: newDirectory() }));
   const apps = await Promise.all(copies.map(opened));
@@ -158,7 +158,7 @@ test("when all copies close at once, the nodes stay until the last job is record
   assert.is((await again.jobs.get("slow", "1")).state, "done");
 });
 
-test("a stopping node stays for a copy whose session and request for the lock it has not executed yet", async () => {
+test("a stopping node stays for an instance whose session and request for the lock it has not executed yet", async () => {
   const { node, locks } = await opened({ data: newDirectory(), listen: 0, cache: false });
   await locks.acquire("opens a session");
   let polls = 0;

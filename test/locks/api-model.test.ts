@@ -52,7 +52,7 @@ for (const { what, make, runs, steps } of rigs) {
       fc.nat(),
       cache,
       fc.commands([step.map((one) => new StepCommand(one))], { maxCommands: steps, size: "max" }),
-      async (seed, drawn, commands) => play(await make({ seed, clients: CLIENTS, cache: drawn }), drawn, commands),
+      async (seed, isCached, commands) => play(await make({ seed, clients: CLIENTS, cache: isCached }), isCached, commands),
     );
     test(`generated programs match the model: ${what}, cache ${how}`, async () => {
       await fc.assert(property, { seed: FIXED_SEED, numRuns: runs, includeErrorInReport: true });
@@ -72,9 +72,9 @@ const plain = { ...PLAIN, how: "wait" } as const;
 test("of two requests that give up together, neither unblocks the other (found by seed 137719686)", async () => {
   const shared = { ...plain, mode: "shared", names: [CROWDED] } as const;
   const impatient = { ...shared, timeoutMs: 10_000 };
-  const wishes = [shared, { ...impatient, mode: "exclusive" } as const, impatient];
+  const requests = [shared, { ...impatient, mode: "exclusive" } as const, impatient];
   const rig = new FakeServiceRig({ seed: 0, clients: CLIENTS, cache: false }, 100);
-  await play(rig, false, program(asking(wishes), { do: "lapse", client: 0 }));
+  await play(rig, false, program(asking(requests), { do: "lapse", client: 0 }));
 });
 
 test("a lock granted at one hold limit while another is pending reports its full age (found by seed 71)", async () => {
@@ -93,8 +93,8 @@ test("a lock granted after two consecutive holds end reports its full age (found
   await play(rig, {}, program(asking([{ ...plain, names: ["a"], maxHoldMs: 60_000 }]), asking([short, short, permit])));
 });
 
-function asking(wishes: Extract<Step, { do: "ask" }>["wishes"]): Extract<Step, { do: "ask" }> {
-  return { do: "ask", client: 0, wishes, inVain: false, crash: false };
+function asking(requests: Extract<Step, { do: "ask" }>["requests"]): Extract<Step, { do: "ask" }> {
+  return { do: "ask", client: 0, requests, inVain: false, crash: false };
 }
 
 function program(...steps: readonly Step[]): StepCommand[] {

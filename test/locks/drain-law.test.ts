@@ -50,9 +50,9 @@ muteWarnings(test);
 for (const [title, options] of [
   ["on one node", { nodes: 1 }],
   ["on three nodes", { nodes: 3 }],
-  ["with a fail-over during the stop", { nodes: 3, failsOver: true }],
+  ["with a failover during the stop", { nodes: 3, failsOver: true }],
   ["after the signal of exitOnStop", { nodes: 3, isSignalled: true }],
-  ["after that signal, with a fail-over", { nodes: 3, isSignalled: true, failsOver: true }],
+  ["after that signal, with a failover", { nodes: 3, isSignalled: true, failsOver: true }],
 ])
   test(`generated stops obey the law ${title}`, async () => {
     for (let seed = 1; seed <= SEEDS; seed++) await stop(seed, options);

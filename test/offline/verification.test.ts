@@ -113,7 +113,7 @@ verification("tells what would be cut from what is corrupt, and where", async ()
   assert.ok(fault.offset <= bytes.length - 300 && fault.offset + fault.bytes > bytes.length - 300);
   assert.match(corrupt.reason, `corrupt at byte ${fault.offset}`);
   assert.is(corrupt.files[0]!.state, "damaged");
-  assert.ok(corrupt.files[0]!.blocks > 0, "what is whole behind the damage is still counted");
+  assert.ok(corrupt.files[0]!.blocks > 0, "what is whole behind the corruption is still counted");
 });
 
 verification("says that the end of a log is gone, from where on, and that only a mark was hit", async () => {

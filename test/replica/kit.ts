@@ -241,7 +241,7 @@ export class Disk implements Storage {
   }
 }
 
-export const NEWS: ClusterInfo = {
+export const CLUSTER_INFO: ClusterInfo = {
   type: "news",
   vid: 0,
   clusterId: "",
@@ -274,7 +274,7 @@ export class Script implements CoreLike {
   }
 
   clusterInfo(): ClusterInfo {
-    return NEWS;
+    return CLUSTER_INFO;
   }
 
   /** What it has seen of one type, in order. */

@@ -58,13 +58,13 @@ class Watcher implements Load {
 
 /** Fails if the lock tester does. */
 export async function underLoad(
-  visitors: Pick<Visitors, "strangerWithLocks">,
+  visitors: Pick<Visitors, "unmanagedLocks">,
   story: (load: Load) => Promise<void>,
 ): Promise<void> {
   const watcher = new Watcher();
   const over = new AbortController();
   const tester = runLockTester({
-    connect: () => visitors.strangerWithLocks(PATIENT_CLIENT),
+    connect: () => visitors.unmanagedLocks(PATIENT_CLIENT),
     maxWaitMs: scaled(20_000),
     holdMs: 5,
     until: over.signal,

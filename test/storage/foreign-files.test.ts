@@ -33,7 +33,7 @@ import { close, codeOf, MUTEX, open, perform } from "./drive.ts";
 import { after, EMPTY, entriesFrom, type Happening, textOf, viewNumbered } from "./model.ts";
 import { at, filesOf, life, SMALL_SEGMENT, storageOn } from "./process-run.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "viewstamp-strangers-"));
+const folder = mkdtempSync(join(tmpdir(), "viewstamp-foreign-"));
 let made = 0;
 
 async function lived(happenings: readonly Happening[] = life.slice(0, 5)): Promise<string> {

@@ -140,5 +140,5 @@ export async function existingDirectory(directory: string): Promise<string> {
 
 function codeOf({ verdict }: Verification): number {
   if (verdict === "empty") return exitCode.notFound;
-  return verdict === "damaged" || verdict === "aside" ? exitCode.damaged : exitCode.ok;
+  return verdict === "damaged" || verdict === "aside" ? exitCode.corrupt : exitCode.ok;
 }

@@ -165,7 +165,7 @@ async function withBackup(
       const fault = (await compressionText(file)) ?? `corrupt: ${error.message}`;
       terminal.message(`viewstamp: ${location} is ${fault}`);
     });
-    return backup ? await use(backup, file) : exitCode.damaged;
+    return backup ? await use(backup, file) : exitCode.corrupt;
   };
   if (location === "-") {
     if ((await sizeOf(location)) === undefined)

@@ -1,5 +1,5 @@
 /**
- * How what the model wishes is asked of a real client.
+ * How the model's requests are made on a real client.
  * @module
  */
 import type { Lock, LockGroup, LockOptions } from "../../../src/locks/client/types.ts";
@@ -11,7 +11,7 @@ import {
   type RedlockLock,
   ResourceLockedError,
 } from "../../../src/locks/recipes/redlock.ts";
-import type { Wish } from "./model.ts";
+import type { RequestOptions } from "./model.ts";
 
 /** What a request comes to: a lock or several. */
 export type Held = Lock | LockGroup;
@@ -22,14 +22,14 @@ export interface Source {
   request(options: LockOptions, run: (lock: Held | null) => Promise<number>): Promise<number>;
 }
 
-export function nameOf({ names }: Wish): string {
+export function nameOf({ names }: RequestOptions): string {
   return names[0] as string;
 }
 
-export function sourceOf(locks: ClusterLocks, wish: Wish): Source {
-  const { names, isGroup, permits, by } = wish;
-  const name = nameOf(wish);
-  if (by === "redlock") return redlockOf(locks, wish);
+export function sourceOf(locks: ClusterLocks, request: RequestOptions): Source {
+  const { names, isGroup, permits, by } = request;
+  const name = nameOf(request);
+  if (by === "redlock") return redlockOf(locks, request);
   if (permits !== undefined) return locks.semaphore(name, permits);
   if (isGroup) {
     // Saying one twice is saying it once.
@@ -46,7 +46,7 @@ export function sourceOf(locks: ClusterLocks, wish: Wish): Source {
 }
 
 /** As redlock has it: no lock is an error, and a duration that never ends is a very long one. */
-function redlockOf(locks: ClusterLocks, { names, how, timeoutMs, maxHoldMs = 1e12 }: Wish): Source {
+function redlockOf(locks: ClusterLocks, { names, how, timeoutMs, maxHoldMs = 1e12 }: RequestOptions): Source {
   const retryCount = how === "ifAvailable" ? 0 : timeoutMs === undefined ? -1 : timeoutMs / 200;
   const redlock = new Redlock(locks, { retryCount, retryDelay: 200 });
   return {
@@ -77,8 +77,8 @@ function heldOf(lock: RedlockLock): Acquired {
   } as Partial<LockGroup> as Acquired;
 }
 
-export function optionsOf(wish: Wish, signal: AbortSignal): LockOptions {
-  const { mode, how, timeoutMs, maxHoldMs, lockDelayMs, hasSignal, permits } = wish;
+export function optionsOf(request: RequestOptions, signal: AbortSignal): LockOptions {
+  const { mode, how, timeoutMs, maxHoldMs, lockDelayMs, hasSignal, permits } = request;
   return {
     ...(maxHoldMs !== undefined && { maxHoldMs }),
     ...(lockDelayMs > 0 && { lockDelayMs }),

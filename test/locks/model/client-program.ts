@@ -8,7 +8,7 @@ import type { Election, Leadership } from "../../../src/locks/recipes/election.t
 import type { ViewstampError } from "../../../src/protocol/errors.ts";
 import { codeOf, type Fate, gate, watch } from "../support.ts";
 import { type Acquired, type Held, nameOf, optionsOf, sourceOf, termsOf } from "./asking.ts";
-import type { Ask, Bar, Model, Wish } from "./model.ts";
+import type { Ask, Bar, Model, RequestOptions } from "./model.ts";
 import type { Rig } from "./rig.ts";
 
 /** What the program has of one request. */
@@ -90,23 +90,23 @@ export class ClientProgram {
 
   /** To be called for each request that the model has come to know. */
   begin(ask: Ask): void {
-    const { wish } = ask;
+    const { request } = ask;
     const controller = new AbortController();
-    const locks = this.rig.locks(wish.client);
-    if (wish.by === "elect") {
+    const locks = this.rig.locks(request.client);
+    if (request.by === "elect") {
       const before = this.#parts.get(ask.before?.id ?? -1);
-      const { lockDelayMs } = wish;
-      const election = before?.election ?? locks.elect(nameOf(wish), { lockDelayMs });
+      const { lockDelayMs } = request;
+      const election = before?.election ?? locks.elect(nameOf(request), { lockDelayMs });
       const told = before?.told ?? termsOf(election);
       this.#parts.set(ask.id, partOf({ controller, election, told, leave: () => Promise.resolve() }));
       return;
     }
-    const options = optionsOf(wish, controller.signal);
-    const from = sourceOf(locks, wish);
-    if (wish.by !== "request") {
+    const options = optionsOf(request, controller.signal);
+    const from = sourceOf(locks, request);
+    if (request.by !== "request") {
       const fate = watch(from.acquire(options));
       const leave = async (): Promise<void> => {
-        if (wish.by === "acquire") return (fate.value as Acquired).release();
+        if (request.by === "acquire") return (fate.value as Acquired).release();
         await using _ = fate.value as Acquired;
       };
       this.#parts.set(ask.id, partOf({ controller, fate, leave }));
@@ -200,7 +200,7 @@ export class ClientProgram {
     const { model } = this;
     const wanted = model.names.flatMap((name) => {
       const bar = model.barOf(name);
-      const owner = `client ${bar?.lost.wish.client}`;
+      const owner = `client ${bar?.lost.request.client}`;
       return bar === undefined ? [] : `${name} exclusive ${owner} ${this.#tokenOf(bar.lost, name)}`;
     });
     const seen = barred.map(({ name, mode, owner, token }) => `${name} ${mode} ${owner} ${token}`);
@@ -212,12 +212,12 @@ export class ClientProgram {
     }
   }
 
-  /** Who leads, for somebody who looks on. */
+  /** The leader, as an observer sees it. */
   async observe(client: number, name: string): Promise<void> {
     const observation = this.rig.locks(client).observe(name);
     const { value: leader } = await this.rig.settle(observation.next());
     await this.rig.settle(observation.return(undefined));
-    const holder = this.model.holdersOf(name).find(({ wish }) => wish.mode === "exclusive");
+    const holder = this.model.holdersOf(name).find(({ request }) => request.mode === "exclusive");
     const seen = leader && { name: leader.name, term: leader.term, clientId: leader.clientId, owner: leader.owner };
     const { clientId, owner, token } = holder === undefined ? ({} as Partial<Info>) : this.#infoOf(holder, name, true);
     assert.equal(seen, holder && { name, term: token, clientId, owner });
@@ -226,7 +226,7 @@ export class ClientProgram {
   /** At the moment when nothing of this client is to be relied on any more. */
   assertNothingHeld(client: number): void {
     for (const ask of this.model.open) {
-      if (ask.wish.client !== client || ask.state !== "held") continue;
+      if (ask.request.client !== client || ask.state !== "held") continue;
       const { lock, term } = this.#part(ask);
       assert.throws(() => (term === undefined ? lock?.assertHeld() : term.assertLeading()), isLost);
     }
@@ -240,8 +240,8 @@ export class ClientProgram {
       this.begin(ask);
     }
     this.#foresee();
-    // What was granted and lost since is news, too.
-    const granted = this.model.asks.filter((ask) => ask.place > 0 && ask.state !== "nobody's" && !this.#isKnown(ask));
+    // What was granted and lost since is an update, too.
+    const granted = this.model.asks.filter((ask) => ask.place > 0 && ask.state !== "orphaned" && !this.#isKnown(ask));
     for (const ask of granted.sort((a, b) => a.place - b.place)) this.#takes(ask);
     for (const ask of this.model.asks) this.#judge(ask);
   }
@@ -250,15 +250,15 @@ export class ClientProgram {
   #foresee(): void {
     const isGiven = ({ id }: Ask): boolean => this.#parts.get(id)?.fate?.value != null;
     for (;;) {
-      const isJudged = ({ wish }: Ask): boolean => wish.names.some((name) => this.model.isJudged(name));
+      const isJudged = ({ request }: Ask): boolean => request.names.some((name) => this.model.isJudged(name));
       const waiting = this.model.open.filter((ask) => ask.state === "waits" && isJudged(ask));
       const given = waiting.filter(isGiven);
       const next = given.find((ask) => this.model.mayBeGranted(ask));
       if (next !== undefined) this.model.grant(next);
       else {
         assert.equal(given.map(said), [], "granted, and must not be");
-        for (const { wish } of waiting)
-          assert.not(this.model.isStuck(nameOf(wish)), `${nameOf(wish)} is free, and waited for`);
+        for (const { request } of waiting)
+          assert.not(this.model.isStuck(nameOf(request)), `${nameOf(request)} is free, and waited for`);
         return;
       }
     }
@@ -275,18 +275,18 @@ export class ClientProgram {
     part.lock = part.fate?.value ?? undefined;
     part.signal = part.term?.signal ?? part.lock?.signal;
     if (part.lock !== undefined) part.locks = "locks" in part.lock ? part.lock.locks : [part.lock];
-    if (ask.wish.isGroup) this.#judgeGroup(ask, part.lock as LockGroup | undefined);
+    if (ask.request.isGroup) this.#judgeGroup(ask, part.lock as LockGroup | undefined);
     assert.ok(part.lock !== undefined || part.term !== undefined, `${said(ask)} is not granted`);
-    for (const name of ask.wish.names) {
+    for (const name of ask.request.names) {
       assert.is(part.term?.name ?? part.locks.find((lock) => lock.name === name)?.name, name);
-      this.#judgeToken(name, ask.wish.mode, this.#tokenOf(ask, name) as bigint);
+      this.#judgeToken(name, ask.request.mode, this.#tokenOf(ask, name) as bigint);
     }
-    for (const lock of part.locks) assert.is(lock.mode, ask.wish.mode);
+    for (const lock of part.locks) assert.is(lock.mode, ask.request.mode);
     if (part.term !== undefined) assert.is(part.told.at(-1), part.term);
   }
 
   #judgeGroup(ask: Ask, group: LockGroup | undefined): void {
-    const { names } = ask.wish;
+    const { names } = ask.request;
     assert.equal(group?.names, names, said(ask));
     for (const [index, name] of names.entries()) assert.is(group?.get(name), group?.locks[index]);
   }
@@ -296,7 +296,7 @@ export class ClientProgram {
     return term?.term ?? locks.find((lock) => lock.name === name)?.token;
   }
 
-  #judgeToken(name: string, mode: Wish["mode"], token: bigint): void {
+  #judgeToken(name: string, mode: RequestOptions["mode"], token: bigint): void {
     let tokens = this.#tokens.get(name);
     if (tokens === undefined) this.#tokens.set(name, (tokens = { seen: new Set(), any: -1n, exclusive: -1n }));
     const bound = mode === "exclusive" ? tokens.any : tokens.exclusive;
@@ -308,13 +308,13 @@ export class ClientProgram {
   }
 
   #judge(ask: Ask): void {
-    if (ask.state === "nobody's") return;
+    if (ask.state === "orphaned") return;
     const { election, fate, done, lock, term, signal } = this.#part(ask);
     const holds = term === undefined ? lock : { assertHeld: () => term.assertLeading() };
     if (ask.state === "held") {
       holds?.assertHeld();
       assert.not(signal?.aborted, `${said(ask)}: its signal is aborted`);
-      if (lock !== undefined && ask.wish.by !== "redlock") this.#judgeOwnAge(ask, lock.age);
+      if (lock !== undefined && ask.request.by !== "redlock") this.#judgeOwnAge(ask, lock.age);
       if (election !== undefined) assert.is(election.leadership, term);
       assert.not(done?.isSettled, `${said(ask)}: its call has ended`);
       return;
@@ -328,10 +328,10 @@ export class ClientProgram {
   #judgeEnd(ask: Ask, holds: { assertHeld(): void }, signal: AbortSignal | undefined): void {
     assert.throws(() => holds.assertHeld(), isLost, `${said(ask)}: assertHeld does not throw`);
     const [how, cause] = ask.state.split(": ");
-    const isTold = how === "lost" || ask.wish.by === "elect";
+    const isTold = how === "lost" || ask.request.by === "elect";
     // A candidate resigns before its client closes.
     const told = { "elect: closed": "released", "redlock: maxHoldMs": undefined };
-    const key = `${ask.wish.by}: ${cause}`;
+    const key = `${ask.request.by}: ${cause}`;
     const reason = key in told ? told[key as keyof typeof told] : cause;
     assert.is(signal?.aborted, isTold, `${said(ask)}: its signal`);
     if (how === "lost") assert.is((signal?.reason as ViewstampError | undefined)?.data["reason"], reason);
@@ -364,7 +364,7 @@ export class ClientProgram {
   }
 
   #infoOf(ask: Ask, name: string, isHeld: boolean): Info {
-    const { mode, client, permits } = ask.wish;
+    const { mode, client, permits } = ask.request;
     const clientId = this.rig.session(client);
     const token = isHeld ? this.#tokenOf(ask, name) : undefined;
     return { name, mode, clientId, owner: `client ${client}`, token, permits, isHeld };
@@ -455,8 +455,8 @@ function textOf(info: {
   return `${info.name} ${info.mode} ${info.owner} ${info.clientId} ${info.token ?? "-"} ${info.permits ?? "-"}`;
 }
 
-function said({ id, wish, state }: Ask): string {
-  return `request ${id} (${wish.by} ${wish.names}, ${wish.mode}, ${wish.how}, client ${wish.client}) ${state}`;
+function said({ id, request, state }: Ask): string {
+  return `request ${id} (${request.by} ${request.names}, ${request.mode}, ${request.how}, client ${request.client}) ${state}`;
 }
 
 function told({ value, error, isSettled }: Fate<unknown>): string {

@@ -18,7 +18,7 @@ const IDS = "abc";
 
 export class ClusterRig implements Rig {
   readonly restMs = 300;
-  readonly troubleMs = 8_000;
+  readonly faultMs = 8_000;
   readonly #stage: Stage;
   readonly #cache: RigOptions["cache"];
   readonly #clients: { readonly core: ClientCore; readonly locks: ClusterLocks }[] = [];
@@ -57,7 +57,7 @@ export class ClusterRig implements Rig {
   }
 
   settle<T>(promise: Promise<T>): Promise<T> {
-    return this.#stage.within("an answer", promise, this.troubleMs);
+    return this.#stage.within("an answer", promise, this.faultMs);
   }
 
   /** It stands still until its session is over. */

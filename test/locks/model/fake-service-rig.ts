@@ -18,7 +18,7 @@ interface Client {
 
 export class FakeServiceRig implements Rig {
   readonly restMs = 80;
-  readonly troubleMs = 11_000;
+  readonly faultMs = 11_000;
   readonly #world: FakeLockService;
   readonly #clients: Client[];
   readonly #dead: ClusterLocks[] = [];
@@ -58,7 +58,7 @@ export class FakeServiceRig implements Rig {
     const { core } = this.#clients[client]!;
     core.trustUntil(this.now());
     isOver();
-    // Whoever asks for the session has its clock looked at.
+    // Reading the session checks its clock.
     void core.session;
     return this.advance(this.restMs);
   }
@@ -90,7 +90,7 @@ export class FakeServiceRig implements Rig {
     for (const locks of this.#dead) void locks.close();
     await this.advance(15_000);
     assert.equal(await seen(world), { held: [], pending: [] });
-    assert.is(world.clock.timers, 0, "timers that nobody needs");
+    assert.is(world.clock.timers, 0, "needless timers");
   }
 
   #connect(client: number): Client {

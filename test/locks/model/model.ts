@@ -1,12 +1,12 @@
 /**
- * What the lock service should do, told as plainly as possible: lines of requests, and who is at their heads. It knows
+ * What the lock service should do, told as plainly as possible: lines of requests, and their heads. It knows
  * nothing of machines, messages, sessions or caches.
  * @module
  */
 import type { LockMode } from "../../../src/locks/client/types.ts";
 
-/** What somebody asks for. */
-export interface Wish {
+/** What a client asks for. */
+export interface RequestOptions {
   readonly client: number;
   /** Each once; several are granted together. */
   readonly names: readonly string[];
@@ -27,7 +27,7 @@ export interface Wish {
   readonly timeoutMs: number | undefined;
   /** Of the time at which it is granted. */
   readonly maxHoldMs: number | undefined;
-  /** For so long nobody gets it if its client falls silent. */
+  /** For so long no request gets it if its client falls silent. */
   readonly lockDelayMs: number;
 }
 
@@ -41,20 +41,20 @@ export type State =
   | "timed out"
   /** It waited when its client was closed. */
   | "closed"
-  /** It was held when its session was lost, its client closed, or somebody stole it. */
+  /** It was held when its session was lost, its client closed, or another request stole it. */
   | "lost: session"
   | "lost: closed"
   | "lost: stolen"
   | "lost: maxHoldMs"
-  /** Its client is dead: nobody looks any more. */
-  | "nobody's";
+  /** Its client is dead, so nothing is checked any more. */
+  | "orphaned";
 
 type Moment = readonly [least: number, most: number];
 
 /** One request, from when it is made to its end. */
 export interface Ask {
   readonly id: number;
-  readonly wish: Wish;
+  readonly request: RequestOptions;
   readonly at: number;
   /** When it was asked for, and when it was granted: not before, not after. */
   asked: Moment;
@@ -73,7 +73,7 @@ interface Claimed {
   most: number;
 }
 
-/** Nobody has the lock for a while, because its holder fell silent. */
+/** The lock has no holder for a while, because its holder fell silent. */
 export interface Bar {
   readonly lost: Ask;
   readonly delayMs: number;
@@ -81,7 +81,7 @@ export interface Bar {
   most: number;
 }
 
-/** Something that ends by itself, between these moments, and lets in whoever waits for these names. */
+/** Something that ends by itself, between these moments, and lets in the waiters for these names. */
 interface Due {
   readonly least: number;
   readonly most: number;
@@ -128,7 +128,7 @@ export class Model {
     return this.#holders.get(name) ?? [];
   }
 
-  /** Nobody has it for now, but one who is lost. */
+  /** Its only holder for now is one that is lost. */
   barOf(name: string): Bar | undefined {
     return this.#bars.get(name);
   }
@@ -147,58 +147,58 @@ export class Model {
     return this.asks.filter((ask) => ask.state === "waits" || ask.state === "held" || this.hasRest(ask));
   }
 
-  /** Of a group that was robbed of one lock, the others are its holder's until it lets go. */
+  /** Of a group that was preempted from one lock, the others are its holder's until it lets go. */
   hasRest(ask: Ask): boolean {
-    return ask.state.startsWith("lost") && ask.wish.names.some((name) => this.holdersOf(name).includes(ask));
+    return ask.state.startsWith("lost") && ask.request.names.some((name) => this.holdersOf(name).includes(ask));
   }
 
-  ask(wish: Wish, before?: Ask): Ask {
-    const ask = this.#made(wish, "waits", before);
-    const { how } = wish;
+  ask(request: RequestOptions, before?: Ask): Ask {
+    const ask = this.#made(request, "waits", before);
+    const { how } = request;
     if (how === "steal") this.#steal(ask);
-    else if (how === "ifAvailable" && !this.#isAvailable(wish)) ask.state = "declined";
+    else if (how === "ifAvailable" && !this.#isAvailable(request)) ask.state = "declined";
     else this.#standInLine(ask);
     return ask;
   }
 
   /** One that was taken back in the turn in which it was made is never granted. */
-  askInVain(wish: Wish): Ask {
-    return this.#made(wish, "aborted");
+  askInVain(request: RequestOptions): Ask {
+    return this.#made(request, "aborted");
   }
 
   #steal(ask: Ask): void {
-    const [name] = ask.wish.names as [string];
-    const robbed = this.holdersOf(name);
+    const [name] = ask.request.names as [string];
+    const preempted = this.holdersOf(name);
     this.#bars.delete(name);
-    for (const holder of robbed) if (holder.state === "held") holder.state = "lost: stolen";
+    for (const holder of preempted) if (holder.state === "held") holder.state = "lost: stolen";
     this.#holders.set(name, []);
     this.grant(ask);
-    for (const holder of robbed) this.#standAgain(holder);
-    for (const holder of robbed) if (holder.wish.by === "redlock") this.#giveBack(holder);
+    for (const holder of preempted) this.#standAgain(holder);
+    for (const holder of preempted) if (holder.request.by === "redlock") this.#giveBack(holder);
   }
 
-  /** Whoever has lost one has lost all, and keeps none. */
+  /** A client that has lost one has lost all, and keeps none. */
   #giveBack(ask: Ask): void {
     this.#remove(ask, ask.state);
-    this.#letIn(ask.wish.names);
+    this.#letIn(ask.request.names);
   }
 
   release(ask: Ask): void {
     this.#remove(ask, ask.state === "held" ? "released" : ask.state);
-    this.#letIn(ask.wish.names);
+    this.#letIn(ask.request.names);
     this.#standAgain(ask);
   }
 
   abort(ask: Ask): void {
     if (ask.state !== "waits") return;
     this.#remove(ask, "aborted");
-    this.#letIn(ask.wish.names);
+    this.#letIn(ask.request.names);
   }
 
   /** A candidacy is over, waiting or in office. */
   stand(ask: Ask): void {
     this.#remove(ask, "released");
-    this.#letIn(ask.wish.names);
+    this.#letIn(ask.request.names);
   }
 
   /** The session is over: what it held is lost, what waited stands in line anew, in its order, behind all others. */
@@ -206,7 +206,7 @@ export class Model {
     const its = this.#of(client);
     this.#bar(its);
     for (const ask of its) this.#remove(ask, ask.state === "held" ? "lost: session" : ask.state);
-    this.#letIn(its.flatMap(({ wish }) => wish.names));
+    this.#letIn(its.flatMap(({ request }) => request.names));
     for (const ask of its) if (ask.state === "waits") this.#standInLine(ask);
     for (const ask of its) this.#standAgain(ask);
   }
@@ -220,12 +220,12 @@ export class Model {
   die(client: number): void {
     const its = this.#of(client);
     this.#bar(its);
-    this.#end(its, () => "nobody's");
+    this.#end(its, () => "orphaned");
   }
 
   #bar(its: readonly Ask[]): void {
     for (const lost of its) {
-      const { lockDelayMs: delayMs, names } = lost.wish;
+      const { lockDelayMs: delayMs, names } = lost.request;
       if (delayMs === 0) continue;
       const bar = { lost, delayMs, least: this.began + delayMs * (1 - MOST_DRIFT), most: Number.POSITIVE_INFINITY };
       for (const name of names) if (this.holdersOf(name).includes(lost)) this.#bars.set(name, { ...bar });
@@ -287,7 +287,7 @@ export class Model {
   get #dues(): Due[] {
     const dues: Due[] = [];
     for (const ask of this.asks) {
-      const { timeoutMs, maxHoldMs, lockDelayMs, names } = ask.wish;
+      const { timeoutMs, maxHoldMs, lockDelayMs, names } = ask.request;
       if (ask.state === "waits" && timeoutMs !== undefined) {
         const at = ask.at + timeoutMs;
         dues.push({ least: at, most: at, names, end: () => this.#remove(ask, "timed out") });
@@ -312,32 +312,32 @@ export class Model {
   }
 
   /** Whether a judged request may be granted now, by the rules that hold in any case. */
-  mayBeGranted({ wish, id }: Ask): boolean {
-    const isBefore = (other: Ask): boolean => other.wish.client === wish.client && other.id < id;
-    return wish.names.every((name) => this.#fits(name, wish) && !this.lineOf(name).some(isBefore));
+  mayBeGranted({ request, id }: Ask): boolean {
+    const isBefore = (other: Ask): boolean => other.request.client === request.client && other.id < id;
+    return request.names.every((name) => this.#fits(name, request) && !this.lineOf(name).some(isBefore));
   }
 
-  /** A lock that nobody has, and somebody waits for; or that all who have it and wait for it could share. */
+  /** A lock that has waiters but no holder, or that all its holders and waiters could share. */
   isStuck(name: string): boolean {
     const line = this.lineOf(name);
-    return line.length > 0 && (line.every(({ wish }) => this.#fits(name, wish)) || this.holdersOf(name).length === 0);
+    return line.length > 0 && (line.every(({ request }) => this.#fits(name, request)) || this.holdersOf(name).length === 0);
   }
 
   grant(ask: Ask): void {
     ask.state = "held";
     ask.place = ++this.#grants;
     ask.granted = [this.#grantedFrom ?? this.began, Number.POSITIVE_INFINITY];
-    for (const name of ask.wish.names) {
+    for (const name of ask.request.names) {
       const others = this.lineOf(name).filter((one) => one !== ask);
       this.#lines.set(name, others);
       this.#holders.set(name, [...this.holdersOf(name), ask]);
     }
   }
 
-  #made(wish: Wish, state: State, before?: Ask): Ask {
+  #made(request: RequestOptions, state: State, before?: Ask): Ask {
     const ask: Ask = {
       id: this.asks.length,
-      wish,
+      request,
       at: this.now,
       asked: [this.began, this.now],
       granted: undefined,
@@ -349,33 +349,35 @@ export class Model {
     return ask;
   }
 
-  #isAvailable(wish: Wish): boolean {
-    return wish.names.every((name) => this.lineOf(name).length === 0 && this.#fits(name, wish));
+  #isAvailable(request: RequestOptions): boolean {
+    return request.names.every((name) => this.lineOf(name).length === 0 && this.#fits(name, request));
   }
 
-  #fits(name: string, { mode, permits }: Wish): boolean {
+  #fits(name: string, { mode, permits }: RequestOptions): boolean {
     if (this.#bars.has(name)) return false;
     if (permits !== undefined) return this.holdersOf(name).length < permits;
-    return this.holdersOf(name).every(({ wish }) => wish.mode === "shared" && mode === "shared");
+    return this.holdersOf(name).every(({ request }) => request.mode === "shared" && mode === "shared");
   }
 
   #standInLine(ask: Ask): void {
-    const { names, how } = ask.wish;
+    const { names, how } = ask.request;
     for (const name of names) this.#lines.set(name, this.#lineWith(ask, name));
     if (how === "ifAvailable") this.grant(ask);
     else this.#letIn(names);
   }
 
-  /** Clients take turns: whoever has asked for less of a lock goes before what others have asked for beyond that. */
+  /**
+   * Clients take turns: a client that has asked for less of a lock goes before what others have asked for beyond that.
+   */
   #lineWith(ask: Ask, name: string): Ask[] {
     const line = this.lineOf(name);
-    const isHis = ({ wish }: Ask): boolean => wish.client === ask.wish.client;
-    const alone = this.holdersOf(name).filter(({ wish }) => wish.mode === "exclusive");
-    const turnOf = (end: number, { wish, id }: Ask): number =>
-      [...alone.filter((one) => one.id < id), ...line.slice(0, end)].filter((one) => one.wish.client === wish.client)
+    const isHis = ({ request }: Ask): boolean => request.client === ask.request.client;
+    const alone = this.holdersOf(name).filter(({ request }) => request.mode === "exclusive");
+    const turnOf = (end: number, { request, id }: Ask): number =>
+      [...alone.filter((one) => one.id < id), ...line.slice(0, end)].filter((one) => one.request.client === request.client)
         .length;
     const own = turnOf(line.length, ask);
-    const isFixed = ({ wish }: Ask): boolean => wish.names.length > 1;
+    const isFixed = ({ request }: Ask): boolean => request.names.length > 1;
     const from = line.findLastIndex((one) => isFixed(one) || isHis(one)) + 1;
     const place = line.findIndex((one, index) => index >= from && turnOf(index, one) > own);
     return line.toSpliced(isFixed(ask) || own >= MOST_TURNS || place === -1 ? line.length : place, 0, ask);
@@ -388,32 +390,32 @@ export class Model {
       const [head] = this.lineOf(names[next] as string);
       if (head === undefined || !this.#isFirst(head)) continue;
       this.grant(head);
-      names.push(...head.wish.names);
+      names.push(...head.request.names);
     }
   }
 
   #isFirst(ask: Ask): boolean {
-    return ask.wish.names.every((name) => this.lineOf(name)[0] === ask && this.#fits(name, ask.wish));
+    return ask.request.names.every((name) => this.lineOf(name)[0] === ask && this.#fits(name, ask.request));
   }
 
   /** A candidate whose term is over stands for election again, behind all others. */
   #standAgain(ask: Ask): void {
     const isOver = ask.state === "released" || ask.state.startsWith("lost");
-    if (ask.wish.by === "elect" && isOver) this.ask(ask.wish, ask);
+    if (ask.request.by === "elect" && isOver) this.ask(ask.request, ask);
   }
 
   #end(its: readonly Ask[], how: (ask: Ask) => State): void {
     for (const ask of its) this.#remove(ask, how(ask));
-    this.#letIn(its.flatMap(({ wish }) => wish.names));
+    this.#letIn(its.flatMap(({ request }) => request.names));
   }
 
   #of(client: number): Ask[] {
-    return this.live.filter(({ wish }) => wish.client === client);
+    return this.live.filter(({ request }) => request.client === client);
   }
 
   #remove(ask: Ask, state: State): void {
     const isOther = (one: Ask): boolean => one !== ask;
-    for (const name of ask.wish.names) {
+    for (const name of ask.request.names) {
       this.#lines.set(name, this.lineOf(name).filter(isOther));
       this.#holders.set(name, this.holdersOf(name).filter(isOther));
     }

@@ -16,7 +16,7 @@ export interface Rig {
   /** After this long nothing moves any more. */
   readonly restMs: number;
   /** `lapse`, `die` and `failOver` are over by then. */
-  readonly troubleMs: number;
+  readonly faultMs: number;
   now(): number;
   /** The locks of a client that lives. */
   locks(client: number): ClusterLocks;

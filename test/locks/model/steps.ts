@@ -4,7 +4,7 @@
  */
 import * as fc from "fast-check";
 import { type ClientProgram, WAIT_MS } from "./client-program.ts";
-import type { Ask, Model, Wish } from "./model.ts";
+import type { Ask, Model, RequestOptions } from "./model.ts";
 
 export const CLIENTS = 3;
 /** A client makes any number of requests for this one at a time. */
@@ -15,20 +15,20 @@ const PERMITS = 2;
 const KEYS = ["daily", "hourly"];
 /** Asked for together. */
 const GROUPED = ["a", "b", "\ud800"];
-/** Long enough that none is over within a step, whatever the trouble. */
+/** Long enough that none is over within a step, whatever the faults. */
 const DELAY_MS = 30_000;
 
-type Trouble = { readonly crash: boolean };
+type Fault = { readonly crash: boolean };
 
 export type Step =
   | ({
       readonly do: "ask";
       readonly client: number;
-      readonly wishes: readonly Omit<Wish, "client">[];
+      readonly requests: readonly Omit<RequestOptions, "client">[];
       readonly inVain: boolean;
-    } & Trouble)
-  | { readonly do: "rob"; readonly client: number; readonly name: string; readonly other: number }
-  | ({ readonly do: "release" | "abort" | "stand"; readonly which: number } & Trouble)
+    } & Fault)
+  | { readonly do: "steal"; readonly client: number; readonly name: string; readonly other: number }
+  | ({ readonly do: "release" | "abort" | "stand"; readonly which: number } & Fault)
   | { readonly do: "lapse" | "die" | "close" | "query"; readonly client: number }
   | { readonly do: "observe"; readonly client: number; readonly name: string }
   | { readonly do: "runOnce"; readonly clients: readonly number[]; readonly key: string; readonly ttlMs: number }
@@ -39,7 +39,7 @@ const client = fc.nat(CLIENTS - 1);
 const name = fc.constantFrom("a", "a", "a", "\ud800", CROWDED, CROWDED, CROWDED, POOL, POOL);
 const crash = fc.nat(29).map((n) => n === 29);
 
-const wish: fc.Arbitrary<Omit<Wish, "client">> = fc
+const request: fc.Arbitrary<Omit<RequestOptions, "client">> = fc
   .record({
     name,
     mode: fc.constantFrom("exclusive" as const, "shared" as const),
@@ -59,10 +59,10 @@ const wish: fc.Arbitrary<Omit<Wish, "client">> = fc
     maxHoldMs: fc.constantFrom(undefined, undefined, undefined, 20_000, 60_000),
     lockDelayMs: fc.constantFrom(0, 0, DELAY_MS),
   })
-  .map(({ name, group, ...drawn }): Omit<Wish, "client"> => {
+  .map(({ name, group, ...generated }): Omit<RequestOptions, "client"> => {
     const isGroup = group.length > 0 && name !== CROWDED && name !== POOL;
     const names = isGroup ? group : [name];
-    const any: Omit<Wish, "client"> = { ...drawn, names, isGroup, permits: undefined };
+    const any: Omit<RequestOptions, "client"> = { ...generated, names, isGroup, permits: undefined };
     if (name === POOL) return permitOf(any);
     if (any.by === "elect" && name !== CROWDED && !isGroup)
       return { ...any, ...AS_CANDIDATE, hasSignal: false, timeoutMs: undefined };
@@ -73,28 +73,28 @@ const wish: fc.Arbitrary<Omit<Wish, "client">> = fc
     // What is lost with a client, and when what it wanted is over, is not foretold where the order is not.
     const own = name === CROWDED ? { maxHoldMs: undefined, lockDelayMs: 0 } : {};
     const lockDelayMs = mode === "exclusive" ? any.lockDelayMs : 0;
-    const wish = { ...any, by, how, mode, lockDelayMs, ...own };
-    return how === "wait" ? wish : { ...wish, hasSignal: false, timeoutMs: undefined };
+    const request = { ...any, by, how, mode, lockDelayMs, ...own };
+    return how === "wait" ? request : { ...request, hasSignal: false, timeoutMs: undefined };
   });
 
 /** Without `maxHoldMs`: terms would follow each other for ever, and nothing would come to rest. */
 const AS_CANDIDATE = { mode: "exclusive", how: "wait", maxHoldMs: undefined } as const;
 
 /** It has exclusive locks only, and no signals. */
-function inShapeOfRedlock(drawn: Omit<Wish, "client">): Omit<Wish, "client"> {
-  const isCrowded = drawn.names[0] === CROWDED;
-  const wish = { ...drawn, mode: "exclusive", hasSignal: false, lockDelayMs: 0 } as const;
-  const maxHoldMs = isCrowded ? undefined : drawn.maxHoldMs;
-  return drawn.how === "ifAvailable"
-    ? { ...wish, how: "ifAvailable", maxHoldMs, timeoutMs: undefined }
-    : { ...wish, how: "wait", maxHoldMs };
+function inShapeOfRedlock(generated: Omit<RequestOptions, "client">): Omit<RequestOptions, "client"> {
+  const isCrowded = generated.names[0] === CROWDED;
+  const request = { ...generated, mode: "exclusive", hasSignal: false, lockDelayMs: 0 } as const;
+  const maxHoldMs = isCrowded ? undefined : generated.maxHoldMs;
+  return generated.how === "ifAvailable"
+    ? { ...request, how: "ifAvailable", maxHoldMs, timeoutMs: undefined }
+    : { ...request, how: "wait", maxHoldMs };
 }
 
 /** Permits are asked for one by one, and cannot be stolen. */
-function permitOf(drawn: Omit<Wish, "client">): Omit<Wish, "client"> {
-  const by = drawn.by === "elect" || drawn.by === "redlock" ? "acquire" : drawn.by;
-  const permit = { ...drawn, by, mode: "shared", permits: PERMITS, lockDelayMs: 0 } as const;
-  return drawn.how === "ifAvailable"
+function permitOf(generated: Omit<RequestOptions, "client">): Omit<RequestOptions, "client"> {
+  const by = generated.by === "elect" || generated.by === "redlock" ? "acquire" : generated.by;
+  const permit = { ...generated, by, mode: "shared", permits: PERMITS, lockDelayMs: 0 } as const;
+  return generated.how === "ifAvailable"
     ? { ...permit, how: "ifAvailable", hasSignal: false, timeoutMs: undefined }
     : { ...permit, how: "wait" };
 }
@@ -105,9 +105,9 @@ export const step: fc.Arbitrary<Step> = fc.oneof(
     arbitrary: fc.record({
       do: fc.constant("ask" as const),
       client,
-      wishes: fc.oneof(
-        { weight: 4, arbitrary: fc.array(wish, { minLength: 1, maxLength: 1 }) },
-        { weight: 1, arbitrary: fc.array(wish, { minLength: 2, maxLength: 4 }) },
+      requests: fc.oneof(
+        { weight: 4, arbitrary: fc.array(request, { minLength: 1, maxLength: 1 }) },
+        { weight: 1, arbitrary: fc.array(request, { minLength: 2, maxLength: 4 }) },
       ),
       inVain: fc.nat(9).map((n) => n === 9),
       crash,
@@ -125,7 +125,7 @@ export const step: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 3,
     arbitrary: fc.record({
-      do: fc.constant("rob" as const),
+      do: fc.constant("steal" as const),
       client,
       name: fc.constantFrom("a", "a", "b"),
       other: client,
@@ -158,8 +158,8 @@ export class StepCommand implements fc.AsyncCommand<Model, ClientProgram> {
 
   check(model: Model): boolean {
     const given = this.#step;
-    if (given.do === "ask") return isPossible(model, given.client, given.wishes, given.inVain);
-    if (given.do === "rob") return isRobbable(model, given);
+    if (given.do === "ask") return isPossible(model, given.client, given.requests, given.inVain);
+    if (given.do === "steal") return isStealable(model, given);
     if (given.do === "lapse") return isPlaceForetold(model, given.client);
     return !("which" in given) || choose(model, given) !== undefined;
   }
@@ -167,8 +167,8 @@ export class StepCommand implements fc.AsyncCommand<Model, ClientProgram> {
   async run(model: Model, program: ClientProgram): Promise<void> {
     const given = this.#step;
     const { rig } = program;
-    const isTrouble = ("crash" in given && given.crash) || ["lapse", "die", "failOver", "runOnce"].includes(given.do);
-    const lastsMs = given.do === "wait" ? WAIT_MS : isTrouble ? 2 * rig.troubleMs : 0;
+    const isFault = ("crash" in given && given.crash) || ["lapse", "die", "failOver", "runOnce"].includes(given.do);
+    const lastsMs = given.do === "wait" ? WAIT_MS : isFault ? 2 * rig.faultMs : 0;
     await program.step(lastsMs + 5 * rig.restMs, async () => {
       await this.#take(model, program);
       if ("crash" in given && given.crash) await program.failOver();
@@ -185,8 +185,8 @@ export class StepCommand implements fc.AsyncCommand<Model, ClientProgram> {
     switch (given.do) {
       case "ask":
         return ask(model, program, given);
-      case "rob":
-        return rob(model, program, given);
+      case "steal":
+        return steal(model, program, given);
       case "release":
       case "abort":
       case "stand":
@@ -217,46 +217,46 @@ export class StepCommand implements fc.AsyncCommand<Model, ClientProgram> {
  * What is foretold: a client has one request at a time for a lock that it may keep, the crowded one apart. What does not
  * wait is the only request for its lock in that turn: what others do about it crosses the next one's way.
  */
-function isPossible(model: Model, client: number, wishes: readonly Omit<Wish, "client">[], inVain: boolean): boolean {
-  const names = wishes.flatMap((one) => one.names);
-  const isAlone = (wish: Omit<Wish, "client">): boolean =>
-    wish.how === "wait" || wish.names.every((name) => names.filter((one) => one === name).length === 1);
+function isPossible(model: Model, client: number, requests: readonly Omit<RequestOptions, "client">[], inVain: boolean): boolean {
+  const names = requests.flatMap((one) => one.names);
+  const isAlone = (request: Omit<RequestOptions, "client">): boolean =>
+    request.how === "wait" || request.names.every((name) => names.filter((one) => one === name).length === 1);
   const isFree = (name: string, index: number): boolean =>
     name === CROWDED ||
     name === POOL ||
     !model.isJudged(CROWDED) ||
     (names.indexOf(name) === index && !hasPart(model, client, name));
-  const isCandidacy = (one: Omit<Wish, "client">, name: string): boolean =>
+  const isCandidacy = (one: Omit<RequestOptions, "client">, name: string): boolean =>
     one.by === "elect" && one.names.includes(name);
-  const isOneCandidacy = ({ by, names }: Omit<Wish, "client">, index: number): boolean =>
+  const isOneCandidacy = ({ by, names }: Omit<RequestOptions, "client">, index: number): boolean =>
     by !== "elect" ||
-    (wishes.findIndex((one) => isCandidacy(one, names[0] as string)) === index &&
-      !model.open.some(({ wish }) => wish.client === client && isCandidacy(wish, names[0] as string)));
-  // Who gives up lets others in, and where that is only judged nobody knows whom.
-  const isTimed = wishes.some(({ names, timeoutMs }) => model.isJudged(names[0] as string) && timeoutMs !== undefined);
+    (requests.findIndex((one) => isCandidacy(one, names[0] as string)) === index &&
+      !model.open.some(({ request }) => request.client === client && isCandidacy(request, names[0] as string)));
+  // A request that gives up lets others in, and where that is only judged the model cannot tell which.
+  const isTimed = requests.some(({ names, timeoutMs }) => model.isJudged(names[0] as string) && timeoutMs !== undefined);
   if (isTimed) return false;
-  // Whether somebody gives up before or after a lock comes free by itself may be luck.
-  const all = [...wishes, ...model.live.map(({ wish }) => wish)];
+  // Whether a request gives up before or after a lock comes free by itself may be luck.
+  const all = [...requests, ...model.live.map(({ request }) => request)];
   const endsByItself = all.some(isLimited) || model.names.some((name) => model.barOf(name) !== undefined);
   if (endsByItself && all.some((one) => one.timeoutMs !== undefined)) return false;
-  if (inVain && wishes.at(-1)?.hasSignal !== true) return false;
-  return wishes.every(isAlone) && names.every(isFree) && wishes.every(isOneCandidacy);
+  if (inVain && requests.at(-1)?.hasSignal !== true) return false;
+  return requests.every(isAlone) && names.every(isFree) && requests.every(isOneCandidacy);
 }
 
 function choose(model: Model, { do: what, which }: Extract<Step, { which: number }>): Ask | undefined {
-  const fits = ({ wish, state }: Ask): boolean => {
+  const fits = ({ request, state }: Ask): boolean => {
     if (what === "release") return state === "held";
-    return what === "abort" ? wish.hasSignal : wish.by === "elect";
+    return what === "abort" ? request.hasSignal : request.by === "elect";
   };
   const asks = model.live.filter((ask) => fits(ask) || (what === "release" && model.hasRest(ask)));
   return asks[which % Math.max(1, asks.length)];
 }
 
 function ask(model: Model, program: ClientProgram, given: Extract<Step, { do: "ask" }>): void {
-  for (const [index, wanted] of given.wishes.entries()) {
-    const wish = { ...wanted, client: given.client };
-    const isInVain = given.inVain && index === given.wishes.length - 1;
-    const made = isInVain ? model.askInVain(wish) : model.ask(wish);
+  for (const [index, wanted] of given.requests.entries()) {
+    const request = { ...wanted, client: given.client };
+    const isInVain = given.inVain && index === given.requests.length - 1;
+    const made = isInVain ? model.askInVain(request) : model.ask(request);
     program.begin(made);
     if (isInVain) program.abort(made);
   }
@@ -280,14 +280,14 @@ function end(model: Model, program: ClientProgram, given: Extract<Step, { which:
 
 /**
  * One steals, and as soon as it has the lock another asks for it: also one that kept it and has not heard of anything has to
- * stand behind the thief.
+ * stand behind the `steal` request.
  */
-async function rob(model: Model, program: ClientProgram, given: Extract<Step, { do: "rob" }>): Promise<void> {
-  if (!isRobbable(model, given)) return;
+async function steal(model: Model, program: ClientProgram, given: Extract<Step, { do: "steal" }>): Promise<void> {
+  if (!isStealable(model, given)) return;
   const { client, other, name } = given;
-  const thief = model.ask({ ...PLAIN, client, names: [name], how: "steal" });
-  program.begin(thief);
-  await program.isGranted(thief);
+  const ask = model.ask({ ...PLAIN, client, names: [name], how: "steal" });
+  program.begin(ask);
+  await program.isGranted(ask);
   program.begin(model.ask({ ...PLAIN, client: other, names: [name], how: "wait" }));
 }
 
@@ -303,29 +303,29 @@ export const PLAIN = {
   lockDelayMs: 0,
 } as const;
 
-/** Neither has a part in the lock already, and nobody who is preempted wants it back. */
-function isRobbable(model: Model, { client, other, name }: Extract<Step, { do: "rob" }>): boolean {
-  if (model.holdersOf(name).some(({ wish }) => wish.by === "elect")) return false;
+/** Neither has a part in the lock already, and no preempted holder wants it back. */
+function isStealable(model: Model, { client, other, name }: Extract<Step, { do: "steal" }>): boolean {
+  if (model.holdersOf(name).some(({ request }) => request.by === "elect")) return false;
   return client !== other && !hasPart(model, client, name) && !hasPart(model, other, name);
 }
 
 /**
- * Whoever lost his session may stand in line anew before the cluster has ended it or after that: where others have several turns
- * that makes a difference.
+ * A client that has lost its session may stand in line anew before the cluster has ended it or after that: where others
+ * have several turns that makes a difference.
  */
 function isPlaceForetold(model: Model, client: number): boolean {
   return model.names.every((name) => {
-    const others = model.lineOf(name).map((ask) => ask.wish.client);
+    const others = model.lineOf(name).map((ask) => ask.request.client);
     const haveOneEach = others.every((other, index) => other === client || others.indexOf(other) === index);
     return model.isJudged(name) || !hasPart(model, client, name) || haveOneEach;
   });
 }
 
 function hasPart(model: Model, client: number, name: string): boolean {
-  return [...model.holdersOf(name), ...model.lineOf(name)].some(({ wish }) => wish.client === client);
+  return [...model.holdersOf(name), ...model.lineOf(name)].some(({ request }) => request.client === client);
 }
 
-function isLimited({ maxHoldMs, lockDelayMs }: Pick<Wish, "maxHoldMs" | "lockDelayMs">): boolean {
+function isLimited({ maxHoldMs, lockDelayMs }: Pick<RequestOptions, "maxHoldMs" | "lockDelayMs">): boolean {
   return maxHoldMs !== undefined || lockDelayMs > 0;
 }
 

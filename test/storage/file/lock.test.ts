@@ -197,7 +197,7 @@ needing(files, POSIX)("refuses what has the name of a lock and is no file, in wo
       const error = (await within(PROCESS_START_MS, "the start ends", opened)) as ViewstampError;
       assert.is(error.code, "StorageFailed", what);
       assert.match(error.message, `${foreign} is named like a lock file but is not a regular file`);
-      assert.ok(readdirSync(directory).includes(basename(foreign)), "it is nobody's to remove");
+      assert.ok(readdirSync(directory).includes(basename(foreign)), "it must not be removed");
     }
   }
 });
