@@ -1,4 +1,5 @@
-// 10,000 transfers run as jobs through killed and paused workers, stolen locks, failovers and a restart of the whole cluster.
+// 10,000 transfers run as jobs through killed and paused workers, stolen locks, failovers and a restart of the whole
+// cluster.
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";

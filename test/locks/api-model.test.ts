@@ -52,7 +52,8 @@ for (const { what, make, runs, steps } of rigs) {
       fc.nat(),
       cache,
       fc.commands([step.map((one) => new StepCommand(one))], { maxCommands: steps, size: "max" }),
-      async (seed, isCached, commands) => play(await make({ seed, clients: CLIENTS, cache: isCached }), isCached, commands),
+      async (seed, isCached, commands) =>
+        play(await make({ seed, clients: CLIENTS, cache: isCached }), isCached, commands),
     );
     test(`generated programs match the model: ${what}, cache ${how}`, async () => {
       await fc.assert(property, { seed: FIXED_SEED, numRuns: runs, includeErrorInReport: true });

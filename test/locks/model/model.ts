@@ -320,7 +320,9 @@ export class Model {
   /** A lock that has waiters but no holder, or that all its holders and waiters could share. */
   isStuck(name: string): boolean {
     const line = this.lineOf(name);
-    return line.length > 0 && (line.every(({ request }) => this.#fits(name, request)) || this.holdersOf(name).length === 0);
+    return (
+      line.length > 0 && (line.every(({ request }) => this.#fits(name, request)) || this.holdersOf(name).length === 0)
+    );
   }
 
   grant(ask: Ask): void {
@@ -374,8 +376,9 @@ export class Model {
     const isHis = ({ request }: Ask): boolean => request.client === ask.request.client;
     const alone = this.holdersOf(name).filter(({ request }) => request.mode === "exclusive");
     const turnOf = (end: number, { request, id }: Ask): number =>
-      [...alone.filter((one) => one.id < id), ...line.slice(0, end)].filter((one) => one.request.client === request.client)
-        .length;
+      [...alone.filter((one) => one.id < id), ...line.slice(0, end)].filter(
+        (one) => one.request.client === request.client,
+      ).length;
     const own = turnOf(line.length, ask);
     const isFixed = ({ request }: Ask): boolean => request.names.length > 1;
     const from = line.findLastIndex((one) => isFixed(one) || isHis(one)) + 1;

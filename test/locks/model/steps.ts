@@ -217,7 +217,12 @@ export class StepCommand implements fc.AsyncCommand<Model, ClientProgram> {
  * What is foretold: a client has one request at a time for a lock that it may keep, the crowded one apart. What does not
  * wait is the only request for its lock in that turn: what others do about it crosses the next one's way.
  */
-function isPossible(model: Model, client: number, requests: readonly Omit<RequestOptions, "client">[], inVain: boolean): boolean {
+function isPossible(
+  model: Model,
+  client: number,
+  requests: readonly Omit<RequestOptions, "client">[],
+  inVain: boolean,
+): boolean {
   const names = requests.flatMap((one) => one.names);
   const isAlone = (request: Omit<RequestOptions, "client">): boolean =>
     request.how === "wait" || request.names.every((name) => names.filter((one) => one === name).length === 1);
@@ -233,7 +238,9 @@ function isPossible(model: Model, client: number, requests: readonly Omit<Reques
     (requests.findIndex((one) => isCandidacy(one, names[0] as string)) === index &&
       !model.open.some(({ request }) => request.client === client && isCandidacy(request, names[0] as string)));
   // A request that gives up lets others in, and where that is only judged the model cannot tell which.
-  const isTimed = requests.some(({ names, timeoutMs }) => model.isJudged(names[0] as string) && timeoutMs !== undefined);
+  const isTimed = requests.some(
+    ({ names, timeoutMs }) => model.isJudged(names[0] as string) && timeoutMs !== undefined,
+  );
   if (isTimed) return false;
   // Whether a request gives up before or after a lock comes free by itself may be luck.
   const all = [...requests, ...model.live.map(({ request }) => request)];
