@@ -155,7 +155,7 @@ export function groupsOf({ runtimes, report, match, tier, home }: Plan): Record<
 
 function consumersOn(runtime: Runtime): [string, string[]][] {
   const run = [runtime.command[0]!, ...(runtime.name === "deno" ? ["run", "--allow-all"] : [])];
-  const program = "node_modules/viewstamp/bin/viewstamp.js";
+  const program = "node_modules/viewstamp/scripts/viewstamp.js";
   const watch = [process.execPath, join(root, "test/package/watch.mjs"), ...run];
   const commands = {
     library: [...run, "consumer.mjs"],
