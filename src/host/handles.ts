@@ -37,16 +37,15 @@ export async function exclusiveHandle(setup: HandleSetup): Promise<Handle | unde
   const { node } = share;
   node.pin();
   const client = { ...given, ...routesOf(node, cluster, node.dial, given.transport) };
-  let role: App["role"] = "node";
-  void node.stopped.then((error) => error && (role = "client"));
-  // A node that has failed stays in the handle, because programs read `node.stopped` to learn why.
-  const publicNode = publicPartOf(node);
-  return connectHandle(setup, cluster, client, {
-    current: () => ({ role, node: publicNode }),
+  const handle = await connectHandle(setup, cluster, client, {
     clusterId: cluster && node.clusterId,
     gone: cluster === undefined ? node.stopped.then((error) => error && stoppedError(data, error)) : undefined,
     stop: (graceMs) => release(share, settings, client, graceMs),
   });
+  // A node that has failed stays in the handle, because programs read `node.stopped` to learn why.
+  void node.stopped.then((error) => error && Object.assign(handle, { role: "client" }));
+  // Not getters, because programs replace `role` and `node` in their tests.
+  return Object.assign(handle, { node: publicPartOf(node) });
 }
 
 export async function sharedHandle(setup: HandleSetup): Promise<Handle | undefined> {
@@ -72,10 +71,13 @@ export async function sharedHandle(setup: HandleSetup): Promise<Handle | undefin
     // A single node trusts its directory's processes, and its next owner may have another secret.
     secret: cluster && given.secret,
   };
-  return connectHandle(setup, cluster, client, {
-    current: () => ({ role: sharing.node ? "node" : "client", node: sharing.node && publicPartOf(sharing.node) }),
+  const handle = await connectHandle(setup, cluster, client, {
     clusterId: cluster && address.clusterId,
     stop: async (graceMs) => release(await sharing.leave(), settings, client, graceMs),
+  });
+  return Object.defineProperties(handle, {
+    role: { get: () => (sharing.node === undefined ? "client" : "node") },
+    node: { get: () => sharing.node && publicPartOf(sharing.node) },
   });
 }
 
@@ -83,24 +85,18 @@ async function connectHandle(
   { settings, hooks }: HandleSetup,
   cluster: NodeSettings["cluster"],
   client: AppOptions,
-  { current, ...node }: DirectoryNode & { readonly current: () => Pick<Handle, "role" | "node"> },
+  node: DirectoryNode,
 ): Promise<Handle> {
-  // A client may close during a takeover, before its session has ended. The next node needs the note then,
-  // and also for a session that is left to expire.
-  const onSession: DirectoryNode["onSession"] = (change) => {
-    if (change.type === "opened" || (current().role === "node" && change.reason !== LEFT_TO_EXPIRE))
-      noteSession(settings.data, change);
-  };
   try {
-    return {
-      ...makeApp(client, cluster === undefined ? { ...node, onSession } : node, hooks),
-      get role() {
-        return current().role;
-      },
-      get node() {
-        return current().node;
-      },
+    // A client may close during a takeover, before its session has ended. The next node needs the note then,
+    // and also for a session that is left to expire.
+    const onSession: DirectoryNode["onSession"] = (change) => {
+      if (change.type === "opened" || (handle.role === "node" && change.reason !== LEFT_TO_EXPIRE))
+        noteSession(settings.data, change);
     };
+    const app = makeApp(client, cluster === undefined ? { ...node, onSession } : node, hooks);
+    const handle: Handle = { ...app, node: undefined };
+    return handle;
   } catch (error) {
     await node.stop(0);
     throw error;

@@ -28,6 +28,13 @@ test("a single node has no port, and keeps its data", async () => {
   assert.is((await (await opened({ data })).kv.get("k")).value, "v");
 });
 
+test("role and node are plain properties, which a program's tests can replace", async () => {
+  const app = await opened({ data: newDirectory() });
+  const node = { id: "stub" };
+  Object.assign(app, { role: "client", node });
+  assert.equal([app.role, app.node], ["client", node]);
+});
+
 test("listen serves other processes and HTTP, and the secret is all that a handle needs", async () => {
   const secret = generateSecret();
   const app = await opened({ data: newDirectory(), listen: 0, secret });
