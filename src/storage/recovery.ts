@@ -5,9 +5,11 @@
  * - sound: a torn write is cut off, the rest is made durable, and the log continues.
  * - corrupt: the log or the newest snapshot has changed or is missing. No older snapshot is tried. The log, the
  *   snapshots and the watermark are all renamed to `aside-*`, and a new log begins. The state is empty and has
- *   `setAside`, so the node may only rejoin its cluster. Only `viewstamp recover --force` uses the old data again.
+ *   `setAside`, so the node may only rejoin its cluster. A single node has none: `open` refuses it, and `serve` waits
+ *   and warns. Only `viewstamp recover --force` uses the old data again.
  *
- * An I/O error or a bug is thrown, and quarantines nothing.
+ * An I/O error or a bug is thrown, and quarantines nothing. Nor does an intact snapshot that the machines cannot
+ * restore: `replica/boot.ts` fails the start.
  * @module
  */
 
