@@ -65,8 +65,17 @@ for (const [row, uses] of Object.entries(ROWS))
         const expected = isNeeded ? new RegExp(`^(InvalidOptions|StorageFailed): .*${flag}`) : outcome;
         const actual = await outcomeOf(use, others);
         assert.match(actual, expected, `without ${flag}: ${actual}`);
+        assert.not.match(actual, "For example");
       }
     });
+
+test("a node on disk works with the manual's limited paths", async () => {
+  const paths = { ".": project.folder, "../viewstamp": root, "./data": join(project.folder, `data-${runs + 1}`) };
+  const limited = manual.join("\n").match(/--allow-(read|write)=[^ `]+/g);
+  assert.is(limited.length, 2);
+  const flags = limited.map((flag) => flag.replace(/\.[^,]*/g, (path) => paths[path]));
+  assert.is(await outcomeOf("open a directory", ["-NES", ...flags]), "ok own thread\n");
+});
 
 test("a secret's file that may not be read is reported with the flag, and without its path", async () => {
   const outcome = await outcomeOf("open a cluster", ["--allow-net", "--allow-env"], {
