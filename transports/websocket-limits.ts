@@ -31,10 +31,13 @@ export class SocketLimits {
   }
 
   /** Starts the handshake deadline, unless it is running. The caller must call `closed` when the socket closes. */
-  awaitHandshake(socket: Duplex): void {
+  awaitHandshake(socket: Duplex, expiring?: () => void): void {
     this.#idle.clear(socket);
     if (this.#handshake === undefined || this.#pending.has(socket)) return;
-    this.#pending.start(socket, this.#handshake.timeoutMs);
+    this.#pending.start(socket, this.#handshake.timeoutMs, () => {
+      expiring?.();
+      socket.destroy();
+    });
     this.#evict();
   }
 

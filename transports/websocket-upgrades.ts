@@ -8,12 +8,14 @@ import type { Duplex } from "node:stream";
 // biome-ignore lint/suspicious/noTsIgnore: it is an error only where the sources are installed, without @types/ws
 // @ts-ignore
 import { type WebSocket, WebSocketServer } from "ws";
+import { decodeHello } from "../src/protocol/codec/hello-codec.ts";
 import {
   type Connection,
   type ConnectionHandler,
   type ListenOptions,
   MAX_FRAME_BYTES,
 } from "../src/protocol/transport.ts";
+import { unlessThrown } from "../src/util/unless-thrown.ts";
 import { admitsOrigin } from "./websocket-address.ts";
 import { WebSocketConnection } from "./websocket-connection.ts";
 import { targetOf } from "./websocket-http.ts";
@@ -27,7 +29,10 @@ export interface UpgradeOptions extends ListenOptions {
   readonly settings: Settings;
   readonly accept: (connection: Connection) => ConnectionHandler;
   readonly limits: SocketLimits;
-  /** Called for each socket that is refused, or that ends before its handshake is done. */
+  /**
+   * Called for each socket that is refused, stays silent, or begins with anything but a hello. A handshake that merely
+   * ends early does not count, because healthy nodes and clients abandon dials.
+   */
   readonly turnedAway?: () => void;
 }
 
@@ -47,10 +52,10 @@ export class Upgrades {
 
   handle(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const refusal = this.#refusal(request);
-    const { limits } = this.#options;
-    limits.awaitHandshake(socket);
+    const { limits, turnedAway } = this.#options;
+    limits.awaitHandshake(socket, turnedAway);
     socket.once("close", () => limits.closed(socket));
-    if (refusal !== undefined) this.#options.turnedAway?.();
+    if (refusal !== undefined) turnedAway?.();
     if (refusal !== undefined) socket.once("finish", () => socket.destroy()).end(refusal);
     else
       this.#webSockets.handleUpgrade(request, socket, head, (webSocket: WebSocket) => this.#take(webSocket, request));
@@ -69,9 +74,8 @@ export class Upgrades {
   }
 
   #take(webSocket: WebSocket, { socket }: IncomingMessage): void {
-    const { settings, accept, limits, handshake } = this.#options;
+    const { settings, accept, limits, handshake, turnedAway } = this.#options;
     const maxHandshakeBytes = handshake?.maxBytes ?? Number.POSITIVE_INFINITY;
-    let { turnedAway } = this.#options;
     let bytes = 0;
     const count = (chunk: Uint8Array): void => {
       bytes += chunk.byteLength;
@@ -82,15 +86,12 @@ export class Upgrades {
     const connection: WebSocketConnection = new WebSocketConnection(settings.limits, accept, {
       remoteAddress: socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, ""),
       handshakeDone: () => {
-        turnedAway = undefined;
         socket.off("data", count);
         limits.stopWaiting(socket);
       },
-      ended: () => {
-        this.#connections.delete(connection);
-        turnedAway?.();
-      },
+      ended: () => this.#connections.delete(connection),
     });
+    if (turnedAway) webSocket.once("message", (data: Buffer) => unlessThrown(() => decodeHello(data)) ?? turnedAway());
     countIncompleteFrames(webSocket, socket, limits.buffers);
     this.#connections.add(connection);
     connection.take(webSocket);

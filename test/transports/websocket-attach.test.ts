@@ -139,4 +139,22 @@ test("something that is not a server is refused", () => {
     assert.throws(() => webSocket({ server: server as never }), /server must be a server of node:http/);
 });
 
+test("without a path, an abandoned or refused dial of viewstamp draws no warning, but a silent socket does", async () => {
+  const { server, start } = await app();
+  server.on("upgrade", () => {});
+  const warnings: string[] = [];
+  const observer = ({ event, text }) => event === "warning" && /at the root/.test(text) && warnings.push(text);
+  const { url } = await start("", { observer, secret: "ab".repeat(32) });
+  const abandoned = new WebSocket(url);
+  await once(abandoned, "open");
+  abandoned.close();
+  await once(abandoned, "close");
+  assert.is((await rejection(connect({ cluster: url, machine: kv }))).code, "Unauthorized");
+  const silent = new WebSocket(url);
+  await once(silent, "open");
+  assert.equal(warnings, []);
+  await once(silent, "close");
+  await until("a warning", () => warnings.length > 0, 30_000);
+});
+
 test.run();
