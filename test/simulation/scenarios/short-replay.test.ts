@@ -158,12 +158,27 @@ test("a single node's first early snapshot frees the log that it covers", async 
   assert.equal(log.base, snapshot.at);
 });
 
-test("a snapshot that blocks the node for more than a heartbeat is not taken early again", async () => {
-  const { stage, costs, write, count } = await start(1);
-  costs.snapshotMs = 150;
-  for (let n = 0; n < 5; n++) await write(INTERVAL / 2).then(() => stage.passes(20_000));
-  assert.is(count("savedEarly"), 3);
-  stage.hadViews("Abc");
+for (const [snapshotMs, tries] of [
+  [150, 2],
+  [240, 2],
+  [260, 1],
+])
+  test(`a hook that always blocks for ${snapshotMs} ms ends early snapshots after ${tries}, without a view change`, async () => {
+    const { stage, costs, write, count } = await start(1);
+    costs.snapshotMs = snapshotMs;
+    for (let n = 0; n < 5; n++) await write(INTERVAL / 2).then(() => stage.passes(20_000));
+    assert.is(count("savedEarly"), 3 * tries);
+    stage.hadViews("Abc");
+  });
+
+test("slow snapshots with quick ones between them do not end early snapshots", async () => {
+  const { stage, costs, write, count } = await start(1, { nodes: 1 });
+  for (const [at, snapshotMs] of [150, 0, 150, 0, 0].entries()) {
+    costs.snapshotMs = snapshotMs;
+    await write(FLOOR);
+    await stage.passes(10_000);
+    assert.is(count("savedEarly"), at + 1);
+  }
 });
 
 test("early snapshots take at most a fiftieth of a node's time", async () => {
