@@ -1,7 +1,8 @@
 // Power cuts on real file systems, with the packed tarball. All nodes share one disk, so they lose power together.
 import { randomInt } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync, watch } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Child } from "../harness/child.ts";
@@ -9,6 +10,7 @@ import { equipment, LINUX, needing, ROOT } from "../harness/needs.ts";
 import { scaled } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
+import { within } from "../harness/within.ts";
 import { Project } from "../package/project.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { FILE_SYSTEMS, type FileSystem, LoopDisk } from "./loop-disk.ts";
@@ -51,6 +53,8 @@ class Site {
   /** Its parents do not exist yet, so that their entries must be synced too. */
   folder = "new/nested";
   program = CLI;
+  /** Without it, the nodes take early snapshots. */
+  snapshotEveryBytes: number | undefined = SNAPSHOT_EVERY_BYTES;
   readonly #ids: string[];
   readonly #cluster: string;
   #children: Child[] = [];
@@ -72,11 +76,10 @@ class Site {
   /** Starts everything, and resolves to the acknowledged writes that are lost. */
   async start() {
     const flags = ["--cluster", this.#cluster, "--json", "--with-parent", "--suspect-ms", `${scaled(3000)}`];
-    flags.push("--snapshot-every-bytes", `${SNAPSHOT_EVERY_BYTES}`);
+    const { snapshotEveryBytes } = this;
+    if (snapshotEveryBytes !== undefined) flags.push("--snapshot-every-bytes", `${snapshotEveryBytes}`);
     const serve = (id: string) => ["serve", "--id", id, "--data", this.#dataOf(id), ...flags];
-    const place = this.#cluster
-      ? { cluster: this.#cluster }
-      : { data: this.#dataOf("a"), snapshotEveryBytes: SNAPSHOT_EVERY_BYTES };
+    const place = this.#cluster ? { cluster: this.#cluster } : { data: this.#dataOf("a"), snapshotEveryBytes };
     const options = JSON.stringify({ ...place, timeoutMs: scaled(WAIT_MS) });
     this.#children = [
       new Child("writer", node, join(project.folder, "writer.js"), [options]),
@@ -100,6 +103,21 @@ class Site {
       return told.length >= count && new Set(told.map(({ kind }) => kind)).size === 3;
     });
     assert.equal(this.#told("failed"), []);
+  }
+
+  /** Resolves within 20 ms of the start of node a's next snapshot. These writes must be too few for a regular one. */
+  async overwriteUntilSnapshot(times: number, bytes: number): Promise<void> {
+    const before = readdirSync(this.#dataOf("a"));
+    const watcher = watch(this.#dataOf("a"));
+    const begun = new Promise((resolve) =>
+      watcher.on(
+        "change",
+        (_, name) => `${name}`.startsWith("snapshot-") && !before.includes(`${name}`) && resolve(name),
+      ),
+    );
+    this.#writer.say({ to: "overwrite", times, bytes });
+    await within(WAIT_MS, () => `an early snapshot\n${this.#log()}`, begun).finally(() => watcher.close());
+    await sleep(randomInt(20));
   }
 
   async writeUntilFull(): Promise<void> {
@@ -181,6 +199,19 @@ for (const kind of FILE_SYSTEMS) {
       await site.startWhole();
       for (let cut = 0; cut < CUTS; cut++) {
         await site.write();
+        await site.cutPower();
+        await site.startWhole();
+      }
+    });
+
+    onDisk(`${kind}, ${setup}: ${CUTS} cuts at early snapshots lose nothing`, async () => {
+      await using site = await Site.on(kind, ids);
+      site.snapshotEveryBytes = undefined;
+      await site.startWhole();
+      for (let cut = 0; cut < CUTS; cut++) {
+        // Once, a cluster gets only small entries, which it saves when it is idle.
+        if (cut === 1 && ids.length > 1) await site.overwriteUntilSnapshot(4000, 1);
+        else await site.write().then(() => site.overwriteUntilSnapshot(400, 50_000));
         await site.cutPower();
         await site.startWhole();
       }

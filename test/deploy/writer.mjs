@@ -42,8 +42,14 @@ function write({ round }) {
   });
 }
 
+/** Grows the log, and leaves the state as small as it is. */
+async function overwrite({ times, bytes }) {
+  for (let at = 0; at < times; at += 10)
+    await Promise.all(Array.from({ length: 10 }, () => app.kv.put({ key: "filler", value: "v".repeat(bytes) })));
+}
+
 for await (const line of createInterface({ input: process.stdin })) {
   const order = JSON.parse(line);
-  await { check, write }[order.to](order);
+  await { check, write, overwrite }[order.to](order);
 }
 process.exit();
