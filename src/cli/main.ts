@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /**
- * The entry point of the `viewstamp` CLI. It runs on Node, Bun and Deno, from source and from dist.
+ * The whole `viewstamp` CLI. It runs on Node, Bun and Deno, from source and, through `launch.ts`, from dist.
  * @module
  */
 import { lacksPermission } from "../protocol/permission-errors.ts";

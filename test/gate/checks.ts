@@ -93,6 +93,13 @@ export function groupsOf({ runtimes, report, match, tier, home }: Plan): Record<
         ...["bundles", "sizes"].map((name) => [name, [process.execPath, join(root, `test/package/${name}.mjs`)]]),
         ...runtimes.flatMap(consumersOn),
       ].map(([name, command]) => check(`consumer ${name}`, command, { needs, cwd: home })),
+      ...runtimes.filter(isNode).map(({ name, command }) =>
+        check(`consumer ${name} CLI builds`, [...run, "test/package/cli-builds.ts", command[0]!, home], {
+          needs,
+          judge: judgeSuite,
+          seconds: 30,
+        }),
+      ),
       ...runtimes
         .filter(({ name }) => !isNewerNode(name))
         .map(({ name }) =>
