@@ -76,6 +76,9 @@ function entries(sources: readonly Source[]): string[] {
     ...programs,
     "transports/websocket-deno.ts",
     "src/host/viewstamp-thread.ts",
+    "src/cli/launch.ts",
+    "src/cli/standalone/client.ts",
+    "src/cli/standalone/serve.ts",
     page,
   ];
 }
