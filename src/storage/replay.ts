@@ -4,11 +4,11 @@
  * @module
  */
 
+import { LazyEntry } from "../protocol/codec/lazy-entry.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { DiskReader } from "./disk.ts";
 import { Corruption } from "./errors.ts";
-import { LazyEntry } from "./lazy-entry.ts";
 import { type Inventory, segmentName } from "./names.ts";
 import { readRecords } from "./records.ts";
 import { type Block, scanTorn, scanWhole } from "./scan.ts";

@@ -9,6 +9,7 @@ import { clusterFromSalvage, type NewCluster } from "../../src/offline/new-clust
 import type { Salvaged } from "../../src/offline/salvage.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
+import { LazyEntry } from "../../src/protocol/codec/lazy-entry.ts";
 import { encodeUpgrade } from "../../src/protocol/codec/upgrade-body.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
@@ -16,7 +17,6 @@ import type { MachineVersion } from "../../src/protocol/machine.ts";
 import { ORIGIN, type Viewstamp } from "../../src/protocol/view.ts";
 import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import { askState } from "../../src/simulator/oracle/replay.ts";
-import { LazyEntry } from "../../src/storage/lazy-entry.ts";
 import { run } from "../../src/storage/steps.ts";
 import { tester, testerOf } from "../simulation/workloads/tester-machine.ts";
 

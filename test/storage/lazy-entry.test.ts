@@ -2,9 +2,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Reader, Writer } from "../../src/protocol/codec/bytes.ts";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
+import { LazyEntry } from "../../src/protocol/codec/lazy-entry.ts";
 import { readEntries, writeEntries } from "../../src/protocol/codec/log-codec.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
-import { LazyEntry } from "../../src/storage/lazy-entry.ts";
 
 const ENTRIES = Array.from({ length: 20 }, (_, index) =>
   makeEntry({

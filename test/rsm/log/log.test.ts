@@ -1,9 +1,11 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { LazyEntry } from "../../../src/protocol/codec/lazy-entry.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import { ORIGIN, type Viewstamp } from "../../../src/protocol/view.ts";
 import { Log } from "../../../src/rsm/log/log.ts";
+import { PACK_ENTRIES } from "../../../src/rsm/log/packed-entries.ts";
 import { entriesOf, entryAt } from "../entries.ts";
 
 function logOf(vids: string, base: Viewstamp = ORIGIN): Log {
@@ -313,6 +315,26 @@ test("packing changes nothing that can be read, also across views, long entries,
   change((log) => log.startAfter(log.viewstampAt(140)));
   change((log) => log.truncate(300));
   change((log) => log.append(entriesOf("9 ".repeat(190), 300)));
+});
+
+test("entries that a start has read are not packed, later ones are, and all decode to what was written", () => {
+  const lengths = fc.array(fc.nat(300), { maxLength: 300, size: "max" });
+  fc.assert(
+    fc.property(lengths, fc.nat(300), (bodyBytes, stored) => {
+      const entries = bodyBytes.map((bytes, at) => entryAt(at + 1, 1 + Math.floor(at / 50), bytes));
+      const read = entries.slice(0, stored).map((entry) => new LazyEntry(entry));
+      const log = new Log(ORIGIN, read);
+      log.append(entries.slice(stored));
+      for (const { seqno } of entries) log.packThrough(seqno);
+      for (const [at, written] of entries.entries()) {
+        const held = log.entry(written.seqno);
+        assert.equal(held instanceof LazyEntry ? held.decoded() : held, written);
+        const packEnd = PACK_ENTRIES * Math.ceil(written.seqno / PACK_ENTRIES);
+        assert.is(held !== (read[at] ?? written), packEnd > stored && packEnd <= entries.length, "is packed");
+      }
+    }),
+    { numRuns: 40 },
+  );
 });
 
 test.run();

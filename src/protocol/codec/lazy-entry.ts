@@ -5,9 +5,9 @@
  * @module
  */
 
-import { readEntry } from "../protocol/codec/entry-codec.ts";
-import type { Entry, EntryKind } from "../protocol/entry.ts";
-import type { Viewstamp } from "../protocol/view.ts";
+import type { Entry, EntryKind } from "../entry.ts";
+import type { Viewstamp } from "../view.ts";
+import { readEntry } from "./entry-codec.ts";
 
 /**
  * The entry that was decoded last from each buffer. A caller that reads one field usually reads others. The map is weak,
@@ -55,10 +55,15 @@ export class LazyEntry implements Entry {
     return this.#whole.bytes;
   }
 
+  /** The entry as plain data, which is quicker for a caller that reads its fields many times. */
+  decoded(): Entry {
+    return readEntry(new Uint8Array(this.#source), this.#start).entry;
+  }
+
   get #whole(): Entry {
     const last = lastDecoded.get(this.#source);
     if (last?.at === this) return last.whole;
-    const whole = readEntry(new Uint8Array(this.#source), this.#start).entry;
+    const whole = this.decoded();
     lastDecoded.set(this.#source, { at: this, whole });
     return whole;
   }
