@@ -20,7 +20,7 @@ import { call, catching, ignoringFailure, type Steps } from "./steps.ts";
 const PIECE_BYTES = 80 << 10;
 
 /** How much a scan reads and parses in one step, which bounds the pause. The block that a piece cuts is read twice. */
-const SCAN_BYTES = 4 * PIECE_BYTES;
+export const SCAN_BYTES: number = 4 * PIECE_BYTES;
 
 /** A file whose blocks are read from `from` to `limit`. */
 export interface Range {
