@@ -209,8 +209,9 @@ for (const kind of FILE_SYSTEMS) {
       site.snapshotEveryBytes = undefined;
       await site.startWhole();
       for (let cut = 0; cut < CUTS; cut++) {
-        await site.write();
-        await site.overwriteUntilSnapshot(400, 50_000);
+        // Once, a cluster gets only small entries, which it saves when it is idle.
+        if (cut === 1 && ids.length > 1) await site.overwriteUntilSnapshot(4000, 1);
+        else await site.write().then(() => site.overwriteUntilSnapshot(400, 50_000));
         await site.cutPower();
         await site.startWhole();
       }

@@ -52,7 +52,7 @@ export const COSTLY: readonly string[] = [
   ...under("jobs", "law machine-bounds packed"),
   ...under("locks/client", "cache-faults cache-keeps-order chaos"),
   ...under("rsm", "deadlines pause primary/transfer slow-nodes upgrade/hold views-only"),
-  ...under("simulation/scenarios", "downtime replication short-replay slow-handlers"),
+  ...under("simulation/scenarios", "downtime idle-saves replication short-replay slow-handlers"),
   ...under("storage", "corruption-fuzz log-crash"),
 ];
 
