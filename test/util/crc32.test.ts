@@ -1,7 +1,8 @@
 // What is on disks has these checksums: however they are computed, they must stay the same.
+import * as zlib from "node:zlib";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { crc32 } from "../../src/util/crc32.ts";
+import { crc32, offerNativeCrc32 } from "../../src/util/crc32.ts";
 
 /** The definition. */
 function bitByBit(bytes: Uint8Array): number {
@@ -31,6 +32,38 @@ test("crc32 continues from the checksum of the preceding bytes", () => {
   const whole = bitByBit(bytes);
   for (let cut = 0; cut <= bytes.length; cut++)
     assert.is(crc32(bytes, cut, bytes.length, crc32(bytes, 0, cut)), whole, `cut at ${cut}`);
+});
+
+const long = Uint8Array.from({ length: 20_000 }, (_, at) => Math.imul(at + 1, 0x9e3779b1) >>> 24).subarray(3);
+
+function checkLongInputs(): void {
+  const whole = bitByBit(long.subarray(5));
+  for (let cut = 5; cut <= long.length; cut += 333)
+    assert.is(crc32(long, cut, long.length, crc32(long, 5, cut)), whole, `cut at ${cut}`);
+}
+
+test("a runtime's function that throws or is wrong is not used", () => {
+  const own = (part, before) => part.reduce((crc, byte) => crc32(Uint8Array.of(byte), 0, 1, crc), before);
+  for (const offered of [
+    () => assert.unreachable("not implemented"),
+    (part) => own(part, 0),
+    (part, before) => own(part, before) | 0,
+    (part, before) => own(new Uint8Array(part.buffer), before),
+  ]) {
+    offerNativeCrc32(offered);
+    checkLongInputs();
+  }
+});
+
+test("this runtime's function is used for long inputs, and gives the same checksums", () => {
+  let calls = 0;
+  offerNativeCrc32((part, before) => {
+    calls++;
+    return zlib.crc32(part, before);
+  });
+  calls = 0;
+  checkLongInputs();
+  assert.is(calls > 0, zlib.crc32 !== undefined);
 });
 
 test.run();
