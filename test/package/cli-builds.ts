@@ -158,11 +158,12 @@ test("the compile cache is private, and a command runs where it cannot be writte
   assert.equal(readdirSync(writable).map(isPrivate), hasCache ? [true] : []);
 });
 
-test("the CLI still runs when it is bundled", () => {
-  const outfile = join(cwd, "bundle/cli.mjs");
-  const entryPoints = [join(installed, "dist/entry/cli.js")];
-  buildSync({ entryPoints, outfile, bundle: true, platform: "node", format: "esm", external: ["cross-spawn"] });
-  assert.equal(run("get --help", {}, outfile).answer, run("get --help").answer);
-});
+for (const entry of ["dist/entry/cli.js", "scripts/viewstamp.js"])
+  test(`${entry} still runs when it is bundled`, () => {
+    const outfile = join(cwd, "bundle/cli.mjs");
+    const entryPoints = [join(installed, entry)];
+    buildSync({ entryPoints, outfile, bundle: true, platform: "node", format: "esm", external: ["cross-spawn"] });
+    assert.equal(run("get --help", {}, outfile).answer, run("get --help").answer);
+  });
 
 test.run();
