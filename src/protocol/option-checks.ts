@@ -72,19 +72,22 @@ const MAX_SEARCHED_VALUES = 1000;
 
 /** An addition to an error message if `given` is a promise, or has one in its arrays and plain objects. */
 export function awaitHint(given: unknown): string {
-  const values = new Set([given]);
+  const values = [given];
   for (const value of values) {
     if (isPromise(value)) return " (found a promise; is an await missing?)";
     const isData = Array.isArray(value) || Object(value).constructor === Object;
-    if (!isData || values.size > MAX_SEARCHED_VALUES) continue;
-    // Descriptors call no getter.
-    for (const field of Object.values(Object.getOwnPropertyDescriptors(Object(value)))) values.add(field.value);
+    if (!isData || values.length > MAX_SEARCHED_VALUES) continue;
+    for (const key of Array.isArray(value) ? value.keys() : Object.keys(Object(value))) {
+      // A descriptor calls no getter.
+      if (values.push(Object.getOwnPropertyDescriptor(value, key)?.value) > MAX_SEARCHED_VALUES) break;
+    }
   }
   return "";
 }
 
+/** It reads `then` only if that exists, because some objects of settings throw for an unknown key. */
 export function isPromise(value: unknown): boolean {
-  return typeof (value as Partial<Promise<unknown>> | undefined)?.then === "function";
+  return "then" in Object(value) && typeof (value as Promise<unknown>).then === "function";
 }
 
 /** The type of a value that may be secret, for an error message. */
