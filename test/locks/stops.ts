@@ -7,6 +7,8 @@ export const KINDS = "request shared requestAll semaphore cached runOnce singleF
 const WITH_DELAY = ["request", "requestAll", "election"];
 /** Taken with `acquire`. Its signal also tells the callbacks that never read their own. */
 const LIFE = "life";
+/** Callbacks get this long even if a job has used up the grace period. */
+const MIN_DRAIN_MS = 100;
 
 export function generateStop(random, graceMs, kinds = KINDS.flatMap((kind) => Array(random.integer(0, 2)).fill(kind))) {
   const endings = random.pick([["returns"], ["returns", "throws"], ["returns", "throws", "hangs"]]);
@@ -123,7 +125,7 @@ export function assertLaw({ graceMs, works }, record, { slackMs, promptMs = Infi
     assert.ok(at(event, name) >= time - slackMs, `${event} of ${name} came ${time - at(event, name)} ms before ${why}`);
   const soonAfter = (event, name, time) =>
     assert.ok(at(event, name) <= time + promptMs, `${event} of ${name} came ${at(event, name) - time} ms late`);
-  const graceEnd = at("stop") + graceMs;
+  const graceEnd = Math.max(at("stop") + graceMs, at("aborted", LIFE) + MIN_DRAIN_MS);
   assert.is(find("aborted", LIFE)?.detail, "closed");
   let drainEnd = at("aborted", LIFE);
   for (const { kind, name, ending, delayMs, writes } of works) {
