@@ -4,11 +4,12 @@ import * as assert from "uvu/assert";
 import { runCommand } from "../gate/process.ts";
 import { NODE, needing } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";
+import { patience } from "../harness/within.ts";
 import { getRuntime, type Runtime } from "../runtimes.ts";
 
 const PROGRAM = "test/simulation/trace-hash.ts";
 const SEEDS = 10;
-const LIMIT_MS = 60_000;
+const LIMIT_MS = 60_000 * patience;
 
 async function hashesOn(runtime: Runtime, ...args: string[]): Promise<string[]> {
   const command = [...commandFor(runtime, PROGRAM), ...args];
