@@ -156,7 +156,11 @@ test("a Buffer is reported with its class, and a hidden symbol, as on a module's
   );
   const source = "data:text/javascript,export const maxSeats = 5;";
   const table = Object.defineProperty({ port: 1 }, Symbol("type"), { value: Symbol("table") });
-  assert.equal(pathsOf({ settings: await import(source), table }), []);
+  const settings = await import(source);
+  // Bun gives a namespace a prototype of its own, so there the codec refuses it, and the law demands a report.
+  const isRefused = "bun" in process.versions;
+  if (isRefused) assert.throws(() => encodeValue(settings), /an instance of a class/);
+  assert.equal(pathsOf({ settings, table }), isRefused ? ["state.settings"] : []);
 });
 
 test.run();
