@@ -9,6 +9,7 @@ import { createInterface } from "node:readline";
 import { buildSync } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { getRuntime } from "../runtimes.ts";
 import { authority } from "../transports/certificates.ts";
 
 const [node, home] = process.argv.slice(2);
@@ -165,5 +166,15 @@ for (const entry of ["dist/entry/cli.js", "scripts/viewstamp.js"])
     buildSync({ entryPoints, outfile, bundle: true, platform: "node", format: "esm", external: ["cross-spawn"] });
     assert.equal(run("get --help", {}, outfile).answer, run("get --help").answer);
   });
+
+test("the launcher runs when Bun has minified it into an application that has a CLI of its own", () => {
+  mkdirSync(join(cwd, "app/src/cli"), { recursive: true });
+  write("app/src/cli/main.ts", 'console.log("the application");');
+  const outfile = join(cwd, "app/dist/viewstamp.mjs");
+  const args = ["build", LAUNCHER, "--target=node", "--minify", `--outfile=${outfile}`];
+  const built = spawnSync(getRuntime("bun").command[0], args, { encoding: "utf8" });
+  assert.is(built.status, 0, built.stderr);
+  assert.equal(run("get --help", {}, outfile).answer, run("get --help").answer);
+});
 
 test.run();
