@@ -75,7 +75,7 @@ export function awaitHint(given: unknown): string {
   const values = [given];
   for (const value of values) {
     if (isPromise(value)) return " (found a promise; is an await missing?)";
-    const isData = Array.isArray(value) || Object(value).constructor === Object;
+    const isData = Array.isArray(value) || Object.getPrototypeOf(Object(value)) === Object.prototype;
     if (!isData || values.length > MAX_SEARCHED_VALUES) continue;
     for (const key of Array.isArray(value) ? value.keys() : Object.keys(Object(value))) {
       // A descriptor calls no getter.

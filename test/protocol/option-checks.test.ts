@@ -22,6 +22,7 @@ test("the search looks at a bounded part of a long list, and ends in a cycle", (
 test("settings that throw for an unknown key are no promise", () => {
   const strict = new Proxy({}, { get: (_, key) => assert.unreachable(`no setting ${String(key)}`) });
   assert.equal([strict, null, undefined, "then", Promise.resolve()].map(isPromise), [false, false, false, false, true]);
+  assert.is(awaitHint({ strict }), "");
 });
 
 test.run();
