@@ -158,6 +158,7 @@ test("a Buffer is reported with its class, and a hidden symbol, as on a module's
   const table = Object.defineProperty({ port: 1 }, Symbol("type"), { value: Symbol("table") });
   const settings = await import(source);
   // Bun gives a namespace a prototype of its own, so there the codec refuses it, and the law demands a report.
+  // It must keep refusing: a command that failed for this reason has to fail again when a later release replays it.
   const isRefused = "bun" in process.versions;
   if (isRefused) assert.throws(() => encodeValue(settings), /an instance of a class/);
   assert.equal(pathsOf({ settings, table }), isRefused ? ["state.settings"] : []);
