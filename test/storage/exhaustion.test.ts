@@ -22,4 +22,12 @@ test("other errors without a name do not", () => {
     assert.not.ok(isFull(error));
 });
 
+test("a permission that Deno lacks is not blamed on the choice of the directory", () => {
+  const denied = systemError('Requires read access to "/srv", run again with the --allow-read flag');
+  const { message } = unusable("/srv/data", denied);
+  assert.match(message, "--allow-read");
+  assert.match(message, "reads in the directory above it");
+  assert.not.match(message, "Choose a directory");
+});
+
 test.run();
