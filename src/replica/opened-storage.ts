@@ -70,7 +70,7 @@ export class OpenedStorage {
     else done(undefined);
   }
 
-  closed(): Promise<unknown> {
+  closeAsync(): Promise<unknown> {
     return new Promise((resolve) => this.close(resolve));
   }
 }

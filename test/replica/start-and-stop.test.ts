@@ -9,7 +9,7 @@ import { ORIGIN } from "../../src/protocol/view.ts";
 import type { ReplicaEvent } from "../../src/replica/contract.ts";
 import { OpenedStorage } from "../../src/replica/opened-storage.ts";
 import type { ReplicaDriver } from "../../src/replica/replica.ts";
-import { createDriver } from "../../src/replica/start.ts";
+import { createDriver, startNode } from "../../src/replica/start.ts";
 import { rejection } from "../harness/rejection.ts";
 import { VirtualClock } from "../harness/virtual-clock.ts";
 import { NOTHING_DURABLE } from "./kit.ts";
@@ -81,6 +81,28 @@ test("the newest snapshot is restored before the core starts", async () => {
   );
   assert.is(stage.core.start?.restorePauseMs, 2, "the longest pause is known");
   assert.equal(stage.core.of("measured"), [{ type: "measured", work: "restore", ms: 5 }]);
+});
+
+test("a start that fails in its last step stops the replica before it closes the storage", async () => {
+  const stage = new Stage();
+  const failure = new Error("cannot serve");
+  let stepsAtClose: string[] | undefined;
+  const close = stage.disk.close.bind(stage.disk);
+  stage.disk.close = (done) => {
+    stepsAtClose ??= stage.core.seen.map(({ type }) => type);
+    close(done);
+  };
+  stage.core.answer = ({ type }) => (type === "stop" ? [{ type: "stopped" }] : []);
+  const starting = rejection(
+    startNode({
+      openDirectory: async () => ({ held: await OpenedStorage.open(stage.disk) }),
+      identify: async () => ({ setup: stage.setup, serve: () => Promise.reject(failure) }),
+    }),
+  );
+  await stage.clock.advance(100);
+  assert.is(await starting, failure);
+  assert.ok(stepsAtClose?.includes("stop"), "the core was told to stop first");
+  assert.is(stage.of("stopped").length, 1);
 });
 
 test("a node does not start on the data of another, and writes nothing", async () => {
