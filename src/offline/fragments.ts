@@ -12,7 +12,7 @@ import { LogShape } from "../storage/log-shape.ts";
 import { type Inventory, segmentName } from "../storage/names.ts";
 import type { Checkpoint, LogRecord, Metadata } from "../storage/records.ts";
 import { readSegmentHead } from "../storage/segment.ts";
-import { errorOf, ignoringFailure, type Steps } from "../storage/steps.ts";
+import { catchError, ignoringFailure, type Steps } from "../storage/steps.ts";
 import { StoredState } from "../storage/stored-state.ts";
 import { areDifferentIds } from "./mentions.ts";
 import { type Piece, survey } from "./survey.ts";
@@ -137,7 +137,7 @@ export function* readFragments(disk: DiskReader, { strays, segments, bytesOf }: 
       // A segment that was cleanly truncated shows only in that the next checkpoint does not match its end.
       if (end !== undefined && sameViewstamp(end, shape.end)) fragments.at(-1)!.learn(facts);
       else begin({ facts, start: shape.end, shape });
-    } else if (content.type !== "block" || errorOf(() => take(content.records)) !== undefined) isIntact = false;
+    } else if (content.type !== "block" || catchError(() => take(content.records)) !== undefined) isIntact = false;
   };
   const bytesIn = (number: number): number => bytesOf.get(segmentName(number)) ?? 0;
   const numbers = [...strays, ...segments];

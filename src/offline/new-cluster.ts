@@ -16,7 +16,7 @@ import type { ClusterId, Incarnation, Member, View, Viewstamp } from "../protoco
 import { ReplicatedState } from "../rsm/state/state.ts";
 import { movedHeader } from "../rsm/state/state-chunks.ts";
 import { readChunk } from "../storage/snapshot-reader.ts";
-import { call, errorOf, type Steps } from "../storage/steps.ts";
+import { call, catchError, type Steps } from "../storage/steps.ts";
 import { movedEntries, movedViewstamp } from "./relocation.ts";
 import type { Salvaged } from "./salvage.ts";
 
@@ -113,7 +113,7 @@ export function* clusterFromSalvage(options: SalvageOptions): Steps<NewCluster &
   const skip = highest - end.seqno + options.skip;
   // The starting state is saved first, because a failed execution leaves the machine in an unusable state.
   let begun = stored;
-  const lacking = errorOf(() => {
+  const lacking = catchError(() => {
     begun ??= emptyState(machine, machines?.origin);
   });
   const chunks = entries.length === 0 ? stored : yield* executeAll(options, machines?.origin, stored);
@@ -168,7 +168,7 @@ function versionsCalled(entries: readonly Entry[]): Map<string, number> {
     called.set(machine, Math.max(version, called.get(machine) ?? 0));
   };
   // A body that is not a call was refused when it executed, and changed nothing.
-  for (const { kind, body } of entries) if (kind === "command") errorOf(() => note(body));
+  for (const { kind, body } of entries) if (kind === "command") catchError(() => note(body));
   return called;
 }
 
@@ -206,9 +206,9 @@ function* executeAll(
     const restoration = state.restore(base);
     for (let index = 0; index < stored.count; index++) {
       const bytes = yield* stored.chunk(index);
-      if (errorOf(() => restoration.chunk(bytes)) !== undefined) return undefined;
+      if (catchError(() => restoration.chunk(bytes)) !== undefined) return undefined;
     }
-    if (errorOf(() => restoration.finish()) !== undefined) return undefined;
+    if (catchError(() => restoration.finish()) !== undefined) return undefined;
   } else if (origin !== undefined) state.begin(origin);
   else return undefined;
   try {

@@ -19,7 +19,7 @@ import {
   scanBlocks,
 } from "../storage/scan.ts";
 import { decodeCheckpoint } from "../storage/segment.ts";
-import { catching, errorOf, ignoringFailure, type Steps } from "../storage/steps.ts";
+import { catchError, catching, ignoringFailure, type Steps } from "../storage/steps.ts";
 
 /** A byte range of a file. */
 export interface Piece {
@@ -102,7 +102,7 @@ function* walk(
 
 function pieceOf(kind: FileKind, { offset, bytes, watermark, content }: Block): Piece {
   let read: Piece["content"] = { type: "block", watermark, records: [] };
-  const fault = errorOf(() => {
+  const fault = catchError(() => {
     if (kind !== "log") return;
     if (offset === HEAD_BYTES) read = { type: "checkpoint", checkpoint: decodeCheckpoint(content) };
     else read = { type: "block", watermark, records: [...readRecords(content)] };

@@ -13,7 +13,7 @@ import { PaddedFile } from "./padded-file.ts";
 import type { PreviousFiles } from "./previous.ts";
 import type { LogRecord } from "./records.ts";
 import { makeSegment, type OpenSegment } from "./segment.ts";
-import { closeQuietly, errorOf, inSequence, run, type Steps } from "./steps.ts";
+import { catchError, closeQuietly, inSequence, run, type Steps } from "./steps.ts";
 import type { StoredState } from "./stored-state.ts";
 import type { WatermarkFile } from "./watermark.ts";
 
@@ -131,7 +131,7 @@ export class LogWriter {
     const { stored, watermark, defer } = this.#options;
     this.#isBusy = true;
     this.#committing = waiting.map(({ done }) => done);
-    const fault = errorOf(() => {
+    const fault = catchError(() => {
       for (const { records } of waiting) for (const record of records) this.#take(record);
     });
     if (fault !== undefined) return defer(() => this.#fail(fault));

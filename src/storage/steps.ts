@@ -114,8 +114,8 @@ export function inSequence(calls: readonly Call[], done: Done): void {
   from(0);
 }
 
-/** Returns what `work` throws. `work` must not call any callback, whose errors would be caught too. */
-export function errorOf(work: () => void): Error | undefined {
+/** Runs `work`, and returns what it throws. `work` must not call any callback, whose errors would be caught too. */
+export function catchError(work: () => void): Error | undefined {
   try {
     work();
     return undefined;
@@ -123,3 +123,5 @@ export function errorOf(work: () => void): Error | undefined {
     return error instanceof Error ? error : new Error(String(error));
   }
 }
+
+export { catchError as errorOf };

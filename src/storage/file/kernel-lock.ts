@@ -11,7 +11,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { isMainThread } from "node:worker_threads";
 import { codeIn } from "../errors.ts";
-import { errorOf } from "../steps.ts";
+import { catchError } from "../steps.ts";
 import { identityOf, ownKernel } from "./owner.ts";
 import { createSmallFile } from "./user.ts";
 
@@ -60,7 +60,7 @@ export function borrowKernelLock(directory: string, scope: string | undefined): 
 
 /** Without the file, the lease decides alone. So a failure is left to the lease to report. */
 export function createMutex(directory: string): void {
-  if (process.platform !== "win32") errorOf(() => createSmallFile(join(directory, MUTEX_NAME)));
+  if (process.platform !== "win32") catchError(() => createSmallFile(join(directory, MUTEX_NAME)));
 }
 
 /** Never waits, and leaves the directory as it is. Where there is no such lock, it succeeds without a scope. */

@@ -14,7 +14,7 @@ import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
 import { codeIn } from "../errors.ts";
 import { MAX_RETRIES, RETRY_MS } from "../exhaustion.ts";
-import { errorOf } from "../steps.ts";
+import { catchError } from "../steps.ts";
 import { isOpenElsewhere } from "./calls.ts";
 import { type CallDisk, onThreadPool } from "./inline-calls.ts";
 import { createMutex, type KernelLock, tryKernelLock } from "./kernel-lock.ts";
@@ -112,7 +112,7 @@ function recallIfVanished(directory: string, seen: LockFile, kernel: KernelLock)
   if ((scope !== undefined && scope === kernel.scope) || locksIn(directory).some(({ number }) => number >= seen.number))
     return;
   // Without a start time the process can be proved dead, but not alive. It may have closed the directory and live on.
-  const error = errorOf(() =>
+  const error = catchError(() =>
     createSmallFile(join(directory, `owner-${seen.number}`), () => JSON.stringify({ pid, home })),
   );
   if (error !== undefined && codeIn(error) !== "EEXIST") throw error;
@@ -274,7 +274,7 @@ function take(
     number,
     fenced() {
       // A file that stays only makes the next owner wait.
-      for (const old of unfenced) errorOf(() => remove(old.path));
+      for (const old of unfenced) catchError(() => remove(old.path));
     },
     mayAnswer: (resume) => lease.mayAnswer(resume),
     confirm: (done) => lease.confirm(done),
