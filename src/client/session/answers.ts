@@ -17,8 +17,8 @@ export interface AnswerOwner {
   progress(): void;
   /** A message was refused temporarily and must be sent again. */
   refused(code: RefusalCode, text: string): void;
-  /** The node does not accept the credential of the connection any more. */
-  unauthorized(): void;
+  /** The node does not accept the credential of the connection any more. Returns whether calls wait for a new one. */
+  unauthorized(): boolean;
   notified(body: Uint8Array, session: SessionId): void;
 }
 
@@ -53,7 +53,9 @@ export class Answers {
     const driftPercent = welcome?.driftPercent ?? 0;
     const thrown = this.#thrown;
     this.#thrown = message.type === "thrown" ? message : undefined;
-    if ("code" in message && message.code === "UNAUTHORIZED") this.#owner.unauthorized();
+    // As a temporary refusal, the message is sent again after the renewal, like a call that is made a moment later.
+    if ("code" in message && message.code === "UNAUTHORIZED" && this.#owner.unauthorized())
+      message = { ...message, code: "OVERLOADED" };
     switch (message.type) {
       case "reply":
         if (this.#isOwn(message.session)) this.#replied(message.number, message.body, thrown);
