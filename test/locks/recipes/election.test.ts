@@ -203,6 +203,159 @@ test("a term that ends within 10 s of a hung body's re-election leaves no timer"
   assert.is(await timersLeft(world), 0);
 });
 
+async function leaveLoop(election) {
+  for await (const _ of election) break;
+}
+
+/** A service whose first term throws, and which campaigns again half a second later. */
+async function serve(world, elect, cleanUp = (_election) => {}) {
+  for (let hasFailed = false; ; hasFailed = true) {
+    const election = elect();
+    try {
+      for await (const _ of election) if (!hasFailed) throw new Error("the database is away");
+      return;
+    } catch {
+      await cleanUp(election);
+      await pause(world, 500);
+    }
+  }
+}
+
+/** Runs a program for two minutes, and returns its warnings with their times in whole seconds. */
+async function warningsOf(cache, program) {
+  const world = newService(cache);
+  const { locks, core } = candidate(world);
+  const other = candidate(world).locks;
+  const [warn, warned, start] = [console.warn, [], world.clock.now()];
+  console.warn = (text) => warned.push({ text, second: Math.floor((world.clock.now() - start) / 1000) });
+  try {
+    const ran = watch(program({ world, locks, core, other }));
+    await world.clock.advance(120_000);
+    assert.is(ran.error, undefined);
+  } finally {
+    console.warn = warn;
+  }
+  await inTime(world, Promise.all([locks.close(), other.close()]));
+  await world.clock.advance(100);
+  assert.is(await timersLeft(world), 0);
+  return warned;
+}
+
+for (const [what, program] of Object.entries({
+  "leaves its loop and goes on leading": ({ locks }) => leaveLoop(locks.elect("x")),
+  "closes its failed election and campaigns again": ({ world, locks }) =>
+    serve(
+      world,
+      () => locks.elect("x"),
+      (election) => election.close(),
+    ),
+  "loops again over its failed election, beside a second candidate": async ({ world, locks }) => {
+    const election = locks.elect("x");
+    terms(locks.elect("x"));
+    await serve(world, () => election);
+  },
+  "has two candidates whose bodies return at once": async ({ locks }) => {
+    terms(locks.elect("x"));
+    terms(locks.elect("x"));
+  },
+  "has two candidates without loops": async ({ locks }) => void [locks.elect("x"), locks.elect("x")],
+  "leaves one of its leader's two loops, beside a second candidate": async ({ locks }) => {
+    const election = locks.elect("x");
+    terms(election);
+    terms(locks.elect("x"));
+    await leaveLoop(election);
+  },
+  "leaves its loop, and waits in an election of another name": async ({ locks, other }) => {
+    other.elect("y");
+    await leaveLoop(locks.elect("x"));
+    terms(locks.elect("y"));
+  },
+  "leaves its loop while another client waits": async ({ locks, other }) => {
+    await leaveLoop(locks.elect("x"));
+    terms(other.elect("x"));
+  },
+  "leaves its loop, resigns to another client and campaigns again": async ({ world, locks, other }) => {
+    const election = locks.elect("x");
+    await leaveLoop(election);
+    other.elect("x");
+    await pause(world, 100);
+    terms(locks.elect("x"));
+    await election.leadership.resign();
+  },
+  "leaves its loop after a minute and closes 9 s later, beside a second candidate": async ({ world, locks }) => {
+    const election = locks.elect("x");
+    terms(locks.elect("x"));
+    for await (const _ of election) {
+      await pause(world, 60_000);
+      break;
+    }
+    await pause(world, 9000);
+    await election.close();
+  },
+  "leaves its loop, and closes a second candidate after 9 s": async ({ world, locks }) => {
+    await leaveLoop(locks.elect("x"));
+    const second = locks.elect("x");
+    await pause(world, 9000);
+    await second.close();
+  },
+  "leaves its loop beside a second candidate, and is paused until its session ends": async ({ world, locks, core }) => {
+    await leaveLoop(locks.elect("x"));
+    const second = locks.elect("x");
+    core.checksItself = true;
+    core.trustUntil(world.clock.now() + 5000);
+    world.clock.jump(11_000);
+    await pause(world, 1000);
+    await second.close();
+  },
+}))
+  eitherWay(`a program gets no warning if it ${what}`, async (cache) => {
+    assert.equal(await warningsOf(cache, program), []);
+  });
+
+for (const [what, second, program] of [
+  ["campaigns again after its body has thrown", 10, ({ world, locks }) => serve(world, () => locks.elect("x"))],
+  [
+    "leaves its loop after a second candidate has waited for a minute",
+    70,
+    async ({ world, locks }) => {
+      const election = locks.elect("x");
+      terms(locks.elect("x"));
+      await pause(world, 60_000);
+      await leaveLoop(election);
+    },
+  ],
+  [
+    "campaigns again and again",
+    10,
+    async ({ world, locks }) => {
+      await leaveLoop(locks.elect("x"));
+      for (let n = 0; n < 4; n++) {
+        const election = locks.elect("x");
+        await pause(world, 20_000);
+        await election.close();
+      }
+    },
+  ],
+  [
+    "is elected again in the election that it has left",
+    40,
+    async ({ world, locks, other }) => {
+      await leaveLoop(locks.elect("x"));
+      await other.request("x", { steal: true }, async () => {
+        await pause(world, 100);
+        terms(locks.elect("x"));
+        await pause(world, 30_000);
+      });
+    },
+  ],
+] as const)
+  eitherWay(`a program that does not close its election is warned once if it ${what}`, async (cache) => {
+    const warned = await warningsOf(cache, program);
+    assert.is(warned.length, 1);
+    assert.is(warned[0].second, second);
+    assert.match(warned[0].text, /election of "x" has waited 10 s.*close\(\)/);
+  });
+
 eitherWay("a term lasts for maxHoldMs at most, then others have their turn", async (cache) => {
   const world = newService(cache);
   const [a, b] = [candidate(world), candidate(world)];
