@@ -44,9 +44,26 @@ interface PendingCommand {
   readonly budget: number;
 }
 
+/** The threshold that applies to a command, and the bytes that are free below it. */
+interface Demand {
+  readonly kind: Kind;
+  readonly callee: Callee | undefined;
+  readonly free: number;
+}
+
 export interface Refusal {
   readonly code: RefusalCode;
   readonly text: string;
+}
+
+/**
+ * A command may be appended, and counts toward this kind's part of the quota. It is `unlimited` if it uses no quota, or
+ * if the state is far from the quota.
+ */
+export type Admission = Kind | "unlimited";
+
+export function isRefusal(verdict: Admission | Refusal): verdict is Refusal {
+  return typeof verdict !== "string";
 }
 
 const MEASURING: Refusal = {
@@ -79,33 +96,30 @@ export class MemoryLimits {
   /** Listing the uses visits every queue, so refusals share the list while the usage stays the same. */
   #uses: { readonly usage: Usage | undefined; readonly list: readonly MemoryUse[] } = { usage: undefined, list: [] };
   readonly #unmeasured: Partial<Record<Kind, UnmeasuredCommands>> = {};
-  /** The kind of the command that was checked last, if it uses quota and the state is near the quota. */
-  #checked: Kind | undefined;
 
   constructor(node: Dependencies) {
     this.#node = node;
     this.#ticks = new QuotaTicks(node);
   }
 
-  /** Why the request must not be appended now, if there is a reason. */
-  refusal(live: LiveSession, request: Request): Refusal | undefined {
-    if (request.skip) return undefined;
+  /** Whether the request may be appended now. */
+  check(live: LiveSession, request: Request): Admission | Refusal {
+    if (request.skip) return "unlimited";
     // The client was notified that this command failed, so a duplicate that arrives later must fail too.
     if (live.overQuota?.has(request.number) === true)
       return this.#quotaExceeded(request, this.#node.state.machine.access("command", request.body));
-    const refusal = this.#sessionRefusal(live, request) ?? this.#memoryRefusal(live, request);
-    if (refusal?.code !== "QUOTA_EXCEEDED") return refusal;
+    const verdict = this.#sessionRefusal(live, request) ?? this.#checkMemory(live, request);
+    if (!isRefusal(verdict) || verdict.code !== "QUOTA_EXCEEDED") return verdict;
     // Each final refusal takes memory, so a session gets final refusals only for a bounded range of request numbers
     // ahead.
     const { maxSessionReplies, maxPendingEntries } = this.#node.options;
     const share = Math.ceil(maxPendingEntries / this.#node.state.sessions.size);
     if (request.number - live.lastAppended > Math.min(maxSessionReplies, share)) return MEASURING;
     (live.overQuota ??= new Set()).add(request.number);
-    return refusal;
+    return verdict;
   }
 
-  /** Call right after `refusal` has let the request pass. */
-  appended(live: LiveSession, entry: Entry): void {
+  appended(live: LiveSession, entry: Entry, admission: Admission): void {
     live.overQuota?.delete(entry.number);
     if (entry.kind !== "command") return;
     live.lastCommandAt = entry.seqno;
@@ -118,9 +132,9 @@ export class MemoryLimits {
     this.#inputs.push({ callee, inputBytes: bytes, budget });
     this.#pending.commands++;
     this.#pending.bytes += bytes + budget;
-    if (this.#checked === undefined) return;
-    this.#wait.appended(this.#checked, entry.body.length);
-    this.#unmeasuredOf(this.#checked).add(entry.seqno, bytes);
+    if (admission === "unlimited") return;
+    this.#wait.appended(admission, entry.body.length);
+    this.#unmeasuredOf(admission).add(entry.seqno, bytes);
   }
 
   executed(entry: Entry, reply: Uint8Array | undefined): void {
@@ -139,58 +153,71 @@ export class MemoryLimits {
     return usage && this.#ticks.take(usage);
   }
 
-  #memoryRefusal(live: LiveSession, request: Request): Refusal | undefined {
-    const { meter, config, state } = this.#node;
-    const usage = meter.knownUsage(config.view);
-    const isMeasured = meter.usage(config.view) !== undefined;
-    const growth = meter.growth + this.#pending.bytes;
+  /** A command must fit the quota, and then the bound on retained replies. */
+  #checkMemory(live: LiveSession, request: Request): Admission | Refusal {
+    const usage = this.#usageNearQuota();
     const overReplies = this.#replyRefusal(live, request);
-    // No command has less free quota than a job for the longest queue. Well below that, the input need not be decoded.
-    const fitsAny =
-      usage === undefined || (isMeasured && growth + usage.quota * OWN_SHARE < leastFreeForJobs(usage, true));
-    this.#checked = undefined;
-    if (fitsAny && overReplies === undefined) return undefined;
-    const access = state.machine.access("command", request.body);
-    const ifItFits = access.grows && access.reserve !== "heldLocks" ? overReplies : undefined;
-    if (fitsAny) return ifItFits;
-    const { memory } = state.machine;
-    const callee = memory.calleeOf(request.body);
-    const isCounted = callee?.isCounted === true;
-    const claim = access.invalid === undefined ? memory.claimOf(request.body, live.session.id) : undefined;
+    // Far from both limits, the input need not be decoded.
+    if (usage === undefined && overReplies === undefined) return "unlimited";
+    const access = this.#node.state.machine.access("command", request.body);
+    const verdict = usage === undefined ? "unlimited" : this.#checkQuota(live, request, access, usage);
+    const isExempt = !access.grows || access.reserve === "heldLocks";
+    return isRefusal(verdict) || isExempt ? verdict : (overReplies ?? verdict);
+  }
+
+  /** The usage, unless every command fits. No command has less free quota than a job for the longest queue. */
+  #usageNearQuota(): Usage | undefined {
+    const { meter, config } = this.#node;
+    const usage = meter.usage(config.view);
+    if (usage === undefined) return meter.knownUsage(config.view);
+    const growth = meter.growth + this.#pending.bytes;
+    return growth + usage.quota * OWN_SHARE < leastFreeForJobs(usage, true) ? undefined : usage;
+  }
+
+  /** A command that does not fit waits. It is refused for good only if its kind has no free quota at all. */
+  #checkQuota(live: LiveSession, request: Request, access: CallAccess, usage: Usage): Admission | Refusal {
+    const { meter, config, state } = this.#node;
+    const demand = this.#demandOf(live, request, access, usage);
+    if (demand === undefined) return "unlimited";
+    const { kind, free } = demand;
+    if (kind === "writes" && meter.usage(config.view) === undefined) return MEASURING;
+    if (this.#fits(demand, access, usage) || this.#wait.letsPass(kind, request.body.length, this.#now)) return kind;
+    // While there is free quota, only the estimate of the growth is in the way, and it may be too high. And the
+    // session's last command may have been a delete, so we measure before we refuse, unless the kind is refused at once.
+    const isCurrent = state.appliedSeqno >= live.lastCommandAt && meter.through >= live.lastUncountedAt;
+    const isFinal = free <= 0 && (isCurrent || isRefusedAtOnce(kind, usage));
+    return isFinal ? this.#quotaExceeded(request, access) : MEASURING;
+  }
+
+  /** Gives `undefined` for a command that uses no quota. */
+  #demandOf({ session }: LiveSession, { body }: Request, access: CallAccess, usage: Usage): Demand | undefined {
+    const { memory } = this.#node.state.machine;
+    const callee = memory.calleeOf(body);
+    const claim = access.invalid === undefined ? memory.claimOf(body, session.id) : undefined;
     const freeJobBytes = access.grows ? freeForAddedJobs(usage, memory, access, claim) : undefined;
     // A user's command changes its own machine too, so its growth is estimated as that of any write.
-    const kind =
-      freeJobBytes === undefined || access.addsFrom === ANY_QUEUE ? kindOf(access, claim, usage, isCounted) : "jobs";
-    this.#checked = kind;
-    if (kind === undefined) return ifItFits;
-    if (kind === "writes" && !isMeasured) return MEASURING;
+    const addsOnlyJobs = freeJobBytes !== undefined && access.addsFrom !== ANY_QUEUE;
+    const kind = addsOnlyJobs ? "jobs" : kindOf(access, claim, usage, callee?.isCounted === true);
+    return kind && { kind, callee, free: freeJobBytes ?? freeFor(kind, access, claim, usage, body.length) };
+  }
+
+  /** Whether the growth that is not measured yet leaves free quota. If it may not, the measurement is hurried. */
+  #fits({ kind, callee, free }: Demand, { reserve }: CallAccess, { quota }: Usage): boolean {
+    const { meter, state } = this.#node;
+    const isCounted = callee?.isCounted === true;
+    const own = this.#unmeasuredOf(kind);
     // What a counted command adds is known once it is executed, so it waits only for pending commands.
-    this.#unmeasuredOf(kind).measured(isCounted && kind !== "locks" ? state.appliedSeqno : meter.through);
-    const free = freeJobBytes ?? freeFor(kind, access, claim, usage, request.body.length);
-    if ((isCounted ? this.#pending.bytes : growth) < free) return ifItFits;
+    own.measured(isCounted && kind !== "locks" ? state.appliedSeqno : meter.through);
+    if (this.#pending.bytes + (isCounted ? 0 : meter.growth) < free) return true;
     meter.hurry();
-    if (this.#fitsOwnShare(kind, access, usage.quota, free, meter.budgetOf(callee))) return ifItFits;
-    if (this.#wait.letsPass(kind, request.body.length, this.#now)) return ifItFits;
-    // The estimate of the growth may be too high, so it only makes the client wait.
-    if (free > 0) return MEASURING;
-    // The session's last command may have been a delete that freed quota, so we measure before we refuse, unless this
-    // kind is refused at once.
-    const isCurrent = state.appliedSeqno >= live.lastCommandAt && meter.through >= live.lastUncountedAt;
-    return isRefusedAtOnce(kind, usage) || isCurrent ? this.#quotaExceeded(request, access) : MEASURING;
+    // Deletes, results and locks go on during a measurement, so the growth assumed for all commands may never fall
+    // below the free quota. A command therefore waits only for those of its own kind.
+    if (reserve !== undefined && kind !== "jobs") return own.growth(0) < Math.min(free, quota * RESERVES[reserve]);
+    return own.growth(meter.budgetOf(callee)) < Math.min(free, quota * OWN_SHARE);
   }
 
   #unmeasuredOf(kind: Kind): UnmeasuredCommands {
     return (this.#unmeasured[kind] ??= new UnmeasuredCommands());
-  }
-
-  /**
-   * Deletes, results and locks go on during a measurement, so the growth assumed for all commands may never fall below
-   * the free quota. A command therefore waits only for those of its own kind.
-   */
-  #fitsOwnShare(kind: Kind, { reserve }: CallAccess, quota: number, free: number, budget: number): boolean {
-    const own = this.#unmeasuredOf(kind);
-    if (reserve !== undefined && kind !== "jobs") return own.growth(0) < Math.min(free, quota * RESERVES[reserve]);
-    return own.growth(budget) < Math.min(free, quota * OWN_SHARE);
   }
 
   /**

@@ -80,9 +80,9 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SERVING,
-        find: "this.#limits.appended(live, entry);",
+        find: "this.#limits.appended(live, entry, verdict);",
         replace:
-          'this.#limits.appended(live, entry);\nif (message.skip) output.answer(client, { type: "reply", session: message.session, number: message.number, body: EMPTY });',
+          'this.#limits.appended(live, entry, verdict);\nif (message.skip) output.answer(client, { type: "reply", session: message.session, number: message.number, body: EMPTY });',
       },
     ],
   },
