@@ -9,12 +9,17 @@ export function problemsOf(samples: readonly Sample[]): string[] {
   const texts = [...files].flatMap(([file, { code, modules }]) =>
     Object.entries({ ...modules, "sample.ts": code }).map(([name, text]) => [join(dirname(file), name), text] as const),
   );
-  const program = ts.createProgram([...files.keys()], readersOptions(), hostOf(new Map(texts)));
+  const program = programOf([...files.keys()], new Map(texts));
   return [...files].flatMap(([file, { place }]) => {
     const source = program.getSourceFile(file);
     const found = [...program.getSyntacticDiagnostics(source), ...program.getSemanticDiagnostics(source)];
     return found.map(({ messageText }) => `${place}: ${ts.flattenDiagnosticMessageText(messageText, " ")}`);
   });
+}
+
+/** `texts` has the files that are not on the disk. */
+export function programOf(paths: readonly string[], texts: ReadonlyMap<string, string>): ts.Program {
+  return ts.createProgram(paths, readersOptions(), hostOf(texts));
 }
 
 /** Our strictness, without what is only asked of code that is published. */
