@@ -1,5 +1,5 @@
 /**
- * Runs the node of `open` beside the application, where no thread can.
+ * Runs the node of `open` beside the application, where no thread can or none is wanted.
  * @module
  */
 import { invalidOption } from "../protocol/option-checks.ts";
@@ -16,8 +16,7 @@ export async function startInMainThread(settings: NodeSettings, parts: NodeParts
     throw invalidOption("machinesUrl", `machinesUrl could not be loaded: ${cause.message}`);
   });
   const machines = [...given, ...loaded.filter(({ name }) => !given.some((one) => one.name === name))];
-  // A hanging disk must not block the application.
-  const node = await startInThisThread({ ...settings, inlineSync: false }, { ...parts, machines });
+  const node = await startInThisThread(settings, { ...parts, machines });
   if (node === undefined) return undefined;
   const near: Channel = new Channel((message) => void Promise.resolve().then(() => far.receive(message)));
   const far: Channel = new Channel((message) => void Promise.resolve().then(() => near.receive(message)), node.accept);

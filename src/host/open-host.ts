@@ -32,9 +32,11 @@ export async function loadAndOpen(options: OpenOptions): Promise<Handle> {
 }
 
 /** A guess from unchecked options that a thread will run only the built-in machines. A wrong one costs only time. */
-function isPlainNode({ data, shared, cluster, server, transport, machines, machinesUrl }: OpenOptions): boolean {
+function isPlainNode(options: OpenOptions): boolean {
+  const { data, shared, cluster, server, transport, machines, machinesUrl, thread } = options;
   const { VIEWSTAMP_DATA, VIEWSTAMP_CLUSTER, VIEWSTAMP_MACHINE } = process.env;
   const others = [
+    thread === false,
     shared,
     cluster,
     server,

@@ -20,15 +20,19 @@ export async function startInSomeThread(
 ): Promise<RunningNode | undefined> {
   const { tls, machines = [] } = options;
   const observer = reporterOf(options.observer);
+  const isChosen = options.thread === false && namesOneNode(settings);
   const inMainThread = async (reason: string, current: NodeSettings): Promise<RunningNode | undefined> => {
     const { startInMainThread } = await import("./main-thread.ts").catch((cause: Error) => {
       const text = `the node's code could not be loaded (${cause.message}). If the package was replaced, restart this process`;
       throw new Error(text, { cause });
     });
-    return startInMainThread(current, { machines, transport, observer, thread: `main thread: ${reason}` });
+    // A hanging disk must not block an application that has not asked for that.
+    const inlineSync = isChosen && current.inlineSync;
+    const thread = `main thread: ${reason}`;
+    return startInMainThread({ ...current, inlineSync }, { machines, transport, observer, thread });
   };
   let node: RunningNode | undefined;
-  const reason = whyMainThread(options);
+  const reason = isChosen ? "it was opened with thread: false" : whyMainThread(options);
   try {
     node = await (reason === undefined
       ? startInOwnThread({ threads, settings, observer, tls: typeof tls === "object" ? () => tls : tls })
@@ -46,6 +50,11 @@ export async function startInSomeThread(
       console.error(`viewstamp: the node in ${settings.data} has stopped, and ${effect}.`, error);
   });
   return node;
+}
+
+/** In a larger cluster, an application that blocks its node would cause a failover. */
+function namesOneNode({ cluster = [], id = cluster[0]?.id }: NodeSettings): boolean {
+  return cluster.every((node) => node.id === id);
 }
 
 function whyMainThread({ server, transport, machines = [], machinesUrl }: OpenOptions): string | undefined {
