@@ -43,6 +43,18 @@ test("a transport that reorders two frames fails", async () => {
   assert.is(await firstFailure(transportThat((frames) => frames).filter(({ name }) => /in order/.test(name))), "none");
 });
 
+test("a transport whose addresses have no host fails, because no node could start on it", async () => {
+  const inner = memory();
+  const transport = () => ({
+    dial: (_, handler) => inner.dial("memory://a", handler),
+    listen: (url, ...rest) => inner.listen("memory://a", ...rest).then((one) => ({ url, close: () => one.close() })),
+  });
+  const failureAt = (url) =>
+    firstFailure(transportTests({ transport, freshUrl: () => url }).filter(({ name }) => /has a host/.test(name)));
+  assert.is(await failureAt("unix://localhost/run/a"), "none");
+  assert.match(await failureAt("unix:///run/a"), "has a host");
+});
+
 function storageThat(change) {
   const freshData = () => {
     const storage = memoryStorage();
