@@ -181,3 +181,8 @@ compiles("a spread keeps the types of the state and of the other calls", () => {
     commands: { ...narrow.commands, b: command(v.null(), (state) => state.b) },
   });
 });
+
+compiles("a version may say that it drops the tick", () => {
+  const one = defineMachine({ name: "a", version: 1, init, commands: {}, deadline: () => 1, tick() {} });
+  defineMachine({ name: "a", version: 2, previous: one, init, migrate: (old) => old, commands: {}, tick: undefined });
+});
