@@ -104,7 +104,7 @@ export interface AcquiredLock extends Lock {
    * such a loop, `close` the client before calling `process.exit`.
    */
   release(): Promise<void>;
-  /** Calls `release`, for `await using`. */
+  /** Calls `release`, for `await using`. After `maxHoldMs`, it leaves a lock with `lockDelayMs` to that delay. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
@@ -134,7 +134,7 @@ export interface LockGroup {
 export interface AcquiredLocks extends LockGroup {
   /** Releases all of the locks, and resolves once other clients can acquire them. */
   release(): Promise<void>;
-  /** Calls `release`, for `await using`. */
+  /** Calls `release`, for `await using`. After `maxHoldMs`, it leaves a lock with `lockDelayMs` to that delay. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
