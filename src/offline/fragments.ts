@@ -5,14 +5,14 @@
  */
 
 import type { Entry } from "../protocol/entry.ts";
-import { assert } from "../protocol/errors.ts";
 import { ORIGIN, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
 import type { DiskReader } from "../storage/disk.ts";
+import { Contradiction, tryDecoding } from "../storage/errors.ts";
 import { LogShape } from "../storage/log-shape.ts";
 import { type Inventory, segmentName } from "../storage/names.ts";
 import type { Checkpoint, LogRecord, Metadata } from "../storage/records.ts";
 import { readSegmentHead } from "../storage/segment.ts";
-import { catchError, ignoringFailure, type Steps } from "../storage/steps.ts";
+import { ignoringFailure, type Steps } from "../storage/steps.ts";
 import { StoredState } from "../storage/stored-state.ts";
 import { areDifferentIds } from "./mentions.ts";
 import { type Piece, survey } from "./survey.ts";
@@ -60,7 +60,7 @@ export class Fragment {
     return this.#has(at) ? this.#entries.filter(({ seqno }) => seqno > at.seqno) : undefined;
   }
 
-  /** @throws {ViewstampError} `Internal` if the record contradicts those before it */
+  /** @throws {Contradiction} if the record cannot follow those before it */
   apply(record: LogRecord): void {
     if (record.kind === "append") for (const entry of record.entries) this.#append(entry);
     else if (record.kind === "truncate") this.#truncate(record.seqno);
@@ -70,7 +70,8 @@ export class Fragment {
 
   #append(entry: Entry): void {
     const last = this.#entries.at(-1) ?? this.#start;
-    assert(last === undefined || entry.seqno === last.seqno + 1, `entry ${entry.seqno} is out of sequence`);
+    if (last !== undefined && entry.seqno !== last.seqno + 1)
+      throw new Contradiction(`entry ${entry.seqno} is out of sequence`);
     if (last === undefined && entry.seqno === 1) this.#start = ORIGIN;
     this.#entries.push(entry);
   }
@@ -125,9 +126,10 @@ export function* readFragments(disk: DiskReader, { strays, segments, bytesOf }: 
     previousBytes > 0 &&
     !isForeign(facts) &&
     !areDifferentIds(facts.identity?.incarnation, fragments.at(-1)?.facts.identity?.incarnation);
-  const take = (records: readonly LogRecord[]): void => {
+  const take = (records: readonly LogRecord[]): true => {
     if (!isIntact) begin({ facts: fragments.at(-1)?.facts, start: undefined });
     for (const record of records) fragments.at(-1)!.apply(record);
+    return true;
   };
   const visit = ({ content }: Piece): void => {
     if (content.type === "checkpoint") {
@@ -137,7 +139,7 @@ export function* readFragments(disk: DiskReader, { strays, segments, bytesOf }: 
       // A segment that was cleanly truncated shows only in that the next checkpoint does not match its end.
       if (end !== undefined && sameViewstamp(end, shape.end)) fragments.at(-1)!.learn(facts);
       else begin({ facts, start: shape.end, shape });
-    } else if (content.type !== "block" || catchError(() => take(content.records)) !== undefined) isIntact = false;
+    } else if (content.type !== "block" || !tryDecoding(() => take(content.records))) isIntact = false;
   };
   const bytesIn = (number: number): number => bytesOf.get(segmentName(number)) ?? 0;
   const numbers = [...strays, ...segments];

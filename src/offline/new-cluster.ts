@@ -15,8 +15,9 @@ import type { DurableMachines, Storage } from "../protocol/storage.ts";
 import type { ClusterId, Incarnation, Member, View, Viewstamp } from "../protocol/view.ts";
 import { ReplicatedState } from "../rsm/state/state.ts";
 import { movedHeader } from "../rsm/state/state-chunks.ts";
+import { isBug, tryDecoding } from "../storage/errors.ts";
 import { readChunk } from "../storage/snapshot-reader.ts";
-import { call, catchError, type Steps } from "../storage/steps.ts";
+import { call, catchUnlessBug, type Steps } from "../storage/steps.ts";
 import { movedEntries, movedViewstamp } from "./relocation.ts";
 import type { Salvaged } from "./salvage.ts";
 
@@ -113,7 +114,7 @@ export function* clusterFromSalvage(options: SalvageOptions): Steps<NewCluster &
   const skip = highest - end.seqno + options.skip;
   // The starting state is saved first, because a failed execution leaves the machine in an unusable state.
   let begun = stored;
-  const lacking = catchError(() => {
+  const lacking = catchUnlessBug(() => {
     begun ??= emptyState(machine, machines?.origin);
   });
   const chunks = entries.length === 0 ? stored : yield* executeAll(options, machines?.origin, stored);
@@ -168,7 +169,7 @@ function versionsCalled(entries: readonly Entry[]): Map<string, number> {
     called.set(machine, Math.max(version, called.get(machine) ?? 0));
   };
   // A body that is not a call was refused when it executed, and changed nothing.
-  for (const { kind, body } of entries) if (kind === "command") catchError(() => note(body));
+  for (const { kind, body } of entries) if (kind === "command") tryDecoding(() => note(body));
   return called;
 }
 
@@ -206,15 +207,16 @@ function* executeAll(
     const restoration = state.restore(base);
     for (let index = 0; index < stored.count; index++) {
       const bytes = yield* stored.chunk(index);
-      if (catchError(() => restoration.chunk(bytes)) !== undefined) return undefined;
+      if (catchUnlessBug(() => restoration.chunk(bytes)) !== undefined) return undefined;
     }
-    if (catchError(() => restoration.finish()) !== undefined) return undefined;
+    if (catchUnlessBug(() => restoration.finish()) !== undefined) return undefined;
   } else if (origin !== undefined) state.begin(origin);
   else return undefined;
   try {
     for (const entry of entries) state.apply(entry, found.facts.machines?.outcomes);
     return chunksOf(state);
-  } catch {
+  } catch (error) {
+    if (isBug(error)) throw error;
     return undefined;
   }
 }

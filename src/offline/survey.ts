@@ -6,7 +6,7 @@
 
 import { type FileId, type FileKind, HEAD_BYTES, ID_BYTES, ID_OFFSET } from "../storage/blocks.ts";
 import type { DiskReader } from "../storage/disk.ts";
-import { Corruption, OtherKind, Unreadable } from "../storage/errors.ts";
+import { Corruption, isInvalidContent, OtherKind, Unreadable } from "../storage/errors.ts";
 import { type Checkpoint, type LogRecord, readRecords } from "../storage/records.ts";
 import {
   type Block,
@@ -19,7 +19,7 @@ import {
   scanBlocks,
 } from "../storage/scan.ts";
 import { decodeCheckpoint } from "../storage/segment.ts";
-import { catchError, catching, ignoringFailure, type Steps } from "../storage/steps.ts";
+import { catching, ignoringFailure, type Steps } from "../storage/steps.ts";
 
 /** A byte range of a file. */
 export interface Piece {
@@ -43,7 +43,7 @@ export interface Surveyed {
   readonly bytes: number;
 }
 
-/** Visits every piece in order. Corruption is reported as a piece; only an I/O error fails the call. */
+/** Visits every piece in order. Corruption is reported as a piece; only an I/O error or a bug fails the call. */
 export function* survey(disk: DiskReader, file: Surveyed, visit: (piece: Piece) => void): Steps {
   const head = yield* catching(Corruption, readFileHead(disk, file.name, file.kind));
   if (!(head instanceof Corruption)) return yield* walk(disk, file, head, visit);
@@ -73,7 +73,7 @@ function* walk(
   let reached = HEAD_BYTES;
   const take = (block: Block): void => {
     reached = block.offset + block.bytes;
-    visit(pieceOf(kind, block));
+    visit({ offset: block.offset, bytes: block.bytes, content: contentOf(kind, block) });
   };
   let from = HEAD_BYTES;
   try {
@@ -100,12 +100,13 @@ function* walk(
   }
 }
 
-function pieceOf(kind: FileKind, { offset, bytes, watermark, content }: Block): Piece {
-  let read: Piece["content"] = { type: "block", watermark, records: [] };
-  const fault = catchError(() => {
-    if (kind !== "log") return;
-    if (offset === HEAD_BYTES) read = { type: "checkpoint", checkpoint: decodeCheckpoint(content) };
-    else read = { type: "block", watermark, records: [...readRecords(content)] };
-  });
-  return { offset, bytes, content: fault === undefined ? read : { type: "bad", why: fault.message } };
+function contentOf(kind: FileKind, { offset, watermark, content }: Block): Piece["content"] {
+  if (kind !== "log") return { type: "block", watermark, records: [] };
+  try {
+    if (offset === HEAD_BYTES) return { type: "checkpoint", checkpoint: decodeCheckpoint(content) };
+    return { type: "block", watermark, records: [...readRecords(content)] };
+  } catch (error) {
+    if (!isInvalidContent(error)) throw error;
+    return { type: "bad", why: error.message };
+  }
 }

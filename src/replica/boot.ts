@@ -10,6 +10,7 @@ import type { ReplicatedMachine, SupportedVersions } from "../protocol/machine.t
 import { supportedVersionsText } from "../protocol/machine-versions.ts";
 import type { DurableState, SnapshotInfo, Storage } from "../protocol/storage.ts";
 import type { Incarnation, Viewstamp } from "../protocol/view.ts";
+import { isBug } from "../storage/errors.ts";
 import { type Call, call, type Steps } from "../storage/steps.ts";
 import type { CoreFactory, ReplicaSetup } from "./contract.ts";
 import { refuseForeign } from "./data-owner.ts";
@@ -90,7 +91,7 @@ function* restore({ setup, machine, coreFactory }: Booting, { at, chunks }: Snap
     try {
       work();
     } catch (error) {
-      throw unrestored(at, machine.supported, error);
+      throw isBug(error) ? error : unrestored(at, machine.supported, error);
     }
     longestMs = Math.max(longestMs, environment.now() - began);
   };

@@ -3,7 +3,7 @@
  * I/O error is reported as `StorageFailed`, and a bug of ours as `Internal`.
  * @module
  */
-import { ViewstampError } from "../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../protocol/errors.ts";
 
 /** Durable bytes differ from what was written. The storage quarantines all its data. */
 export class Corruption extends Error {
@@ -12,6 +12,9 @@ export class Corruption extends Error {
 
 /** A part of a file that the disk fails to read, also when retried. */
 export class Unreadable extends Corruption {}
+
+/** A record that cannot follow those before it. In a stored log that is corruption, and in a write it is a bug. */
+export class Contradiction extends Corruption {}
 
 /** An intact header of another kind of file. */
 export class OtherKind extends Corruption {
@@ -38,9 +41,15 @@ export function codeIn(error: unknown): string {
   return QUOTA_ERRNOS.includes(errno) || /quota exceeded \(os error/i.test(message) ? "EDQUOT" : String(code);
 }
 
-/** The errors that the engine throws at faulty code. Those of `node:fs` have a code. */
+/** A failed `assert`, or an error that the engine throws at faulty code. Those of `node:fs` have a code. */
 export function isBug(error: unknown): boolean {
+  if (hasCode(error, "Internal")) return true;
   return [TypeError, RangeError, ReferenceError].some((kind) => error instanceof kind) && codeIn(error) === "";
+}
+
+/** Whether a decoder or a log has refused an intact block. Nothing else that they throw is a verdict on the bytes. */
+export function isInvalidContent(error: unknown): error is Error {
+  return hasCode(error, "BadMessage") || error instanceof Contradiction;
 }
 
 /** `undefined` if the decoder refuses the bytes. */
@@ -48,7 +57,7 @@ export function tryDecoding<T>(decode: () => T): T | undefined {
   try {
     return decode();
   } catch (error) {
-    if (isBug(error)) throw error;
+    if (!isInvalidContent(error)) throw error;
     return undefined;
   }
 }
@@ -65,7 +74,7 @@ export function messageOf(error: unknown): string {
 export function asStorageError(error: unknown, location: string): ViewstampError {
   if (error instanceof ViewstampError) return error;
   const what = messageOf(error);
-  if (isBug(error))
+  if (isBug(error) || error instanceof Contradiction)
     return new ViewstampError("Internal", `a bug in the storage of ${location}: ${what}`, { cause: error });
   if (error instanceof NewerFormat) {
     return new ViewstampError(

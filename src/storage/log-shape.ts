@@ -2,9 +2,9 @@
  * A log without its entries: where it begins, and which view appended which indexes.
  * @module
  */
-import { assert } from "../protocol/errors.ts";
 import type { Run } from "../protocol/messages.ts";
 import { ORIGIN, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
+import { Contradiction } from "./errors.ts";
 
 export class LogShape {
   #base: Viewstamp = ORIGIN;
@@ -35,16 +35,15 @@ export class LogShape {
 
   append({ vid, seqno }: Viewstamp): void {
     const end = this.end;
-    assert(
-      seqno === end.seqno + 1 && vid >= end.vid,
-      `entry ${vid}.${seqno} is appended after ${end.vid}.${end.seqno}`,
-    );
+    if (seqno !== end.seqno + 1 || vid < end.vid)
+      throw new Contradiction(`entry ${vid}.${seqno} is appended after ${end.vid}.${end.seqno}`);
     if (this.#runs.length > 0 && vid === end.vid) this.#runs.pop();
     this.#runs.push({ vid, lastSeqno: seqno });
   }
 
   truncate(seqno: number): void {
-    assert(seqno >= this.#base.seqno, `the log is cut at ${seqno}, before its base ${this.#base.seqno}`);
+    if (seqno < this.#base.seqno)
+      throw new Contradiction(`the log is cut at ${seqno}, before its base ${this.#base.seqno}`);
     const index = this.#runAt(seqno);
     const run = this.#runs[index];
     if (run === undefined) return;
@@ -55,7 +54,8 @@ export class LogShape {
 
   /** Makes the log begin after `at`, and returns whether it contained `at`. If it did not, all entries are dropped. */
   rebase(at: Viewstamp): boolean {
-    assert(at.seqno >= this.#base.seqno, `the log's base goes back from ${this.#base.seqno} to ${at.seqno}`);
+    if (at.seqno < this.#base.seqno)
+      throw new Contradiction(`the log's base goes back from ${this.#base.seqno} to ${at.seqno}`);
     const contained = this.contains(at);
     this.#runs = contained ? this.#runs.filter((run) => run.lastSeqno > at.seqno) : [];
     this.#base = at;

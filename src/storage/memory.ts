@@ -6,6 +6,7 @@ import { ViewstampError } from "../protocol/errors.ts";
 import type { RecordedResult } from "../protocol/results.ts";
 import type { Done, DurableState, SnapshotWriter, Storage, StorageRecord } from "../protocol/storage.ts";
 import { type ClusterId, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
+import { asStorageError } from "./errors.ts";
 import { StoredState } from "./stored-state.ts";
 
 /**
@@ -131,7 +132,7 @@ class MemoryStorage implements Storage {
       try {
         act();
       } catch (fault) {
-        error = fault instanceof Error ? fault : new Error(String(fault));
+        error = asStorageError(fault, "memory");
         if (!(fault instanceof ViewstampError && fault.code === "Closed")) this.#failure = error;
       }
     }

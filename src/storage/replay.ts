@@ -6,9 +6,8 @@
 
 import { LazyEntry } from "../protocol/codec/lazy-entry.ts";
 import type { Entry } from "../protocol/entry.ts";
-import { ViewstampError } from "../protocol/errors.ts";
 import type { DiskReader } from "./disk.ts";
-import { Corruption } from "./errors.ts";
+import { Corruption, isInvalidContent } from "./errors.ts";
 import { type Inventory, segmentName } from "./names.ts";
 import { readRecords } from "./records.ts";
 import { type Block, scanTorn, scanWhole } from "./scan.ts";
@@ -146,6 +145,6 @@ function replay({ name }: SegmentHead, { content, offset }: Block, stored: Store
       stored.apply(record.kind === "append" ? { ...record, entries: record.entries.map(asLazy) } : record);
     }
   } catch (error) {
-    throw error instanceof ViewstampError ? new Corruption(`${name} at byte ${offset}: ${error.message}`) : error;
+    throw isInvalidContent(error) ? new Corruption(`${name} at byte ${offset}: ${error.message}`) : error;
   }
 }

@@ -14,10 +14,11 @@ import type { RecordedRows } from "../protocol/rows.ts";
 import type { Done } from "../protocol/storage.ts";
 import { BLOCK_HEAD_BYTES, blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf } from "./blocks.ts";
 import type { Disk, DiskFile, DiskReader } from "./disk.ts";
+import { tryDecoding } from "./errors.ts";
 import { RESULT_NAME, ROWS_NAME, temporaryName } from "./names.ts";
 import { makeFile } from "./new-file.ts";
 import { readFirstBlock } from "./scan.ts";
-import { run, type Steps } from "./steps.ts";
+import { ignoringFailure, run, type Steps } from "./steps.ts";
 
 const SECTOR_BYTES = 512;
 
@@ -115,12 +116,8 @@ export function* readRows(disk: DiskReader, bytes: number): Steps<RecordedRows |
 }
 
 function* readRecord<T>(disk: DiskReader, name: string, limit: number, schema: Schema<T>): Steps<T | undefined> {
-  try {
-    const block = yield* readFirstBlock(disk, name, "result", limit);
-    return block && parse(schema, readValue(new Reader(block.content)), "result");
-  } catch {
-    return undefined;
-  }
+  const block = yield* ignoringFailure(readFirstBlock(disk, name, "result", limit));
+  return block && tryDecoding(() => parse(schema, readValue(new Reader(block.content)), "result"));
 }
 
 function blockAround(record: object, id: FileId): Uint8Array {

@@ -124,4 +124,11 @@ export function catchError(work: () => void): Error | undefined {
   }
 }
 
+/** Like `catchError`, but a bug is still thrown. */
+export function catchUnlessBug(work: () => void): Error | undefined {
+  const error = catchError(work);
+  if (isBug(error)) throw error;
+  return error;
+}
+
 export { catchError as errorOf };

@@ -87,7 +87,7 @@ export class StoredState {
     this.#entries = undefined;
   }
 
-  /** @throws {ViewstampError} `Internal` if the record contradicts those before it */
+  /** @throws {Contradiction} if the record cannot follow those before it */
   apply(record: LogRecord): void {
     switch (record.kind) {
       case "identity":

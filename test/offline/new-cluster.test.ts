@@ -6,19 +6,24 @@ import { kv } from "../../src/kv/machine.ts";
 import type { AnyMachine } from "../../src/machine/definition.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { clusterFromSalvage, type NewCluster } from "../../src/offline/new-cluster.ts";
-import type { Salvaged } from "../../src/offline/salvage.ts";
+import { type Salvaged, salvage } from "../../src/offline/salvage.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import { LazyEntry } from "../../src/protocol/codec/lazy-entry.ts";
 import { encodeUpgrade } from "../../src/protocol/codec/upgrade-body.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
+import { ViewstampError } from "../../src/protocol/errors.ts";
 import type { MachineVersion } from "../../src/protocol/machine.ts";
 import { ORIGIN, type Viewstamp } from "../../src/protocol/view.ts";
 import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import { askState } from "../../src/simulator/oracle/replay.ts";
-import { run } from "../../src/storage/steps.ts";
+import { run, runAsync } from "../../src/storage/steps.ts";
+import { rejection } from "../harness/rejection.ts";
 import { tester, testerOf } from "../simulation/workloads/tester-machine.ts";
+import { CrashDisk } from "../storage/crash-disk.ts";
+import { commit, open, write, writeChunk } from "../storage/drive.ts";
+import { storageOn } from "../storage/process-run.ts";
 
 const SESSION = { vid: 1, seqno: 1 };
 const SKIP = 1000;
@@ -133,6 +138,57 @@ test("a program that does not have the machines makes nothing of a log without a
   const { made, error } = recovered([tester], SKIP);
   assert.is(made, undefined);
   assert.match(error?.message ?? "", /--skip 0/);
+});
+
+/** A recovery of `ENTRIES`, of which a stored snapshot covers the first two if `hasSnapshot`. */
+async function recoverWith(machine, hasSnapshot) {
+  const disk = new CrashDisk();
+  const storage = storageOn(disk);
+  await open(storage);
+  const begun = { kind: "machines", origin: [{ name: "kv", version: 1 }], promised: [] };
+  await write(storage, begun, { kind: "append", entries: ENTRIES });
+  if (hasSnapshot) {
+    const state = stateOf({ entries: ENTRIES.slice(0, 2) });
+    const writer = storage.writeSnapshot(state.applied);
+    for (const chunk of { [Symbol.iterator]: () => state.snapshot() }) await writeChunk(writer, chunk);
+    await commit(writer);
+  }
+  const found = await runAsync(salvage(disk, () => undefined));
+  const member = { id: "a", incarnation: "0123456789abcdef", url: "memory://a" };
+  return runAsync(clusterFromSalvage({ clusterId: "c1", found, member, skip: SKIP, machine }));
+}
+
+test("a bug of ours fails a recovery, whereas a machine's failure only renumbers the entries", async () => {
+  const plants = [
+    (machine, fail) => (machine.restore = () => ({ chunk: fail, finish() {} })),
+    (machine, fail) => (machine.restore = () => ({ chunk() {}, finish: fail })),
+    (machine, fail) => (machine.apply = fail),
+    (machine, fail) => (machine.snapshot = fail),
+  ];
+  const failingWith = (plant, error) => {
+    const machine = replicated([kv]);
+    plant(machine, () => {
+      throw error;
+    });
+    return machine;
+  };
+  assert.is((await recoverWith(replicated([kv]), true)).isRenumbered, false);
+  for (const plant of plants) {
+    for (const bug of [new TypeError("a bug"), new ViewstampError("Internal", "broken invariant")])
+      assert.is(await rejection(recoverWith(failingWith(plant, bug), true)), bug, String(plant));
+    const failure = new ViewstampError("MachineFailed", "the hook failed", { cause: new TypeError("the user's bug") });
+    assert.is((await recoverWith(failingWith(plant, failure), true)).isRenumbered, true, String(plant));
+  }
+});
+
+test("a bug in saving the empty state fails a recovery, although the log could be executed", async () => {
+  const machine = replicated([kv]);
+  const bug = new TypeError("a bug");
+  machine.snapshot = () => {
+    delete machine.snapshot;
+    throw bug;
+  };
+  assert.is(await rejection(recoverWith(machine, false)), bug);
 });
 
 test.run();

@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import { encodeUpgrade } from "../../src/protocol/codec/upgrade-body.ts";
-import { ViewstampError } from "../../src/protocol/errors.ts";
+import { assert as invariant, ViewstampError } from "../../src/protocol/errors.ts";
 import { VERSION } from "../../src/protocol/release.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
 import type { ReplicaEvent } from "../../src/replica/contract.ts";
@@ -182,6 +182,19 @@ test("a snapshot of another machine is a clear error", async () => {
   const error = await rejection(stage.start(), ViewstampError);
   assert.is(error.code, "WrongMachine");
   assert.ok(error.message.includes('"kv" version 1'));
+});
+
+test("a bug of ours in a restore is not blamed on the machines", async () => {
+  for (const bug of [() => undefined.length, () => invariant(false, "planted")]) {
+    for (const part of ["chunk", "finish"]) {
+      const stage = new Stage();
+      stage.disk.chunks = [new Uint8Array([1])];
+      stage.disk.state = { ...NOTHING_DURABLE, snapshot: { at: { vid: 1, seqno: 9 }, chunks: 1 } };
+      const restore = () => ({ chunk() {}, finish() {}, [part]: bug });
+      stage.setup = { ...stage.setup, makeCoreFactory: () => ({ restore, createCore: () => stage.core }) };
+      await rejection(stage.start(), "Internal");
+    }
+  }
 });
 
 test("data that cannot be opened, and an address that is taken, are typed failures that leave nothing behind", async () => {

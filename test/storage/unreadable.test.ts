@@ -1,6 +1,6 @@
 // Unreadable bytes count as corruption. A disk that fails as a whole does not.
 
-import fs, { existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import fs, { existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -128,6 +128,25 @@ needing(unreadable, PATCHABLE_FS)("is asked for once more before it is believed"
 
 needing(unreadable, PATCHABLE_FS)("is not what other errors mean", async () => {
   assert.is(await openFailing("ESTALE", 9), "StorageFailed");
+});
+
+needing(unreadable, PATCHABLE_FS)("is not what a bug in a read means, and other errors keep their code", async () => {
+  const { read } = fs;
+  writeFileSync(join(folder, "some"), "bytes");
+  const errorOfRead = (thrown) => {
+    fs.read = (...args) => args.at(-1)(thrown);
+    syncBuiltinESMExports();
+    return new Promise((resolve) => fileDisk(folder).read("some", 0, 5, resolve));
+  };
+  try {
+    const bug = new TypeError("a bug");
+    assert.is(await errorOfRead(bug), bug);
+    const stale = await errorOfRead(Object.assign(new Error("made up"), { code: "ESTALE" }));
+    assert.equal([stale.code, stale.message], ["ESTALE", "some: made up"]);
+  } finally {
+    fs.read = read;
+    syncBuiltinESMExports();
+  }
 });
 
 unreadable.after(() => rmSync(folder, { recursive: true, force: true }));

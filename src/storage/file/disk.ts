@@ -9,7 +9,7 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { KeptCopy } from "../../protocol/rows.ts";
 import type { Done } from "../../protocol/storage.ts";
 import type { Callback, Disk, DiskFile, FileInfo } from "../disk.ts";
-import { codeIn, messageOf, Unreadable } from "../errors.ts";
+import { codeIn, isBug, messageOf, Unreadable } from "../errors.ts";
 import { examine } from "../examination.ts";
 import { isFull, isOutOfDescriptors, retrying } from "../exhaustion.ts";
 import { areUntouched, isDispensable, temporaryName } from "../names.ts";
@@ -138,9 +138,10 @@ class FileDisk implements Disk {
     try {
       return await closeAfter(descriptor, readFully(descriptor, offset, length));
     } catch (cause) {
-      const error = new Error(`${name}: ${messageOf(cause)}`, { cause });
+      if (isBug(cause)) throw cause;
+      const error = Object.assign(new Error(`${name}: ${messageOf(cause)}`, { cause }), { code: codeIn(cause) });
       // Only EIO says that the disk has lost the bytes, as with a bad sector.
-      if (codeIn(cause) !== "EIO") throw error;
+      if (error.code !== "EIO") throw error;
       const what = `bytes ${offset} to ${offset + length} of ${name} cannot be read`;
       if (!mayRetry) throw new Unreadable(`${what}: ${error.message}`, { cause: error });
     }
