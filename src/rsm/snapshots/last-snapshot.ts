@@ -37,6 +37,8 @@ export class LastSnapshot {
     const { state, snapshots, results, rows } = this.#node;
     const saved = snapshots.newest?.at.seqno ?? 0;
     const through = this.#mustCover(isLate);
+    // The next start would quarantine a corrupt snapshot with all the data.
+    if (snapshots.isCorrupt && snapshots.policy.isSaving) return false;
     if (this.#phase === "over" || saved >= through || results.differs) return true;
     if (snapshots.policy.isSaving) return false;
     if (this.#phase === "saving") return snapshots.policy.failure === "" || this.#failed();
