@@ -25,6 +25,8 @@ export interface KeptCopy {
 }
 
 export interface NodeStorage extends Storage {
+  /** With `isAlone`, bytes that the disk fails to read are no reason for a quarantine, and fail this call instead. */
+  open(done: Parameters<Storage["open"]>[0], failed?: (error: Error) => void, isAlone?: boolean): void;
   /** Like `recordResult`. */
   recordRows?(record: RecordedRows, sync: boolean, done: Done): void;
   /** Copies the snapshot and the log. The caller saves no snapshot meanwhile. An error affects no other call. */

@@ -3,10 +3,21 @@
  * @module
  */
 import { assert } from "../protocol/errors.ts";
+import type { NodeStorage } from "../protocol/rows.ts";
 import type { Done, DurableState, Storage } from "../protocol/storage.ts";
 import type { View } from "../protocol/view.ts";
 import type { Steps } from "../storage/steps.ts";
 import { storageFailure } from "./failures.ts";
+
+/** The options `id` and `cluster`. `open` may be given neither. */
+interface Named {
+  readonly id?: string | undefined;
+  readonly cluster?: readonly { readonly id?: string | undefined }[] | undefined;
+}
+
+function namesNoOtherNode({ id, cluster = [] }: Named): boolean {
+  return cluster.length <= 1 && cluster.every((listed) => id === undefined || listed.id === id);
+}
 
 export class OpenedStorage {
   readonly storage: Storage;
@@ -18,25 +29,26 @@ export class OpenedStorage {
   readonly #waiting: (() => void)[] = [];
   #onLoss: ((error: Error) => void) | undefined;
 
-  static async open(storage: Storage): Promise<OpenedStorage> {
-    const opened = new OpenedStorage(storage);
+  static async open(storage: Storage, node?: Named): Promise<OpenedStorage> {
+    const opened = new OpenedStorage(storage, node);
     await new Promise<void>((resolve) => opened.#waiting.push(resolve));
     if (opened.#phase === "refused") throw opened.#error;
     return opened;
   }
 
-  constructor(storage: Storage) {
+  constructor(storage: NodeStorage, node?: Named) {
     this.storage = storage;
     const lost = (error: Error): void => {
       this.#error = error;
       this.#onLoss?.(error);
     };
-    storage.open((error, durable) => {
+    const opened = (error: Error | undefined, durable: DurableState | undefined): void => {
       this.#durable = durable;
       this.#phase = durable === undefined ? "refused" : "open";
       if (durable === undefined) this.#error = error;
       for (const proceed of this.#waiting.splice(0)) proceed();
-    }, lost);
+    };
+    storage.open(opened, lost, node !== undefined && namesNoOtherNode(node));
   }
 
   get durable(): DurableState {

@@ -6,7 +6,7 @@
 
 import type { ClusterId } from "../protocol/view.ts";
 import type { DiskReader } from "./disk.ts";
-import { Corruption } from "./errors.ts";
+import { Corruption, Unreadable } from "./errors.ts";
 import { type Inventory, snapshotName, takeInventory } from "./names.ts";
 import { type QuarantineNote, readNote } from "./quarantine.ts";
 import { LogReplay, type Replayed } from "./replay.ts";
@@ -21,7 +21,13 @@ export type Verdict =
   /** The log continues at `replayed.end`. Later bytes are a torn write that was never acknowledged. */
   | { readonly type: "sound"; readonly replayed: Replayed; readonly snapshot: StoredSnapshot | undefined }
   /** Durable bytes have changed, so all the data must be quarantined. */
-  | { readonly type: "corrupt"; readonly reason: string; readonly clusterId: ClusterId | undefined };
+  | {
+      readonly type: "corrupt";
+      readonly reason: string;
+      readonly clusterId: ClusterId | undefined;
+      /** The verdict rests on a read that failed, so the bytes may be intact. */
+      readonly isUnreadable: boolean;
+    };
 
 export interface Finding {
   /** All files. */
@@ -41,7 +47,7 @@ export interface ExamineOptions {
 export function* examine(disk: DiskReader, { keepsEntries }: ExamineOptions): Steps<Finding> {
   const files = takeInventory(yield* listFiles(disk));
   const note = yield* catching(Corruption, readNote(disk, files));
-  if (note instanceof Corruption) return yield* examineWithoutNote(disk, files, note.message, keepsEntries);
+  if (note instanceof Corruption) return yield* examineWithoutNote(disk, files, note, keepsEntries);
   const inventory = note === undefined ? files : withoutQuarantined(files, note);
   return { files, inventory, note, verdict: yield* judge(disk, inventory, keepsEntries) };
 }
@@ -59,7 +65,12 @@ function* judge(disk: DiskReader, inventory: Inventory, keepsEntries: boolean): 
     return { type: "sound", replayed, snapshot };
   } catch (error) {
     if (!(error instanceof Corruption)) throw error;
-    return { type: "corrupt", reason: error.message, clusterId: replay.clusterId };
+    return {
+      type: "corrupt",
+      reason: error.message,
+      clusterId: replay.clusterId,
+      isUnreadable: error instanceof Unreadable,
+    };
   }
 }
 
@@ -70,9 +81,10 @@ function* judge(disk: DiskReader, inventory: Inventory, keepsEntries: boolean): 
 function* examineWithoutNote(
   disk: DiskReader,
   files: Inventory,
-  reason: string,
+  fault: Corruption,
   keepsEntries: boolean,
 ): Steps<Finding> {
+  const reason = fault.message;
   const note: QuarantineNote = { clusterId: undefined, reason, from: files.lastQuarantine };
   const inventory = withoutQuarantined(files, note);
   const verdict = yield* judge(disk, inventory, keepsEntries);
@@ -80,11 +92,12 @@ function* examineWithoutNote(
   // The note held the cluster id, so we take that from as much of the log as is readable.
   const replay = new LogReplay(disk, files, false);
   yield* catching(Corruption, replay.run());
+  const isUnreadable = fault instanceof Unreadable || (verdict.type === "corrupt" && verdict.isUnreadable);
   return {
     files,
     inventory: files,
     note: undefined,
-    verdict: { type: "corrupt", reason, clusterId: replay.clusterId },
+    verdict: { type: "corrupt", reason, clusterId: replay.clusterId, isUnreadable },
   };
 }
 

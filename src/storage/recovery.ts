@@ -8,11 +8,15 @@
  *   `setAside`, so the node may only rejoin its cluster. A single node has none: `open` refuses it, and `serve` waits
  *   and warns. Only `viewstamp recover --force` uses the old data again.
  *
- * An I/O error or a bug is thrown, and quarantines nothing. Nor does an intact snapshot that the machines cannot
- * restore: `replica/boot.ts` fails the start.
+ * Bytes that the disk fails to read count as corrupt, unless the node is alone. The fault may pass, and no peer would
+ * replace its data, so it refuses to start.
+ *
+ * Any other I/O error or a bug is thrown, and quarantines nothing. Nor does an intact snapshot that the machines
+ * cannot restore: `replica/boot.ts` fails the start.
  * @module
  */
 
+import { ViewstampError } from "../protocol/errors.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 import { Batch } from "./batch.ts";
@@ -42,9 +46,10 @@ export interface Recovered {
 
 type RandomId = () => string;
 
-export function* recover(disk: Disk, randomId: RandomId): Steps<Recovered> {
+export function* recover(disk: Disk, randomId: RandomId, isAlone: boolean): Steps<Recovered> {
   const finding = yield* examine(disk, { keepsEntries: true });
   const { files, inventory, verdict } = finding;
+  if (isAlone && verdict.type === "corrupt" && verdict.isUnreadable) throw unreadable(disk.name, verdict.reason);
   for (const name of files.temporary) yield (done) => disk.remove(name, done);
   // A crash may have interrupted an earlier quarantine.
   let { note } = finding;
@@ -69,6 +74,15 @@ export function* recover(disk: Disk, randomId: RandomId): Steps<Recovered> {
   // The new number must also exceed those of leftover snapshots that could not be removed.
   const nextSnapshot = Math.max(segment.number, ...inventory.snapshots) + 1;
   return { state, stored, segment, watermark, snapshot, bytesOf: inventory.bytesOf, nextSnapshot };
+}
+
+function unreadable(directory: string, reason: string): ViewstampError {
+  return new ViewstampError(
+    "StorageFailed",
+    `the disk fails to read the data in ${directory} (${reason}). Nothing was changed, so try again. If the fault ` +
+      "lasts, a member of a cluster should list its peers in cluster, so that it copies their data. A single node " +
+      `then needs "viewstamp recover ${directory}", which keeps what is readable`,
+  );
 }
 
 type OpenLog = Pick<Recovered, "stored" | "segment" | "snapshot">;

@@ -4,10 +4,12 @@ import fs, { existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFil
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { salvage } from "../../src/offline/salvage.ts";
 import { type Verification, verify } from "../../src/offline/verification.ts";
+import { OpenedStorage } from "../../src/replica/opened-storage.ts";
 import { viewstampOfState } from "../../src/rsm/state/state-chunks.ts";
 import { Unreadable } from "../../src/storage/errors.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
@@ -15,7 +17,7 @@ import { fileStorage } from "../../src/storage/file.ts";
 import { runAsync } from "../../src/storage/steps.ts";
 import { LINUX, needing, PATCHABLE_FS } from "../harness/needs.ts";
 import { CrashDisk } from "./crash-disk.ts";
-import { close, codeOf, open, perform } from "./drive.ts";
+import { close, codeOf, open, perform, setAside } from "./drive.ts";
 import { after, EMPTY, textOf } from "./model.ts";
 import { filesOf, life, storageOn } from "./process-run.ts";
 
@@ -64,6 +66,60 @@ unreadable("quarantines the data wherever it is, and the tools say where", async
       }
     }
   }
+});
+
+unreadable("fails the start of a node that is alone wherever another quarantines, and nothing is changed", async () => {
+  const whole = await filesOf(life.slice(0, 15), 400);
+  // A node that has caught up since a quarantine, with a leftover file that a start would remove.
+  const disk = new CrashDisk(whole);
+  const storage = storageOn(disk, 400);
+  await open(storage);
+  await setAside(storage, "a test", "c1");
+  await open(storage);
+  await perform(storage, life.slice(0, 2));
+  const waiting = disk.contents;
+  await perform(storage, life.slice(2, 11));
+  await close(storage);
+  const caughtUp = disk.contents.set("log-00000099.tmp", new Uint8Array(1));
+  let refusals = 0;
+  for (const files of [whole, waiting, caughtUp]) {
+    for (const [name, bytes] of files) {
+      for (let place = 0; place < bytes.length; place += 97) {
+        const where = `${name} at ${place}`;
+        const [member, alone] = [diskWithout(files, name, place), diskWithout(files, name, place)];
+        await OpenedStorage.open(storageOn(member, 400), { id: "a", cluster: [{ id: "a" }, { id: "b" }] });
+        const isQuarantined = [...member.contents.keys()].some((one) => one.startsWith("aside") && !files.has(one));
+        const error = await OpenedStorage.open(storageOn(alone, 400), {}).then(
+          () => {},
+          (failure) => failure,
+        );
+        assert.is(error?.code, isQuarantined ? "StorageFailed" : undefined, where);
+        if (!isQuarantined) continue;
+        refusals++;
+        assert.ok(isDeepStrictEqual(alone.contents, files) && !alone.isLocked, where);
+        for (const part of ["the test disk", name, "try again", "list its peers", "viewstamp recover"])
+          assert.match(error.message, part);
+      }
+    }
+  }
+  assert.ok(refusals > 20);
+});
+
+unreadable("is refused only if cluster names no other node, whereas a flipped bit is always quarantined", async () => {
+  const files = await filesOf(life.slice(0, 5), 1 << 20);
+  const [a, b] = [{ id: "a" }, { id: "b" }];
+  for (const [node, expected] of [
+    [{ id: "a" }, "StorageFailed"],
+    [{ cluster: [a] }, "StorageFailed"],
+    [{ id: "a", cluster: [a] }, "StorageFailed"],
+    [{ id: "a", cluster: [b] }, "none"],
+    [{ cluster: [a, b] }, "none"],
+  ]) {
+    const opening = OpenedStorage.open(storageOn(diskWithout(files, "log-00000001", 0)), node);
+    assert.is(await codeOf(opening), expected, JSON.stringify(node));
+  }
+  files.get("log-00000001")[30] ^= 1;
+  assert.ok((await OpenedStorage.open(storageOn(new CrashDisk(files)), {})).durable.setAside);
 });
 
 unreadable("leaves what stands before it to a forced recovery", async () => {
