@@ -31,9 +31,9 @@ for (const name of readdirSync(join(root, "examples")).filter((one) => !["deploy
     cpSync(join(root, "examples", name), folder, { recursive: true, filter: (path) => !path.endsWith("dist") });
     const read = (file: string) => readFileSync(join(folder, file), "utf8");
     assert.match(read("README.md"), /^(npm start|node in-memory\.mjs)\b/m);
-    // Deno would look for a listed dependency on npm, and lock-server is to be copied on Deno too.
+    // Deno would look for a listed dependency on npm, and these two are to be copied on Deno too.
     const listed = JSON.parse(read("package.json")).dependencies?.viewstamp;
-    assert.is(listed, name === "lock-server" ? undefined : `^${version}`);
+    assert.is(listed, ["lock-server", "edge-worker"].includes(name) ? undefined : `^${version}`);
     run(`npm install --prefer-offline --no-audit --no-fund ${tarball}`, folder);
     run(`npm start -- ${FLAGS_TO_END[name] ?? ""}`, folder);
     if (JSON.parse(read("package.json")).scripts.test) run("npm test", folder);
