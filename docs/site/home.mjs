@@ -1,9 +1,9 @@
 // The home page: a headline and six cards, followed by most of the README.
 const hero = {
   name: "viewstamp",
-  text: "A replicated state machine inside your service",
+  text: "A replicated state machine on Paxos",
   tagline:
-    "Durable jobs, locks, keys and your own state, on Node, Bun and Deno. Start with a directory, and grow to a cluster.",
+    "A lock server cluster, jobs, keys and your own state, on Node, Bun and Deno. Start with a directory, and grow to a cluster.",
   image: { src: "/logo.svg", alt: "" },
   actions: [
     { theme: "brand", text: "Get started", link: "/docs/getting-started" },

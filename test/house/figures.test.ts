@@ -279,8 +279,10 @@ test("the README's figures are those of the benchmarks, rounded to one digit", (
   assert.match(readme, `${beside(ratioIn(etcd))} etcd, and ${beside(ratioIn(redlock))} Redlock`);
   const [, quietEtcd, , quietRedlock] = benchmarks.match(/(?<=\| lock and unlock, median ms \|).*/)[0].split("|");
   assert.match(readme, `${beside(ratioIn(quietEtcd))} etcd, and ${about(1 / ratioIn(quietRedlock))} × slower than`);
-  const [ours, theirs] = cellsOf("killed").map(secondsIn);
-  assert.match(readme, `${about(ours)} s, where etcd takes ${about(theirs)} s`);
+  for (const [row, words] of Object.entries({ killed: "is killed", paused: "freezing the process" })) {
+    const [ours, theirs] = cellsOf(row).map(secondsIn);
+    assert.match(readme, `${words} | ${about(ours)} s, where etcd takes ${about(theirs)} s`);
+  }
   const [, bullMq] = cellsOf("3 steps, 64 in flight");
   assert.match(readme, `${beside(Number.parseFloat(bullMq))} BullMQ`);
 });

@@ -29,4 +29,8 @@ test("the README's first commands install what they need, and the gate runs its 
   assert.match(readFile(".ci/run"), /^npm ci\nnpm test -- --all\b/m);
 });
 
+test("the README's status names the package's version", () => {
+  assert.match(readFile("README.md"), `This is version ${JSON.parse(readFile("package.json")).version},`);
+});
+
 test.run();
