@@ -126,7 +126,7 @@ const CLAIMS = {
     says`for every ${src("replica/net/intake")("SNAPSHOT_BYTES_PER_BYTE")} that`,
     says`passes without free quota every ${SHORTAGE.firstRecordWaitMs},`,
     says`reserves ${connections("RESERVED_FILES")} file descriptors plus ${connections("FILES_PER_NODE")} per`,
-    says`A connection has ${connections("MAX_HANDSHAKE_BYTES")} and the longer of ${driver.helloMs} …keeps at most ${driver.maxPendingHandshakes} such`,
+    says`may send ${connections("MAX_HANDSHAKE_BYTES")} before …must end within ${driver.helloMs}, …keeps at most ${driver.maxPendingHandshakes} connections`,
   ],
   "reference/limits": [
     says`besides its tables | ${src("machine/table-state")("MAX_FIELD_BYTES")} together`,
