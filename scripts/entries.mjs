@@ -12,6 +12,8 @@ export const outputOf = (source) => source.replace(/^\.\/(src\/)?/, "").replace(
 /** Deno runs the command as the entry point `./cli`. npm has `bin` for that, so its exports are only these. */
 export const libraryEntries = ({ exports: { "./cli": _, ...entries } } = readJson("deno.json")) => entries;
 
+const SOURCES = ["mod.ts", "src", "transports"];
+
 /** The manifests, by file name, with their maps derived from the list of entry points. */
 export function withEntries(manifests, { hasSources = true } = {}) {
   const { "package.json": npm, "deno.json": jsr, "tsconfig.json": compiler } = manifests;
@@ -26,11 +28,14 @@ export function withEntries(manifests, { hasSources = true } = {}) {
   // Bun installs from git without a build, so it runs the sources. TypeScript then finds no declarations in `dist`,
   // and goes on to `default`.
   const targetsOf = ({ source, dist }) =>
-    hasSources ? { bun: source, ...conditionsOf(dist), default: source } : conditionsOf(dist);
+    hasSources
+      ? { bun: { types: `${dist}.d.ts`, default: source }, ...conditionsOf(dist), default: source }
+      : conditionsOf(dist);
   const foreign = Object.entries(jsr.imports).filter(([name]) => name.split("/")[0] !== npm.name);
   return {
     "package.json": {
       ...npm,
+      files: [...(hasSources ? SOURCES : []), ...npm.files.filter((path) => !SOURCES.includes(path))],
       exports: { ...mapOf((entry) => [entry.path, targetsOf(entry)]), "./package.json": "./package.json" },
       // TypeScript's `node10` resolution, the default of `module: commonjs` before version 6, ignores `exports`.
       typesVersions: { "*": mapOf(({ path, dist }) => [path.slice(2), [`${dist}.d.cts`]], subpaths) },
@@ -59,12 +64,7 @@ export function readManifests() {
   return Object.fromEntries(["package.json", "deno.json", "tsconfig.json"].map((file) => [file, readJson(file)]));
 }
 
-const writeJson = (file, value) => writeFileSync(pathOf(file), `${JSON.stringify(value, undefined, 2)}\n`);
-
-/** A checkout has sources, and what npm packs has none. Bun fails on a condition whose file is missing. */
-export function writeExports({ hasSources }) {
-  writeJson("package.json", withEntries(readManifests(), { hasSources })["package.json"]);
-}
+export const writeJson = (file, value) => writeFileSync(pathOf(file), `${JSON.stringify(value, undefined, 2)}\n`);
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   for (const [file, manifest] of Object.entries(withEntries(readManifests()))) writeJson(file, manifest);

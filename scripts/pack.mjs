@@ -1,10 +1,9 @@
-// Rewrites package.json while `npm pack` runs, for a package that has no sources. It also hides the `prepare` script. An
-// install from git needs that script. A tarball is built already, but npm would warn that it has an install script.
-import { readFileSync, writeFileSync } from "node:fs";
-import { writeExports } from "./entries.mjs";
+// Rewrites package.json while a tarball is packed, and restores it. The tarball leaves out the sources, because Bun starts
+// sooner from the build. It also hides `prepare`, which only git and folders need: npm would warn of an install script.
+import { readManifests, withEntries, writeJson } from "./entries.mjs";
 
 const isBefore = process.argv[2] === "before";
-const names = ['"prepare":', '"prepare:git":'];
-const [from, to] = isBefore ? names : names.reverse();
-writeFileSync("package.json", readFileSync("package.json", "utf8").replace(from, to));
-writeExports({ hasSources: !isBefore });
+const [from, to] = isBefore ? ["prepare", "prepare:git"] : ["prepare:git", "prepare"];
+const manifest = withEntries(readManifests(), { hasSources: !isBefore })["package.json"];
+const scripts = Object.entries(manifest.scripts).map(([name, line]) => [name === from ? to : name, line]);
+writeJson("package.json", { ...manifest, scripts: Object.fromEntries(scripts) });

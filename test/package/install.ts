@@ -1,7 +1,7 @@
 // Builds and packs the checkout as FOLDER/viewstamp.tgz, and installs that beside the consumer's programs. It needs no
 // network: the dependencies are those of the checkout. With --scripts, npm runs the scripts that it runs for a release.
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readManifests, withEntries } from "../../scripts/entries.mjs";
 import { npm, root } from "../runtimes.ts";
@@ -19,6 +19,8 @@ execFileSync("tar", ["-xzf", "viewstamp.tgz"], { cwd: home });
 if (!scripts) {
   // `prepack` would do this in the checkout, which other checks are reading.
   const manifest = withEntries(readManifests(), { hasSources: false })["package.json"];
+  for (const path of readJson("package.json").files)
+    if (!manifest.files.includes(path)) rmSync(join(home, "package", path), { recursive: true });
   writeFileSync(join(home, "package/package.json"), JSON.stringify(manifest));
   execFileSync("tar", ["-czf", "viewstamp.tgz", "package"], { cwd: home });
 }
