@@ -83,6 +83,7 @@ function whyNotPackage(path: string, { specifier }: Import, dependencies: readon
   if (specifier === "@opentelemetry/api" && path === "src/entry/otel.ts") return "";
   if (specifier === "socket.io-adapter" && path === "src/adapters/socket.io.ts") return "";
   if (specifier === "@verrou/core" && path === "src/adapters/verrou.ts") return "";
+  if (specifier.startsWith("npm:isomorphic-ws@") && path === "transports/websocket-deno.ts") return "";
   if (!dependencies.some((name) => specifier === name || specifier.startsWith(`${name}/`)))
     return "not in dependencies";
   if (sockets.includes(specifier) && !path.startsWith("transports/websocket"))

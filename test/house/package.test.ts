@@ -7,12 +7,13 @@ import { readFile } from "./source.ts";
 const manifests = readManifests();
 const { "package.json": npm, "deno.json": jsr } = manifests;
 const changelog = readFile("CHANGELOG.md");
+const [inlineImport] = /npm:[^"]+/.exec(readFile("transports/websocket-deno.ts"));
 
 function versionProblems(jsr, changelog: string): string[] {
   const newest = changelog.match(/^## (\d\S*)/m)?.[1];
   const versions = { "deno.json": jsr.version, "CHANGELOG.md": newest };
   const known = { ...npm.devDependencies, ...npm.dependencies };
-  const wanted = Object.values<string>(jsr.imports).flatMap((address) => {
+  const wanted = [...Object.values<string>(jsr.imports), inlineImport].flatMap((address) => {
     const [, name = "", range = ""] = address.match(/^npm:(@?[^@]+)@\^?([^/]+)/) ?? [];
     return name !== "" && known[name]?.replace("^", "") !== range ? [`deno.json wants ${name} ${range}`] : [];
   });
@@ -35,11 +36,21 @@ maps("derives every map of a new entry point from one line in deno.json", () => 
     require: { types: "./dist/adapters/extra.d.cts", default: "./dist/adapters/extra.cjs" },
   };
   const source = exports["./adapters/extra"];
-  assert.equal(next["package.json"].exports["./adapters/extra"], { bun: source, ...built, default: source });
+  const bun = { types: built.import.types, default: source };
+  assert.equal(next["package.json"].exports["./adapters/extra"], { bun, ...built, default: source });
   assert.equal(withEntries(next, { hasSources: false })["package.json"].exports["./adapters/extra"], built);
   assert.equal(next["package.json"].typesVersions["*"]["adapters/extra"], ["./dist/adapters/extra.d.cts"]);
   assert.equal(next["tsconfig.json"].compilerOptions.paths["viewstamp/adapters/extra"], ["./src/adapters/extra.ts"]);
   assert.is(next["deno.json"].imports["viewstamp/adapters/extra"], "./src/adapters/extra.ts");
+});
+
+maps("contains every source that it names, and a tarball neither names nor contains one", () => {
+  const sourcesIn = ({ exports }) => JSON.stringify(exports).match(/(?<="\.\/)(?!dist\/)[^"]+\.ts(?=")/g) ?? [];
+  const isPacked = ({ files }, path) => files.includes(path.split("/")[0]);
+  const tarball = withEntries(manifests, { hasSources: false })["package.json"];
+  assert.ok(sourcesIn(npm).includes("mod.ts"));
+  assert.ok(sourcesIn(npm).every((path) => isPacked(npm, path) && !isPacked(tarball, path)));
+  assert.equal(sourcesIn(tarball), []);
 });
 
 maps("exports the command only to Deno", () => {
