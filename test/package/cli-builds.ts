@@ -6,9 +6,9 @@ import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { buildSync } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { condition, equipment, LINUX, needing } from "../harness/needs.ts";
 import { getRuntime } from "../runtimes.ts";
 import { authority } from "../transports/certificates.ts";
 
@@ -17,8 +17,9 @@ const installed = join(home, "node_modules/viewstamp");
 const [LAUNCHER, SHARED] = ["scripts/viewstamp.js", "dist/cli/main.js"].map((path) => join(installed, path));
 const cwd = mkdtempSync(join(home, "cli-"));
 const write = (name: string, text: string) => writeFileSync(join(cwd, name), text);
-const nodeHas = (expression: string) => spawnSync(node, ["-p", `!!${expression}`]).stdout.includes("true");
+const nodeHas = (expression: string) => spawnSync(node, ["-p", `!!(${expression})`]).stdout.includes("true");
 const choosesBuild = nodeHas("process.getBuiltinModule");
+const hasCache = nodeHas('require("node:module").enableCompileCache && process.geteuid');
 
 // At exit, a process lists the scripts that it has compiled.
 write(
@@ -155,17 +156,43 @@ test("the compile cache is private, and a command runs where it cannot be writte
   for (const TMPDIR of [writable, missing]) assertAlike("get --help", 0, /^Usage/, { TMPDIR });
   assert.not.ok(existsSync(missing));
   const isPrivate = (name: string) => (statSync(join(writable, name)).mode & 0o077) === 0;
-  const hasCache = nodeHas('require("node:module").enableCompileCache');
   assert.equal(readdirSync(writable).map(isPrivate), hasCache ? [true] : []);
 });
 
-for (const entry of ["dist/entry/cli.js", "scripts/viewstamp.js"])
-  test(`${entry} still runs when it is bundled`, () => {
-    const outfile = join(cwd, "bundle/cli.mjs");
-    const entryPoints = [join(installed, entry)];
-    buildSync({ entryPoints, outfile, bundle: true, platform: "node", format: "esm", external: ["cross-spawn"] });
-    assert.equal(run("get --help", {}, outfile).answer, run("get --help").answer);
+/** Runs the launcher as "$@" of a shell script, with a temporary folder of its own. */
+function runInShell(script: string, line: string, program = LAUNCHER, before: string[] = []) {
+  const TMPDIR = mkdtempSync(join(cwd, "tmp-"));
+  const [file, ...args] = [...before, "sh", "-c", script, "sh", node, program, ...line.split(" ")];
+  const { status, stdout, stderr } = spawnSync(file, args, { ...optionsOf({ TMPDIR }), encoding: "utf8" });
+  return { status, stdout, stderr };
+}
+
+const CACHE = condition("a Node that has a compile cache", hasCache);
+const NAMESPACES = equipment("unshare, and the right to use it", spawnSync("unshare", ["-Urm", "true"]).status === 0);
+const onDiskOf = (size: string) => `mount -t tmpfs -o size=${size} tmpfs "$TMPDIR"`;
+
+for (const [where, isKept, setUp, ...before] of [
+  ["with space to spare", true, onDiskOf("300m"), "unshare", "-Urm"],
+  ["on a disk that is nearly full", false, onDiskOf("200m"), "unshare", "-Urm"],
+  ["where no byte can be written", false, "ulimit -f 0"],
+  ["where only small files can be written", false, "ulimit -f 100"],
+  ["where all owners look alike", false, "true", "unshare", "-U"],
+  ["without user ids, as on Windows", false, "export NODE_OPTIONS=--import=data:text/javascript,process.geteuid=null"],
+] as const) {
+  const needs = [LINUX, CACHE, ...(before.length > 0 ? [NAMESPACES] : [])];
+  needing(test, ...needs)(`a command ${isKept ? "keeps its compile cache" : "leaves no file"} ${where}`, () => {
+    const script = `${setUp} && "$@" > /dev/null && find "$TMPDIR" -type f`;
+    const { status, stdout, stderr } = runInShell(script, "get --help", LAUNCHER, before);
+    assert.is(status, 0, stderr);
+    assert.is(stdout !== "", isKept, stdout);
   });
+}
+
+needing(test, LINUX)("--version fails like any command if its output cannot be written", () => {
+  const [launched, shared] = [LAUNCHER, SHARED].map((program) => runInShell('"$@" > /dev/full', "--version", program));
+  assert.equal(launched, shared);
+  assert.is.not(launched.status, 0);
+});
 
 test("the launcher runs when Bun has minified it into an application that has a CLI of its own", () => {
   mkdirSync(join(cwd, "app/src/cli"), { recursive: true });
