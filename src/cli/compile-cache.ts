@@ -16,7 +16,7 @@ const TRIAL_BYTES = { client: 2 ** 20, serve: 5 * 2 ** 20, other: 5 * 2 ** 20 };
 const OVERFLOW_UID = 65534;
 
 /** Turns on the cache of Node 22.8 or later. In Node's default directory, other users could plant code. */
-export function keepCompiledCode(command: keyof typeof TRIAL_BYTES): void {
+export function keepCompiledCode(command: "client" | "serve" | "other"): void {
   const { enableCompileCache, flushCompileCache } = Object(process.getBuiltinModule("module"));
   if (enableCompileCache === undefined || process.env["NODE_DISABLE_COMPILE_CACHE"]) return;
   try {
