@@ -59,6 +59,8 @@ export type CoreEvent =
       readonly index: number;
       readonly bytes: Uint8Array | undefined;
     }
+  /** Another answer to `readChunk`: the newest snapshot is corrupt. No read is answered until another has replaced it. */
+  | { readonly type: "snapshotCorrupt"; readonly reason: string }
   /** The answer to `storeChunk`: the storage has the chunk, which is not yet durable. */
   | { readonly type: "chunkStored"; readonly at: Viewstamp; readonly index: number }
   /** The answer to `installSnapshot`: the received snapshot is durable and the newest. */

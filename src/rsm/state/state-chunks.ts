@@ -8,7 +8,7 @@
 
 import type { Digest } from "../../protocol/client-messages.ts";
 import { decodeValue, encodeValue } from "../../protocol/codec/values.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { CheckedRestoration, MachineDigester } from "../../protocol/machine.ts";
 import { isUptimeReading, type UptimeReading } from "../../protocol/uptime.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
@@ -77,7 +77,8 @@ export function viewstampOfState(first: Uint8Array, last: Uint8Array): Viewstamp
   if (first.length < TAG_BYTES || first[0] !== HEADER || last[0] !== END) return undefined;
   try {
     return headerOf(decodeValue(first.subarray(TAG_BYTES))).at;
-  } catch {
+  } catch (error) {
+    if (!hasCode(error, "BadMessage")) throw error;
     return undefined;
   }
 }
