@@ -44,6 +44,23 @@ test("one caller runs, all get equal copies, and the result lasts for ttlMs", as
   assert.is((await call(2, () => "new")).value, "new");
 });
 
+test("a runner that resumes after its session has ended detects that before any timer fires", async () => {
+  for (const ask of ["aborted", "throwIfAborted"]) {
+    const { world, cores, call } = setUp();
+    cores[0].checksItself = true;
+    const runs = [];
+    const fate = await call(0, (run) => runs.push(run) && never());
+    const [{ signal }] = runs;
+    cores[0].trustUntil(world.clock.now() + 100);
+    world.clock.jump(200);
+    if (ask === "aborted") assert.ok(signal.aborted);
+    else assert.throws(() => signal.throwIfAborted(), /is lost/);
+    await world.clock.advance(1);
+    assert.is(fate.error, signal.reason);
+    assert.is(codeOf(fate.error), "LockLost");
+  }
+});
+
 test("with ttlMs 0 the waiters get the result, even undefined, although a failover loses the notification", async () => {
   const { world, call } = setUp();
   const done = gate();
