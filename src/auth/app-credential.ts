@@ -7,7 +7,12 @@
 /** Long enough for clocks that differ by minutes. The client renews it. */
 const LIFETIME_SECONDS = 3600;
 
-export async function appCredential(secret: string, wallNow: number): Promise<string> {
+/** One for each secret, in their order. */
+export function appCredentials(secrets: readonly string[], wallNow: number): Promise<string[]> {
+  return Promise.all(secrets.map((secret) => appCredential(secret, wallNow)));
+}
+
+async function appCredential(secret: string, wallNow: number): Promise<string> {
   const encoder = new TextEncoder();
   const claims = { sub: "~app", rights: ["admin"], exp: Math.floor(wallNow / 1000) + LIFETIME_SECONDS };
   const signed = [{ alg: "HS256" }, claims].map((part) => base64Url(encoder.encode(JSON.stringify(part)))).join(".");

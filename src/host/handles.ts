@@ -10,13 +10,20 @@ import { CORE_DEFAULTS } from "../protocol/options.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { type AppOptions, type DirectoryNode, makeApp } from "../setup/app-client.ts";
 import type { AppNode } from "../setup/open-options.ts";
-import type { NodeSettings, RunningNode, Takeover } from "./contract.ts";
+import type { NodeAddress, NodeSettings, RunningNode, Takeover } from "./contract.ts";
 import { waitForDrainingInstances } from "./leaving.ts";
 import { offerOf } from "./offer.ts";
-import { credentialFrom, routesOf } from "./reach.ts";
+import { processWide } from "./process-wide.ts";
+import { credentialsFrom, leadsTo, routesOf } from "./reach.ts";
 import { noteSession } from "./session-notes.ts";
 import type { NodeShare } from "./shared-nodes.ts";
 import { Sharing } from "./sharing.ts";
+
+/**
+ * A process must reach the node of its directory when that is full, which takes an operator's slot. With more handles
+ * on the directory than this, it may be leaking them, and would leave no slot for `status`.
+ */
+const FEW_HANDLES = 4;
 
 export type Handle = App & { readonly node: AppNode | undefined };
 
@@ -37,7 +44,7 @@ export async function exclusiveHandle(setup: HandleSetup): Promise<Handle | unde
   const { node } = share;
   node.pin();
   const client = { ...given, ...routesOf(node, cluster, node.dial, given.transport) };
-  const handle = await connectHandle(setup, cluster, client, {
+  const handle = await connectHandle(setup, node, cluster, client, {
     clusterId: cluster && node.clusterId,
     gone: cluster === undefined ? node.stopped.then((error) => error && stoppedError(data, error)) : undefined,
     stop: (graceMs) => release(share, settings, client, graceMs),
@@ -63,7 +70,8 @@ export async function sharedHandle(setup: HandleSetup): Promise<Handle | undefin
   const about = role.kind === "client" ? role.contact.about : undefined;
   const cluster = settings.cluster ?? about?.cluster;
   // Only the other nodes of a cluster ask for a credential.
-  const lent = about?.cluster !== undefined && given.secret === undefined ? credentialFrom(data, about) : undefined;
+  const lent =
+    about?.cluster !== undefined && given.secret === undefined ? credentialsFrom(data, sharing.lender) : undefined;
   const client = {
     ...given,
     ...routesOf(address, cluster, (handler) => sharing.dial(handler), given.transport),
@@ -71,7 +79,7 @@ export async function sharedHandle(setup: HandleSetup): Promise<Handle | undefin
     // A single node trusts its directory's processes, and its next owner may have another secret.
     secret: cluster && given.secret,
   };
-  const handle = await connectHandle(setup, cluster, client, {
+  const handle = await connectHandle(setup, address, cluster, client, {
     clusterId: cluster && address.clusterId,
     stop: async (graceMs) => release(await sharing.leave(), settings, client, graceMs),
   });
@@ -83,10 +91,20 @@ export async function sharedHandle(setup: HandleSetup): Promise<Handle | undefin
 
 async function connectHandle(
   { settings, hooks }: HandleSetup,
+  address: NodeAddress,
   cluster: NodeSettings["cluster"],
   client: AppOptions,
-  node: DirectoryNode,
+  given: Omit<DirectoryNode, "mayUseOperatorSlot">,
 ): Promise<Handle> {
+  countHandles(settings.data, 1);
+  const node: DirectoryNode = {
+    ...given,
+    mayUseOperatorSlot: (url) => countHandles(settings.data) <= FEW_HANDLES && leadsTo(address, cluster, url),
+    stop(graceMs) {
+      countHandles(settings.data, -1);
+      return given.stop(graceMs);
+    },
+  };
   try {
     // A client may close during a takeover, before its session has ended. The next node needs the note then,
     // and also for a session that is left to expire.
@@ -103,6 +121,15 @@ async function connectHandle(
   }
 }
 
+/** Returns how many handles this process has on the directory, after the change. */
+function countHandles(directory: string, change: number = 0): number {
+  const counts = processWide("handles", () => new Map<string, number>());
+  const count = (counts.get(directory) ?? 0) + change;
+  if (count > 0) counts.set(directory, count);
+  else counts.delete(directory);
+  return count;
+}
+
 async function release(
   share: NodeShare | undefined,
   { replica }: NodeSettings,
@@ -110,7 +137,9 @@ async function release(
   graceMs: number,
 ): Promise<void> {
   if (share === undefined || !share.release()) return;
-  const connect = (): App => makeApp({ ...client, onTrouble: () => {} });
+  // A stopping node has one such handle, which must learn of draining instances even from a full primary.
+  const node: DirectoryNode = { mayUseOperatorSlot: () => true, stop: async () => {} };
+  const connect = (): App => makeApp({ ...client, onTrouble: () => {} }, node);
   await waitForDrainingInstances(share.node, connect, graceMs, replica.suspectMs ?? CORE_DEFAULTS.suspectMs);
   await share.node.stop();
 }

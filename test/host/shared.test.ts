@@ -163,8 +163,8 @@ test("the directory of any node leads to its cluster, without the secret", async
   await rejection(reachNode(nodes[0].data, webSocket()), "NoQuorum");
   const apps = await Promise.all(nodes.map((node) => opened({ ...node, secret })));
   for (const [index, { data }] of nodes.entries()) {
-    const { about, ...client } = await reachNode(data, webSocket());
-    await (await opened(client)).kv.put({ key: "k", value: about.id });
+    const { about, credentials, ...client } = await reachNode(data, webSocket());
+    await (await opened({ ...client, credential: credentials })).kv.put({ key: "k", value: about.id });
     assert.is((await apps[index].kv.get("k")).value, apps[index].node.id);
   }
 });

@@ -6,6 +6,21 @@ import type { Environment } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { type ClientCredential, MAX_CREDENTIAL_LENGTH } from "../options.ts";
 
+/**
+ * Joins credentials that differ only in the secret that signed them, because during a rotation a client cannot know
+ * which secrets a node has. They count as one until a link presents them in turn. No valid credential contains a NUL.
+ */
+export const CREDENTIAL_SEPARATOR = "\0";
+
+export function firstCredential(joined: string): string {
+  return joined.split(CREDENTIAL_SEPARATOR)[0] as string;
+}
+
+/** What is left to try once the first is refused. */
+export function otherCredentials(joined: string | undefined): string | undefined {
+  return joined?.split(CREDENTIAL_SEPARATOR).slice(1).join(CREDENTIAL_SEPARATOR) || undefined;
+}
+
 /** Drops the line end that a credential read from a file has. An empty credential is none. */
 export function credentialText(given: string | undefined): string | undefined {
   return given?.trim() || undefined;

@@ -1,0 +1,69 @@
+// Handles of `open` at a node that has reached `maxClients`.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { clusterStatus } from "../../src/client/admin/admin.ts";
+import { systemEnvironment } from "../../src/setup/environment.ts";
+import { webSocket } from "../../transports/websocket.ts";
+import { until } from "../harness/until.ts";
+import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support.ts";
+
+const MAX_CLIENTS = 6;
+/** More than all slots, the operators' included. */
+const LEAKED = 30;
+
+test.after.each(closeAll);
+
+/** In the main thread, which starts faster from the sources. */
+const nodeOptions = (more) => ({ data: newDirectory(), transport: webSocket(), maxClients: MAX_CLIENTS, ...more });
+const clientsOf = async ({ node }) => (await node.status()).gauges.find(({ name }) => name === "clients").value;
+
+/** Opens handles one by one, each once the one before is served or refused. Resolves to the number that are served. */
+async function leak(options, count = LEAKED) {
+  let served = 0;
+  for (let n = 0; n < count; n++) {
+    const { kv } = await opened(options);
+    const isAnswered = () =>
+      kv.get("k", { timeoutMs: 50 }).then(
+        () => ++served,
+        ({ message }) => message.includes(`limit of ${MAX_CLIENTS} clients`),
+      );
+    await until("the handle is served or refused", isAnswered);
+  }
+  return served;
+}
+
+for (const kind of ["cluster", "data"])
+  test(`handles that are opened with ${kind} and never closed leave the operators' slots free`, async () => {
+    const options = nodeOptions({ listen: 0 });
+    const app = await opened(options);
+    await app.kv.get("k");
+    assert.is(await leak(kind === "data" ? options : { cluster: app.node.url }), MAX_CLIENTS - 1);
+    assert.is(await clientsOf(app), MAX_CLIENTS);
+    const [{ status }] = await clusterStatus([app.node.url], systemEnvironment, webSocket(), 20_000);
+    assert.ok(status.active);
+    await app.kv.put({ key: "k", value: "still served" });
+  });
+
+test("four handles of a process reach its full node, and a fifth once one of them has closed", async () => {
+  const options = nodeOptions({ listen: 0 });
+  const app = await opened(options);
+  await leak({ cluster: app.node.url }, MAX_CLIENTS);
+  assert.is(await leak(options, 3), 3);
+  const fifth = await opened(options);
+  const isRefused = () => fifth.kv.get("k", { timeoutMs: 50 }).catch(({ message }) => /limit of/.test(message));
+  await until("the fifth is refused", isRefused);
+  await app.close();
+  await fifth.kv.put({ key: "k", value: "v" });
+});
+
+test("an instance reaches a full primary by way of its own node", async () => {
+  const cluster = await clusterOf("a", "b");
+  const [a, b] = ["a", "b"].map((id) => nodeOptions({ cluster, id, suspectMs: 10_000 }));
+  const apps = await Promise.all([a, b].map(opened));
+  for (const app of apps) await hasMembers(app, 2);
+  const { primary } = await apps[0].node.status();
+  await leak({ cluster: cluster[primary] }, MAX_CLIENTS);
+  await (await opened(primary === "a" ? b : a)).kv.put({ key: "k", value: "v" });
+});
+
+test.run();
