@@ -56,6 +56,22 @@ test("openSession opens one session, however often it is asked for", async () =>
   assert.is(client.session?.ttlMs, 10_000);
 });
 
+test("openSession waits for the next session if a pause ends the first while a listener is told of it", async () => {
+  const world = new ScriptedCluster();
+  world.node("a");
+  const client = world.client();
+  const seen = [];
+  client.onSession(({ type }) => {
+    if (seen.push(type) === 1) world.clock.jump(20_000);
+    void client.session;
+  });
+  const open = watch(client.openSession({ timeoutMs: Infinity }));
+  await world.settle();
+  assert.equal(seen, ["opened", "lost", "opened"]);
+  assert.is(open.state, "resolved");
+  assert.is(open.value, client.session);
+});
+
 test("a TTL that is no whole number of milliseconds is rounded down", async () => {
   const { client } = await opened({ sessionTtlMs: 10_000 / 3 });
   assert.is(client.session?.ttlMs, 3333);

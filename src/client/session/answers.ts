@@ -127,8 +127,9 @@ export class Answers {
   #opened(session: Viewstamp, ttlMs: number, driftPercent: number, maxBodyBytes: number): void {
     this.#owner.progress();
     this.#keeper.opened(session, ttlMs, driftPercent, maxBodyBytes);
-    if (this.#keeper.live === undefined) return;
-    for (const call of this.#opening.takeAll()) call.answered(undefined);
+    if (this.#keeper.live !== undefined) for (const call of this.#opening.takeAll()) call.answered(undefined);
+    // A listener may have found the new session expired. The calls that wait then need another one.
+    if (this.#opening.size > 0) this.#keeper.want();
   }
 
   #keptAlive(driftPercent: number): void {
