@@ -5,7 +5,12 @@ import { open, write } from "./drive.ts";
 import { endOf, entriesFrom } from "./model.ts";
 
 const storage = fileStorage(process.argv[2]!);
-let end = endOf(await open(storage));
+// Deno prints no `code` for an uncaught error.
+const opened = await open(storage).catch((error) => {
+  console.error(`${error.code}: ${error.message}`);
+  process.exit(1);
+});
+let end = endOf(opened);
 process.stdout.write(`open ${end.seqno}\n`);
 for (;;) {
   await write(storage, { kind: "append", entries: entriesFrom(end, 1, 3, 200) });
