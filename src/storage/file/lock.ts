@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { setTimeout } from "node:timers";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
-import { codeIn } from "../errors.ts";
+import { asStorageError, codeIn } from "../errors.ts";
 import { MAX_RETRIES, RETRY_MS } from "../exhaustion.ts";
 import { catchError } from "../steps.ts";
 import { isOpenElsewhere } from "./calls.ts";
@@ -169,9 +169,13 @@ export async function holderOf(directory: string, times: LockTimes = LOCK_TIMES)
   }
 }
 
-/** The lock that this thread holds on a directory. */
+/** The lock that this thread holds on a directory. @throws {ViewstampError} `StorageFailed` */
 export function ownLock(directory: string): LockName | undefined {
-  return held.get(realpathSync(directory));
+  try {
+    return held.get(realpathSync(directory));
+  } catch (error) {
+    throw asStorageError(error, directory);
+  }
 }
 
 /** The newest lock, unless it is known to be stale. It does not wait for a renewal, and throws the disk's errors. */
