@@ -7,6 +7,7 @@ import { ViewstampError } from "../protocol/errors.ts";
 import type { SnapshotWriter, Storage } from "../protocol/storage.ts";
 import type { NodeId, Viewstamp } from "../protocol/view.ts";
 import type { CoreEvent } from "../rsm/events.ts";
+import { isCorruptSnapshot } from "../storage/errors.ts";
 
 export interface SnapshotsOptions {
   readonly storage: Storage;
@@ -23,9 +24,15 @@ export class Snapshots {
   readonly #options: SnapshotsOptions;
   readonly #toRead: { readonly to: NodeId; readonly at: Viewstamp; readonly index: number }[] = [];
   #underWay: { abandon(): void } | undefined;
+  /** Reads are dropped until the corrupt snapshot is replaced, because another one would fail the storage. */
+  #isCorrupt = false;
 
   constructor(options: SnapshotsOptions) {
-    this.#options = options;
+    const accept = (event: CoreEvent): void => {
+      if (event.type === "snapshotSaved" || event.type === "snapshotInstalled") this.#isCorrupt = false;
+      options.accept(event);
+    };
+    this.#options = { ...options, accept };
   }
 
   /** Changes with each chunk of this node's own snapshot. `undefined` unless one is being saved. */
@@ -64,6 +71,7 @@ export class Snapshots {
 
   /** Reads chunks one at a time, because a learner accepts them only in order and a disk may finish reads in any order. */
   read(to: NodeId, at: Viewstamp, index: number): void {
+    if (this.#isCorrupt) return;
     this.#toRead.push({ to, at, index });
     if (this.#toRead.length === 1) this.#readNext();
   }
@@ -80,10 +88,17 @@ export class Snapshots {
     };
     storage.readSnapshotChunk(at, index, (error, chunk) => {
       if (error === undefined) done(chunk);
-      // A newer snapshot may have replaced this one, or the data may be corrupt. An empty write shows which, because a
-      // failed storage fails every call.
+      else if (isCorruptSnapshot(error)) this.#foundCorrupt(error);
+      // A newer snapshot may have replaced this one, or the storage may have failed. An empty write shows which, because
+      // a failed storage fails every call.
       else storage.write([], (failure) => (failure === undefined ? done(undefined) : failed(failure)));
     });
+  }
+
+  #foundCorrupt({ message }: Error): void {
+    this.#isCorrupt = true;
+    this.#toRead.length = 0;
+    this.#options.accept({ type: "snapshotCorrupt", reason: message });
   }
 
   abandon(): void {

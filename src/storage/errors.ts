@@ -66,6 +66,11 @@ export function isGone(error: unknown): boolean {
   return codeIn(error) === "ENOENT";
 }
 
+/** Whether `readSnapshotChunk` has found the newest snapshot corrupt, in a storage that still accepts a new one. */
+export function isCorruptSnapshot(error: unknown): boolean {
+  return hasCode(error, "StorageFailed") && error.data["isCorruptSnapshot"] === true;
+}
+
 export function messageOf(error: unknown): string {
   return String(typeof error === "object" && error !== null && "message" in error ? error.message : error);
 }

@@ -67,7 +67,14 @@ const RAREST_FAULTS: readonly string[] = [
   "restarted in an upgrade",
   "time forgotten",
 ];
-const LATE_FAULTS: ReadonlySet<string> = new Set([...PATIENT_FAULTS, ...RARER_FAULTS, ...RAREST_FAULTS]);
+/** Pinned seeds keep their plans, which lack these. gate.ts requires them of later seeds. */
+const OF_LATER_SEEDS: readonly string[] = ["path savedEarly", "rot before a transfer", "path corruptSnapshotFound"];
+const LATE_FAULTS: ReadonlySet<string> = new Set([
+  ...OF_LATER_SEEDS,
+  ...PATIENT_FAULTS,
+  ...RARER_FAULTS,
+  ...RAREST_FAULTS,
+]);
 
 /** These occur within a few hundred seeds. */
 export const FAULT_KINDS: readonly string[] = [
@@ -113,9 +120,6 @@ const RAREST: readonly string[] = [
  * Only a broken machine makes a chunk that cannot be restored. A duplicate request is recognised before it is appended.
  */
 const NEVER: readonly string[] = ["path badSnapshotChunk", "path duplicateRecognised"];
-
-/** Pinned seeds keep their plans, which lack these. gate.ts requires them of later seeds. */
-const OF_LATER_SEEDS: readonly string[] = ["path savedEarly"];
 
 export const KNOWN_PATHS: readonly string[] = [...OF_LATER_SEEDS, ...REQUIRED, ...RARER, ...RAREST, ...NEVER]
   .filter((kind) => kind.startsWith("path "))

@@ -4,10 +4,11 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { salvage } from "../../src/offline/salvage.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
+import { isCorruptSnapshot } from "../../src/storage/errors.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
 import { runAsync } from "../../src/storage/steps.ts";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
-import { close, open, save, write } from "./drive.ts";
+import { close, codeOf, open, readChunk, save, write } from "./drive.ts";
 import { entriesFrom, viewNumbered } from "./model.ts";
 
 let ids = 0;
@@ -43,7 +44,7 @@ async function history(random, nodes, segmentBytes?) {
     base = at;
   }
   await close(storage);
-  return { disk, end, previous };
+  return { disk, end, newest, previous };
 }
 
 test("a salvage rebuilds a corrupt snapshot from the previous one, also after a quarantine", async () => {
@@ -98,6 +99,63 @@ test("a power loss at any step of a snapshot leaves a previous one", async () =>
       assert.is(entries.at(-1)?.seqno, end.seqno, `seed ${seed}, step ${step}`);
     }
   }
+});
+
+/** Flips a bit in the last chunk of the newest snapshot. */
+function corruptSnapshot(disk) {
+  const bytes = disk.contents.get(named(disk, "snapshot-").at(-1));
+  bytes[bytes.length - 1] ^= 1;
+}
+
+test("replacing a corrupt snapshot keeps the previous one, also through a power loss at any step", async () => {
+  for (let seed = 1; seed <= 8; seed++) {
+    const random = randomOf(seed);
+    const { disk: before, end, newest } = await history(random, 1);
+    const spares = named(before, "previous-snapshot");
+    const at = seed % 2 === 0 ? newest : end;
+    for (let step = 1, isOver = false; !isOver; step++) {
+      const context = `seed ${seed}, step ${step}`;
+      const disk = new CrashDisk(new Map([...before.contents].map(([name, bytes]) => [name, bytes.slice()])));
+      const storage = storageOn(disk);
+      await open(storage);
+      corruptSnapshot(disk);
+      assert.ok(isCorruptSnapshot(await readChunk(storage, newest, 1).catch((error) => error)), context);
+      storage.dropPrevious();
+      disk.crashAt = disk.operations + step;
+      const saving = save(storage, at, 2).then(() => write(storage, { kind: "base", at }));
+      isOver = await Promise.race([saving.then(() => close(storage)).then(() => true), disk.crashed.then(() => false)]);
+      const left = disk.afterCrash(random);
+      assert.equal(named(left, "previous-snapshot"), spares, context);
+      if (isOver) {
+        assert.is(named(disk, "snapshot-").length, 1, context);
+        assert.equal((await open(storageOn(left))).snapshot.at, at, context);
+        corruptSnapshot(left);
+      }
+      const { base, entries } = await runAsync(salvage(new CrashDisk(left.contents), () => undefined));
+      assert.is((entries.at(-1) ?? base).seqno, end.seqno, context);
+    }
+  }
+});
+
+test("a replacement that is corrupt too fails the storage, unless it was read to its end or replaced since", async () => {
+  const outcomeAfter = async (between) => {
+    const { disk, newest } = await history(randomOf(1), 1);
+    const storage = storageOn(disk);
+    await open(storage);
+    for (const then of [() => between(storage, newest), () => {}]) {
+      corruptSnapshot(disk);
+      assert.is(await codeOf(readChunk(storage, newest, 1)), "StorageFailed");
+      await then();
+    }
+    return codeOf(write(storage));
+  };
+  const replacing = (then) => (storage, at) => save(storage, at, 2).then(() => then(storage, at));
+  assert.is(await outcomeAfter(replacing((storage, at) => readChunk(storage, at, 0))), "StorageFailed");
+  assert.is(await outcomeAfter(replacing((storage, at) => readChunk(storage, at, 1))), "none");
+  assert.is(await outcomeAfter(replacing((storage, at) => save(storage, at, 2))), "none");
+  // A caller that ignores the corruption must not go on for ever.
+  const readsAgain = (storage, at) => codeOf(readChunk(storage, at, 1));
+  assert.is(await outcomeAfter(readsAgain), "StorageFailed");
 });
 
 test("a node of a cluster retains nothing", async () => {

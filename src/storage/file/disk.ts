@@ -45,6 +45,7 @@ type ConfirmLock = (done: Done) => void;
 
 class FileDisk implements Disk {
   readonly name: string;
+  keepsPrevious = false;
   readonly #times: LockTimes | undefined;
   readonly #call: CallDisk;
   #lock: DirectoryLock | undefined;
@@ -89,7 +90,7 @@ class FileDisk implements Disk {
   /** Removes the previous files, but only beside sound data, because corrupt data is rebuilt from them. */
   async #freeSpace(): Promise<boolean> {
     const finding = await runAsync(ignoringFailure(examine(this, { keepsEntries: false })));
-    return finding?.verdict.type === "sound" && removePrevious(this.name);
+    return finding?.verdict.type === "sound" && this.#removePrevious();
   }
 
   unlock(done: Done): void {
@@ -162,7 +163,7 @@ class FileDisk implements Disk {
       if (this.#lock !== undefined) giveToUser(this.name, descriptor);
       return this.#file(descriptor, 0);
     } catch (error) {
-      if (isFull(error) && removePrevious(this.name, name)) return this.#create(name);
+      if (isFull(error) && this.#removePrevious(name)) return this.#create(name);
       throw error;
     }
   }
@@ -215,10 +216,12 @@ class FileDisk implements Disk {
       const blocks = ownUid() === 0 ? found.bfree : found.bavail;
       // Blocks are counted in `frsize`, which only newer runtimes give. On virtiofs, `bsize` is 256 times as large.
       const bytes = blocks * ((found as { frsize?: number }).frsize || found.bsize);
-      if (bytes < SPARE_RESERVE_BYTES && removePrevious(this.name)) return this.freeBytes(done);
+      if (bytes < SPARE_RESERVE_BYTES && this.#removePrevious()) return this.freeBytes(done);
       done(undefined, bytes);
     });
   }
+
+  readonly #removePrevious = (created?: string): boolean => !this.keepsPrevious && removePrevious(this.name, created);
 
   /** Offline tools write without a lock, in directories that no replica uses. */
   readonly #confirmLock: ConfirmLock = (done) => {
@@ -241,7 +244,7 @@ class FileDisk implements Disk {
   }
 
   #file(descriptor: number, bytes: number): DiskFile {
-    return new FileOnDisk(this.name, descriptor, bytes, this.#confirmLock, this.#call);
+    return new FileOnDisk(this.#removePrevious, descriptor, bytes, this.#confirmLock, this.#call);
   }
 
   #path(name: string): string {
@@ -263,7 +266,7 @@ const MAX_SYNC_WRITE_BYTES = 16 << 10;
 const MAX_INLINE_SYNC_BYTES = 4 << 10;
 
 class FileOnDisk implements DiskFile {
-  readonly #directory: string;
+  readonly #freeSpace: () => void;
   readonly #descriptor: number;
   readonly #confirmLock: ConfirmLock;
   readonly #call: CallDisk;
@@ -271,8 +274,8 @@ class FileOnDisk implements DiskFile {
   /** Infinite at first, because an earlier process may have left any amount unsynced. */
   #unsyncedBytes = Number.POSITIVE_INFINITY;
 
-  constructor(directory: string, descriptor: number, bytes: number, confirm: ConfirmLock, call: CallDisk) {
-    this.#directory = directory;
+  constructor(freeSpace: () => void, descriptor: number, bytes: number, confirm: ConfirmLock, call: CallDisk) {
+    this.#freeSpace = freeSpace;
     this.#descriptor = descriptor;
     this.#bytes = bytes;
     this.#confirmLock = confirm;
@@ -286,7 +289,7 @@ class FileOnDisk implements DiskFile {
       this.#writeAt(at, bytes, (error) => {
         if (isFull(error) && mayRetry) {
           // Another write may have removed the files a moment ago, so this one is repeated in any case.
-          removePrevious(this.#directory);
+          this.#freeSpace();
           return this.append(bytes, done, false);
         }
         if (error === undefined) this.#bytes = at + bytes.length;

@@ -7,7 +7,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ORIGIN } from "../../../src/protocol/view.ts";
 import { fileStorage } from "../../../src/storage/file.ts";
-import { close, commit, open, save, write, writeChunk } from "../drive.ts";
+import { close, codeOf, commit, open, readChunk, save, write, writeChunk } from "../drive.ts";
 import { entriesFrom, viewNumbered } from "../model.ts";
 
 const full = Object.assign(new Error("no space left on device"), { code: "ENOSPC" });
@@ -45,6 +45,29 @@ for (const [call, fault] of Object.entries(FAULTS))
       await close(storage);
       const { entries, snapshot } = await open(storage);
       assert.equal([entries.length, snapshot.chunks], [3, 20]);
+    } finally {
+      fs[call] = real;
+      syncBuiltinESMExports();
+      await close(storage);
+      fs.rmSync(directory, { recursive: true });
+    }
+  });
+
+for (const [call, fault] of Object.entries(FAULTS))
+  test(`a full disk that shows in ${call} keeps the previous files while the newest snapshot is missing`, async () => {
+    const directory = fs.mkdtempSync(join(tmpdir(), "viewstamp-full-"));
+    const storage = fileStorage(directory);
+    const real = fs[call];
+    const at = { vid: 1, seqno: 2 };
+    try {
+      await saveTwice(storage);
+      fs.rmSync(join(directory, "snapshot-00000003"));
+      assert.is(await codeOf(readChunk(storage, at, 0)), "StorageFailed");
+      await write(storage, { kind: "append", entries: entriesFrom(at, 1, 1) });
+      fs[call] = fault;
+      syncBuiltinESMExports();
+      assert.is(await codeOf(writeChunk(storage.writeSnapshot(at), new Uint8Array(2 << 20))), "StorageFailed");
+      assert.ok(fs.readdirSync(directory).includes("previous-snapshot-00000002"));
     } finally {
       fs[call] = real;
       syncBuiltinESMExports();
