@@ -52,6 +52,9 @@ const GUARDS_EDITS_CHANCE = 0.5;
 /** Likewise. The seeds before this one have a fixed interval between snapshots. */
 const FIRST_SCALING_SEED = 1_798_870_000_000_000;
 const SCALING_CHANCE = 0.3;
+/** Likewise. The seeds before this one have this fault only on request. */
+const FIRST_ROT_SEED = 1_799_000_000_000_000;
+const ROT = "rot before a transfer";
 const JOBS_CHANCE = 0.15;
 const ADDED_MACHINE_CHANCE = 0.4;
 /** Large values make a snapshot longer than the window of chunks that is sent to a learner at once. */
@@ -61,7 +64,9 @@ const LARGE_VALUES_CHANCE = 0.02;
 const MIN_VALUES_PER_SNAPSHOT = 20;
 
 export function campaignPlan(seed: number, overrides: CampaignOverrides = {}): CampaignPlan {
-  const plan = withScaling(workloadPlan(seed, overrides));
+  const scaled = withScaling(workloadPlan(seed, overrides));
+  const mayRot = seed >= FIRST_ROT_SEED || overrides.faults !== undefined;
+  const plan = mayRot ? scaled : { ...scaled, faults: scaled.faults.filter((kind) => kind !== ROT) };
   const guardsEdits = seed >= FIRST_FRESH_SEED && new Random(seed).fork("edits").chance(GUARDS_EDITS_CHANCE);
   return guardsEdits ? { ...plan, options: { ...plan.options, guardsEdits } } : plan;
 }

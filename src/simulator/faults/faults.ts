@@ -400,7 +400,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
 /** These faults have no effect on fewer than three nodes. */
 export const THREE_NODE_FAULTS: readonly string[] = [
   ...["lost disk", "interrupted transfer", "disk found again", "bit rot", "lost end of a log", "rot in a transfer"],
-  ...["two accepted values", "comes back with another log", ...Object.keys(LONG_FAULTS)],
+  ...["rot before a transfer", "two accepted values", "comes back with another log", ...Object.keys(LONG_FAULTS)],
 ];
 
 /** Faults that the protocol cannot tolerate, so they run only when requested by name. */

@@ -55,11 +55,25 @@ function corruptsInTransfer(ctx: FaultContext, random: Random, injected: () => v
     matches: ({ from, message }) => message.type === "snapshotChunk" && ctx.mayLoseData(from),
     skip: random.integer(0, 2),
     fire: ({ from }) => {
-      if (from.flipSnapshotBit()) injected();
+      if (from.flipSnapshotBit("forever")) injected();
       return true;
     },
   });
   return false;
+}
+
+/**
+ * Corrupts the primary's snapshot, and replaces the disk of a backup, which then needs that snapshot. If the primary
+ * ended before it had saved another, two nodes would have lost their data, so the bit lasts only while it runs.
+ */
+function corruptsBeforeTransfer(ctx: FaultContext, random: Random): boolean {
+  const primary = ctx.nodes.find(({ core }) => core?.activeVid !== undefined && core.log.base.seqno > 0);
+  const [backup] = random.shuffle(ctx.nodes.filter((node) => node !== primary));
+  if (backup === undefined || !ctx.mayLoseData(backup) || !primary?.flipSnapshotBit("whileRunning")) return false;
+  backup.die("power");
+  backup.wipe();
+  later(ctx, random, 0, 300, () => backup.start());
+  return true;
 }
 
 /**
@@ -186,6 +200,7 @@ export const TIMED_FAULTS: Readonly<Record<string, Fault>> = {
   "refused at a message": refusedAtMessage,
   "rot in a transfer": corruptsInTransfer,
   "restarted in an upgrade": restartedInUpgrade,
+  "rot before a transfer": corruptsBeforeTransfer,
 };
 
 /** These faults are armed before any node starts. */

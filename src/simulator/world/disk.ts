@@ -157,16 +157,17 @@ export class SimDisk {
     return true;
   }
 
-  /** Flips a bit of the newest snapshot, and returns its file. */
-  flipSnapshotBit(): Inode | undefined {
+  /** Flips a bit of the newest snapshot, and returns its file and a function that flips the bit back. */
+  flipSnapshotBit(): { readonly inode: Inode; readonly undo: () => void } | undefined {
     const name = [...this.#files.keys()]
       .filter((one) => /^snapshot-\d+$/.test(one))
       .sort()
       .at(-1);
     const inode = this.#files.get(name ?? "");
     if (inode === undefined || inode.length === 0) return undefined;
-    inode.flip(this.random.integer(0, inode.length - 1), this.random.integer(0, 7));
-    return inode;
+    const [at, bit] = [this.random.integer(0, inode.length - 1), this.random.integer(0, 7)];
+    inode.flip(at, bit);
+    return { inode, undo: () => inode.flip(at, bit) };
   }
 
   /** Cuts off the end of the log, or fills it with zeros; false if there is no log. */

@@ -67,6 +67,8 @@ export class SimNode {
   #watermarkLost = false;
   /** The snapshot file that was corrupted while the current process ran. */
   #corruptSnapshot: Inode | undefined;
+  /** How many bits of snapshots were flipped while the current process ran. */
+  #flippedBits = 0;
   /** The current process has been asked to stop, which may take a while. */
   isStopping = false;
   /** While this is set, the node computes wrong replies and calls this for each. */
@@ -101,6 +103,7 @@ export class SimNode {
     this.#newestBuildRun = Math.max(this.#newestBuildRun, this.build);
     this.#haltReason = "";
     this.isStopping = false;
+    this.#flippedBits = 0;
     this.host.start((proc) => {
       oracle.started(this.id, proc.number);
       proc.onEnd((death) => {
@@ -177,11 +180,18 @@ export class SimNode {
     return this.#corruptSnapshot !== undefined && [...this.disk.files.values()].includes(this.#corruptSnapshot);
   }
 
-  /** Flips a bit of the snapshot of a running node. Returns false if it has no snapshot. */
-  flipSnapshotBit(): boolean {
-    this.#corruptSnapshot = this.disk.flipSnapshotBit();
-    if (this.#corruptSnapshot !== undefined) this.host.world.trace.log(this.id, "has a snapshot that rots");
-    return this.#corruptSnapshot !== undefined;
+  /**
+   * Flips a bit of the snapshot of a running node. Returns false if it has no snapshot. A bit that lasts only
+   * `whileRunning` is flipped back when the process ends, so the node loses no data by it.
+   */
+  flipSnapshotBit(lasts: "forever" | "whileRunning"): boolean {
+    const flipped = this.disk.flipSnapshotBit();
+    if (flipped === undefined) return false;
+    this.host.world.trace.log(this.id, "has a snapshot that rots");
+    this.#flippedBits++;
+    if (lasts === "forever") this.#corruptSnapshot = flipped.inode;
+    else this.host.proc?.onEnd(flipped.undo);
+    return true;
   }
 
   #corrupt(act: () => boolean, what: string): boolean {
@@ -283,6 +293,8 @@ export class SimNode {
     if (error?.code === "WrongMachine" && !wasPart && this.started < this.#newestBuildRun) this.#refused();
     else if (error !== undefined && BUGS.includes(error.code))
       this.host.world.after(0, () => this.#setup.broken(this, error.code, `${error.text}${this.#haltReason}`));
+    else if (error?.text.endsWith("is corrupt") === true && this.#flippedBits === 1)
+      this.#setup.oracle.violated(15, `${this.id} stops for one corrupt snapshot: ${error.text}`);
     // The process exits when its replica stops. A supervisor may then restart it.
     if (this.host.proc === proc) this.host.die("kill");
     if (this.autoRestart) this.host.world.after(RESTART_MS, () => this.start());

@@ -121,6 +121,32 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
 one among forty, once in some thousand seeds`,
   },
   {
+    name: "a corrupt snapshot stops the primary that sends it",
+    rules: [15],
+    patches: [
+      {
+        file: "src/storage/log-storage.ts",
+        find: "done(this.#readFailed(error), undefined)",
+        replace: "done(this.#fail(error), undefined)",
+      },
+    ],
+    overrides: { faults: ["rot before a transfer"] },
+    why: "the recorded seeds are older than this fault, and have it only on request",
+  },
+  {
+    name: "a corrupt snapshot is never replaced",
+    rules: [15],
+    patches: [
+      {
+        file: "src/rsm/snapshots/manager.ts",
+        find: "return policy.isSaving ? undefined : this.save();",
+        replace: "return;",
+      },
+    ],
+    overrides: { faults: ["rot before a transfer"] },
+    why: "the recorded seeds are older than this fault, and have it only on request",
+  },
+  {
     name: "a dropped tail is back after a restart",
     rules: [3, 11],
     patches: [
