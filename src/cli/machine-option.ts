@@ -50,7 +50,7 @@ async function exportsOf(file: string, what: string): Promise<{ main: AnyMachine
   if (!isPath && !/^[a-z]{2,}:/.test(file)) throw new UsageError(`${what}: there is no such file`);
   const url = isPath ? pathToFileURL(resolve(file)).href : file;
   try {
-    const { default: exported } = await import(url);
+    const { default: exported } = await import(/* webpackIgnore: true */ url);
     // A module that was compiled to CommonJS has its default export one level down.
     const main = exported?.__esModule === true ? exported.default : exported;
     return { main: isMachine(main) ? main : undefined, all: await machinesIn([url]) };
