@@ -12,6 +12,7 @@
  * ```
  * @module
  */
+
 import { type App, appOn, calledMachines, reservedSlots } from "../app/app.ts";
 import { typedClient } from "../client/connect.ts";
 import { PromiseClient } from "../client/core.ts";
@@ -32,6 +33,7 @@ import { TestClock } from "../testing/clock.ts";
 import { Driver } from "../testing/driver.ts";
 import { TestEngine } from "../testing/engine.ts";
 import { resultWithWarning } from "../testing/stalled-results.ts";
+import { printable } from "../util/printable.ts";
 
 /** The options of `openTest`. */
 export interface TestOptions<Machines extends readonly AnyMachine[] = readonly AnyMachine[]> {
@@ -105,8 +107,10 @@ export async function openTest<
   const all = checkMachines([locks, kv, viewstampJobs, ...machines]).map((one) => checks.of(one));
   const machine = new Combination(checkMachines(withSystem(all)), {
     maxReplyBytes: maxBodyBytes,
-    trace: (fault) =>
-      warn(`machine "${fault.machine}" failed in ${fault.where}: ${(fault.error as Error | undefined)?.stack}`),
+    trace({ machine, where, error }) {
+      const stack = printable(`${(error as Error | undefined)?.stack}`, "\n\t");
+      console.error(`viewstamp: machine "${machine}" failed in ${where}: ${stack}`);
+    },
   });
   const real = systemEnvironment;
   const clock = new TestClock(real, date);

@@ -3,6 +3,7 @@
  * in its text and in `data.option`.
  * @module
  */
+import { printable } from "../util/printable.ts";
 import { suggestion } from "../util/spelling.ts";
 import { ViewstampError } from "./errors.ts";
 
@@ -61,7 +62,7 @@ export function refuseUnknown(given: unknown, known: readonly string[], owner: s
 
 /** A value as the user wrote it, for an error message: the string `"5000"` must not look like the number 5000. */
 export function shownValue(value: unknown): string {
-  if (typeof value === "string") return `${JSON.stringify(value.slice(0, 100))} (a string)`;
+  if (typeof value === "string") return `${printable(JSON.stringify(value.slice(0, 100)))} (a string)`;
   if (typeof value === "bigint") return `${value}n (a bigint)`;
   if (typeof value === "function") return "a function";
   if (typeof value !== "object" || value === null) return String(value);

@@ -2,7 +2,9 @@
  * The real environment, from web-standard globals.
  * @module
  */
+
 import type { Environment } from "../protocol/environment.ts";
+import { printable } from "../util/printable.ts";
 import { real, systemClock } from "./clock.ts";
 
 const immediate = real("setImmediate");
@@ -75,5 +77,5 @@ export const systemEnvironment: Environment = { ...systemClock, afterIteration, 
 
 /** Reports on the console what the application has given no handler for. */
 export function warn(text: string): void {
-  console.error(`viewstamp: ${text}`);
+  console.error(`viewstamp: ${printable(text)}`);
 }

@@ -2,8 +2,10 @@
  * Tells a test that it awaits a job for which time must pass first.
  * @module
  */
+
 import type { JobClient } from "../jobs/client/client.ts";
 import type { Environment } from "../protocol/environment.ts";
+import { printable } from "../util/printable.ts";
 
 /** Below the 5 s after which most test runners give up. */
 const WARN_AFTER_MS = 3000;
@@ -19,7 +21,7 @@ export function resultWithWarning(jobs: JobClient, real: Environment, clock: Env
       if (hasWarned || job?.state !== "delayed" || clock.wallNow() !== askedAt) return;
       hasWarned = true;
       console.warn(
-        `viewstamp: jobs.result waits for the delayed job ${JSON.stringify(id)}, but the clock of openTest stands ` +
+        `viewstamp: jobs.result waits for the delayed job ${printable(JSON.stringify(id))}, but the clock of openTest stands ` +
           "still. Call `await app.advance(ms)` first, or send the message that the job awaits",
       );
     });

@@ -2,8 +2,10 @@
  * What handlers throw, and how it is described.
  * @module
  */
+
 import { checkNumber } from "../../protocol/option-checks.ts";
 import { brand } from "../../util/brand.ts";
+import { printable } from "../../util/printable.ts";
 import { MAX_DELAY_MS, MAX_DETAIL_LENGTH, MAX_ERROR_LENGTH } from "../machine/limits.ts";
 
 const MAX_FRAMES = 5;
@@ -125,7 +127,7 @@ export function detailOf(error: unknown): string | undefined {
 /** An error may quote a job's data, which must neither control the terminal nor pass for an entry of its own. */
 export function logError(subject: string, error: unknown, detail?: string): void {
   const text = `viewstamp: ${subject}: ${textOf(error)}${detail === undefined ? "" : `\n${detail}`}`;
-  console.error(text.replace(/\p{Cc}/gu, (control) => (control === "\n" ? "\n  " : " ")));
+  console.error(printable(text, "\n").replaceAll("\n", "\n  "));
 }
 
 function jsonOf(value: unknown): string {

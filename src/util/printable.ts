@@ -1,5 +1,6 @@
 /**
- * Keeps users' text from controlling the terminal or forging log lines. `Terminal` applies this to every line.
+ * Keeps users' text from controlling the terminal or forging log lines. The CLI applies this to every line, and
+ * the library to its errors and warnings.
  * @module
  */
 
@@ -9,8 +10,8 @@ const UNSAFE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\p{Cs}]/gu;
 const short: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };
 
 /**
- * The escapes are those of JSON, so a line of JSON still parses to the same value. The characters in `allowed` are not
- * escaped.
+ * The escapes are those of JSON, so a line of JSON still parses to the same value, and a second pass changes
+ * nothing. The characters in `allowed` are not escaped.
  */
 export function printable(text: string, allowed = ""): string {
   return text.replace(UNSAFE, (one) =>
