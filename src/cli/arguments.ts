@@ -5,6 +5,7 @@
 import { parseArgs } from "node:util";
 import type { Reached } from "../host/reach.ts";
 import { variableOf } from "../protocol/option-checks.ts";
+import { noteOn } from "../setup/blame.ts";
 import { nearest } from "../util/spelling.ts";
 import { UsageError } from "./exit-codes.ts";
 import { flagsOf, type OptionSpecs, type Setting, type Settings, specOf, type Variables } from "./option-spec.ts";
@@ -42,6 +43,11 @@ export interface Arguments {
   list(name: string): readonly string[];
   number(name: string, fallback?: number, min?: number, max?: number): number;
   integer(name: string, fallback?: number, min?: number, max?: number): number;
+}
+
+/** For the end of a message that shows only the option's value. It is empty unless that came from a variable. */
+export function variableNote(args: Arguments, name: string): string {
+  return args.label(name) === variableOf(name) ? noteOn([variableOf(name)]) : "";
 }
 
 /** @throws {UsageError} */

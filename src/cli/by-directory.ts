@@ -8,7 +8,7 @@ import { mayHoldData, reachNode } from "../host/reach.ts";
 import { hasCode, type ViewstampError } from "../protocol/errors.ts";
 import { wait } from "../setup/clock.ts";
 import { holderOf } from "../storage/file/lock.ts";
-import type { Arguments } from "./arguments.ts";
+import { type Arguments, variableNote } from "./arguments.ts";
 import { existingDirectory } from "./commands/log.ts";
 import { timeoutOf, transportOf, WAIT_TIMEOUT_MS } from "./connection.ts";
 import { messageOf, UsageError } from "./exit-codes.ts";
@@ -26,7 +26,7 @@ function choosesDirectory(args: Arguments): boolean {
 /** The directory that the arguments choose, if it has data and no owner. */
 export async function stoppedDirectory(args: Arguments): Promise<string | undefined> {
   if (!choosesDirectory(args)) return undefined;
-  const directory = await existingDirectory(args.text("data"));
+  const directory = await existingDirectory(args.text("data"), variableNote(args, "data"));
   const holder = await holderOf(directory);
   return holder === undefined && mayHoldData(directory) ? directory : undefined;
 }
@@ -39,7 +39,9 @@ export async function withDirectory(args: Arguments, terminal: Terminal): Promis
   if (!choosesDirectory(args)) return args;
   // `status --wait` may run before the application has created its directory.
   const waits = args.has("wait");
-  const directory = waits ? resolve(args.text("data")) : await existingDirectory(args.text("data"));
+  const directory = waits
+    ? resolve(args.text("data"))
+    : await existingDirectory(args.text("data"), variableNote(args, "data"));
   const deadline = performance.now() + (waits ? timeoutOf(args, WAIT_TIMEOUT_MS) : 0);
   for (let isFirst = true; ; isFirst = false) {
     try {

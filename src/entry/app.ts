@@ -17,7 +17,8 @@ import type { UntypedQueues } from "../jobs/client/types.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
 import { APP_OPTION_NAMES, type AppOptions, makeApp } from "../setup/app-client.ts";
-import { environmentSource, withEnvironment } from "../setup/app-environment.ts";
+import { environmentSource, variablesBehind, withEnvironment } from "../setup/app-environment.ts";
+import { withVariablesNamed } from "../setup/blame.ts";
 
 /**
  * Opens a client of a cluster. It resolves without waiting for a node, and its calls wait as in any outage. The handle
@@ -43,8 +44,12 @@ export async function open<
   refuseUnknown(options, APP_OPTION_NAMES, "open");
   const source = await environmentSource();
   const tls = options.transport === undefined ? readTls(source) : undefined;
-  const app = makeApp({ ...withEnvironment(options, source), ...(tls && { transport: webSocketDialer({ tls }) }) });
-  return app as unknown as App<Queues, Returns, Machines>;
+  const completed = { ...withEnvironment(options, source), ...(tls && { transport: webSocketDialer({ tls }) }) };
+  try {
+    return makeApp(completed) as unknown as App<Queues, Returns, Machines>;
+  } catch (error) {
+    throw withVariablesNamed(error, variablesBehind(options, completed));
+  }
 }
 
 export type { App, CloseOptions } from "../app/app.ts";

@@ -126,14 +126,15 @@ export async function dataDirectory(directory: string): Promise<string> {
  * Returns the absolute path.
  * @throws {UsageError}
  */
-export async function existingDirectory(directory: string): Promise<string> {
+export async function existingDirectory(directory: string, note = ""): Promise<string> {
   const refused = (cause: NodeJS.ErrnoException): never => {
-    if (cause.code === "ENOENT" || cause.code === "ENOTDIR") throw new UsageError(`there is no directory ${directory}`);
-    const why = `cannot read ${directory}; run this command as the node's user`;
+    if (cause.code === "ENOENT" || cause.code === "ENOTDIR")
+      throw new UsageError(`there is no directory ${directory}${note}`);
+    const why = `cannot read ${directory}${note}; run this command as the node's user`;
     throw new ViewstampError("StorageFailed", why, { cause });
   };
   const found = await stat(directory).catch(refused);
-  if (!found.isDirectory()) throw new UsageError(`${directory} is not a directory`);
+  if (!found.isDirectory()) throw new UsageError(`${directory} is not a directory${note}`);
   await readdir(directory).catch(refused);
   return resolve(directory);
 }

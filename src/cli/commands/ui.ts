@@ -16,7 +16,7 @@ import { type Reached, reachNode } from "../../host/reach.ts";
 import { errorBody, HttpError, statusOf } from "../../http/errors.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { MAX_FRAME_BYTES } from "../../protocol/transport.ts";
-import type { Arguments } from "../arguments.ts";
+import { type Arguments, variableNote } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { dataOption, transportOf } from "../connection.ts";
 import { exitCode } from "../exit-codes.ts";
@@ -49,7 +49,7 @@ export const ui: Command = {
 
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const port = args.integer("port", 0, 0, 65_535);
-  const directory = await existingDirectory(args.text("data"));
+  const directory = await existingDirectory(args.text("data"), variableNote(args, "data"));
   const { credential } = await reachNode(directory, transportOf(args)).catch((error: ViewstampError) => {
     if (error.data?.["isFinal"] !== true) throw error;
     throw new ViewstampError("NoQuorum", `${directory} belongs to a node of viewstamp serve. ${OWN_DASHBOARD}`);
