@@ -5,6 +5,7 @@
 
 import type { Transport } from "../protocol/transport.ts";
 import type { OpenOptions } from "../setup/open-options.ts";
+import { printable } from "../util/printable.ts";
 import { announceMainThread } from "./advice.ts";
 import type { NodeSettings, RunningNode } from "./contract.ts";
 import { reporterOf } from "./reporter.ts";
@@ -47,7 +48,7 @@ export async function startInSomeThread(
   const effect = options.shared === true ? "calls wait until a process has started it again" : unshared;
   void node?.stopped.then((error) => {
     if (error !== undefined)
-      console.error(`viewstamp: the node in ${settings.data} has stopped, and ${effect}.`, error);
+      console.error(`viewstamp: the node in %s has stopped, and ${effect}.`, printable(settings.data), error);
   });
   return node;
 }
