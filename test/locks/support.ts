@@ -87,3 +87,10 @@ export function eitherWay(name: string, body: (cache: CacheOptions | false) => v
   test(`${name} (cache off)`, () => body(false));
   test(`${name} (cache on)`, () => body(eager({})));
 }
+
+/** Whether the client of this lock or group is in a turn, in which its effects wait. */
+export function isInTurn(lock): boolean {
+  let hasRun = false;
+  (lock.locks?.[0] ?? lock).claim.keeper.turns.after(() => (hasRun = true));
+  return !hasRun;
+}

@@ -36,13 +36,10 @@ export class GroupRequest extends ScheduledRequest {
   }
 
   decideHere(): void {
-    const uses = this.context.cache.takeAll(this.#spec);
-    if (uses === undefined) this.context.scheduler.rejoin(this);
-    else this.#granted(uses);
+    this.#granted(this.context.cache.takeAll(this.#spec));
   }
 
   claim(session: SessionId): void {
-    if (this.isOver) return;
     const attempt = new GroupAttempt(this.names.length, this.position, {
       granted: (uses) => this.#granted(uses),
       unavailable: () => this.unavailable(),

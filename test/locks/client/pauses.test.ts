@@ -1,5 +1,6 @@
 // Wherever a pause ends the session, every call still settles, and a holder that checks its lock never finds it held
-// after it has moved on. The scripts use plain and cached locks, groups and semaphores.
+// after it has moved on. No user's code runs inside a turn. The scripts use plain and cached locks, groups and
+// semaphores.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { runScript } from "../scripts/run.ts";

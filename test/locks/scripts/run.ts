@@ -4,7 +4,7 @@ import { Shutdown } from "../../../src/client/shutdown.ts";
 import { LockClient, whenReturned } from "../../../src/locks/client/client.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import { FakeCore, FakeLockService } from "../fake-lock-service.ts";
-import { codeOf, held } from "../support.ts";
+import { codeOf, held, isInTurn } from "../support.ts";
 import type { Script } from "./script.ts";
 
 const EXPECTED_ERRORS = ["AbortError", "Timeout", "LockLost", "Closed", "SessionExpired", "RangeError"];
@@ -138,8 +138,10 @@ class Actor {
     if (script.seed % 2 === 1) listen();
   }
 
-  /** `own` is the lock whose callback or listener acts. */
+  /** Every callback and listener passes through here. `own` is the lock whose callback or listener acts. */
   act(actions, own?) {
+    if (this.#holds.length > 0 && isInTurn(this.#holds[0].lock))
+      this.#run.broken.push("a user's code ran inside a turn");
     for (const action of actions) this.#actions[action.do](action, own);
   }
 
@@ -183,7 +185,7 @@ class Actor {
     const job = this.#job;
     this.#job = checkedController(() => void this.#core.session);
     job.abort(new ViewstampError("SessionExpired", "the job is lost"));
-    if (++this.#losses <= 2) this.act(this.#run.script.onLost);
+    this.act(++this.#losses <= 2 ? this.#run.script.onLost : []);
   }
 
   #follow(what: string, call: Promise<unknown>) {

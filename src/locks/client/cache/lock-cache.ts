@@ -23,7 +23,7 @@ export interface LockCache {
    */
   readonly isLongIteration: boolean;
   has(name: string): boolean;
-  /** Takes a cached lock that is idle. This is the fast path. */
+  /** Takes a cached lock that is idle. This is the fast path, which needs no turn. */
   take(name: string, mode: LockMode): Use | undefined;
   /** Whether a holder or waiter of the cached lock conflicts with `mode`. */
   isInUse(name: string, mode: LockMode): boolean;
@@ -32,14 +32,14 @@ export interface LockCache {
    * what the cache grants.
    */
   decides(spec: LockSpec): boolean;
-  /** Grants the request, queues it behind this client's holders, or declines it. */
+  /** Grants the request, queues it behind this client's holders, or declines it. Follows `decides` in one turn. */
   join(request: LocalWaiter): void;
   /** Removes a request that `join` has queued, and grants the requests behind it if possible. */
   leave(request: LocalWaiter): void;
   /** Whether all of these locks are cached and idle. */
   areFree(spec: GroupSpec): boolean;
-  /** Takes all of these locks, or none. */
-  takeAll(spec: GroupSpec): Use[] | undefined;
+  /** Takes all of these locks. Follows `areFree` in one turn. */
+  takeAll(spec: GroupSpec): Use[];
 
   // Following the claims.
 
