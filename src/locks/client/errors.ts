@@ -2,7 +2,9 @@
  * The errors of the lock client.
  * @module
  */
+
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
+import { printable } from "../../util/printable.ts";
 import { MAX_REQUESTS_PER_SESSION } from "../machine/messages.ts";
 import { semaphoreIn, shownName } from "../machine/names.ts";
 import { withJson } from "./inspect.ts";
@@ -55,7 +57,7 @@ export function describeLocks(names: readonly string[]): string {
 }
 
 export function quoted(name: string): string {
-  return JSON.stringify(name.length <= 80 ? name : `${name.slice(0, 79)}…`);
+  return printable(JSON.stringify(name.length <= 80 ? name : `${name.slice(0, 79)}…`));
 }
 
 /** What the Web Locks API rejects with when a lock is stolen. */

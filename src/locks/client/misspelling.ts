@@ -28,7 +28,7 @@ export function warnOfMisspellings(options: unknown, known: readonly string[], m
     const meant = nearest(known, given);
     if (meant === undefined && method === "query") continue;
     const advice = meant === undefined ? `Its options are ${known.join(", ")}` : `Did you mean "${meant}"?`;
-    console.warn(`viewstamp: ${method}() ignores the unknown option ${JSON.stringify(given)}. ${advice}`);
+    console.warn(`viewstamp: ${method}() ignores the unknown option ${quoted(given)}. ${advice}`);
   }
 }
 
