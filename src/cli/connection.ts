@@ -62,8 +62,8 @@ export function accessOf(args: Arguments): ClusterAccess {
   const listed = nodesOf(args).map(({ url }) => url);
   // The directory's node comes first, and knows its own cluster. The others in its list may belong to another.
   const cluster = args.reached === undefined ? listed : listed.slice(0, 1);
-  const { transport = transportOf(args), credential } = args.reached ?? {};
-  return { cluster, transport, credential: credentialOf(args) ?? credential };
+  const { transport = transportOf(args), credentials } = args.reached ?? {};
+  return { cluster, transport, credential: credentialOf(args) ?? credentials };
 }
 
 export function transportOf(
