@@ -52,6 +52,23 @@ test("a command or tick that fails adds none of its jobs", () => {
   }
 });
 
+test("an error that a handler catches has the text of earlier releases, because it can enter the state", () => {
+  const key = "a\u200e\x7f";
+  for (const [add, text] of [
+    [(ctx) => ctx.addJob("q", { [key]: () => {} }), `value.data["${key}"] cannot be encoded`],
+    [(ctx) => ctx.addJob("q", 1, { [key]: 1 }), `input of addJob at ["${key}"]`],
+  ]) {
+    const step = (ctx) => {
+      try {
+        add(ctx);
+      } catch (error) {
+        return error.message;
+      }
+    };
+    assert.match(new SteppedMachines([machineOf(step)]).run("m", "run", 0), text);
+  }
+});
+
 test("two machines that add in one tick get distinct ids", () => {
   const step = ({ addJob }) => addJob("q", 1);
   const machines = new SteppedMachines([machineOf(step), machineOf(step, { name: "z" })]);
