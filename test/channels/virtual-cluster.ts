@@ -37,7 +37,7 @@ export class VirtualCluster {
   async start() {
     for (const id of this.ids.filter((one) => !this.running.has(one))) {
       const storage = (this.storages[id] ??= memoryStorage());
-      const setup = resolveSetup({ ...this.#options, id, storage, transport: this.#transport() });
+      const setup = resolveSetup({ ...this.#options, id, storage, transport: this.transport() });
       this.running.set(id, await this.run(startDriver({ ...setup, environment: this.clock })));
     }
     return this;
@@ -55,7 +55,7 @@ export class VirtualCluster {
 
   /** `cut(true)` takes the client off the network, and `delay(ms)` sets how long each frame takes to reach it. */
   async connect(options = {}) {
-    const transport = this.#transport();
+    const transport = this.transport();
     const common = { cluster: this.#urls, machine: kv, environment: this.clock, silenceMs: 4000 };
     const client = await this.run(connectClient({ ...common, transport, ...options }));
     this.#clients.push(client);
@@ -68,7 +68,7 @@ export class VirtualCluster {
   }
 
   /** Every event takes a millisecond, unless it is delayed. */
-  #transport() {
+  transport() {
     const later = (event) => this.clock.at(this.clock.now() + 1, event);
     const closers = new Set();
     let isCut = false;
