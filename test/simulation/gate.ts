@@ -101,6 +101,12 @@ test("a seed whose plan scales the interval saves early, and finds nothing", asy
   assert.ok(all.counts["path savedEarly"] > 0);
 });
 
+test("a seed whose plan corrupts the primary's snapshot has it replaced, and finds nothing", async () => {
+  await run(1799000000004981, 1);
+  assert.ok(all.counts["rot before a transfer"] > 0);
+  assert.ok(all.counts["path corruptSnapshotFound"] > 0);
+});
+
 if (FRESH > 0) test(`${FRESH} fresh seeds from ${firstFresh} find nothing`, () => run(firstFresh, FRESH));
 
 // Only the total counts: in a single seed the clients may give up before the cluster has bootstrapped.
