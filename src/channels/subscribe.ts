@@ -7,6 +7,7 @@ import { CATCH_UP_MS } from "../kv/client/catch-up.ts";
 import type { KvEntry } from "../kv/values.ts";
 import { hasCode, ViewstampError } from "../protocol/errors.ts";
 import { checkOption, checkSignal, invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
+import { printable } from "../util/printable.ts";
 import { checkName, inOrder, MESSAGE_TTL_MS, messagesIn, NAME_END, pathOf } from "./messages.ts";
 import type { ChannelStore, ChannelSubscription, SubscribeOptions } from "./types.ts";
 
@@ -25,7 +26,7 @@ export async function subscribe(
   checkName(name, "a channel's name or prefix", isOne ? 1 : 0);
   if (!isOne) refuseUnknown(to, ["prefix"], "the first argument of subscribe");
   refuseUnknown(options, ["onGap", "onError", "signal", "timeoutMs"], "subscribe");
-  const label = `viewstamp: the subscription to ${JSON.stringify(to)}`;
+  const label = `viewstamp: the subscription to ${printable(JSON.stringify(to))}`;
   const log = (error: unknown, { ended }: { readonly ended: boolean }): void =>
     console.error("%s %s:", label, ended ? "has ended" : "goes on after an error", error);
   const { onGap = () => console.warn(`${label} may have missed messages`), onError = log, timeoutMs } = options;
