@@ -11,7 +11,7 @@ import { systemClock, wait } from "../setup/clock.ts";
 import { LOCK_TIMES } from "../storage/file/lease.ts";
 import { ownerIn, placeOf, thisProcess, type Verdict, verdictOn } from "../storage/file/owner.ts";
 import { createSmallFile } from "../storage/file/user.ts";
-import { errorOf } from "../storage/steps.ts";
+import { catchError } from "../storage/steps.ts";
 import { unlessThrown } from "../util/unless-thrown.ts";
 
 const NAME = /^sharer-[\da-f-]{36}$/;
@@ -33,8 +33,8 @@ export function showPresence(directory: string): () => void {
   let timer: Timer;
   const renew = (): void => {
     const seconds = systemClock.wallNow() / 1000;
-    if (errorOf(() => utimesSync(path, seconds, seconds)) !== undefined)
-      errorOf(() => createSmallFile(path, () => JSON.stringify({ ...thisProcess(), place: placeOf(path) })));
+    if (catchError(() => utimesSync(path, seconds, seconds)) !== undefined)
+      catchError(() => createSmallFile(path, () => JSON.stringify({ ...thisProcess(), place: placeOf(path) })));
     timer = systemClock.setTimer(LOCK_TIMES.beatMs, renew, true);
   };
   renew();
@@ -63,8 +63,8 @@ function sharersOf(directory: string): Sharer[] {
   const sharers: Sharer[] = [];
   const add = (path: string): number =>
     sharers.push({ path, verdict: verdictAt(path), renewedAt: statSync(path).mtimeMs });
-  errorOf(() => {
-    for (const name of readdirSync(directory)) if (NAME.test(name)) errorOf(() => add(join(directory, name)));
+  catchError(() => {
+    for (const name of readdirSync(directory)) if (NAME.test(name)) catchError(() => add(join(directory, name)));
   });
   return sharers;
 }
@@ -74,5 +74,5 @@ function verdictAt(path: string): Verdict {
 }
 
 function remove(path: string): void {
-  errorOf(() => unlinkSync(path));
+  catchError(() => unlinkSync(path));
 }
