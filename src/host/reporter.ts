@@ -16,8 +16,7 @@ export function reporterOf(observer: Observer | undefined): Observer {
   return (event) => {
     const problem = problemIn(event);
     const text = problem && limiter.admit(problem, systemClock.now());
-    // The text may come from a peer.
-    if (text !== undefined) warn(text.replace(/\p{Cc}/gu, " "));
+    if (text !== undefined) warn(text);
   };
 }
 

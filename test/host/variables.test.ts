@@ -1,0 +1,32 @@
+// An error of `open` that blames a setting names its variable, if and only if the setting came from one.
+import { writeFileSync } from "node:fs";
+import process from "node:process";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { closeAll, newDirectory, opened } from "./support.ts";
+
+test.after(closeAll);
+
+test("the message gains the variable, and keeps its code and data", async () => {
+  const file = newDirectory();
+  writeFileSync(file, "");
+  const taken = (await opened({ data: newDirectory(), listen: 0 })).node.url;
+  for (const [variable, option, value] of [
+    ["VIEWSTAMP_SUSPECT_MS", "suspectMs", "5s"],
+    ["VIEWSTAMP_HEARTBEAT_MS", "heartbeatMs", 400],
+    ["VIEWSTAMP_ID", "id", "a b"],
+    ["VIEWSTAMP_CLUSTER", "cluster", "nowhere"],
+    ["VIEWSTAMP_LISTEN", "listen", "nowhere"],
+    ["VIEWSTAMP_LISTEN", "listen", taken],
+    ["VIEWSTAMP_DATA", "data", file],
+  ]) {
+    const failure = (given) => opened({ data: newDirectory(), [option]: given }).catch((error) => error);
+    process.env[variable] = String(value);
+    const [byVariable, byOption] = [await failure(undefined), await failure(value)];
+    delete process.env[variable];
+    assert.is(byVariable.message, `${byOption.message} (the environment sets ${variable})`);
+    assert.equal([byVariable.code, byVariable.data], [byOption.code, byOption.data]);
+  }
+});
+
+test.run();
