@@ -180,6 +180,19 @@ async function assertRestarts(command) {
   }
 }
 
+/** The first request makes Vite load the module that calls `open`. */
+async function assertExitsWithoutItsDirectory(command) {
+  const hold = `await (await import("viewstamp")).open({ data: "./data" }); console.log("holding");`;
+  project.write({ "hold.mjs": hold });
+  start("node hold.mjs");
+  await printed("holding");
+  const exited = once(start(`VIEWSTAMP_DATA_WAIT_MS=100 ${command}`), "close");
+  const knock = setInterval(() => fetch(`http://localhost:${port}/orders`, { method: "POST" }).catch(() => {}), 500);
+  const [code] = await within(WAIT_MS, "the exit", exited).finally(() => clearInterval(knock));
+  assert.is(code, 1);
+  assert.match(output, /Error.*is in use by process/);
+}
+
 /**
  * A request that is answered only after SIGTERM, directly after a burst of publishes that it does not await. It holds up
  * the mail's job until the handle closes.
@@ -272,6 +285,23 @@ for (const command of ["deno run -A --watch deno.mjs", "bun --watch bun.mjs", "n
     await end("SIGINT");
   });
 
+const EXITS = "the server logs the error and exits if open fails";
+for (const [heading, index] of [
+  ["Hono", 0],
+  ["Hono", 1],
+  ["Hono", 3],
+  ["Fastify", 0],
+  ["Vite", 0],
+])
+  recipe(heading, `${EXITS}, with command ${index + 1}`, (...commands) =>
+    assertExitsWithoutItsDirectory(commands[index]),
+  );
+
+recipe("Next.js", EXITS, (_, build, serve) => {
+  sh(build);
+  return assertExitsWithoutItsDirectory(serve);
+});
+
 recipe("Fastify", "a signal closes the handle, and the data stays", assertRestarts);
 
 for (const heading of ["Fastify", "node:cluster"])
@@ -291,13 +321,22 @@ for (const heading of ["Fastify", "node:cluster"])
     assert.not.match(output, "still runs");
   });
 
-recipe("NestJS", "a signal closes the handle, also with a stream open, and the data stays", async (build, serve) => {
+function compile(build) {
   const decorators = { experimentalDecorators: true, emitDecoratorMetadata: true };
   const layout = { module: "nodenext", rootDir: "src", outDir: "dist", types: ["node"] };
   project.write({
     "tsconfig.json": { compilerOptions: { ...decorators, ...layout, strict: true, skipLibCheck: true } },
   });
   sh(build);
+}
+
+recipe("NestJS", EXITS, (build, serve) => {
+  compile(build);
+  return assertExitsWithoutItsDirectory(serve);
+});
+
+recipe("NestJS", "a signal closes the handle, also with a stream open, and the data stays", async (build, serve) => {
+  compile(build);
   await assertRestarts(serve);
   start(serve);
   const tab = await openTab();
@@ -331,6 +370,8 @@ recipe("Next.js", "a standalone build has a thread, also far from the project's 
 
 recipe("Vite", "an edit replaces the worker", async (dev) => {
   start(dev);
+  // Vite first listens for a moment, to see whether the port is free.
+  await printed("ready in");
   await assertOrder(1);
   await assertWorkerIsReplaced("orders.mjs");
 });
