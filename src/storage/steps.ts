@@ -130,5 +130,3 @@ export function catchUnlessBug(work: () => void): Error | undefined {
   if (isBug(error)) throw error;
   return error;
 }
-
-export { catchError as errorOf };
