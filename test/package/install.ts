@@ -5,6 +5,7 @@ import { cpSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } fr
 import { join } from "node:path";
 import { readManifests, withEntries } from "../../scripts/entries.mjs";
 import { npm, root } from "../runtimes.ts";
+import { copyDependencies } from "./clones.ts";
 
 const [home, scripts] = process.argv.slice(2);
 const readJson = (file: string) => JSON.parse(readFileSync(join(root, file), "utf8"));
@@ -26,12 +27,11 @@ if (!scripts) {
 }
 mkdirSync(join(home, "node_modules"), { recursive: true });
 renameSync(join(home, "package"), join(home, "node_modules", name));
-const { packages } = readJson("package-lock.json");
-const required = Object.keys(packages).filter((path) => path !== "" && packages[path].dev !== true);
+copyDependencies(home);
 const copy = (from: string, to = from) => cpSync(join(root, from), join(home, to), { recursive: true });
 // `viewstamp/otel` and the Socket.IO adapter cannot be imported without their optional peers.
 const peers = ["@opentelemetry/api", "socket.io-adapter", "debug", "ms"].map((peer) => `node_modules/${peer}`);
-for (const path of [...required, ...peers]) copy(path);
+for (const path of peers) copy(path);
 for (const file of ["consumer.mjs", "program.mjs", "two-builds.mjs", "import-only.mjs", "lazy-loading.mjs"])
   copy(`test/package/${file}`, file);
 copy("test/types", "types");

@@ -2,8 +2,7 @@
 // work, and the user's code type-checks. The install needs the npm registry.
 //
 //   node --import tsx test/package/one-runtime.ts bun
-import { execFileSync } from "node:child_process";
-import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
+import { copyFileSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -13,6 +12,7 @@ import { LIMIT_MS } from "../examples/program.ts";
 import { needing, POSIX } from "../harness/needs.ts";
 import { until } from "../harness/until.ts";
 import { getRuntime, root } from "../runtimes.ts";
+import { makeRepository } from "./clones.ts";
 import { Project } from "./project.ts";
 
 const runtime = process.argv[2] as "node" | "bun" | "deno";
@@ -53,14 +53,6 @@ const project = new Project();
 let example: Awaited<ReturnType<typeof copyLockServer>>;
 const sh = (commands: string, cwd = example.folder) => project.run("/bin/sh", ["-ec", commands], cwd);
 
-/** Commits the working tree, without what no install reads. */
-function makeClone(clone: string): void {
-  const listed = ["ls-files", "-z", "--cached", "--others", "--exclude-standard", ":!test", ":!docs"];
-  for (const file of execFileSync("git", listed, { cwd: root, encoding: "utf8" }).split("\0"))
-    if (file !== "" && existsSync(join(root, file))) cpSync(join(root, file), join(clone, file));
-  sh("git init -q && git add . && git -c user.name=test -c user.email=test@example.com commit -qm clone", clone);
-}
-
 function leaveOnlyTheRuntime(): void {
   const bin = join(project.folder, "bin");
   mkdirSync(bin);
@@ -80,7 +72,7 @@ const law = needing(test, POSIX);
 law(`the recipe installs the package and its command in a copy of the lock server, with only ${runtime}`, async () => {
   example = await copyLockServer(project, runtime);
   const clone = join(project.folder, "viewstamp");
-  makeClone(clone);
+  makeRepository(clone);
   if (runtime === "node") copyFileSync(project.tarball(), join(clone, `viewstamp-${version}.tgz`));
   if (runtime === "deno") example.write("deno.json", denoJson);
   leaveOnlyTheRuntime();
