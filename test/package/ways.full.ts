@@ -123,7 +123,7 @@ function programs(): Record<string, string | object> {
   const nodeTypes = { types: ["node"], typeRoots: [join(root, "node_modules/@types")] };
   return {
     "use.mjs": `import { open } from "viewstamp"; import { connectLocks } from "viewstamp/locks"; ${takeLock()}
-      const app = await open({ data: process.argv[2] });
+      const app = await open({ data: process.argv[2], listen: 0 });
       await app.kv.put({ key: "k", value: "v" });
       console.log((await app.node.status()).thread + ", " + (await takeLock()));
       await app.close();`,

@@ -10,6 +10,7 @@ export interface Way {
   /** The install fetches the build's tools and runs the build. Other ways that build get a copy of one build. */
   readonly builds?: boolean;
   readonly runtimes: readonly RuntimeName[];
+  /** Replaces the manifests of an empty project. */
   readonly files?: Readonly<Record<string, object | string>>;
   /** Replaces the runtime's usual commands. */
   readonly commands?: Partial<Commands>;
@@ -123,15 +124,16 @@ export const WAYS: Readonly<Record<string, Way>> = {
 
   // As from JSR, Deno downloads only the files of the module graph, and must need no other file afterwards.
   "JSR form": {
-    ...onDeno(
-      { importMap: "../../served.json" },
-      `echo 'import "viewstamp/cli"' > cli.mjs && deno cache --allow-import use.mjs cli.mjs`,
-      {
-        run: "deno run -A --cached-only",
-        cli: "deno run -A --cached-only viewstamp/cli",
-        check: "deno check --allow-import user.mts",
-      },
-    ),
+    install: `cp ../../served.json deno.json && echo 'import "viewstamp/cli"' > cli.mjs
+    deno cache --allow-import use.mjs cli.mjs`,
+    clone: "fresh",
+    runtimes: ["deno"],
+    files: {},
+    commands: {
+      run: "deno run -A --cached-only",
+      cli: "deno run -A --cached-only viewstamp/cli",
+      check: "deno check --allow-import user.mts",
+    },
     bundlers: { "deno bundle": "--allow-import" },
   },
 };
