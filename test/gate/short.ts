@@ -50,9 +50,9 @@ export const COSTLY: readonly string[] = [
   "offline/verification.",
   "simulation/clock.",
   ...under("jobs", "law machine-bounds packed"),
-  ...under("locks/client", "cache-faults cache-keeps-order chaos"),
+  ...under("locks/client", "cache-faults cache-keeps-order chaos pauses"),
   ...under("rsm", "deadlines pause primary/transfer slow-nodes upgrade/hold views-only"),
-  ...under("simulation/scenarios", "downtime idle-saves replication short-replay slow-handlers"),
+  ...under("simulation/scenarios", "corrupt-snapshot downtime idle-saves replication short-replay slow-handlers"),
   ...under("storage", "corruption-fuzz log-crash"),
 ];
 
