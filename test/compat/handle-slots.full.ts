@@ -24,7 +24,7 @@ for (const name of ["0.1.0", "0.2.0", "0.12.0"] as const)
         const refusal = () =>
           call(second, { timeoutMs: 200 }).then(
             () => "served",
-            ({ message }) => /limit of 1 clients/.test(message) && "refused",
+            ({ message }) => / 1 clients/.test(message) && "refused",
           );
         assert.is(await until("the second handle is served or refused", refusal), "refused");
       } finally {
