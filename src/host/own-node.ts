@@ -33,7 +33,7 @@ export async function startInSomeThread(
     return startInMainThread({ ...current, inlineSync }, { machines, transport, observer, thread });
   };
   let node: RunningNode | undefined;
-  const reason = isChosen ? "it was opened with thread: false" : whyMainThread(options);
+  const reason = whyMainThread(options) ?? (isChosen ? "it was opened with thread: false" : undefined);
   try {
     node = await (reason === undefined
       ? startInOwnThread({ threads, settings, observer, tls: typeof tls === "object" ? () => tls : tls })

@@ -2,7 +2,7 @@
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
-import { open } from "../../mod.ts";
+import { open } from "./open.ts";
 
 const [data, mode] = process.argv.slice(2);
 const tell = (event) => console.log(JSON.stringify({ event }));

@@ -1,9 +1,9 @@
 // A service with `exitOnStop` and one running job, which ends only after its handle has begun to close.
 import process from "node:process";
 import { isMainThread, parentPort, workerData } from "node:worker_threads";
-import { open } from "../../mod.ts";
 import { DRAINING_LOCK } from "../../src/client/shutdown.ts";
 import { until } from "../harness/until.ts";
+import { open } from "./open.ts";
 
 const [data, mode] = isMainThread ? process.argv.slice(2) : [workerData];
 const tell = (event, more = {}) => console.log(JSON.stringify({ event, ...more }));

@@ -1,7 +1,7 @@
 // Shares a directory with the options in its argument, and answers each line of its input with its role after a write.
 import process from "node:process";
 import { createInterface } from "node:readline";
-import { open } from "../../mod.ts";
+import { open } from "./open.ts";
 
 const warnings = [];
 const observer = ({ event, text }) => event === "warning" && warnings.push(text);

@@ -1,9 +1,9 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { open } from "../../mod.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
+import { open } from "./open.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-host-"));
 process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
