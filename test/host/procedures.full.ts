@@ -165,7 +165,13 @@ for (const primary of ["a", "c"])
     await restartInTurn({ cluster, secret: fresh }, ["a", "b"]);
     await operator("c", "primary", "move", primary);
     await assertUndisturbed();
-    await restartInTurn({ cluster, secret: fresh }, ["c"]);
+    await waitUntilHealthy("c");
+    // A node that stops gracefully still lends credentials while it hands over.
+    await stop("c", primary === "c" ? "SIGKILL" : "SIGTERM");
+    await assertUndisturbed();
+    await startInstance("c", { cluster, secret: fresh });
+    await waitUntilHealthy("c");
+    await assertUndisturbed();
     await assertRefused({ cluster, secret: old });
   });
 
