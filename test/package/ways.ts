@@ -77,6 +77,13 @@ const onDeno = (denoJson: object, install: string, commands: Partial<Commands>):
   bundlers: { "deno bundle": "" },
 });
 
+const DENO_LINK = {
+  links: ["../viewstamp"],
+  imports: { viewstamp: "jsr:@viewstamp/viewstamp" },
+  nodeModulesDir: "auto",
+};
+const OLD_WS = { old: "npm:ws@^7" };
+
 export const WAYS: Readonly<Record<string, Way>> = {
   ...Object.fromEntries(tarballs),
   "tarball of npm pack, by Yarn with Plug'n'Play": {
@@ -111,9 +118,12 @@ export const WAYS: Readonly<Record<string, Way>> = {
   "linked folder, by pnpm": linked("pnpm add link:../viewstamp"),
   "linked folder, by Yarn": linked("yarn add viewstamp@portal:../viewstamp"),
   "linked folder, by Bun": linked("(cd ../viewstamp && bun link) && bun link viewstamp --save"),
-  "linked folder, by Deno": onDeno(
-    { links: ["../viewstamp"], imports: { viewstamp: "jsr:@viewstamp/viewstamp" }, nodeModulesDir: "auto" },
-    "true",
+  "linked folder, by Deno": onDeno(DENO_LINK, "true", { cli: "deno run -A viewstamp/cli" }),
+  // A client runs first, because a node's imports would bring the right `ws` along.
+  "linked folder, by Deno, beside ws 7": onDeno(
+    { imports: OLD_WS, nodeModulesDir: "auto" },
+    `deno install && echo '${JSON.stringify({ ...DENO_LINK, imports: { ...DENO_LINK.imports, ...OLD_WS } })}' > deno.json
+    deno eval 'import worker from "./locks.js"; await worker.fetch()'`,
     { cli: "deno run -A viewstamp/cli" },
   ),
 
