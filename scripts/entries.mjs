@@ -27,9 +27,10 @@ export function withEntries(manifests, { hasSources = true } = {}) {
   const subpaths = entries.filter(({ path }) => path !== ".");
   // Bun installs from git without a build, so it runs the sources. TypeScript then finds no declarations in `dist`,
   // and goes on to `default`.
+  const typesOf = (dist) => ({ require: `${dist}.d.cts`, default: `${dist}.d.ts` });
   const targetsOf = ({ source, dist }) =>
     hasSources
-      ? { bun: { types: `${dist}.d.ts`, default: source }, ...conditionsOf(dist), default: source }
+      ? { bun: { types: typesOf(dist), default: source }, ...conditionsOf(dist), default: source }
       : conditionsOf(dist);
   const foreign = Object.entries(jsr.imports).filter(([name]) => name.split("/")[0] !== npm.name);
   return {

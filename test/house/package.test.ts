@@ -36,7 +36,7 @@ maps("derives every map of a new entry point from one line in deno.json", () => 
     require: { types: "./dist/adapters/extra.d.cts", default: "./dist/adapters/extra.cjs" },
   };
   const source = exports["./adapters/extra"];
-  const bun = { types: built.import.types, default: source };
+  const bun = { types: { require: built.require.types, default: built.import.types }, default: source };
   assert.equal(next["package.json"].exports["./adapters/extra"], { bun, ...built, default: source });
   assert.equal(withEntries(next, { hasSources: false })["package.json"].exports["./adapters/extra"], built);
   assert.equal(next["package.json"].typesVersions["*"]["adapters/extra"], ["./dist/adapters/extra.d.cts"]);
