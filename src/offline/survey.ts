@@ -13,6 +13,7 @@ import {
   type FileHead,
   findBlock,
   findPadding,
+  type Range,
   readBlock,
   readBytes,
   readFileHead,
@@ -20,6 +21,8 @@ import {
 } from "../storage/scan.ts";
 import { decodeCheckpoint } from "../storage/segment.ts";
 import { catching, ignoringFailure, type Steps } from "../storage/steps.ts";
+
+const SECTOR_BYTES = 512;
 
 /** A byte range of a file. */
 export interface Piece {
@@ -33,7 +36,7 @@ export interface Piece {
     | { readonly type: "padding" }
     /** Bytes that are corrupt or were never completely written. */
     | { readonly type: "bad"; readonly why: string }
-    /** The disk cannot read these bytes. The survey of the file ends here. */
+    /** The disk cannot read some of these bytes. They end at the next intact block. */
     | { readonly type: "unreadable"; readonly why: string };
 }
 
@@ -76,8 +79,8 @@ function* walk(
     visit({ offset: block.offset, bytes: block.bytes, content: contentOf(kind, block) });
   };
   let from = HEAD_BYTES;
-  try {
-    do {
+  do {
+    try {
       const gap = yield* scanBlocks(disk, { name, id, from, limit }, take);
       if (gap >= limit) return;
       // Bad bytes up to `padding`, and zeros from there to `end`.
@@ -93,11 +96,29 @@ function* walk(
         if (padding < end) visit({ offset: padding, bytes: end - padding, content: { type: "padding" } });
       }
       from = late === undefined ? end : reached;
-    } while (from < limit);
-  } catch (error) {
-    if (!(error instanceof Unreadable)) throw error;
-    visit({ offset: reached, bytes: limit - reached, content: { type: "unreadable", why: error.message } });
+    } catch (error) {
+      if (!(error instanceof Unreadable)) throw error;
+      const offset = Math.max(reached, from);
+      from = yield* skipUnreadable(disk, { name, id, from: offset, limit });
+      visit({ offset, bytes: from - offset, content: { type: "unreadable", why: error.message } });
+    }
+  } while (from < limit);
+}
+
+/**
+ * The offset of the first intact block behind the bad sectors at the start of the range, or its limit. A read that
+ * fails is slow, so the search doubles its step, and then bisects.
+ */
+function* skipUnreadable(disk: DiskReader, range: Range): Steps<number> {
+  let [bad, good] = [Math.floor(range.from / SECTOR_BYTES), Math.ceil(range.limit / SECTOR_BYTES)];
+  let next = range.limit;
+  for (let step = 1; good - bad > 1; step *= 2) {
+    const sector = Math.min(bad + step, Math.floor((bad + good) / 2));
+    const found = yield* catching(Unreadable, findBlock(disk, { ...range, from: sector * SECTOR_BYTES }));
+    if (found instanceof Unreadable) bad = sector;
+    else [good, next] = [sector, found?.offset ?? range.limit];
   }
+  return next;
 }
 
 function contentOf(kind: FileKind, { offset, watermark, content }: Block): Piece["content"] {

@@ -107,6 +107,17 @@ function corruptSnapshot(disk) {
   bytes[bytes.length - 1] ^= 1;
 }
 
+test("a snapshot that cannot even be opened for EIO can be replaced, but other errors fail the storage", async () => {
+  for (const code of ["EIO", "ESTALE"]) {
+    const { disk: before, newest } = await history(randomOf(1), 1);
+    const disk = new CrashDisk(before.contents);
+    const storage = storageOn(disk);
+    await open(storage);
+    disk.read = (...args) => queueMicrotask(() => args.at(-1)(Object.assign(new Error("open"), { code })));
+    assert.is(isCorruptSnapshot(await readChunk(storage, newest, 1).catch((error) => error)), code === "EIO");
+  }
+});
+
 test("replacing a corrupt snapshot keeps the previous one, also through a power loss at any step", async () => {
   for (let seed = 1; seed <= 8; seed++) {
     const random = randomOf(seed);

@@ -8,9 +8,11 @@ import { isDeepStrictEqual } from "node:util";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { salvage } from "../../src/offline/salvage.ts";
+import { survey } from "../../src/offline/survey.ts";
 import { type Verification, verify } from "../../src/offline/verification.ts";
 import { OpenedStorage } from "../../src/replica/opened-storage.ts";
 import { viewstampOfState } from "../../src/rsm/state/state-chunks.ts";
+import { HEAD_BYTES } from "../../src/storage/blocks.ts";
 import { Unreadable } from "../../src/storage/errors.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { fileStorage } from "../../src/storage/file.ts";
@@ -128,6 +130,30 @@ unreadable("leaves what stands before it to a forced recovery", async () => {
   const found = await runAsync(salvage(diskWithout(files, "log-00000001", bytes.length - 40), viewstampOfState));
   assert.is(found.entries.length, 7);
   assert.match(found.corruption ?? "", "cannot be read");
+});
+
+unreadable("hides no block of a later sector from the tools, and few reads fail", async () => {
+  const files = await filesOf(life.slice(0, 15), 1 << 20);
+  const file = { name: "log-00000001", kind: "log", bytes: files.get("log-00000001").length } as const;
+  const blocksOn = async (disk) => {
+    const offsets = [];
+    await runAsync(survey(disk, file, ({ offset, content }) => content.type === "block" && offsets.push(offset)));
+    return offsets;
+  };
+  const all = await blocksOn(new CrashDisk(files));
+  assert.ok(all.at(-1) > 1024);
+  for (let place = HEAD_BYTES; place < file.bytes; place += 23) {
+    const isLater = (offset) => offset >> 9 > place >> 9;
+    assert.equal((await blocksOn(diskWithout(files, file.name, place))).filter(isLater), all.filter(isLater));
+  }
+  // A real disk takes a second for each read that fails.
+  const dead = new CrashDisk(files);
+  const { read } = dead;
+  let failures = 0;
+  dead.read = (name, offset, length, done) =>
+    offset === 0 ? read.call(dead, name, offset, length, done) : done(new Unreadable(`${++failures}`), undefined);
+  await runAsync(survey(dead, { ...file, bytes: 4 << 20 }, () => {}));
+  assert.ok(failures < 30, `${failures} reads failed`);
 });
 
 needing(unreadable, LINUX)("of a real disk is quarantined", async () => {
