@@ -61,6 +61,17 @@ test("a runner that resumes after its session has ended detects that before any 
   }
 });
 
+test("a runner that blocks past its session and throws gives its caller that error", async () => {
+  const { world, cores, call } = setUp();
+  cores[0].checksItself = true;
+  const own = new Error("own");
+  const fate = await call(0, () => {
+    cores[0].trustUntil(world.clock.now());
+    throw own;
+  });
+  assert.is(fate.error, own);
+});
+
 test("with ttlMs 0 the waiters get the result, even undefined, although a failover loses the notification", async () => {
   const { world, call } = setUp();
   const done = gate();
