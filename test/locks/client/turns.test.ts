@@ -83,6 +83,32 @@ test("if the delivery of a grant finds the session expired, the grants behind it
   c.value.assertHeld();
 });
 
+test("a request's signal that reads another lock's signal runs no listener in a turn", async () => {
+  /** Does on every runtime what `AbortSignal.any` does on Node 24. */
+  const following = (source) => {
+    const signal = AbortSignal.any([source]);
+    const { addEventListener } = signal;
+    return Object.defineProperties(signal, {
+      aborted: { get: () => source.aborted },
+      addEventListener: { value: (...args) => source.aborted || addEventListener.apply(signal, args) },
+    });
+  };
+  for (const combine of [following, (source) => AbortSignal.any([source])]) {
+    const { world, locks } = await setUp({});
+    const holder = await inTime(world, locks.acquire("inner"));
+    const outer = await inTime(world, locks.acquire("outer", { maxHoldMs: 100 }));
+    const wasInTurn: boolean[] = [];
+    outer.signal.addEventListener("abort", () => wasInTurn.push(isInTurn(outer)));
+    const waiters = [{ signal: combine(outer.signal) }, {}].map((one) => watch(locks.request("inner", one, () => {})));
+    await world.clock.advance(1);
+    world.clock.jump(200);
+    void holder.release();
+    await world.clock.advance(1);
+    assert.equal(wasInTurn, [false]);
+    assert.ok(waiters.every(({ isSettled }) => isSettled));
+  }
+});
+
 test("the span of a wait ends outside the turn of its grant", async () => {
   const { world, locks } = await setUp();
   const lock = await inTime(world, locks.acquire("a"));
