@@ -8,9 +8,10 @@ import { type ClientCredential, MAX_CREDENTIAL_LENGTH } from "../options.ts";
 
 /**
  * Joins credentials that differ only in the secret that signed them, because during a rotation a client cannot know
- * which secrets a node has. They count as one until a link presents them in turn. No valid credential contains a NUL.
+ * which secrets a node has. They count as one until a link presents them in turn. A user's credential never contains
+ * this text, even if it was read from a UTF-16 file.
  */
-export const CREDENTIAL_SEPARATOR = "\0";
+export const CREDENTIAL_SEPARATOR = "\0or\0";
 
 export function firstCredential(joined: string): string {
   return joined.split(CREDENTIAL_SEPARATOR)[0] as string;
