@@ -3,7 +3,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, MachineError } from "../../mod.ts";
+import { command, defineMachine, MachineError, ViewstampError } from "../../mod.ts";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { simulate } from "../../src/entry/simulator.ts";
 import { openTest } from "../../src/entry/testing.ts";
@@ -54,9 +54,13 @@ test("a command or tick that fails adds none of its jobs", () => {
 
 test("an error that a handler catches has the text of earlier releases, because it can enter the state", () => {
   const key = "a\u200e\x7f";
+  const throwOwn = () => {
+    throw new ViewstampError("InvalidInput", key);
+  };
   for (const [add, text] of [
     [(ctx) => ctx.addJob("q", { [key]: () => {} }), `value.data["${key}"] cannot be encoded`],
     [(ctx) => ctx.addJob("q", 1, { [key]: 1 }), `input of addJob at ["${key}"]`],
+    [throwOwn, key],
   ]) {
     const step = (ctx) => {
       try {
@@ -66,6 +70,7 @@ test("an error that a handler catches has the text of earlier releases, because 
       }
     };
     assert.match(new SteppedMachines([machineOf(step)]).run("m", "run", 0), text);
+    assert.is(new ViewstampError("InvalidInput", key).message, "a\\u200e\\u007f");
   }
 });
 

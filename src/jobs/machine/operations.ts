@@ -5,7 +5,7 @@
 
 import { issueText, parseInput } from "../../machine/input.ts";
 import type { Operations } from "../../machine/participants.ts";
-import { replicatedInputError } from "../../protocol/errors.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
 import { Additions } from "./adding.ts";
 import type { AddInput } from "./calls.ts";
 import { execute } from "./entry.ts";
@@ -39,6 +39,6 @@ export function operationsOf(tables: Tables, rules: Rules): Operations["viewstam
 
 function parse(job: unknown): unknown {
   const parsed = parseInput(addSchema2, job);
-  if ("issue" in parsed) throw replicatedInputError(issueText("addJob", parsed.issue));
+  if ("issue" in parsed) throw new ViewstampError("InvalidInput", issueText("addJob", parsed.issue));
   return parsed.value;
 }
