@@ -10,18 +10,18 @@ import { CORE_DEFAULTS } from "../protocol/options.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { type AppOptions, type DirectoryNode, makeApp } from "../setup/app-client.ts";
 import type { AppNode } from "../setup/open-options.ts";
-import type { NodeAddress, NodeSettings, RunningNode, Takeover } from "./contract.ts";
+import type { NodeSettings, RunningNode, Takeover } from "./contract.ts";
 import { waitForDrainingInstances } from "./leaving.ts";
 import { offerOf } from "./offer.ts";
 import { processWide } from "./process-wide.ts";
-import { credentialsFrom, leadsTo, routesOf } from "./reach.ts";
+import { credentialsFrom, routesOf } from "./reach.ts";
 import { noteSession } from "./session-notes.ts";
 import type { NodeShare } from "./shared-nodes.ts";
 import { Sharing } from "./sharing.ts";
 
 /**
- * A process must reach the node of its directory when that is full, which takes an operator's slot. With more handles
- * on the directory than this, it may be leaking them, and would leave no slot for `status`.
+ * An instance must reach its own node and the primary when they are full, which takes an operator's slot. With more
+ * handles on its directory than this, it may be leaking them, and would leave no slot for `status`.
  */
 const FEW_HANDLES = 4;
 
@@ -44,7 +44,7 @@ export async function exclusiveHandle(setup: HandleSetup): Promise<Handle | unde
   const { node } = share;
   node.pin();
   const client = { ...given, ...routesOf(node, cluster, node.dial, given.transport) };
-  const handle = await connectHandle(setup, node, cluster, client, {
+  const handle = await connectHandle(setup, cluster, client, {
     clusterId: cluster && node.clusterId,
     gone: cluster === undefined ? node.stopped.then((error) => error && stoppedError(data, error)) : undefined,
     stop: (graceMs) => release(share, settings, client, graceMs),
@@ -79,7 +79,7 @@ export async function sharedHandle(setup: HandleSetup): Promise<Handle | undefin
     // A single node trusts its directory's processes, and its next owner may have another secret.
     secret: cluster && given.secret,
   };
-  const handle = await connectHandle(setup, address, cluster, client, {
+  const handle = await connectHandle(setup, cluster, client, {
     clusterId: cluster && address.clusterId,
     stop: async (graceMs) => release(await sharing.leave(), settings, client, graceMs),
   });
@@ -91,7 +91,6 @@ export async function sharedHandle(setup: HandleSetup): Promise<Handle | undefin
 
 async function connectHandle(
   { settings, hooks }: HandleSetup,
-  address: NodeAddress,
   cluster: NodeSettings["cluster"],
   client: AppOptions,
   given: Omit<DirectoryNode, "mayUseOperatorSlot">,
@@ -99,7 +98,7 @@ async function connectHandle(
   countHandles(settings.data, 1);
   const node: DirectoryNode = {
     ...given,
-    mayUseOperatorSlot: (url) => countHandles(settings.data) <= FEW_HANDLES && leadsTo(address, cluster, url),
+    mayUseOperatorSlot: () => countHandles(settings.data) <= FEW_HANDLES,
     stop(graceMs) {
       countHandles(settings.data, -1);
       return given.stop(graceMs);

@@ -66,4 +66,19 @@ test("an instance reaches a full primary by way of its own node", async () => {
   await (await opened(primary === "a" ? b : a)).kv.put({ key: "k", value: "v" });
 });
 
+test("an instance reaches a full primary whichever node it asks first", async () => {
+  const cluster = await clusterOf("a", "b", "c");
+  const options = ["a", "b", "c"].map((id) => nodeOptions({ cluster, id, suspectMs: 10_000 }));
+  const apps = await Promise.all(options.map(opened));
+  for (const app of apps) await hasMembers(app, 3);
+  const { primary } = await apps[0].node.status();
+  await leak({ cluster: cluster[primary] }, MAX_CLIENTS);
+  // Each handle begins at a random address.
+  for (let n = 0; n < 12; n++) {
+    const handle = await opened(options.find(({ id }) => id !== primary));
+    await handle.kv.put({ key: "k", value: "v" });
+    await handle.close();
+  }
+});
+
 test.run();
