@@ -1,6 +1,6 @@
 // A copy of `ws` as ES modules, for Node and Deno. The published `ws` breaks applications that are bundled: its
-// `require("events")` fails in an ES module bundle, and Next.js replaces its optional `bufferutil` with an empty module.
-// `imports` in package.json selects this copy, Bun's built-in `ws`, or the global WebSocket.
+// `require("events")` fails in an ES module bundle, and Next.js replaces its optional `bufferutil` with an empty
+// module. `imports` in package.json selects this copy, Bun's built-in `ws`, or the global WebSocket.
 //
 // package.json pins `ws` exactly, so that `npm audit` reports on the version that is copied here.
 import { readFileSync } from "node:fs";
@@ -27,8 +27,8 @@ const sources = {
 const RARELY_USED = ["https", "tls", "zlib"];
 
 /**
- * An import would load the module at once and read every export, which for `http` loads all of undici. Node before 20.16
- * needs the fallback.
+ * An import would load the module at once and read every export, which for `http` loads all of undici. Node before
+ * 20.16 needs the fallback.
  */
 const builtinSource = (name) => `import modules from "node:module";
   const load = () => globalThis.process?.getBuiltinModule?.("${name}") ?? Reflect.get(modules, "createRequire")(process.execPath)("${name}");

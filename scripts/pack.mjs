@@ -1,5 +1,6 @@
-// Rewrites package.json while a tarball is packed, and restores it. The tarball leaves out the sources, because Bun starts
-// sooner from the build. It also hides `prepare`, which only git and folders need: npm would warn of an install script.
+// Rewrites package.json while a tarball is packed, and restores it. The tarball leaves out the sources, because Bun
+// starts sooner from the build. It also hides `prepare`, which only git and folders need: npm would warn of an install
+// script.
 import { readManifests, withEntries, writeJson } from "./entries.mjs";
 
 const isBefore = process.argv[2] === "before";

@@ -43,7 +43,9 @@ export function findRuntime(name: RuntimeName): Runtime | undefined {
   return version === undefined ? undefined : { name, command: [binary, ...flags[name]()], version };
 }
 
-/** Node, Bun and Deno, as far as they are here. Under Node all count, so that a broken `npm ci` cannot hide two of them. */
+/**
+ * Node, Bun and Deno, as far as they are here. Under Node all count, so that a broken `npm ci` cannot hide two of them.
+ */
 export function presentRuntimes(): RuntimeName[] {
   return (["node", "bun", "deno"] as const).filter((name) => OWN_NAME === "node" || findRuntime(name));
 }

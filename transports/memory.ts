@@ -47,8 +47,8 @@ export function memoryNetwork(): MemoryNetwork {
 /**
  * Creates a transport on `network`, or on a new network by default. An address is `memory://name`.
  *
- * Frames are copied when they are sent. They arrive in a later iteration of the event loop, in the order in which they were
- * sent, even across connections.
+ * Frames are copied when they are sent. They arrive in a later iteration of the event loop, in the order in which they
+ * were sent, even across connections.
  */
 export function memory(network: MemoryNetwork = memoryNetwork()): Transport {
   return network.transport();
@@ -57,7 +57,10 @@ export function memory(network: MemoryNetwork = memoryNetwork()): Transport {
 const addressShape = /^memory:\/\/[\w.:-]+$/;
 const lost = "connection lost";
 
-/** Taken from the module where possible, because a test's fake timers replace the global one and would stop all delivery. */
+/**
+ * Taken from the module where possible, because a test's fake timers replace the global one and would stop all
+ * delivery.
+ */
 const immediate: ((task: () => void) => unknown) | undefined =
   globalThis.process?.getBuiltinModule?.("node:timers")?.setImmediate ?? globalThis.setImmediate;
 

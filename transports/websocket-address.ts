@@ -20,7 +20,9 @@ export const ADDRESS_FORM = "ws://host:port or wss://host[:port]";
 
 const shape = /^ws(s)?:\/\/(?:\[([0-9a-f:.]+)\]|([\w.-]+))(?::(\d{1,5}))?(\/[\w/.~%-]*)?$/i;
 
-/** `undefined` if `url` is not an address. `ws://` needs a port, because a missing one is far more likely than port 80. */
+/**
+ * `undefined` if `url` is not an address. `ws://` needs a port, because a missing one is far more likely than port 80.
+ */
 export function parseAddress(url: string): Address | undefined {
   const [, secure, ipv6, name, port = secure && "443", path = "/"] = shape.exec(url) ?? [];
   const host = ipv6 ?? name;
@@ -37,8 +39,8 @@ export function formatAddress({ isSecure, host, port, path }: Address): string {
 const originShape = /^(?!wss?:)[a-z][a-z\d+.-]*:\/\/[^\s/?#@*]+$/;
 
 /**
- * Whether `text` is an origin exactly as a browser sends it: `https://app.example`, or `chrome-extension://…`. `null` is
- * excluded, because any page can have that origin in a sandboxed frame.
+ * Whether `text` is an origin exactly as a browser sends it: `https://app.example`, or `chrome-extension://…`. `null`
+ * is excluded, because any page can have that origin in a sandboxed frame.
  */
 export function isOrigin(text: unknown): boolean {
   if (typeof text !== "string" || !originShape.test(text)) return false;

@@ -7,7 +7,10 @@ import type { CertificateStatus } from "../src/protocol/transport.ts";
 
 const DAY_MS = 86_400_000;
 const MAX_NOTICE_MS = 14 * DAY_MS;
-/** Automatic renewal usually happens with a third of the lifetime left, so short-lived certificates do not warn all the time. */
+/**
+ * Automatic renewal usually happens with a third of the lifetime left, so short-lived certificates do not warn all the
+ * time.
+ */
 const NOTICE_SHARE = 1 / 5;
 
 export interface Validity {
@@ -20,7 +23,9 @@ export function certificatesIn(pem: string): string[] {
   return pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
 }
 
-/** The certificate that expires first, among `leaf` and its issuers in `others`. A bundle may also hold unrelated ones. */
+/**
+ * The certificate that expires first, among `leaf` and its issuers in `others`. A bundle may also hold unrelated ones.
+ */
 export function firstToExpire(leaf: X509Certificate, others: readonly X509Certificate[]): Validity {
   const endOf = ({ validTo }: X509Certificate): number => Date.parse(validTo);
   const newestFirst = [...others].sort((a, b) => endOf(b) - endOf(a));

@@ -141,7 +141,8 @@ export class WebSocketConnection implements Connection {
     this.#socket = socket;
     socket.onopen = () => this.#open();
     if (typeof socket.on === "function") {
-      // `ws` copies each frame for an ArrayBuffer. A Buffer is not passed on as it is, because its `slice` does not copy.
+      // `ws` copies each frame for an ArrayBuffer. A Buffer is not passed on as it is, because its `slice` does not
+      // copy.
       socket.on("message", (data: Buffer, isBinary: boolean) =>
         this.#receive(isBinary ? new Uint8Array(data.buffer, data.byteOffset, data.byteLength) : undefined),
       );
@@ -228,7 +229,8 @@ export class WebSocketConnection implements Connection {
     this.#phase = "ended";
     clearTimeout(this.#timer);
     const closed: Closed = { ...this.#dialFailure, reason };
-    // Some runtimes close a socket from inside the call that asked for it. Fake timers replace `queueMicrotask`, but not promises.
+    // Some runtimes close a socket from inside the call that asked for it. Fake timers replace `queueMicrotask`, but
+    // not promises.
     void Promise.resolve().then(() => {
       this.#acceptance?.ended();
       this.#handler.closed(closed);

@@ -34,7 +34,10 @@ function withAdvice(code: string, message: string): string {
     : message;
 }
 
-/** A host with several addresses gives one error for each. The dial is refused only if every routable address refused it. */
+/**
+ * A host with several addresses gives one error for each. The dial is refused only if every routable address refused
+ * it.
+ */
 function isRefusal(error: unknown): boolean {
   const { errors } = Object(error);
   if (!Array.isArray(errors) || errors.length === 0) return codeOf(error) === "ECONNREFUSED";

@@ -23,7 +23,9 @@ export class WebSocketDialer implements Transport {
   readonly #settings: Settings;
   readonly #resolver = new Resolver();
   #tls: TlsOptions;
-  /** A node's certificate is for its listener. If its dials used it too, a half-finished renewal would make them fail. */
+  /**
+   * A node's certificate is for its listener. If its dials used it too, a half-finished renewal would make them fail.
+   */
   protected isNode = false;
 
   constructor(settings: Settings) {
@@ -57,7 +59,8 @@ export class WebSocketDialer implements Transport {
     const options = {
       perMessageDeflate: false,
       maxPayload: MAX_FRAME_BYTES,
-      // How long one address of a host may take before the next is tried. It must be less than the time to suspect a node.
+      // How long one address of a host may take before the next is tried. It must be less than the time to suspect a
+      // node.
       autoSelectFamilyAttemptTimeout: Math.max(10, Math.min(400, Math.floor(this.#settings.limits.dialTimeoutMs / 2))),
       lookup: this.#lookupFor(connection),
       ...dialingTls(this.isNode ? { ca: tls.ca } : tls),

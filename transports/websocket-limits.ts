@@ -1,5 +1,6 @@
 /**
- * Bounds the time, the descriptors and the memory that a listener spends on sockets while it waits for their other ends.
+ * Bounds the time, the descriptors and the memory that a listener spends on sockets while it waits for their other
+ * ends.
  * @module
  */
 import type { Duplex } from "node:stream";
@@ -62,8 +63,8 @@ export class SocketLimits {
   #evict(): void {
     const maxPending = Math.min(this.#handshake?.maxPending ?? Number.POSITIVE_INFINITY, this.#maxSockets);
     this.#pending.shrinkTo(maxPending);
-    // Idle connections borrow descriptors that are reserved for others and unused. Half of the handshakes' share stays free,
-    // because a relayed client takes a second descriptor after this check.
+    // Idle connections borrow descriptors that are reserved for others and unused. Half of the handshakes' share stays
+    // free, because a relayed client takes a second descriptor after this check.
     const unused = this.#spareClients() + (maxPending - this.#pending.size) / 2;
     this.#idle.shrinkTo(Math.min(Math.max(1, unused), this.#maxSockets));
   }
@@ -105,7 +106,10 @@ class SocketDeadlines {
   }
 }
 
-/** Counts incomplete frames, pipelined requests and unread responses. Over the limit, the longest-stalled socket is closed. */
+/**
+ * Counts incomplete frames, pipelined requests and unread responses. Over the limit, the longest-stalled socket is
+ * closed.
+ */
 export class BufferBudget {
   readonly #maxBytes: number;
   readonly #warn: ListenOptions["warn"];

@@ -14,7 +14,9 @@ import type { Limits } from "./websocket-connection.ts";
 
 /** Certificates and keys as PEM text (the contents of the files, not their names). */
 export interface TlsOptions {
-  /** The certificate that a listener serves or a client shows to a proxy, followed by any intermediates. Requires `key`. */
+  /**
+   * The certificate that a listener serves or a client shows to a proxy, followed by any intermediates. Requires `key`.
+   */
   readonly cert?: string | undefined;
   /** The unencrypted private key of `cert`. */
   readonly key?: string | undefined;
@@ -34,7 +36,8 @@ export interface HttpServer {
 export interface WebSocketOptions {
   /**
    * A dial fails if it has not opened after this many milliseconds. The DNS look-up does not count: it has 30 seconds.
-   * Unless this is set, a client outside a browser keeps one dial to each node for 30 seconds, as it may be queued there.
+   * Unless this is set, a client outside a browser keeps one dial to each node for 30 seconds, as it may be queued
+   * there.
    * @default 2_000
    */
   readonly dialTimeoutMs?: number;
@@ -44,36 +47,38 @@ export interface WebSocketOptions {
    */
   readonly closeTimeoutMs?: number;
   /**
-   * A listener pings each connection about this often, in milliseconds, and closes it after three unanswered pings. This
-   * frees the connections of a machine that lost power.
+   * A listener pings each connection about this often, in milliseconds, and closes it after three unanswered pings.
+   * This frees the connections of a machine that lost power.
    * @default 30_000
    */
   readonly probeMs?: number;
   /**
-   * A listener closes an HTTP connection that has made no progress for this many milliseconds: between requests, within a
-   * request's body, or in reading a response. Keep it above the idle timeout of a proxy in front, which is often 60 seconds.
+   * A listener closes an HTTP connection that has made no progress for this many milliseconds: between requests, within
+   * a request's body, or in reading a response. Keep it above the idle timeout of a proxy in front, which is often 60
+   * seconds.
    * @default 75_000
    */
   readonly idleTimeoutMs?: number | undefined;
   /**
-   * The origins of the web pages that may connect to a listener, such as `["https://app.example"]`. `"localhost"` admits
-   * every page served from a loopback address, on any port, and `"*"` admits every page. The list is needed because a
-   * browser lets any page dial any address. Clients on Node, Bun and Deno send no origin and are always admitted.
+   * The origins of the web pages that may connect to a listener, such as `["https://app.example"]`. `"localhost"`
+   * admits every page served from a loopback address, on any port, and `"*"` admits every page. The list is needed
+   * because a browser lets any page dial any address. Clients on Node, Bun and Deno send no origin and are always
+   * admitted.
    * @default []
    */
   readonly origins?: readonly string[];
   /**
-   * Certificates for `wss://` addresses. A listener needs `cert` and `key`. A dialer always verifies the certificate and
-   * the host name, and needs `ca` if a private authority signed the certificate.
+   * Certificates for `wss://` addresses. A listener needs `cert` and `key`. A dialer always verifies the certificate
+   * and the host name, and needs `ca` if a private authority signed the certificate.
    *
-   * To renew certificates without a restart, pass a function. It is called for every new connection, so it must be quick.
-   * If it throws or returns something invalid, the last valid result stays in use and the listener warns.
+   * To renew certificates without a restart, pass a function. It is called for every new connection, so it must be
+   * quick. If it throws or returns something invalid, the last valid result stays in use and the listener warns.
    */
   readonly tls?: TlsOptions | (() => TlsOptions) | undefined;
   /**
-   * Your own `node:http` or `node:https` server, which the replica then uses instead of opening a port. The replica takes
-   * the upgrades and requests under the path of its address, and leaves all others to your handlers. If the address has no
-   * path, it takes only the upgrades at `/`. You start and close the server, and configure its TLS.
+   * Your own `node:http` or `node:https` server, which the replica then uses instead of opening a port. The replica
+   * takes the upgrades and requests under the path of its address, and leaves all others to your handlers. If the
+   * address has no path, it takes only the upgrades at `/`. You start and close the server, and configure its TLS.
    */
   readonly server?: HttpServer | undefined;
 }

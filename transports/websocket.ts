@@ -1,6 +1,6 @@
 /**
- * The WebSocket transport, with optional TLS. Node, Bun and Deno can dial and listen. A browser can dial a listener that
- * admits the origin of its page.
+ * The WebSocket transport, with optional TLS. Node, Bun and Deno can dial and listen. A browser can dial a listener
+ * that admits the origin of its page.
  *
  * @example
  * ```ts
@@ -30,7 +30,8 @@ export type {
 export type { HttpServer, TlsOptions, WebSocketOptions } from "./websocket-options.ts";
 
 /**
- * Creates a WebSocket transport. An address is `ws://host:port` or, with TLS, `wss://host:port`, where the port defaults to
+ * Creates a WebSocket transport. An address is `ws://host:port` or, with TLS, `wss://host:port`, where the port
+ * defaults to
  * 443. It may end in a path. Write an IPv6 address in brackets. Port 0 listens on any free port.
  *
  * @example

@@ -1,6 +1,6 @@
 /**
- * Takes the lock and later writes without checking `lock.signal`. A lock alone cannot stop such a holder. It sends its token
- * to `main.ts` when it gets the lock, and again with each write.
+ * Takes the lock and later writes without checking `lock.signal`. A lock alone cannot stop such a holder. It sends its
+ * token to `main.ts` when it gets the lock, and again with each write.
  * @module
  */
 import { connectLocks } from "viewstamp/locks";

@@ -1,6 +1,6 @@
 /**
- * A lock holder is paused until its session expires, and a second client takes the lock and writes. The first holder then
- * resumes and writes too. A fence rejects that late write.
+ * A lock holder is paused until its session expires, and a second client takes the lock and writes. The first holder
+ * then resumes and writes too. A fence rejects that late write.
  * @module
  */
 

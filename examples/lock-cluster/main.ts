@@ -1,6 +1,6 @@
 /**
- * `npm start`: six clients compete for locks on three nodes while the primary crashes and restarts. The exit code is 0 if
- * every check passed.
+ * `npm start`: six clients compete for locks on three nodes while the primary crashes and restarts. The exit code is 0
+ * if every check passed.
  * @module
  */
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,5 +1,6 @@
 /**
- * Five replicas and three clients that take turns with one lock. Each holder writes to a ledger that checks fencing tokens.
+ * Five replicas and three clients that take turns with one lock. Each holder writes to a ledger that checks fencing
+ * tokens.
  * @module
  */
 import { memoryStorage, type Replica, type Storage, startReplica } from "viewstamp";

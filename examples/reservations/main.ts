@@ -1,5 +1,6 @@
 /**
- * Books one seat and lets the hold on another expire. The node restarts before any worker runs, and both mails are still sent.
+ * Books one seat and lets the hold on another expire. The node restarts before any worker runs, and both mails are
+ * still sent.
  * @module
  */
 import { deepEqual, rejects } from "node:assert/strict";

@@ -17,7 +17,9 @@ export type Update = (Piece & { id: number }) | { type: "reset" } | { type: "end
 export interface Output {
   /** Runs a step that streams the texts of `generate`, and returns them joined. */
   step(job: RunningJob, name: string, generate: () => AsyncIterable<string>): Promise<string>;
-  /** Yields what follows the piece whose id is `after`, until the job ends. If there is no such piece, it starts over. */
+  /**
+   * Yields what follows the piece whose id is `after`, until the job ends. If there is no such piece, it starts over.
+   */
   read(id: string, after: number, signal: AbortSignal): AsyncGenerator<Update>;
 }
 

@@ -1,5 +1,6 @@
 /**
- * One copy of the service: the page, `PUT /answers/ID` with a question, its result, and the stream `/answers/ID/events`.
+ * One copy of the service: the page, `PUT /answers/ID` with a question, its result, and the stream
+ * `/answers/ID/events`.
  * @module
  */
 import { once } from "node:events";

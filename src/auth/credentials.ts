@@ -1,6 +1,6 @@
 /**
- * Credentials: JSON Web Tokens signed with the cluster's secret (docs/operations/security.md). `jose` is loaded on first
- * use, so clients and nodes without a secret never load it.
+ * Credentials: JSON Web Tokens signed with the cluster's secret (docs/operations/security.md). `jose` is loaded on
+ * first use, so clients and nodes without a secret never load it.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
@@ -14,7 +14,9 @@ export interface CredentialOptions {
   readonly secret: string | readonly string[];
   /** The service or user that the credential is for. Sessions, and the locks they hold, belong to the subject. */
   readonly subject: string;
-  /** Each is `"admin"`, `"MACHINE:read:NAME"` or `"MACHINE:write:NAME"`. NAME may end in `*`, and write includes read. */
+  /**
+   * Each is `"admin"`, `"MACHINE:read:NAME"` or `"MACHINE:write:NAME"`. NAME may end in `*`, and write includes read.
+   */
   readonly rights: readonly string[];
   /** The credential expires after this many milliseconds. Default: it is valid for as long as the secret is. */
   readonly ttlMs?: number | undefined;
@@ -43,8 +45,8 @@ export const NO_CREDENTIAL: string =
   "credential option or in VIEWSTAMP_CREDENTIAL";
 
 /**
- * Issues a credential for a client. Call it where the secret is safe, such as on your application's server. The result is a
- * standard HS256 JSON Web Token with the claims `sub`, `rights`, `iat` and `exp`.
+ * Issues a credential for a client. Call it where the secret is safe, such as on your application's server. The result
+ * is a standard HS256 JSON Web Token with the claims `sub`, `rights`, `iat` and `exp`.
  *
  * @example
  * ```ts

@@ -1,6 +1,6 @@
 /**
- * The credential with which a node forwards HTTP requests to the primary. It is not a JSON Web Token, because that has one
- * signature, and during a rotation the node cannot know which of its secrets the primary has.
+ * The credential with which a node forwards HTTP requests to the primary. It is not a JSON Web Token, because that has
+ * one signature, and during a rotation the node cannot know which of its secrets the primary has.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";

@@ -1,6 +1,7 @@
 /**
- * Which sessions a connection may use. A session belongs to the subject that opened it. The proof is a ticket that the client
- * keeps: an HMAC over the cluster, the session and the subject. Any node can check it, so the cluster stores nothing.
+ * Which sessions a connection may use. A session belongs to the subject that opened it. The proof is a ticket that the
+ * client keeps: an HMAC over the cluster, the session and the subject. Any node can check it, so the cluster stores
+ * nothing.
  * @module
  */
 import { encodeValue } from "../protocol/codec/values.ts";

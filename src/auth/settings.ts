@@ -5,7 +5,9 @@
  */
 import { invalidOption, variableOf } from "../protocol/option-checks.ts";
 
-/** The environment of `open`, or the flags, variables and config file of the CLI. It takes a setting by its flag's name. */
+/**
+ * The environment of `open`, or the flags, variables and config file of the CLI. It takes a setting by its flag's name.
+ */
 export type SettingSource = (setting: string) => SettingText | undefined;
 
 export interface SettingText {

@@ -8,8 +8,8 @@ import type { Security } from "./security.ts";
 
 export interface WebAccess {
   /**
-   * Whether a `Host` header names this cluster. A page whose own name has been re-pointed at the node (DNS rebinding) is of
-   * the same origin as the node, and only that header reveals the difference.
+   * Whether a `Host` header names this cluster. A page whose own name has been re-pointed at the node (DNS rebinding)
+   * is of the same origin as the node, and only that header reveals the difference.
    */
   isKnownHost(host: string): boolean;
   /** Whether `origin` is listed in `origins`, or is that of the node itself as `host` names it. */

@@ -9,7 +9,9 @@ import { Outbox } from "./outbox.ts";
 import { subscribe } from "./subscribe.ts";
 import type { ChannelStore, Channels } from "./types.ts";
 
-/** Returns channels on `app.kv`. Their keys begin with `prefix`, by default `"channel/"`, where nothing else may write. */
+/**
+ * Returns channels on `app.kv`. Their keys begin with `prefix`, by default `"channel/"`, where nothing else may write.
+ */
 export function createChannels<Messages extends object = Record<string, unknown>>(
   store: ChannelStore,
   options: { readonly prefix?: string | undefined } = {},

@@ -9,7 +9,9 @@ const FLUSH_AFTER_MS = 3000;
 /** The temporary folder may share its disk with a node's data, which needs the last free space more. */
 const MIN_FREE_BYTES = 256 * 2 ** 20;
 
-/** At least twice what each kind of command adds to the cache. A larger trial would cost the time that the cache saves. */
+/**
+ * At least twice what each kind of command adds to the cache. A larger trial would cost the time that the cache saves.
+ */
 const TRIAL_BYTES = { client: 2 ** 20, serve: 5 * 2 ** 20, other: 5 * 2 ** 20 };
 
 /** In a user namespace, Linux shows this id for every owner that the namespace does not map. */

@@ -139,8 +139,8 @@ export async function connectAsHolder(args: Arguments, waitMs?: number): Promise
 }
 
 /**
- * Closes the client when the work is done. Until then no end signal kills the process, because its locks would stay held
- * until the session expires. A "reload" signal that finds no command running is ignored.
+ * Closes the client when the work is done. Until then no end signal kills the process, because its locks would stay
+ * held until the session expires. A "reload" signal that finds no command running is ignored.
  */
 export async function closing(locks: ClusterLocks, work: () => Promise<number>): Promise<number> {
   const stopWatching = onSignals([...endSignals, "SIGUSR1", "SIGUSR2"], () => {});

@@ -12,7 +12,10 @@ export interface OptionSpec {
   readonly or?: string;
   /** The flag may be given several times. */
   readonly repeats?: boolean;
-  /** The option can be set by an environment variable. With `"only"` there is no flag, because `ps` would show the value. */
+  /**
+   * The option can be set by an environment variable. With `"only"` there is no flag, because `ps` would show the
+   * value.
+   */
   readonly environment?: boolean | "only";
   /** An alternative to this option. Setting this one hides the alternative in sources of lower priority. */
   readonly replaces?: string;

@@ -34,9 +34,9 @@ export type CommandCaller<Of extends AnyCommand> = Caller<InputOf<Of>, CommandOp
 /** How a client calls a query. */
 export type QueryCaller<Of extends AnyQuery> = Caller<InputOf<Of>, QueryOptions, OutputOf<Of>> & {
   /**
-   * Yields the query's result now, and again whenever it differs. It may skip intermediate results, never goes back to an
-   * earlier state, and always reaches the latest. The iteration ends when the signal aborts or the client closes, and
-   * throws what the query would throw.
+   * Yields the query's result now, and again whenever it differs. It may skip intermediate results, never goes back to
+   * an earlier state, and always reaches the latest. The iteration ends when the signal aborts or the client closes,
+   * and throws what the query would throw.
    *
    * @example
    * ```ts
@@ -72,8 +72,8 @@ export interface ClientMembers {
   /** Calls `handler` when a session opens or is lost. Returns a function that removes the handler. */
   onSession(handler: (change: SessionChange) => void): () => void;
   /**
-   * Ends the session and closes all connections, within `closeMs`. Calls in progress reject with `Closed`. It is safe to
-   * call `close` more than once.
+   * Ends the session and closes all connections, within `closeMs`. Calls in progress reject with `Closed`. It is safe
+   * to call `close` more than once.
    */
   close(): Promise<void>;
   /** The same as `close`, for `await using`. */
@@ -83,7 +83,10 @@ export interface ClientMembers {
 /** A client of one machine: `client.add(…)`. */
 export type MachineClient<Of extends AnyMachine> = CallsOf<Of> &
   ClientMembers & {
-    /** Calls `handler` for each notification to this session, possibly twice. Returns a function that removes the handler. */
+    /**
+     * Calls `handler` for each notification to this session, possibly twice. Returns a function that removes the
+     * handler.
+     */
     onNotice(handler: (notice: NoticeOf<Of>, session: SessionId) => void): () => void;
   };
 
@@ -91,7 +94,10 @@ export type MachineClient<Of extends AnyMachine> = CallsOf<Of> &
 export type MachinesClient<Of extends readonly AnyMachine[]> = {
   readonly [One in Of[number] as One["name"]]: CallsOf<One>;
 } & ClientMembers & {
-    /** Calls `handler` for each notification from `machine`, possibly twice. Returns a function that removes the handler. */
+    /**
+     * Calls `handler` for each notification from `machine`, possibly twice. Returns a function that removes the
+     * handler.
+     */
     onNotice<Name extends Of[number]["name"]>(
       machine: Name,
       handler: (notice: NoticeOf<Extract<Of[number], { readonly name: Name }>>, session: SessionId) => void,

@@ -1,6 +1,7 @@
 /**
- * Tells a job's calls whether they are made inside a step or inside the callback of a lock. `AsyncLocalStorage` slows down
- * every promise on Node 20 and 22, so it is first used when a step runs, or a lock is taken in a process that runs jobs.
+ * Tells a job's calls whether they are made inside a step or inside the callback of a lock. `AsyncLocalStorage` slows
+ * down every promise on Node 20 and 22, so it is first used when a step runs, or a lock is taken in a process that runs
+ * jobs.
  * @module
  */
 

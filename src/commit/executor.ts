@@ -71,7 +71,10 @@ export class CommitExecutor implements Executor {
     }
   }
 
-  /** Machines have no rollback. So `transact`, which is atomic, is the last part that can fail and the first that writes. */
+  /**
+   * Machines have no rollback. So `transact`, which is atomic, is the last part that can fail and the first that
+   * writes.
+   */
   #commit(input: CommitInput, session: SessionId, context: EntryContext, notices: Notice[]): Uint8Array {
     const { holding = [], checks = [], writes = [], jobs = [], outcome } = input;
     const locks = holding.length > 0 ? this.#participant("locks") : undefined;
@@ -112,7 +115,9 @@ export class CommitExecutor implements Executor {
     return "issue" in parsed ? { needs: [], grows: false } : accessOf(parsed.value as CommitInput);
   }
 
-  /** Clients lack the schema, and a replicated reply cannot quote its library. So the primary explains invalid input. */
+  /**
+   * Clients lack the schema, and a replicated reply cannot quote its library. So the primary explains invalid input.
+   */
   refusal(call: Call | undefined): string | undefined {
     if (!isCommit(call)) return this.#inner.refusal(call);
     const parsed = parseInput(commitSchema, call.input);

@@ -64,7 +64,9 @@ export class AddressBook {
     return [...found.values()].sort((a, b) => compareIds(a.id, b.id));
   }
 
-  /** Records the address that a peer advertises; the next view will contain it. Returns whether `peers()` has changed. */
+  /**
+   * Records the address that a peer advertises; the next view will contain it. Returns whether `peers()` has changed.
+   */
   learn(peer: Member): boolean {
     const before = findById(this.peers(), peer.id)?.url;
     this.#urls.set(peer.id, peer.url);

@@ -54,7 +54,9 @@ export class Campaigns {
   /** When this node first met a rival's ballot in this instance, or last lost to one. */
   #rivalAt: number | undefined;
   #lastWriteMs = 0;
-  /** An `accept` that adds a member has been sent. That view may be chosen at any time, so the primary must not append. */
+  /**
+   * An `accept` that adds a member has been sent. That view may be chosen at any time, so the primary must not append.
+   */
   #isAdmissionSent = false;
   /** Some acceptor may hold an accepted value, so the primary must run the instance until a view is decided. */
   #mustFinish = false;
@@ -230,7 +232,9 @@ export class Campaigns {
     this.#output.path("campaignAbandoned");
   }
 
-  /** On slow disks the back-off is far shorter than a ballot, and two proposers would preempt each other for seconds. */
+  /**
+   * On slow disks the back-off is far shorter than a ballot, and two proposers would preempt each other for seconds.
+   */
   #yieldsToRival(now: number): boolean {
     const { heartbeatMs, suspectMs } = this.#options;
     // Backups drop their ballots when they hear from a restarted primary, so that one must go on.
@@ -295,7 +299,9 @@ export class Campaigns {
     return this.#suspicions.liveness.silence(primaryOf(view), now) > timeout(this.#options, "orphanedValue");
   }
 
-  /** Moves from phase 1 to phase 2, once a majority has promised and the remaining members have answered or timed out. */
+  /**
+   * Moves from phase 1 to phase 2, once a majority has promised and the remaining members have answered or timed out.
+   */
   #advance(campaign: Campaign, now: number): void {
     const { proposer } = campaign;
     if (proposer.value !== undefined || !proposer.hasPromiseQuorum()) return;

@@ -240,7 +240,9 @@ export class Config {
     return undefined;
   }
 
-  /** Starts or advances a view change. Call it on evidence of a failure, so that clients do not wait for the next tick. */
+  /**
+   * Starts or advances a view change. Call it on evidence of a failure, so that clients do not wait for the next tick.
+   */
   act(now: number): void {
     if (this.isMember()) this.suspicions.watch(now);
     this.#campaigns.tick(now);
@@ -286,7 +288,9 @@ export class Config {
     this.#campaigns.runInstance();
   }
 
-  /** Answers a primary's read confirmation. If this node knows a newer view, it sends that view and returns `undefined`. */
+  /**
+   * Answers a primary's read confirmation. If this node knows a newer view, it sends that view and returns `undefined`.
+   */
   confirm(from: Identity, message: Confirm, now: number): Confirmed | undefined {
     if (this.#newest.vid <= message.vid) return this.#voting.confirm(message);
     this.sendView(from.id, now);

@@ -96,7 +96,9 @@ export class Bootstrap {
     throw new ViewstampError("WrongMachine", `${text}: start all nodes with the same machines`);
   }
 
-  /** Whether a fresh node may accept this `genesis`. It must never join a view 1 that the bootstrapper has abandoned. */
+  /**
+   * Whether a fresh node may accept this `genesis`. It must never join a view 1 that the bootstrapper has abandoned.
+   */
   mayTake(genesis: Genesis, from: Identity): boolean {
     const { view } = genesis;
     if (view.vid > 1) return true;

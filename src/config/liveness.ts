@@ -199,7 +199,9 @@ export class Liveness {
     return state;
   }
 
-  /** The state of this incarnation if it has been replaced; otherwise the state of the incarnation that was seen last. */
+  /**
+   * The state of this incarnation if it has been replaced; otherwise the state of the incarnation that was seen last.
+   */
   #stateOf({ id, incarnation }: Identity): Peer {
     const replaced = this.#replaced.get(id);
     return replaced?.incarnation === incarnation ? replaced : this.#peer(id);

@@ -44,8 +44,8 @@ export type Intent =
 export type SizeOptions = Pick<CoreOptions, "minCopies" | "keepsMajority">;
 
 /**
- * The fewest members that a shrink may leave in a view with this many acceptors. If the members are a majority, then every
- * majority of the acceptors contains a member, which can lead the next view.
+ * The fewest members that a shrink may leave in a view with this many acceptors. If the members are a majority, then
+ * every majority of the acceptors contains a member, which can lead the next view.
  */
 export function minMembers({ minCopies, keepsMajority }: SizeOptions, acceptors: number): number {
   return keepsMajority === true ? Math.max(minCopies, Math.floor(acceptors / 2) + 1) : minCopies;

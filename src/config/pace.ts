@@ -1,6 +1,6 @@
 /**
- * How long each node takes to make a write durable, as the primary sees it (docs/internals/view-change.md). The slowest recent
- * sample sets the limit for a paused backup, and the mean shows which nodes are slow. Paces outlive views.
+ * How long each node takes to make a write durable, as the primary sees it (docs/internals/view-change.md). The slowest
+ * recent sample sets the limit for a paused backup, and the mean shows which nodes are slow. Paces outlive views.
  * @module
  */
 import type { SlowNode } from "../protocol/client-messages.ts";
@@ -53,8 +53,8 @@ export class Pace {
   }
 
   /**
-   * The mean of this interval's samples, each weighted by its length. A long stall holds up every write that arrives during it,
-   * so a plain mean would hide a lossy link behind its many fast acknowledgements.
+   * The mean of this interval's samples, each weighted by its length. A long stall holds up every write that arrives
+   * during it, so a plain mean would hide a lossy link behind its many fast acknowledgements.
    */
   get meanMs(): number {
     const { sum, squares } = this.#interval;

@@ -27,11 +27,13 @@ import { assertSameBytes, bounded, type ConformanceTest, type Strictness } from 
 
 /** The storage under test. */
 export interface StorageFixture {
-  /** Chooses a place without data, and returns a function that creates a storage on it, as each start of a node would. */
+  /**
+   * Chooses a place without data, and returns a function that creates a storage on it, as each start of a node would.
+   */
   freshData(): () => Storage;
   /**
-   * Releases the storage's lock and drops its buffers, as the death of its process would. Without this method, the tests
-   * cannot detect a storage that acknowledges early and flushes at `close`.
+   * Releases the storage's lock and drops its buffers, as the death of its process would. Without this method, the
+   * tests cannot detect a storage that acknowledges early and flushes at `close`.
    */
   crash?(storage: Storage): void | Promise<void>;
 }

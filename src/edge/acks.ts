@@ -1,6 +1,6 @@
 /**
- * Lets the cluster drop the answers that this client has received. The acknowledgements travel with the next command, so
- * they cost no request, and a client that makes no further call leaves its last answers to expire.
+ * Lets the cluster drop the answers that this client has received. The acknowledgements travel with the next command,
+ * so they cost no request, and a client that makes no further call leaves its last answers to expire.
  * @module
  */
 

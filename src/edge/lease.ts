@@ -38,7 +38,9 @@ const RENEWALS_PER_TTL = 4;
 /** Timers may stop while a serverless function is frozen, so the clock is read at least this often. */
 const CHECK_MS = 250;
 
-/** For how much longer the lease is certain to last. The time counts from before the request left, not from its answer. */
+/**
+ * For how much longer the lease is certain to last. The time counts from before the request left, not from its answer.
+ */
 export function trustedMs({ ttlMs }: Lease, { headers, sinceSent }: Answer): number {
   const driftPercent = Number(headers.get("viewstamp-drift-percent") ?? MAX_DRIFT_PERCENT);
   return ttlMs * (1 - (driftPercent + MARGIN_PERCENT) / 100) - sinceSent() || 0;
@@ -58,7 +60,9 @@ export function sendLease(
   return send({ ...settings, silenceMs }, { what, method, path: `leases/${id}`, node, signal, timeoutMs });
 }
 
-/** Runs the callback under the lease, and releases it. `confirmed` is the answer that granted or last renewed the lease. */
+/**
+ * Runs the callback under the lease, and releases it. `confirmed` is the answer that granted or last renewed the lease.
+ */
 export async function hold<T>(
   settings: Settings,
   lease: Lease,
@@ -128,7 +132,9 @@ export async function hold<T>(
     renew,
   });
 
-  /** Resolves to whether the cluster reports that the lease had already ended. If no node answers, the lease expires. */
+  /**
+   * Resolves to whether the cluster reports that the lease had already ended. If no node answers, the lease expires.
+   */
   const finish = async (): Promise<boolean> => {
     timer?.cancel();
     check();

@@ -1,8 +1,8 @@
 /**
  * In a browser, lets one request for each lock wait at the cluster, and queues the others locally.
  *
- * All tabs share six connections to a host. If waiters took them all, the holder could neither renew nor release. The queue is
- * the browser's own, so the client still keeps no state. Exclusion does not depend on it.
+ * All tabs share six connections to a host. If waiters took them all, the holder could neither renew nor release. The
+ * queue is the browser's own, so the client still keeps no state. Exclusion does not depend on it.
  * @module
  */
 import type { Settings } from "./send.ts";
@@ -14,7 +14,10 @@ interface Browser {
   };
 }
 
-/** Resolves to the function that admits the next local request, or to `undefined` if there is no queue or the wait for it has ended. */
+/**
+ * Resolves to the function that admits the next local request, or to `undefined` if there is no queue or the wait for
+ * it has ended.
+ */
 export function enterLocalQueue(
   { urls, environment }: Settings,
   name: string,

@@ -43,7 +43,8 @@ export async function requestLock(
   const what = `the lock ${JSON.stringify(name.slice(0, 80))}`;
   const elapsed = startStopwatch(settings.environment);
   const waitMs = (): number => (ifAvailable ? 0 : Math.max(1, Math.floor(timeoutMs - elapsed())));
-  // The node ends the wait. The client allows time for that answer, which distinguishes a busy lock from a failed cluster.
+  // The node ends the wait. The client allows time for that answer, which distinguishes a busy lock from a failed
+  // cluster.
   const limitMs = (): number => timeoutMs + settings.silenceMs - elapsed();
   const ask = (wait: () => number, call: Pick<Call, "key" | "isRepeat" | "timeoutMs" | "signal">): Promise<Answer> => {
     const body = (): string => JSON.stringify({ ttlMs, waitMs: wait(), mode, owner, steal });
@@ -55,8 +56,8 @@ export async function requestLock(
   };
   const release = (grant: Answer): Promise<Answer> => sendLease(settings, "DELETE", leaseOf(grant), grant.node);
   /**
-   * Repeats an abandoned request without a wait. That removes it from the queue even if a proxy hides the disconnection, and
-   * finds a grant whose answer was lost. If this fails too, the grant ends with its TTL.
+   * Repeats an abandoned request without a wait. That removes it from the queue even if a proxy hides the
+   * disconnection, and finds a grant whose answer was lost. If this fails too, the grant ends with its TTL.
    */
   const withdraw = async (key: string): Promise<void> => {
     const answer = await ask(() => 0, { key, isRepeat: true, timeoutMs: 3 * settings.silenceMs });

@@ -8,8 +8,9 @@ import type { Environment } from "../protocol/environment.ts";
 export type Stopwatch = () => number;
 
 /**
- * The monotonic clock may stop while a function is frozen, and the wall clock may be set back, so the one that has advanced
- * more counts. In a deployed Worker both show the time of the last I/O. That makes the start early, which is safe.
+ * The monotonic clock may stop while a function is frozen, and the wall clock may be set back, so the one that has
+ * advanced more counts. In a deployed Worker both show the time of the last I/O. That makes the start early, which is
+ * safe.
  */
 export function startStopwatch({ now, wallNow }: Pick<Environment, "now" | "wallNow">): Stopwatch {
   const start = now();

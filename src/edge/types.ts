@@ -16,11 +16,16 @@ import type { AnyCommand, AnyMachine, AnyQuery, InputOf, OutputOf } from "../mac
 
 /** Options of `edgeClient`. */
 export interface EdgeClientOptions {
-  /** The addresses of all nodes, or of a load balancer. `ws://` and `host:port` mean `http://`, and `wss://` means `https://`. */
+  /**
+   * The addresses of all nodes, or of a load balancer. `ws://` and `host:port` mean `http://`, and `wss://` means
+   * `https://`.
+   */
   readonly cluster: ClusterAddresses;
   /** Identifies this client to a cluster that has a secret. A function is called before every HTTP request. */
   readonly credential?: ClientCredential | undefined;
-  /** The time limit of calls and lock requests that have no `timeoutMs` of their own. Default 30 000, at most 1 800 000. */
+  /**
+   * The time limit of calls and lock requests that have no `timeoutMs` of their own. Default 30 000, at most 1 800 000.
+   */
   readonly timeoutMs?: number | undefined;
   /** The client also asks the next address when a node has not answered for this many milliseconds. Default 1000. */
   readonly silenceMs?: number | undefined;
@@ -30,17 +35,22 @@ export interface EdgeClientOptions {
 
 /** Options of a lock request over HTTP. */
 export interface EdgeLockOptions extends Pick<LockOptions, "mode" | "ifAvailable" | "steal" | "signal" | "owner"> {
-  /** Rejects with `Timeout` if the lock is not granted within this many milliseconds. Default: the client's `timeoutMs`. */
+  /**
+   * Rejects with `Timeout` if the lock is not granted within this many milliseconds. Default: the client's `timeoutMs`.
+   */
   readonly timeoutMs?: number;
-  /** The cluster frees the lock this many milliseconds after the last renewal. Default 10 000. It must outlast a failover. */
+  /**
+   * The cluster frees the lock this many milliseconds after the last renewal. Default 10 000. It must outlast a
+   * failover.
+   */
   readonly ttlMs?: number;
 }
 
 /** A lock that is held through a lease, which the client renews in the background. */
 export interface EdgeLock extends Lock {
   /**
-   * Renews the lease now, and resolves if the lock is still held. Use it after long synchronous work in a Cloudflare Worker:
-   * clocks there advance only with I/O, so `signal` and `assertHeld` cannot see that time has passed.
+   * Renews the lease now, and resolves if the lock is still held. Use it after long synchronous work in a Cloudflare
+   * Worker: clocks there advance only with I/O, so `signal` and `assertHeld` cannot see that time has passed.
    * @throws {ViewstampError} `LockLost`
    */
   renew(): Promise<void>;

@@ -60,8 +60,8 @@ const optionNames: readonly string[] = ["cluster", "machine", "machines", "trans
  * const count = await client.count("bolt");
  * ```
  *
- * @throws {ViewstampError} `InvalidOptions`; `Timeout` if no node accepts the client within `timeoutMs`; or the reason why
- * the nodes refuse it: `Unauthorized`, `WrongMachine`, `WrongCluster` or `WrongProtocol`
+ * @throws {ViewstampError} `InvalidOptions`; `Timeout` if no node accepts the client within `timeoutMs`; or the reason
+ * why the nodes refuse it: `Unauthorized`, `WrongMachine`, `WrongCluster` or `WrongProtocol`
  */
 export function connect<Of extends AnyMachine>(options: ConnectOptions<Of>): Promise<MachineClient<Of>>;
 /** Connects a client for several machines, which are called by name: `client.stock.add(…)`. */

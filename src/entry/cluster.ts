@@ -86,8 +86,8 @@ const START_MS = 10_000;
 const SET_BY_CLUSTER = ["id", "cluster", "storage", "transport", "listen", "advertise"];
 
 /**
- * Starts a cluster in this process, with in-memory storage and transport, and resolves once it serves requests. The nodes
- * are real replicas: if you kill one, the others continue.
+ * Starts a cluster in this process, with in-memory storage and transport, and resolves once it serves requests. The
+ * nodes are real replicas: if you kill one, the others continue.
  *
  * @example
  * ```ts

@@ -7,7 +7,8 @@
  * import { transportTests } from "viewstamp/conformance";
  * import { webSocket } from "viewstamp/transports/websocket";
  *
- * for (const { name, run } of transportTests({ transport: webSocket, freshUrl: () => "ws://127.0.0.1:0" })) test(name, run);
+ * for (const { name, run } of transportTests({ transport: webSocket, freshUrl: () => "ws://127.0.0.1:0" }))
+ *   test(name, run);
  * ```
  * @module
  */

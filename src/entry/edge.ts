@@ -1,5 +1,6 @@
 /**
- * A client for edge functions, serverless functions and browsers. It needs only `fetch`, and keeps nothing between requests.
+ * A client for edge functions, serverless functions and browsers. It needs only `fetch`, and keeps nothing between
+ * requests.
  *
  * @example
  * ```ts
@@ -24,8 +25,8 @@ import { checkOption } from "../protocol/option-checks.ts";
 import { systemClock } from "../setup/clock.ts";
 
 /**
- * Creates a client of a cluster's HTTP API. It does no I/O until it is called, so it can be a module-level constant. Each
- * call fails over between the addresses, and is retried under an idempotency key so that it takes effect once.
+ * Creates a client of a cluster's HTTP API. It does no I/O until it is called, so it can be a module-level constant.
+ * Each call fails over between the addresses, and is retried under an idempotency key so that it takes effect once.
  * `Queues` maps the name of each job queue to the type of its data.
  *
  * @throws {ViewstampError} `InvalidOptions`

@@ -8,7 +8,8 @@
  * const { jobs } = await open<{ mail: { to: string } }>({ data: "./data" });
  * jobs.work("mail", ({ data }) => console.log("sending to", data.to), { concurrency: 8 });
  * await jobs.add("mail", { to: "ada@example.com" });
- * await jobs.schedule("digest", { queue: "mail", data: { to: "all@example.com" }, cron: "0 9 * * *", timeZone: "UTC" });
+ * const data = { to: "all@example.com" };
+ * await jobs.schedule("digest", { queue: "mail", data, cron: "0 9 * * *", timeZone: "UTC" });
  * ```
  * @module
  */
@@ -29,8 +30,8 @@ import type { ClusterConnection } from "./client.ts";
 export type ConnectJobsOptions = ClusterConnection;
 
 /**
- * Connects to a cluster that runs `viewstampJobs`, as `viewstamp serve` does. The client keeps the process alive until it is
- * closed. `Queues` maps each queue's name to the type of its data, and `Returns` to what its handlers return.
+ * Connects to a cluster that runs `viewstampJobs`, as `viewstamp serve` does. The client keeps the process alive until
+ * it is closed. `Queues` maps each queue's name to the type of its data, and `Returns` to what its handlers return.
  *
  * @example
  * ```ts

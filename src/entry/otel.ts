@@ -44,8 +44,8 @@ interface Adding {
 type Provider = TracerProvider;
 
 /**
- * Traces every client of this process, including those that are already open. Returns a function that stops it. A second
- * call replaces the first.
+ * Traces every client of this process, including those that are already open. Returns a function that stops it. A
+ * second call replaces the first.
  * @throws {ViewstampError} `InvalidOptions`
  */
 export function instrument(
@@ -159,7 +159,9 @@ function traceparentOf(span: SpanContext | undefined): string | undefined {
   return isSampled ? `00-${span.traceId}-${span.spanId}-01` : undefined;
 }
 
-/** Makes the job's attempts link to `span`. A job without a trace gets none, because its cluster may not know the field. */
+/**
+ * Makes the job's attempts link to `span`. A job without a trace gets none, because its cluster may not know the field.
+ */
 function addedIn(span: Span, job: Adding): Adding {
   return job?.trace === undefined ? job : { ...job, trace: traceparentOf(span.spanContext()) ?? job.trace };
 }
@@ -184,7 +186,9 @@ function endingWith<Result>(sent: Promise<Result>, span: Span, note?: (result: R
   );
 }
 
-/** A background loop inherits the context that started it. Once that span has ended, the loop adds nothing to its trace. */
+/**
+ * A background loop inherits the context that started it. Once that span has ended, the loop adds nothing to its trace.
+ */
 function isInsideSpan(): boolean {
   return trace.getSpan(context.active())?.isRecording() === true;
 }

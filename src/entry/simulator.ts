@@ -1,6 +1,6 @@
 /**
- * Tests your state machine under faults. The simulator runs a cluster with its network, disks, clocks and clients in one
- * process. All randomness comes from a seed, so every failure can be reproduced.
+ * Tests your state machine under faults. The simulator runs a cluster with its network, disks, clocks and clients in
+ * one process. All randomness comes from a seed, so every failure can be reproduced.
  *
  * @example
  * ```ts

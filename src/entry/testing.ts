@@ -41,9 +41,14 @@ export interface TestOptions<Machines extends readonly AnyMachine[] = readonly A
   readonly now?: Date | number | undefined;
   /** Your own machines. */
   readonly machines?: Machines | undefined;
-  /** For how many real milliseconds `advance` waits for a running handler before it lets time pass anyway. Default 1000. */
+  /**
+   * For how many real milliseconds `advance` waits for a running handler before it lets time pass anyway. Default 1000.
+   */
   readonly handlerWaitMs?: number | undefined;
-  /** After how many real milliseconds without coming to rest `advance` and `drain` reject with `Timeout`. Default 30 000. */
+  /**
+   * After how many real milliseconds without coming to rest `advance` and `drain` reject with `Timeout`.
+   * Default 30 000.
+   */
   readonly timeoutMs?: number | undefined;
 }
 

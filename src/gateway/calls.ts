@@ -1,6 +1,6 @@
 /**
- * The calls with which a node acts for its HTTP callers. They are calls of the system machine, so they and their replies are
- * part of the format (docs/internals/http-gateway.md).
+ * The calls with which a node acts for its HTTP callers. They are calls of the system machine, so they and their
+ * replies are part of the format (docs/internals/http-gateway.md).
  * @module
  */
 import * as v from "valibot";
@@ -27,7 +27,9 @@ export interface RetryKey {
 export interface AnswerAck {
   /** The idempotency key. */
   readonly name: string;
-  /** Whether only one attempt was sent. Otherwise a late attempt may still arrive, and the key must stay to refuse it. */
+  /**
+   * Whether only one attempt was sent. Otherwise a late attempt may still arrive, and the key must stay to refuse it.
+   */
   readonly isOnlyAttempt: boolean;
 }
 
@@ -80,7 +82,9 @@ export interface GatewayQuery {
   readonly readable?: readonly NamePattern[] | undefined;
 }
 
-/** The reply to `acquire`. After `waiting`, the node's session gets the ticket as a notice when the request is decided. */
+/**
+ * The reply to `acquire`. After `waiting`, the node's session gets the ticket as a notice when the request is decided.
+ */
 export type LeaseReply = { readonly lease: string; readonly token: bigint } | "waiting" | "unavailable";
 
 /** The lock machine's call for a lease. The lease has a session of its own, so this is always its first request. */

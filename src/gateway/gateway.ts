@@ -1,6 +1,6 @@
 /**
- * The part of the system machine that serves the HTTP API. Unlike a user's machine it calls other machines and sees their
- * notices, so it sits in front of them (docs/internals/http-gateway.md).
+ * The part of the system machine that serves the HTTP API. Unlike a user's machine it calls other machines and sees
+ * their notices, so it sits in front of them (docs/internals/http-gateway.md).
  * @module
  */
 import * as v from "valibot";
@@ -92,7 +92,10 @@ export class Gateway implements Executor {
     return step.notices;
   }
 
-  /** A repeated request never counts as growth: even at the quota a retry gets its stored answer, and a waiter its grant. */
+  /**
+   * A repeated request never counts as growth: even at the quota a retry gets its stored answer, and a waiter its
+   * grant.
+   */
   #growthOf(command: GatewayCommand): Pick<CallAccess, "grows" | "reserve" | "addsTo" | "keepsIds"> {
     const state = this.#system()?.state;
     if (command.key !== undefined && state?.answers.has(answerId(command)) === true) return { grows: false };

@@ -1,6 +1,6 @@
 /**
- * The replicated state of the HTTP API: leases, and the answers that are stored under idempotency keys. Records are replaced
- * and never changed, because a snapshot may be reading them.
+ * The replicated state of the HTTP API: leases, and the answers that are stored under idempotency keys. Records are
+ * replaced and never changed, because a snapshot may be reading them.
  * @module
  */
 
@@ -14,7 +14,10 @@ export interface Waiter {
   readonly ticket: string;
 }
 
-/** A lease has waiters until one of them collects the grant. Invariant: it has waiters or `expiresAt`, so it always ends. */
+/**
+ * A lease has waiters until one of them collects the grant. Invariant: it has waiters or `expiresAt`, so it always
+ * ends.
+ */
 export interface Lease {
   readonly id: string;
   /** The session under which the other machines know the lease. It is not in the session table. */

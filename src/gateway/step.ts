@@ -172,7 +172,9 @@ export class GatewayStep {
     return ok("waiting");
   }
 
-  /** Asks the lock machine, and creates the lease unless the lock is unavailable. Returns the reply if the call failed. */
+  /**
+   * Asks the lock machine, and creates the lease unless the lock is unavailable. Returns the reply if the call failed.
+   */
   #enqueue(id: string, request: LeaseRequest): Uint8Array | undefined {
     const { subject, how, ttlMs, maxLeases } = request;
     if (this.#state.leases.size >= maxLeases) return refused("~TooManyLeases");

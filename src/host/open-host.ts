@@ -12,7 +12,9 @@ import { Threads } from "./threads.ts";
 
 const PROGRAM = {
   name: "viewstamp-thread",
-  /** Never called. Tools that follow imports, such as Deno's installer and Next.js's file tracer, find the file by it. */
+  /**
+   * Never called. Tools that follow imports, such as Deno's installer and Next.js's file tracer, find the file by it.
+   */
   load: (): Promise<unknown> => import("./viewstamp-thread.ts"),
 };
 

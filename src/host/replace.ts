@@ -6,7 +6,10 @@ import { systemEnvironment } from "../setup/environment.ts";
 import type { Handle } from "./handles.ts";
 import { processWide } from "./process-wide.ts";
 
-/** Calls `start` once the earlier handle has closed, or has failed to open. `closed` settles when the new one has closed. */
+/**
+ * Calls `start` once the earlier handle has closed, or has failed to open. `closed` settles when the new one has
+ * closed.
+ */
 export function replaceHandle(target: string, start: () => Promise<Handle>, closed: Promise<void>): Promise<Handle> {
   const latest = processWide("replaceable handles", () => new Map<string, Promise<Handle>>());
   const retired = latest.get(target)?.then(async (old) => {

@@ -106,7 +106,9 @@ class NodeThread {
   });
   #phase: "loading" | "loaded" | "running" | "stopping" | "ended" = "loading";
   #url: string | undefined;
-  /** Set once this thread has broken while its node ran. The application's `RunningNode` then stands for the new one. */
+  /**
+   * Set once this thread has broken while its node ran. The application's `RunningNode` then stands for the new one.
+   */
   #successor: { readonly starting: Starting; node?: RunningNode | undefined } | undefined;
   #isPinned = false;
   #lastAsked = 0;

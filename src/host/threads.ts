@@ -8,7 +8,9 @@ import { VERSION } from "../protocol/release.ts";
 import type { ThreadData, ThreadStart } from "./contract.ts";
 import { isNode, type ThreadFlags, threadFlags } from "./thread-flags.ts";
 
-/** V8 would add a second young generation of up to 192 MiB. A runtime may ignore this; the node's own limits still hold. */
+/**
+ * V8 would add a second young generation of up to 192 MiB. A runtime may ignore this; the node's own limits still hold.
+ */
 const RESOURCE_LIMITS = { maxYoungGenerationSizeMb: 12 };
 
 export interface Thread {

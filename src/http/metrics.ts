@@ -1,6 +1,6 @@
 /**
- * The metrics of `/metrics` (docs/reference/metrics.md), except those by queue. Labels hold only node ids and names that
- * come from code, never a key, a lock name or a subject.
+ * The metrics of `/metrics` (docs/reference/metrics.md), except those by queue. Labels hold only node ids and names
+ * that come from code, never a key, a lock name or a subject.
  * @module
  */
 

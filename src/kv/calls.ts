@@ -118,8 +118,8 @@ export interface KvScan {
   /** The `next` of the previous page. */
   readonly after?: string | undefined;
   /**
-   * The `version` of the previous page, or 0 for a first page. If the node has pinned that version, the page has it too.
-   * Otherwise the page has the current version, which the node pins for the following pages.
+   * The `version` of the previous page, or 0 for a first page. If the node has pinned that version, the page has it
+   * too. Otherwise the page has the current version, which the node pins for the following pages.
    */
   readonly at?: number | undefined;
 }
@@ -184,7 +184,10 @@ export type KvCommands = {
   readonly increment: Command<KvState, KvIncrement, KvCounter>;
   /** Deletes up to 1000 keys that begin with a prefix. */
   readonly deletePrefix: Command<KvState, string, KvDeleted>;
-  /** Forgets the fencing tokens of up to 1000 deleted keys that begin with a prefix. Stale writers can then recreate them. */
+  /**
+   * Forgets the fencing tokens of up to 1000 deleted keys that begin with a prefix. Stale writers can then recreate
+   * them.
+   */
   readonly forgetFences: Command<KvState, string, KvDeleted>;
 };
 

@@ -1,7 +1,7 @@
 /**
- * The recent changes of the keys, from which watchers catch up (docs/guides/kv.md). The history is not replicated state:
- * no command reads it and no snapshot holds it, so its bounds can change without a new machine version, and deleting
- * keys frees their share of the quota at once.
+ * The recent changes of the keys, from which watchers catch up (docs/guides/kv.md). The history is not replicated
+ * state: no command reads it and no snapshot holds it, so its bounds can change without a new machine version, and
+ * deleting keys frees their share of the quota at once.
  * @module
  */
 import { PAGE_BYTES } from "./pages.ts";
@@ -149,8 +149,8 @@ const SUMMARY_BUCKET_BITS = 10;
 
 /**
  * An upper bound, in fixed space, on the version of the last dropped change under any prefix. It keeps the position of
- * a watcher on a quiet prefix valid while other keys change. There is one hash table for each prefix length. A collision
- * can only raise the bound, which costs a watcher a snapshot but never a change.
+ * a watcher on a quiet prefix valid while other keys change. There is one hash table for each prefix length. A
+ * collision can only raise the bound, which costs a watcher a snapshot but never a change.
  */
 class DroppedChanges {
   readonly #versions = new Float64Array(SUMMARY_DEPTH << SUMMARY_BUCKET_BITS);

@@ -1,7 +1,7 @@
 /**
- * Lets a `scan` of many pages read them all at one version, while writes go on. A pin retains the entries under its prefix
- * that have been overwritten since its version. Like the history, pins are not replicated state: no command reads them, and
- * a scan whose pin is gone reads the current version instead.
+ * Lets a `scan` of many pages read them all at one version, while writes go on. A pin retains the entries under its
+ * prefix that have been overwritten since its version. Like the history, pins are not replicated state: no command
+ * reads them, and a scan whose pin is gone reads the current version instead.
  * @module
  */
 import { VersionedMap } from "../util/versioned-map.ts";

@@ -1,6 +1,6 @@
 /**
- * The state of `kv` from version 2: the map of version 1, and side tables for expiry, ownership and fencing. A plain key is in
- * none of the side tables, so it costs what it did in version 1.
+ * The state of `kv` from version 2: the map of version 1, and side tables for expiry, ownership and fencing. A plain
+ * key is in none of the side tables, so it costs what it did in version 1.
  * @module
  */
 

@@ -17,7 +17,9 @@ export interface Account<State> {
   /** One queue's part of `backlogBytes` and `failedBytes`. */
   readonly backlogOf?: (state: State, queue: string) => number;
   readonly parts?: (state: State) => Iterable<readonly [queue: string, bytes: number, isHeldBack: boolean]>;
-  /** Frees one batch, and stops when `droppableBytes` is at most `keepBytes`. Every replica runs it at the same entry. */
+  /**
+   * Frees one batch, and stops when `droppableBytes` is at most `keepBytes`. Every replica runs it at the same entry.
+   */
   readonly drop?: (state: State, keepBytes: number, ctx: StepContext) => void;
   /** Whether the session is running an undo. See `Claim`. */
   readonly runsUndo?: (state: State, session: SessionId) => boolean;

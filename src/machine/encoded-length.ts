@@ -5,8 +5,8 @@
 import { encodeShortLived } from "../protocol/codec/values.ts";
 
 /**
- * The number of bytes that a value takes in a command, a reply or a snapshot. It is the same on every replica, so a machine
- * can use it to limit what it stores, and to keep a reply below `maxBodyBytes`.
+ * The number of bytes that a value takes in a command, a reply or a snapshot. It is the same on every replica, so a
+ * machine can use it to limit what it stores, and to keep a reply below `maxBodyBytes`.
  *
  * @throws {ViewstampError} `InvalidInput` if the value is not plain data, or is nested more than `maxDepth` levels deep
  */

@@ -21,7 +21,9 @@ export interface Hints<State> {
   readonly claim?: (state: State, input: unknown, session: SessionId) => Claim | undefined;
   /** See `CallAccess.reserve`. */
   readonly reserve?: Reserve;
-  /** The command adds jobs to the queues in its `names`, or to those that the function returns. See `CallAccess.addsTo`. */
+  /**
+   * The command adds jobs to the queues in its `names`, or to those that the function returns. See `CallAccess.addsTo`.
+   */
   readonly addsJobs?: true | ((input: unknown) => readonly string[] | undefined);
   /** See `CallAccess.keepsIds`. The input is valid. */
   readonly keepsIds?: (input: unknown) => boolean;

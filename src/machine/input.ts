@@ -52,8 +52,8 @@ export function withShortcut<Checked extends Schema>(schema: Checked, isValid: (
 }
 
 /**
- * Parses as a replica does when it executes a command. An asynchronous callback in a valibot schema passes here, because
- * logged commands must replay as they were answered. Never throws unless a schema's own function does.
+ * Parses as a replica does when it executes a command. An asynchronous callback in a valibot schema passes here,
+ * because logged commands must replay as they were answered. Never throws unless a schema's own function does.
  */
 export function parseInput(schema: Schema, input: unknown): ParsedInput {
   return shortcuts.get(schema)?.(input) === true ? { value: input } : parseInFull(schema, input);
@@ -115,8 +115,8 @@ export function issueText(call: string, { path, text }: InputIssue): string {
 }
 
 /**
- * The text of a replicated reply. It is hashed, so it is part of the format. Only valibot's path and type are in it: which
- * issue another library reports first may change with its version.
+ * The text of a replicated reply. It is hashed, so it is part of the format. Only valibot's path and type are in it:
+ * which issue another library reports first may change with its version.
  */
 export function replicatedIssueText(call: string, schema: Schema, issue: InputIssue): string {
   if (!isValibot(schema)) return `input of ${call}: the schema refuses it`;

@@ -29,15 +29,15 @@ export interface CallAccess {
   /** The queues whose backlog the call lengthens. Such a call is refused before the quota is reached. */
   readonly addsTo?: readonly string[] | undefined;
   /**
-   * Set if a handler may need the call to finish its job. For a commit it is that job's queue, and `addsTo` has one item
-   * for each new job. For a command of a user's machine it is `ANY_QUEUE`.
+   * Set if a handler may need the call to finish its job. For a commit it is that job's queue, and `addsTo` has one
+   * item for each new job. For a command of a user's machine it is `ANY_QUEUE`.
    */
   readonly addsFrom?: string | undefined;
   /** Whether one of those jobs has a caller's id, which stays taken after the job has finished. */
   readonly keepsIds?: boolean | undefined;
   /**
-   * Set if the schema refuses the input. The names that the call touches are then unknown, so `needs` is the whole machine.
-   * The text comes from the schema library, so it must never enter the replicated state.
+   * Set if the schema refuses the input. The names that the call touches are then unknown, so `needs` is the whole
+   * machine. The text comes from the schema library, so it must never enter the replicated state.
    */
   readonly invalid?: { readonly machine: string; readonly text: string };
 }

@@ -1,5 +1,6 @@
 /**
- * How a node divides its memory (docs/internals/memory.md). Every default that depends on the heap limit comes from here.
+ * How a node divides its memory (docs/internals/memory.md). Every default that depends on the heap limit comes from
+ * here.
  * @module
  */
 import type { Reserve } from "./access.ts";
@@ -23,7 +24,9 @@ export const SHORTAGE = {
   unhinderedShare: 0.5,
   /** A change of less than this part of a reserve is not worth an entry, so the logged figures lag by as much. */
   slack: 0.25,
-  /** The part of the reserve that first records leave to begun jobs. The rest lets jobs begin while keys fill the quota. */
+  /**
+   * The part of the reserve that first records leave to begun jobs. The rest lets jobs begin while keys fill the quota.
+   */
   keptForBegunJobs: 0.5,
   /** After this long, one first record passes without free quota. */
   firstRecordWaitMs: 5000,

@@ -98,7 +98,8 @@ export interface Join {
 }
 
 /**
- * Primary -> joining node: refuses a join, which may be retried with back-off. For the reason `version`, `running` has the versions that the cluster runs; otherwise it is empty.
+ * Primary -> joining node: refuses a join, which may be retried with back-off. For the reason `version`, `running` has
+ * the versions that the cluster runs; otherwise it is empty.
  */
 export interface JoinRefused {
   readonly type: "joinRefused";
@@ -113,7 +114,9 @@ export interface Leaving {
   readonly vid: number;
 }
 
-/** Slow primary -> its successor, from feature level 2: how long its own writes take, and those of the fastest majority. */
+/**
+ * Slow primary -> its successor, from feature level 2: how long its own writes take, and those of the fastest majority.
+ */
 export interface Slow {
   readonly type: "slow";
   readonly vid: number;

@@ -1,6 +1,6 @@
 /**
- * The checks that every public function applies to its options. Each failure is an `InvalidOptions` error that names the option
- * in its text and in `data.option`.
+ * The checks that every public function applies to its options. Each failure is an `InvalidOptions` error that names
+ * the option in its text and in `data.option`.
  * @module
  */
 import { printable } from "../util/printable.ts";
@@ -18,7 +18,10 @@ export function invalidOption(
   return new ViewstampError("InvalidOptions", text, { data: { option, ...data } });
 }
 
-/** Throws "`option` must be `expected`, not `value`" unless `isValid`. The text shows the value, so do not use it for secrets. */
+/**
+ * Throws "`option` must be `expected`, not `value`" unless `isValid`. The text shows the value, so do not use it for
+ * secrets.
+ */
 export function checkOption(isValid: boolean, option: string, expected: string, value: unknown): asserts isValid {
   if (!isValid) throw invalidOption(option, `${option} must be ${expected}, not ${shownValue(value)}`);
 }
@@ -42,7 +45,10 @@ export function checkSignal(signal: unknown): void {
   checkOption(signal === undefined || isSignal(signal), "signal", "an AbortSignal", signal);
 }
 
-/** Checks the tag and the shape, so that a signal of another realm or of a polyfill passes, and a browser's `TaskSignal` too. */
+/**
+ * Checks the tag and the shape, so that a signal of another realm or of a polyfill passes, and a browser's `TaskSignal`
+ * too.
+ */
 export function isSignal(value: unknown): value is AbortSignal {
   if (!/^\[object (Abort|Task)Signal\]$/.test(Object.prototype.toString.call(value))) return false;
   const { aborted, addEventListener, removeEventListener } = value as Partial<AbortSignal>;
@@ -50,7 +56,10 @@ export function isSignal(value: unknown): value is AbortSignal {
   return typeof aborted === "boolean" && isTarget;
 }
 
-/** Refuses anything but an object with only `known` keys, so that a mistyped option is never ignored. `owner` names the function. */
+/**
+ * Refuses anything but an object with only `known` keys, so that a mistyped option is never ignored. `owner` names the
+ * function.
+ */
 export function refuseUnknown(given: unknown, known: readonly string[], owner: string): void {
   if (typeof given !== "object" || given === null || Array.isArray(given))
     throw new ViewstampError("InvalidOptions", `${owner} takes an object of options, not ${kindOf(given)}`);
@@ -102,7 +111,9 @@ export function variableOf(option: string): string {
   return `VIEWSTAMP_${option.toUpperCase().replaceAll("-", "_")}`;
 }
 
-/** An empty variable counts as unset. The trim removes the carriage return that a file with Windows line ends leaves. */
+/**
+ * An empty variable counts as unset. The trim removes the carriage return that a file with Windows line ends leaves.
+ */
 export function variableText(option: string, value: string | undefined): string | undefined {
   const text = value?.trim();
   // A secret that failed to load must not start a node that admits everyone.

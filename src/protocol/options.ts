@@ -13,32 +13,34 @@ export interface TuningOptions {
    */
   readonly heartbeatMs: number;
   /**
-   * A node is suspected to have failed after this long without a message. A round trip to the farthest node, including a disk
-   * write, must take at most 0.8 of it. Above 1000, also raise `dialTimeoutMs` of `webSocket`.
+   * A node is suspected to have failed after this long without a message. A round trip to the farthest node, including
+   * a disk write, must take at most 0.8 of it. Above 1000, also raise `dialTimeoutMs` of `webSocket`.
    * @default 500
    */
   readonly suspectMs: number;
   /**
-   * A backup that falls silent while writes wait for it is suspected after three times its slowest recent acknowledgement, but
-   * not before this long or two heartbeats. A value of `suspectMs` or more turns that off.
+   * A backup that falls silent while writes wait for it is suspected after three times its slowest recent
+   * acknowledgement, but not before this long or two heartbeats. A value of `suspectMs` or more turns that off.
    * @default 200, or `suspectMs` if that is set
    */
   readonly minSuspectMs?: number | undefined;
   /**
-   * A member is slow if, for seconds on end, it takes four times as long as a majority to make a write durable, and at least this
-   * much longer. A slow member becomes a learner until it keeps pace again, and a slow primary hands over. 0 turns that off.
+   * A member is slow if, for seconds on end, it takes four times as long as a majority to make a write durable, and at
+   * least this much longer. A slow member becomes a learner until it keeps pace again, and a slow primary hands over. 0
+   * turns that off.
    * @default 20
    */
   readonly slowNodeMs?: number | undefined;
   /**
-   * A write needs at least this many replicas. Must agree within a cluster. Unless it is set, a view also keeps a majority of
-   * the nodes as members, so that five nodes survive the loss of any two. With 1, a single lost disk can end a cluster.
+   * A write needs at least this many replicas. Must agree within a cluster. Unless it is set, a view also keeps a
+   * majority of the nodes as members, so that five nodes survive the loss of any two. With 1, a single lost disk can
+   * end a cluster.
    * @default 2, or 1 in a one-node cluster
    */
   readonly minCopies: number;
   /**
-   * An acceptor that is not a member is dropped after this much silence; `undefined` means never. It can rejoin if the other
-   * nodes' `cluster` names it; otherwise an operator must add it again.
+   * An acceptor that is not a member is dropped after this much silence; `undefined` means never. It can rejoin if the
+   * other nodes' `cluster` names it; otherwise an operator must add it again.
    * @default undefined
    */
   readonly forgetAfterMs: number | undefined;
@@ -48,8 +50,8 @@ export interface TuningOptions {
    */
   readonly driftPercent: number;
   /**
-   * The largest command, query or reply body. Must agree within a cluster and never change: with another value, a replay of
-   * the log can give other replies than the original ones.
+   * The largest command, query or reply body. Must agree within a cluster and never change: with another value, a
+   * replay of the log can give other replies than the original ones.
    * @default 262_144 (256 KiB)
    */
   readonly maxBodyBytes: number;
@@ -70,7 +72,8 @@ export interface TuningOptions {
    */
   readonly maxPendingEntries: number;
   /**
-   * The most bytes that are appended but not yet executed, and separately those of waiting commands and of waiting queries.
+   * The most bytes that are appended but not yet executed, and separately those of waiting commands and of waiting
+   * queries.
    * @default 33_554_432 (32 MiB), or less below a heap limit of 1 GiB
    */
   readonly maxPendingBytes: number;
@@ -113,20 +116,22 @@ export interface TuningOptions {
    */
   readonly maxSessionTtlMs: number;
   /**
-   * A snapshot is taken when the log has grown by this much; each view and vote counts as 256 bytes. Keep it far above what is
-   * written in one round trip, because each snapshot restarts a learner's transfer. Unless this or `snapshotEveryEntries` is
-   * set, a small state is saved sooner and a large one later.
+   * A snapshot is taken when the log has grown by this much; each view and vote counts as 256 bytes. Keep it far above
+   * what is written in one round trip, because each snapshot restarts a learner's transfer. Unless this or
+   * `snapshotEveryEntries` is set, a small state is saved sooner and a large one later.
    * @default 33_554_432 (32 MiB)
    */
   readonly snapshotEveryBytes: number;
   /**
-   * A snapshot is also taken after this many entries, because many small entries take much more memory than their bytes.
+   * A snapshot is also taken after this many entries, because many small entries take much more memory than their
+   * bytes.
    * @default one entry for each 8 KiB of the heap limit
    */
   readonly snapshotEveryEntries?: number | undefined;
   /**
-   * Accepts a replay whose results differ from those that clients were given, up to this log index. It is the last resort
-   * when no replica can compute the old results; the cluster's warning names the index. Later differences are still detected.
+   * Accepts a replay whose results differ from those that clients were given, up to this log index. It is the last
+   * resort when no replica can compute the old results; the cluster's warning names the index. Later differences are
+   * still detected.
    * @default undefined
    */
   readonly acceptResultsThrough?: number | undefined;
@@ -143,7 +148,9 @@ export interface CoreOptions extends TuningOptions {
   readonly keepsMajority?: boolean;
   /** The interval between snapshots follows the size of the state. True unless the user has set that interval. */
   readonly scalesSnapshots?: boolean;
-  /** Saves users' machines at pauses and stops, and checks their tables. Off in `simulate`, whose seeds keep their runs. */
+  /**
+   * Saves users' machines at pauses and stops, and checks their tables. Off in `simulate`, whose seeds keep their runs.
+   */
   readonly guardsEdits?: boolean;
   /** The quota for a state that lies wholly outside the heap. Absent if the user has set `maxStateBytes`. */
   readonly maxOutsideBytes?: number | undefined;

@@ -24,7 +24,10 @@ export interface RecordedResult {
   readonly entryVid: number;
   /** The incarnation of the data that the record belongs to. */
   readonly incarnation: Incarnation;
-  /** When the release and the build first started on this data, by a digest of their versions. `upgradeAfterMs` counts from then. */
+  /**
+   * When the release and the build first started on this data, by a digest of their versions. `upgradeAfterMs` counts
+   * from then.
+   */
   readonly firstStarts?: Readonly<Record<string, number>>;
 }
 

@@ -1,5 +1,6 @@
 /**
- * The storage contract. It uses callbacks instead of promises so that the simulator can decide when each call completes.
+ * The storage contract. It uses callbacks instead of promises so that the simulator can decide when each call
+ * completes.
  * @module
  */
 import type { AcceptedValue, Ballot } from "./ballot.ts";
@@ -39,7 +40,9 @@ export type StorageRecord =
 export interface DurableMachines {
   /** The versions that the cluster's log starts with. */
   readonly origin: readonly MachineVersion[];
-  /** The versions that this node has promised to support; empty at first. Any build that opens the data must have them. */
+  /**
+   * The versions that this node has promised to support; empty at first. Any build that opens the data must have them.
+   */
   readonly promised: readonly MachineVersion[];
   /** The result of each upgrade that this node has executed, by log index. The log itself does not record results. */
   readonly outcomes?: readonly { readonly seqno: number; readonly isMigrated: boolean }[];
@@ -122,9 +125,9 @@ export interface Storage {
   /** Appends records. Calls `done` once they and all earlier records are durable, in the order of the calls. */
   write(records: readonly StorageRecord[], done: Done): void;
   /**
-   * Replaces the stored result, outside the stream of records and its rules. The record should survive a killed process,
-   * and with `sync` a power loss. `done` is skipped if a later call overtakes this one, and an error affects no other
-   * call. Without this method a node cannot check its replay against its own earlier results, and each restart
+   * Replaces the stored result, outside the stream of records and its rules. The record should survive a killed
+   * process, and with `sync` a power loss. `done` is skipped if a later call overtakes this one, and an error affects
+   * no other call. Without this method a node cannot check its replay against its own earlier results, and each restart
    * begins the wait of `upgradeAfterMs` again.
    */
   recordResult?(record: RecordedResult, sync: boolean, done: Done): void;

@@ -3,7 +3,9 @@
  * @module
  */
 
-/** How far a host's clocks are ahead of a reference: the process's monotonic clock, or in the log the replicated time. */
+/**
+ * How far a host's clocks are ahead of a reference: the process's monotonic clock, or in the log the replicated time.
+ */
 export interface UptimeReading {
   /** Uptimes compare only if this is equal. */
   readonly clockId: string;

@@ -1,6 +1,6 @@
 /**
- * The four thresholds of the quota (docs/internals/memory.md). As the state fills, new jobs are refused first, then other
- * writes, then work that is under way, and locks last. Each `freeFor` is in bytes of heap.
+ * The four thresholds of the quota (docs/internals/memory.md). As the state fills, new jobs are refused first, then
+ * other writes, then work that is under way, and locks last. Each `freeFor` is in bytes of heap.
  * @module
  */
 import type { Reserve } from "../protocol/access.ts";

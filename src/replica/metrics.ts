@@ -1,5 +1,6 @@
 /**
- * The counters and histograms of a node. They are fed from the steps of the core, need no timer, and are not replicated.
+ * The counters and histograms of a node. They are fed from the steps of the core, need no timer, and are not
+ * replicated.
  * @module
  */
 import type { RefusalCode } from "../protocol/client-messages.ts";

@@ -1,6 +1,6 @@
 /**
- * Whether a request through this node would be served. The answer comes from what the node has received recently, so a probe
- * causes no traffic between nodes. It is advice for load balancers and never affects the protocol.
+ * Whether a request through this node would be served. The answer comes from what the node has received recently, so a
+ * probe causes no traffic between nodes. It is advice for load balancers and never affects the protocol.
  * @module
  */
 import type { NodeStatus } from "../protocol/client-messages.ts";
@@ -44,7 +44,8 @@ export class Readiness {
     if (status.divergence?.repaired === false) return "this node computes other results than the cluster served";
     const obstacle = this.#obstacleOfRole(status, now);
     if (obstacle !== undefined) return obstacle;
-    // A backup gets messages only from the primary, so it counts another backup unless that one's process is known to be gone.
+    // A backup gets messages only from the primary, so it counts another backup unless that one's process is known to
+    // be gone.
     const isUp = (id: NodeId): boolean =>
       id === status.id || (status.role === "primary" ? this.#isInContact(id, now) : this.#peer(id).link !== "refused");
     const up = status.members.filter(({ id }) => isUp(id)).length;

@@ -1,7 +1,7 @@
 /**
- * Relays clients that cannot reach the primary, such as those behind a load balancer. The relay dials the primary of its view,
- * forwards the client's hello, and then copies frames in both directions without decoding them. The primary sees an ordinary
- * client and checks that client's own credential; the relay lends it no authority.
+ * Relays clients that cannot reach the primary, such as those behind a load balancer. The relay dials the primary of
+ * its view, forwards the client's hello, and then copies frames in both directions without decoding them. The primary
+ * sees an ordinary client and checks that client's own credential; the relay lends it no authority.
  * @module
  */
 import type { ClusterInfo } from "../protocol/client-messages.ts";
@@ -28,9 +28,14 @@ export interface RelayOptions {
   readonly clusterInfo: () => ClusterInfo;
 }
 
-/** The time that the primary has to answer the hello. A client waits 4 s, which leaves time to serve it here instead. */
+/**
+ * The time that the primary has to answer the hello. A client waits 4 s, which leaves time to serve it here instead.
+ */
 const HELLO_MS = 3000;
-/** After a failed dial, clients are not relayed for this long, so that thousands of them do not each dial a dead primary. */
+/**
+ * After a failed dial, clients are not relayed for this long, so that thousands of them do not each dial a dead
+ * primary.
+ */
 const PAUSE_MS = 200;
 
 export class Relay {
@@ -51,8 +56,8 @@ export class Relay {
   }
 
   /**
-   * Takes a client that asks to be relayed, unless this node is the primary or knows none. `serveHere` is called later if the
-   * primary cannot be reached.
+   * Takes a client that asks to be relayed, unless this node is the primary or knows none. `serveHere` is called later
+   * if the primary cannot be reached.
    */
   admit(hello: Hello, connection: Connection, control: ConnectionControl, serveHere: () => void): Endpoint | undefined {
     if (hello.relay !== true) return undefined;

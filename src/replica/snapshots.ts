@@ -69,7 +69,9 @@ export class Snapshots {
     if (this.#underWay instanceof Receiving) this.abandon();
   }
 
-  /** Reads chunks one at a time, because a learner accepts them only in order and a disk may finish reads in any order. */
+  /**
+   * Reads chunks one at a time, because a learner accepts them only in order and a disk may finish reads in any order.
+   */
   read(to: NodeId, at: Viewstamp, index: number): void {
     if (this.#isCorrupt) return;
     this.#toRead.push({ to, at, index });
@@ -89,8 +91,8 @@ export class Snapshots {
     storage.readSnapshotChunk(at, index, (error, chunk) => {
       if (error === undefined) done(chunk);
       else if (isCorruptSnapshot(error)) this.#foundCorrupt(error);
-      // A newer snapshot may have replaced this one, or the storage may have failed. An empty write shows which, because
-      // a failed storage fails every call.
+      // A newer snapshot may have replaced this one, or the storage may have failed. An empty write shows which,
+      // because a failed storage fails every call.
       else storage.write([], (failure) => (failure === undefined ? done(undefined) : failed(failure)));
     });
   }

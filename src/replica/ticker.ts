@@ -1,6 +1,6 @@
 /**
- * Keeps one timer for the core's next tick. The timer is not moved when the deadline moves later, because that happens with
- * most commits. It is set again when it fires.
+ * Keeps one timer for the core's next tick. The timer is not moved when the deadline moves later, because that happens
+ * with most commits. It is set again when it fires.
  * @module
  */
 import type { Environment, Timer } from "../protocol/environment.ts";
@@ -19,7 +19,10 @@ export interface TickerOptions {
 export class Ticker {
   readonly #options: TickerOptions;
   #timer: Timer | undefined;
-  /** When the timer fires. It is infinite without a timer, and negative while the ticker is stopped, so that none is set. */
+  /**
+   * When the timer fires. It is infinite without a timer, and negative while the ticker is stopped, so that none is
+   * set.
+   */
   #firesAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: TickerOptions) {

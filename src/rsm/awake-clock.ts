@@ -1,6 +1,6 @@
 /**
- * Monotonic time without this process's own pauses. An event that comes long after the node should have woken means that this
- * process was paused, and the pause must not count as silence of its peers.
+ * Monotonic time without this process's own pauses. An event that comes long after the node should have woken means
+ * that this process was paused, and the pause must not count as silence of its peers.
  * @module
  */
 
@@ -21,7 +21,10 @@ export class AwakeClock {
     return this.#pausedMs;
   }
 
-  /** Records an event at the monotonic time `now`, and returns its awake time. The next tick was due at the awake time `dueAt`. */
+  /**
+   * Records an event at the monotonic time `now`, and returns its awake time. The next tick was due at the awake time
+   * `dueAt`.
+   */
   at(now: number, dueAt: number): number {
     const lateMs = now - Math.max(this.#steppedAt + this.#tickMs, this.monotonic(dueAt));
     this.#steppedAt = now;

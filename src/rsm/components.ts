@@ -65,8 +65,9 @@ export function createComponents(context: Context, stored: StoredNode, clock: Aw
   const log = new ReplicatedLog(durable, stored.upgrades ?? durable.entries, output);
   const machinesRecord = new MachinesRecord(durable.machines, config, output);
   const recorded = recordedResult(durable, log, config.self.incarnation);
-  // The commit index is not stored, but whatever was executed before the restart was committed. Waiting to learn it again could
-  // deadlock: the view may need a learner before it can commit, and that learner may need a snapshot from after an upgrade.
+  // The commit index is not stored, but whatever was executed before the restart was committed. Waiting to learn it
+  // again could deadlock: the view may need a learner before it can commit, and that learner may need a snapshot from
+  // after an upgrade.
   log.commitThrough(Math.max(state.appliedSeqno, machinesRecord.lastExecuted(log.end), recorded?.seqno ?? 0));
   const results = new ResultCheck({ state, options, output, runtime, recorded });
   const rows = new RowCheck({ ...context, log, state, results }, durable.rows);

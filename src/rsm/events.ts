@@ -1,6 +1,7 @@
 /**
- * The core's input events and output effects. The I/O driver (`src/replica`) passes events one by one and performs the effects
- * in order. It ends each event-loop iteration with `iterationEnd`, so that all its requests share one write and one frame per peer.
+ * The core's input events and output effects. The I/O driver (`src/replica`) passes events one by one and performs the
+ * effects in order. It ends each event-loop iteration with `iterationEnd`, so that all its requests share one write and
+ * one frame per peer.
  * @module
  */
 import type { ConfigMessage } from "../config/config.ts";
@@ -59,7 +60,9 @@ export type CoreEvent =
       readonly index: number;
       readonly bytes: Uint8Array | undefined;
     }
-  /** Another answer to `readChunk`: the newest snapshot is corrupt. No read is answered until another has replaced it. */
+  /**
+   * Another answer to `readChunk`: the newest snapshot is corrupt. No read is answered until another has replaced it.
+   */
   | { readonly type: "snapshotCorrupt"; readonly reason: string }
   /** The answer to `storeChunk`: the storage has the chunk, which is not yet durable. */
   | { readonly type: "chunkStored"; readonly at: Viewstamp; readonly index: number }

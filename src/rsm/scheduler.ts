@@ -61,7 +61,10 @@ export class SliceScheduler {
     return new Slice(this.limits.sliceEntries);
   }
 
-  /** Runs a slice of commands or queries, which may be empty, and requests a `continue` for the rest. `run` returns bytes. */
+  /**
+   * Runs a slice of commands or queries, which may be empty, and requests a `continue` for the rest. `run` returns
+   * bytes.
+   */
   runHandlers(kind: WorkKind, hasWork: () => boolean, run: () => number): void {
     for (const slice = this.newSlice(); hasWork(); this.#turns.ran()) {
       if (!this.#turns.mayRun(kind, slice.isFull)) return this.requestContinue();

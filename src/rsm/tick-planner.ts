@@ -80,8 +80,8 @@ export class TickPlanner {
   }
 
   /**
-   * When the failure detector must run at the full rate again. That is early enough that the sleep and an unnoticed pause
-   * together cannot make a peer look silent for `suspectMs`.
+   * When the failure detector must run at the full rate again. That is early enough that the sleep and an unnoticed
+   * pause together cannot make a peer look silent for `suspectMs`.
    */
   #watchAt(now: number): number {
     const { config } = this.#node;

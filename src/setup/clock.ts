@@ -8,8 +8,8 @@ type TimeGlobal = "setTimeout" | "clearTimeout" | "setImmediate" | "performance"
 
 /**
  * A cluster runs on real time, whatever a test does to the clock of its own process. The globals are read once, which
- * ignores fake timers that are installed later. If the fake timers of Jest, Vitest or Sinon are installed already, their
- * `clock` holds the originals.
+ * ignores fake timers that are installed later. If the fake timers of Jest, Vitest or Sinon are installed already,
+ * their `clock` holds the originals.
  */
 export function real<Name extends TimeGlobal>(name: Name): (typeof globalThis)[Name] {
   const current = globalThis[name];

@@ -15,8 +15,9 @@ type Scheduler = (callback: () => void) => unknown;
 let scheduler: Scheduler | undefined;
 
 /**
- * `setImmediate` runs after the I/O that is ready, so requests that arrive together are handled as one batch. Microtasks
- * would handle them one by one, and a timer adds 1 to 2 ms. A message channel does nearly as well as `setImmediate`.
+ * `setImmediate` runs after the I/O that is ready, so requests that arrive together are handled as one batch.
+ * Microtasks would handle them one by one, and a timer adds 1 to 2 ms. A message channel does nearly as well as
+ * `setImmediate`.
  */
 function chooseScheduler(): Scheduler {
   // If the function has another name, it is a replacement such as the mock of `node:test`, and may never call back.
@@ -28,8 +29,8 @@ function chooseScheduler(): Scheduler {
 }
 
 /**
- * One message per callback, so that the promises of one callback settle before the next runs, as with `setImmediate`. An idle
- * channel is closed, because on Deno an open port keeps the process alive even after `unref`.
+ * One message per callback, so that the promises of one callback settle before the next runs, as with `setImmediate`.
+ * An idle channel is closed, because on Deno an open port keeps the process alive even after `unref`.
  */
 function overChannel(): Scheduler {
   const waiting: (() => void)[] = [];

@@ -10,7 +10,9 @@ const MIB = 1024 * 1024;
 /** For an unknown limit: Bun has none, workerd reports 0, and Node before 20.16 cannot be asked without an import. */
 const ASSUMED_BYTES = 2048 * MIB;
 
-/** V8's `heap_size_limit` includes the young generation, which takes up to this much, and up to this share of memory. */
+/**
+ * V8's `heap_size_limit` includes the young generation, which takes up to this much, and up to this share of memory.
+ */
 const MAX_YOUNG_BYTES = 192 * MIB;
 const MAX_YOUNG_SHARE = 1 / 16;
 
@@ -21,7 +23,9 @@ export function heapLimitBytes(): number {
   return Math.min(memoryBytes / 2, engineLimitBytes(youngBytes) ?? ASSUMED_BYTES);
 }
 
-/** The memory of the machine or container. A process that has a small heap on a large machine is meant to stay small. */
+/**
+ * The memory of the machine or container. A process that has a small heap on a large machine is meant to stay small.
+ */
 export function memoryLimitBytes(): number {
   return Math.min(containerBytes(), 2 * (engineLimitBytes(0) ?? ASSUMED_BYTES));
 }

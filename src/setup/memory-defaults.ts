@@ -1,6 +1,6 @@
 /**
- * The defaults that depend on how much memory a node has (docs/reference/limits.md). Everything that a node holds for clients
- * gets a share of the heap limit for long-lived objects.
+ * The defaults that depend on how much memory a node has (docs/reference/limits.md). Everything that a node holds for
+ * clients gets a share of the heap limit for long-lived objects.
  * @module
  */
 import { HEAP_SHARES } from "../protocol/heap-shares.ts";

@@ -26,8 +26,8 @@ export interface SimulateOptions {
   /** How many times each client runs the workload, from 1 to 1000. Default 20. */
   readonly rounds?: number;
   /**
-   * The kinds of faults to inject, from `faultKinds`, or `[]` for none. Some kinds need at least three nodes. Default: each
-   * seed chooses its own mix.
+   * The kinds of faults to inject, from `faultKinds`, or `[]` for none. Some kinds need at least three nodes. Default:
+   * each seed chooses its own mix.
    */
   readonly faults?: readonly string[];
   /** Stops the run after the current seed. `simulate` rejects with the signal's reason. */

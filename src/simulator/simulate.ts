@@ -70,23 +70,23 @@ const TIMEOUTS_MS = [1000, 5000, 30_000, 3_600_000];
 const NEVER_THROWS = "The machine, the workload and the check do not throw.";
 
 /**
- * Runs a machine on simulated clusters, one for each seed. Nodes crash and lose power or disks, clocks drift, the network
- * drops messages and partitions, and clients die. The promise resolves with a report, also when a seed fails.
+ * Runs a machine on simulated clusters, one for each seed. Nodes crash and lose power or disks, clocks drift, the
+ * network drops messages and partitions, and clients die. The promise resolves with a report, also when a seed fails.
  *
  * A seed fails if:
- * - replicas diverge, because the machine reads a clock or a random source, keeps data outside its state, or changes when
- *   it is restored from a snapshot;
+ * - replicas diverge, because the machine reads a clock or a random source, keeps data outside its state, or changes
+ *   when it is restored from a snapshot;
  * - the machine or the workload throws an unexpected error;
  * - a wait never ends;
  * - `check` throws or returns `false`.
  *
- * All replicas run in this process, so the simulator cannot detect a dependency on something that they share, such as the
- * process id, the environment, the host name or a cache that is filled once. Use `check` for those. It also misses a
- * clock that the machine's module captured before the run, as in `const { now } = Date`.
+ * All replicas run in this process, so the simulator cannot detect a dependency on something that they share, such as
+ * the process id, the environment, the host name or a cache that is filled once. Use `check` for those. It also misses
+ * a clock that the machine's module captured before the run, as in `const { now } = Date`.
  *
- * A machine with `previous` is upgraded in each seed by rolling restarts. If `faults` is given, the upgrade happens after
- * the faults end. A client may declare any of the versions but always has the calls of the newest. Until the cluster
- * switches, a round may therefore also end with `WrongMachine`, `UnknownCommand` or `InvalidInput`.
+ * A machine with `previous` is upgraded in each seed by rolling restarts. If `faults` is given, the upgrade happens
+ * after the faults end. A client may declare any of the versions but always has the calls of the newest. Until the
+ * cluster switches, a round may therefore also end with `WrongMachine`, `UnknownCommand` or `InvalidInput`.
  *
  * @example
  * ```ts
@@ -96,7 +96,8 @@ const NEVER_THROWS = "The machine, the workload and the check do not throw.";
  *   check: ({ state, calls }) => {
  *     const added = calls.flatMap((call) => (call.name === "add" && call.outcome === "done" ? [call.input.by] : []));
  *     const sure = added.reduce((sum, by) => sum + by, 0);
- *     if ((state.get("bolt") ?? 0) < sure) throw new Error(`${sure} were added, but only ${state.get("bolt")} are in stock`);
+ *     if ((state.get("bolt") ?? 0) < sure)
+ *       throw new Error(`${sure} were added, but only ${state.get("bolt")} are in stock`);
  *   },
  * });
  * if (!report.ok) throw new Error(report.text);

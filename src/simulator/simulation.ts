@@ -22,7 +22,10 @@ import { Spinning } from "./world/world.ts";
 export interface Operator {
   /** Called as the fault phase begins. */
   start(): void;
-  /** Called after the faults, when the clients have finished. `until` returns false if the condition does not hold in time. */
+  /**
+   * Called after the faults, when the clients have finished. `until` returns false if the condition does not hold in
+   * time.
+   */
   finish?(until: (condition: () => boolean) => Promise<boolean>): Promise<void>;
   /** Called last, if no rule was broken. It may stop nodes and change their data. */
   conclude?(): Promise<void>;
@@ -227,8 +230,9 @@ class Run {
   }
 
   /**
-   * Injects a lasting fault, and checks that the cluster serves without its victims. The previous lasting fault ends at the same
-   * moment. Several victims, up to a minority, are chosen only while the view must survive the loss of any minority.
+   * Injects a lasting fault, and checks that the cluster serves without its victims. The previous lasting fault ends at
+   * the same moment. Several victims, up to a minority, are chosen only while the view must survive the loss of any
+   * minority.
    */
   async #serveWithout(kind: string): Promise<void> {
     const { world, faults: ctx, nodes } = this.#cluster;

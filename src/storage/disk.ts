@@ -73,7 +73,9 @@ export interface Disk extends DiskReader {
   syncDirectory(done: Done): void;
   /** Copies the first `bytes` of each file into a directory of their own, unless such a copy exists. */
   copyAside?(files: readonly FileInfo[], done: Callback<KeptCopy>): void;
-  /** While this is set, a full disk does not remove the previous snapshot and log, which may be the only intact copy. */
+  /**
+   * While this is set, a full disk does not remove the previous snapshot and log, which may be the only intact copy.
+   */
   keepsPrevious?: boolean;
   /** The free space in bytes, as far as it is known. */
   freeBytes?(done: Callback<number>): void;

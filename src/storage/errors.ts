@@ -34,7 +34,10 @@ export class NewerFormat extends Error {
 /** EDQUOT on Linux, and on macOS and the BSDs. */
 const QUOTA_ERRNOS = [-122, -69];
 
-/** The code of a system error, or "". Avoids `instanceof Error`: under Jest, errors of `node:fs` come from another realm. */
+/**
+ * The code of a system error, or "". Avoids `instanceof Error`: under Jest, errors of `node:fs` come from another
+ * realm.
+ */
 export function codeIn(error: unknown): string {
   const { code = "", errno, message } = Object(error);
   // Neither Node nor Deno has a name for EDQUOT. Node gives its number, and Deno its text.

@@ -1,6 +1,6 @@
 /**
- * Appends to a segment by overwriting zeros that were appended ahead of time. To sync a file that has grown, a journaling
- * file system must also commit its journal; a file that keeps its size needs only its data written.
+ * Appends to a segment by overwriting zeros that were appended ahead of time. To sync a file that has grown, a
+ * journaling file system must also commit its journal; a file that keeps its size needs only its data written.
  * @module
  */
 

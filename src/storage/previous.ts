@@ -1,6 +1,6 @@
 /**
- * Retains a single node's previous snapshot and the log after it, so that a forced recovery can rebuild a corrupt newest
- * snapshot. The files are renamed, so no start reads them or depends on them (docs/internals/storage.md).
+ * Retains a single node's previous snapshot and the log after it, so that a forced recovery can rebuild a corrupt
+ * newest snapshot. The files are renamed, so no start reads them or depends on them (docs/internals/storage.md).
  * @module
  */
 

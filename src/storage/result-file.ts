@@ -1,6 +1,7 @@
 /**
  * The files `served-result` and `row-digests`, each one record that is overwritten in place. Without them a node only
- * skips a check and holds an upgrade longer, so a torn or corrupt file counts as none, and a failed write does not fail the storage.
+ * skips a check and holds an upgrade longer, so a torn or corrupt file counts as none, and a failed write does not fail
+ * the storage.
  * @module
  */
 

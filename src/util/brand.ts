@@ -4,7 +4,9 @@
  * @module
  */
 
-/** Makes `instanceof type` true for instances of the class of this name from any copy. Subclasses keep the usual check. */
+/**
+ * Makes `instanceof type` true for instances of the class of this name from any copy. Subclasses keep the usual check.
+ */
 export function brand(type: { readonly prototype: object }, name: string): void {
   const tag = Symbol.for(`viewstamp.${name}`);
   Object.defineProperty(type.prototype, tag, { value: true });

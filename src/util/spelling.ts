@@ -10,8 +10,9 @@ export function kebab(name: string): string {
 }
 
 /**
- * The name that `given` probably means. Case, punctuation and a final `Ms` are ignored. The rules, best first: a typing error
- * (`singal`), a missing last word (`max-hold`), two typing errors in a long name, and a longer form (`abortSignal`).
+ * The name that `given` probably means. Case, punctuation and a final `Ms` are ignored. The rules, best first: a typing
+ * error (`singal`), a missing last word (`max-hold`), two typing errors in a long name, and a longer form
+ * (`abortSignal`).
  */
 export function nearest(names: readonly string[], given: string): string | undefined {
   const text = letters(given);

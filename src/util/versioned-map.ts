@@ -60,8 +60,8 @@ function byValue<Key>(a: Key, b: Key): number {
 const KEY_TYPES: ReadonlySet<string> = new Set(["string", "number", "bigint"]);
 
 /**
- * How many keys are at or before `key`. Strings and numbers each have a copy of this search, because an engine compiles a
- * comparison best when it has seen only one type.
+ * How many keys are at or before `key`. Strings and numbers each have a copy of this search, because an engine compiles
+ * a comparison best when it has seen only one type.
  */
 function rankOf<Key>(keys: readonly Key[], key: Key, compare: Compare<Key>): number {
   // Most maps with an order of their own are queues, which change at their ends.
@@ -283,7 +283,10 @@ export class VersionedMap<Key, Value> {
     return node;
   }
 
-  /** How many keys are at or before `key`. Of a branch's bounds, that is the index of the child to which the key belongs. */
+  /**
+   * How many keys are at or before `key`. Of a branch's bounds, that is the index of the child to which the key
+   * belongs.
+   */
   #rank(keys: readonly Key[], key: Key): number {
     if (this.#compare === byValue && keys.length > 0) {
       const first = keys[0];
@@ -341,8 +344,8 @@ export class VersionedMap<Key, Value> {
   }
 
   /**
-   * Ascending inserts, as in a restore, leave full leaves behind instead of half-full ones. Only the last leaf splits so
-   * unevenly: descending keys just above any other full leaf would each get a leaf of their own.
+   * Ascending inserts, as in a restore, leave full leaves behind instead of half-full ones. Only the last leaf splits
+   * so unevenly: descending keys just above any other full leaf would each get a leaf of their own.
    */
   #splitLeaf(leaf: Leaf<Key, Value>, isAppend: boolean): Split<Key, Value> {
     const at = isAppend ? FULL : leaf.keys.length >>> 1;

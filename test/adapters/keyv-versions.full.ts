@@ -1,4 +1,5 @@
-// Keyv 5 beside Keyv 6. Keyv 6 is installed here, because as a development dependency it makes `npm ci` warn on Node 20.
+// Keyv 5 beside Keyv 6. Keyv 6 is installed here, because as a development dependency it makes `npm ci` warn on
+// Node 20.
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import Keyv from "keyv";

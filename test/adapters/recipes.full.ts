@@ -1,5 +1,5 @@
-// The recipes of the guides to channels and adapters, as printed, on the tarball and with the real libraries. Each of the
-// programs in recipes/ uses them in a user's project.
+// The recipes of the guides to channels and adapters, as printed, on the tarball and with the real libraries. Each of
+// the programs in recipes/ uses them in a user's project.
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { transformSync } from "esbuild";

@@ -455,7 +455,10 @@ test("a disconnect handler's broadcast of what it has fetched is sent before io.
   assert.equal(all.errors, []);
 });
 
-/** `closeSlowly` starts `io.close()`, and holds back all writes until its result is called. No time limit ends that wait. */
+/**
+ * `closeSlowly` starts `io.close()`, and holds back all writes until its result is called. No time limit ends that
+ * wait.
+ */
 function holdWrites() {
   let held: Promise<unknown> | undefined;
   const wrap = (store) => ({ ...store, transact: (input) => Promise.resolve(held).then(() => store.transact(input)) });

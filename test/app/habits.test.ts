@@ -1,4 +1,5 @@
-// Law: a call that follows another library's habit, or that lacks an `await`, works, or its message shows the right call.
+// Law: a call that follows another library's habit, or that lacks an `await`, works, or its message shows the right
+// call.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";

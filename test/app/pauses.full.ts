@@ -1,4 +1,5 @@
-// The law of pauses on longer scripts, and with all users on one session. The arguments are the first and the last seed.
+// The law of pauses on longer scripts, and with all users on one session. The arguments are the first and the last
+// seed.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { checkScript } from "./pauses/law.ts";

@@ -59,8 +59,9 @@ const BATCH = { items: 100, stopAt: 10 };
 
 /**
  * The signal comes as send number `stopAt` begins. `costs` is what the program sees as it is, `delayed` with
- * `lockDelayMs`, and `undrained` if the function of `exitOnStop` closes with `drainLocks: false`. Each names the items that
- * are done `twice` or `overlap` the next holder, the exit `code`, and the times until the exit and the next holder.
+ * `lockDelayMs`, and `undrained` if the function of `exitOnStop` closes with `drainLocks: false`. Each names the items
+ * that are done `twice` or `overlap` the next holder, the exit `code`, and the times until the exit and the next
+ * holder.
  */
 const PROGRAMS = {
   "a batch that catches every error": {

@@ -1,5 +1,5 @@
-// A cluster of Node, Bun and Deno with TLS is secured, loses its primary and changes its secret, all under the lock tester.
-// One lock is held from the first moment to the last.
+// A cluster of Node, Bun and Deno with TLS is secured, loses its primary and changes its secret, all under the lock
+// tester. One lock is held from the first moment to the last.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

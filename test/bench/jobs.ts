@@ -1,6 +1,6 @@
-// Jobs on three nodes beside BullMQ on one Redis with `appendfsync always`. Both run at once and take turns under load. The
-// producer and the worker share this process, each with its own connection unless a row says "one client". BullMQ always
-// needs several, and has groups only in its paid edition. It is installed in a temporary folder.
+// Jobs on three nodes beside BullMQ on one Redis with `appendfsync always`. Both run at once and take turns under load.
+// The producer and the worker share this process, each with its own connection unless a row says "one client". BullMQ
+// always needs several, and has groups only in its paid edition. It is installed in a temporary folder.
 //
 //   --redis=redis-server   the program to run
 //   --seconds=2            the length of a turn
@@ -114,7 +114,10 @@ async function bullmq(): Promise<Product> {
   };
 }
 
-/** Puts a product under load, and calls `ended` for each job, with its latency if it has one. Returns how to stop the load. */
+/**
+ * Puts a product under load, and calls `ended` for each job, with its latency if it has one. Returns how to stop the
+ * load.
+ */
 type Load = (product: Product, ended: (ms?: number) => void) => () => Promise<unknown>;
 
 function addToDone(inFlight: number, isBesideProducer = false): Load {

@@ -1,7 +1,7 @@
 /**
- * Many locks in the hands of many sessions: `node --import tsx test/bench/many-locks.ts [sessions] [locks of each] [runtime]`.
- * Memory of the replicas for each lock; the gap that a client sees when the primary is killed, and whether a session was lost
- * by it; how long it takes after the holders' death until nothing is held any more.
+ * Many locks in the hands of many sessions: `node --import tsx test/bench/many-locks.ts [sessions] [locks of each]
+ * [runtime]`. Memory of the replicas for each lock; the gap that a client sees when the primary is killed, and whether
+ * a session was lost by it; how long it takes after the holders' death until nothing is held any more.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -64,7 +64,9 @@ export function stateEntries(
   );
 }
 
-/** Writes the data of `self`, which has this view, a snapshot of the first entries, if any, and the others as its log. */
+/**
+ * Writes the data of `self`, which has this view, a snapshot of the first entries, if any, and the others as its log.
+ */
 export async function prepare(
   directory: string,
   self: Member,

@@ -76,7 +76,9 @@ function peakMiB(pid: number): number {
   return Math.round(Number(found) / 1024);
 }
 
-/** What it has cost the processors, in seconds: on a busy machine that says more than a clock. Linux counts in 10 ms. */
+/**
+ * What it has cost the processors, in seconds: on a busy machine that says more than a clock. Linux counts in 10 ms.
+ */
 function processorSeconds(pid: number): string {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
   const [user = "0", system = "0"] = stat

@@ -1,4 +1,5 @@
-// The application of start.mjs. It imports nothing else, so that the package pays for each built-in module that it loads.
+// The application of start.mjs. It imports nothing else, so that the package pays for each built-in module that it
+// loads.
 const [entry, data] = process.argv.slice(2);
 
 const began = performance.now();

@@ -1,5 +1,6 @@
-// Times `open({ data })` in new processes, from the import to the first put: `npm run build && node test/bench/start.mjs`.
-// Arguments name the folders of other built packages, which take turns with this one. Bun and Deno can run it too.
+// Times `open({ data })` in new processes, from the import to the first put:
+// `npm run build && node test/bench/start.mjs`. Arguments name the folders of other built packages, which take turns
+// with this one. Bun and Deno can run it too.
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,5 @@
-// What watches cost, on a real cluster of three processes. It reads the primary's CPU time and memory from /proc (Linux).
+// What watches cost, on a real cluster of three processes. It reads the primary's CPU time and memory from /proc
+// (Linux).
 //
 //   node --import tsx test/bench/watch.ts
 //   --seconds=3          how long each put rate is measured
@@ -90,7 +91,9 @@ function putFor(client: Client, ms: number): Promise<number> {
   return putWhile(client, () => performance.now() < until);
 }
 
-/** A put's reply and a watcher's batch both leave the primary at the commit, so their difference is what a watch adds. */
+/**
+ * A put's reply and a watcher's batch both leave the primary at the commit, so their difference is what a watch adds.
+ */
 async function measureDelay(writer: Client, reader: Client): Promise<void> {
   const watcher = reader.watch({ prefix: "delay" });
   await watcher.next();
@@ -139,7 +142,10 @@ async function measureIdle(cluster: Cluster, client: Client, pid: number): Promi
   print([["idle watchers", "puts per second", "primary's CPU µs per put", "its CPU % without puts"], ...rows]);
 }
 
-/** The primary's memory also follows its log and its garbage collector, so the same writes run first without the watcher. */
+/**
+ * The primary's memory also follows its log and its garbage collector, so the same writes run first without the
+ * watcher.
+ */
 async function measureMemory(cluster: Cluster, client: Client, pid: number): Promise<void> {
   const steps = async (): Promise<string[]> => {
     const sizes: string[] = [];

@@ -1,6 +1,6 @@
 // Once `subscribe` resolves, it gets every later message once and in the cluster's order, or `onGap` first says that it
-// may have missed some. Once faults end, a subscriber that can keep up hears new messages again. Meanwhile a bystander on
-// each handle loses no key, and has no call refused as `Overloaded`.
+// may have missed some. Once faults end, a subscriber that can keep up hears new messages again. Meanwhile a bystander
+// on each handle loses no key, and has no call refused as `Overloaded`.
 import assert from "node:assert/strict";
 import { SeededRandom } from "../../src/util/random.ts";
 import { idOf, Ledger } from "./ledger.ts";

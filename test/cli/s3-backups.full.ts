@@ -1,5 +1,5 @@
-// Scheduled backups against SeaweedFS, a real S3-compatible server that checks signatures. The test uses `weed` from the
-// PATH, and otherwise installs it from conda-forge.
+// Scheduled backups against SeaweedFS, a real S3-compatible server that checks signatures. The test uses `weed` from
+// the PATH, and otherwise installs it from conda-forge.
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";

@@ -24,7 +24,9 @@ const cutBody: Fault = (response) =>
 const { signal } = new AbortController();
 const small = fileWith("small", "a backup");
 
-/** Holds one object and requires checksums, as with Object Lock. The nth fault replaces the answer to the nth request. */
+/**
+ * Holds one object and requires checksums, as with Object Lock. The nth fault replaces the answer to the nth request.
+ */
 async function bucket(faults: readonly (Fault | undefined)[]) {
   const methods: string[] = [];
   const parts: Buffer[] = [];

@@ -1,4 +1,5 @@
-// What the program says beside its results. The commands get processes of their own, for their time zone and their console.
+// What the program says beside its results. The commands get processes of their own, for their time zone and their
+// console.
 import { spawnSync } from "node:child_process";
 import { join, relative } from "node:path";
 import { test } from "uvu";

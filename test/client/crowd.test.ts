@@ -12,8 +12,8 @@ const TTLS_MS = [5000, 10_000, 20_000, 30_000, 60_000, 120_000];
 const ROUNDS = Number(process.env["VIEWSTAMP_CROWD_ROUNDS"] ?? 1);
 
 /**
- * A killed primary closes its connections, so all clients queue at once, and keep their places for 30 s. A silent one is
- * noticed at each client's next keep-alive, so the last clients also queue behind the repeated dials of the first.
+ * A killed primary closes its connections, so all clients queue at once, and keep their places for 30 s. A silent one
+ * is noticed at each client's next keep-alive, so the last clients also queue behind the repeated dials of the first.
  */
 const maxQueueMs = (fault, ttlMs) => (fault === "kill" ? Math.min(ttlMs / 2, 25_000) : Math.min(ttlMs / 3, 10_000));
 

@@ -1,5 +1,5 @@
-// Release 0.5.0 corrupts its jobs machine when a child ends in its parent's queue. Directories with each symptom are made
-// with that release's own node, and then opened by this one. It needs git history.
+// Release 0.5.0 corrupts its jobs machine when a child ends in its parent's queue. Directories with each symptom are
+// made with that release's own node, and then opened by this one. It needs git history.
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

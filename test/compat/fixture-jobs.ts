@@ -89,7 +89,9 @@ const suspending = (charge: () => unknown) => async (job) => {
   return [charged, answer, await job.step("ship", () => "shipped")];
 };
 
-/** From 0.4.0 on. Leaves a job asleep with an unread message, two that wait for one, and one that a commit has finished. */
+/**
+ * From 0.4.0 on. Leaves a job asleep with an unread message, two that wait for one, and one that a commit has finished.
+ */
 export async function writeSuspendedJobs(jobs: JobClient, queue: string): Promise<void> {
   await jobs.configure(queue, LIMITS);
   for (const id of SUSPENDED) await jobs.add(queue, null, { id, priority: 3, group: "g", timeLimitMs: 60_000 });
@@ -149,7 +151,10 @@ const sagaWith = (undo: (id: string, result: string) => unknown) => async (job) 
   await job.waitFor("answer");
 };
 
-/** From 0.6.0 on. Leaves a saga that waits, one that is undone, one between two tries of an undo, and one whose undo failed. */
+/**
+ * From 0.6.0 on. Leaves a saga that waits, one that is undone, one between two tries of an undo, and one whose undo
+ * failed.
+ */
 export async function writeSagas(jobs: JobClient, queue: string): Promise<void> {
   const undo = (id, result) => (id !== "undone" && result === "reserve" ? Promise.reject(failure()) : undefined);
   await using _worker = jobs.work(queue, sagaWith(undo), { onError: () => {} });

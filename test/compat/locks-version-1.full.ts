@@ -1,4 +1,5 @@
-// Version 1 of locks runs beside released nodes and replays their logs, so it must compute the same bytes as the release.
+// Version 1 of locks runs beside released nodes and replays their logs, so it must compute the same bytes as the
+// release.
 import { pathToFileURL } from "node:url";
 import * as fc from "fast-check";
 import { test } from "uvu";

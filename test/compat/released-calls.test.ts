@@ -1,4 +1,5 @@
-// A call or a field that joins a released version runs on new nodes and is refused by old ones, so their states diverge.
+// A call or a field that joins a released version runs on new nodes and is refused by old ones, so their states
+// diverge.
 import { readFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";

@@ -1,5 +1,5 @@
-// Applications go from each release since the floor to this one, back, forward again and through the switch, under load.
-// Argument: a part of the titles to run.
+// Applications go from each release since the floor to this one, back, forward again and through the switch, under
+// load. Argument: a part of the titles to run.
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

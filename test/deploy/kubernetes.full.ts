@@ -1,5 +1,6 @@
-// Gives the README's commands to a real kube-apiserver, with etcd and the controllers that make pods, on loopback. There
-// is no kubelet, so no pod runs. The test uses the programs on the PATH, and otherwise installs them from conda-forge.
+// Gives the README's commands to a real kube-apiserver, with etcd and the controllers that make pods, on loopback.
+// There is no kubelet, so no pod runs. The test uses the programs on the PATH, and otherwise installs them from
+// conda-forge.
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { once } from "node:events";

@@ -4,7 +4,8 @@ import fc from "fast-check";
 const { suites, seed } = JSON.parse(process.env.VIEWSTAMP_BATCH);
 if (seed !== undefined) fc.configureGlobal({ seed });
 
-// This does what `uvu/run` does, and also counts each suite's tests: the totals of the others would hide an empty suite.
+// This does what `uvu/run` does, and also counts each suite's tests: the totals of the others would hide an empty
+// suite.
 globalThis.UVU_DEFER = 1;
 const { exec } = await import("uvu");
 const empty = new Set(suites);

@@ -42,7 +42,9 @@ export async function bundleSuites(files: readonly string[], drive = ""): Promis
   };
 }
 
-/** Lays out the thread's program as the package does. Otherwise Node 24 strips the types of all sources in every `open`. */
+/**
+ * Lays out the thread's program as the package does. Otherwise Node 24 strips the types of all sources in every `open`.
+ */
 async function bundleThread(folder: string, drive: string): Promise<void> {
   const program = join(root, "src/host/viewstamp-thread.ts");
   await build({ ...FOR_NODE, entryPoints: [program], outdir: join(folder, "standalone") });

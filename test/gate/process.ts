@@ -85,7 +85,9 @@ function killGroup(child: ChildProcess): void {
   }
 }
 
-/** Waits until no process of the group lives, for at most so long (the kernel cannot end each one); gives how many do. */
+/**
+ * Waits until no process of the group lives, for at most so long (the kernel cannot end each one); gives how many do.
+ */
 async function groupIsGone(child: ChildProcess, ms: number): Promise<number> {
   const end = performance.now() + ms;
   for (;;) {

@@ -1,5 +1,5 @@
-// What plain `npm test` runs, and which suites share a process. Slowness alone must never fail a suite that is listed here.
-// The entries are prefixes of paths under test/.
+// What plain `npm test` runs, and which suites share a process. Slowness alone must never fail a suite that is listed
+// here. The entries are prefixes of paths under test/.
 
 const under = (folder: string, names: string) => names.split(/\s+/).map((name) => `${folder}/${name}.`);
 

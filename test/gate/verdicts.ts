@@ -23,7 +23,10 @@ const KINDS = [
   { path: /^\.(github|ci)\//, mention: /\.(github|ci)\b|ls-files/ },
 ];
 
-/** Code can read any example if it does not write the example's folder out, or if it uses the tarball or lists all files. */
+/**
+ * Code can read any example if it does not write the example's folder out, or if it uses the tarball or lists all
+ * files.
+ */
 const ANY_EXAMPLE = /\bexamples\b(?!\/[\w-]+\/)|VIEWSTAMP_TARBALL|npm\W+pack\b|ls-files/;
 const PARENT_FOLDER = /(?<!\.)\.\.[/"'`]/;
 

@@ -1,4 +1,5 @@
-// A machine in two versions: the second keeps its state in another shape, has a command more, and says that it is another.
+// A machine in two versions: the second keeps its state in another shape, has a command more, and says that it is
+// another.
 import * as v from "valibot";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import type { Command, Machine, Query } from "../../src/machine/definition.ts";

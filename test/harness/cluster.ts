@@ -30,8 +30,8 @@ const LEAST_MEMORY = 512 * 1024 * 1024;
 const usualRuntimes = (process.env["VIEWSTAMP_RUNTIMES"] ?? "node,bun,deno").split(",") as RuntimeName[];
 
 /**
- * For clusters whose views have the usual 2 s: not every machine's disk writes within a few milliseconds, and a killed process leaves as
- * much behind in memory.
+ * For clusters whose views have the usual 2 s: not every machine's disk writes within a few milliseconds, and a killed
+ * process leaves as much behind in memory.
  */
 function quickFolder(): string {
   try {
@@ -190,7 +190,9 @@ export class Cluster {
     return [...distinct.values()];
   }
 
-  /** As in `cluster.hadViews("p0* p1 p2", "p1* p2")`. A superfluous view, or two nodes that disagree on one, fails it. */
+  /**
+   * As in `cluster.hadViews("p0* p1 p2", "p1* p2")`. A superfluous view, or two nodes that disagree on one, fails it.
+   */
   hadViews(...expected: string[]): void {
     assertViews(this.viewSequence(), expected);
   }

@@ -1,5 +1,5 @@
-// A lock client as a process of its own, for tests: it is told what to do on stdin, and can be killed or stood still. It
-// ends when its stdin does: it must not outlive the test.
+// A lock client as a process of its own, for tests: it is told what to do on stdin, and can be killed or stood still.
+// It ends when its stdin does: it must not outlive the test.
 import { writeSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { type AcquiredLock, type ClusterLocks, connectLocks } from "../../src/entry/locks.ts";

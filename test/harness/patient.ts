@@ -1,4 +1,5 @@
-// The product's own time limits, scaled like those of the tests, so that a process that lacks CPU is not taken for dead.
+// The product's own time limits, scaled like those of the tests, so that a process that lacks CPU is not taken for
+// dead.
 import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
 import { patience } from "./within.ts";
 

@@ -2,7 +2,10 @@
 // starts, or while it is down.
 import { createServer } from "node:net";
 
-/** Of suites that run at the same time each has its own: a port is free until the runtime that will listen there has loaded. */
+/**
+ * Of suites that run at the same time each has its own: a port is free until the runtime that will listen there has
+ * loaded.
+ */
 const [lane, lanes] = (process.env["VIEWSTAMP_LANE"] ?? "0/1").split("/").map(Number) as [number, number];
 const count = Math.floor(20_000 / lanes);
 /** `fetch` and browsers refuse port 10080. */

@@ -1,5 +1,5 @@
-// How a TypeScript program is started as a process of its own. Node would translate hundreds of sources one by one at each
-// start, which takes it five times as long as all the rest: it is given one file. Bun and Deno take the sources.
+// How a TypeScript program is started as a process of its own. Node would translate hundreds of sources one by one at
+// each start, which takes it five times as long as all the rest: it is given one file. Bun and Deno take the sources.
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { basename, join, relative } from "node:path";
 import { type BuildOptions, buildSync } from "esbuild";

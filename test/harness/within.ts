@@ -6,7 +6,10 @@ export const patience: number = Number(process.env["VIEWSTAMP_PATIENCE"] ?? 1);
 /** How long one step of a scenario may take with default options. */
 export const STEP_MS = 2_000;
 
-/** For steps without a promised time, such as a killed process ending or a client joining a queue. Only a hang takes longer. */
+/**
+ * For steps without a promised time, such as a killed process ending or a client joining a queue. Only a hang takes
+ * longer.
+ */
 export const HANG_MS = 5_000;
 
 /** Starting a runtime and loading the program; no part of a scenario's limits. */

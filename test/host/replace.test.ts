@@ -1,5 +1,6 @@
-// The law of `replace`: of the handles that were opened with it on one directory or cluster, only the last stays open, and
-// no other handle closes. The process has one listener for each signal exactly while a handle with `exitOnStop` is open.
+// The law of `replace`: of the handles that were opened with it on one directory or cluster, only the last stays open,
+// and no other handle closes. The process has one listener for each signal exactly while a handle with `exitOnStop` is
+// open.
 import process from "node:process";
 import fc from "fast-check";
 import { test } from "uvu";

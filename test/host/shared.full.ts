@@ -1,5 +1,6 @@
 // Law: to the processes that survive, a shared directory is one node that never stops. Four processes on the tarball
-// work while the owner is killed, paused or closed. VIEWSTAMP_FAULTS and VIEWSTAMP_RUNTIMES ("bun node,deno") shorten it.
+// work while the owner is killed, paused or closed. VIEWSTAMP_FAULTS and VIEWSTAMP_RUNTIMES ("bun node,deno") shorten
+// it.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync, readdirSync, writeFileSync } from "node:fs";

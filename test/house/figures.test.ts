@@ -1,4 +1,5 @@
-// The limits and defaults that the manual states are those of the code. To check one more, add a line to its page below.
+// The limits and defaults that the manual states are those of the code. To check one more, add a line to its page
+// below.
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";

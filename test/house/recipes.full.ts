@@ -1,8 +1,9 @@
 // Runs the manual's client recipes, as printed, through an outage. Only their imports are rewritten, and their
 // `data` or address becomes the address of the test's node. A server listens on any free port.
 //
-// Each recipe runs twice at once: against a node that starts late, and against one that stops under it. The outage lasts 95 s,
-// because the run-once recipe makes its first call after 60 s and that call fails 30 s later. The whole run takes two minutes.
+// Each recipe runs twice at once: against a node that starts late, and against one that stops under it. The outage
+// lasts 95 s, because the run-once recipe makes its first call after 60 s and that call fails 30 s later. The whole run
+// takes two minutes.
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -156,7 +157,8 @@ test("every client recipe survives an outage", async () => {
 
 test.after(() => {
   rmSync(folder, { recursive: true, force: true });
-  // The recipes never close their clients and nodes. uvu prints its totals and sets the exit code before this callback runs.
+  // The recipes never close their clients and nodes. uvu prints its totals and sets the exit code before this callback
+  // runs.
   setImmediate(() => process.exit());
 });
 

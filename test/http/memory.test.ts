@@ -13,7 +13,10 @@ import { Api } from "./api.ts";
 
 test.after.each(cleanUp);
 
-/** A node that believes in a small heap. Without a socket nothing is buffered, so a stream advances only when it is read. */
+/**
+ * A node that believes in a small heap. Without a socket nothing is buffered, so a stream advances only when it is
+ * read.
+ */
 async function nodeWithHeap(mebibytes: number, options = {}): Promise<Api> {
   const setup = resolveSetup({
     id: "a",

@@ -1,5 +1,5 @@
-// Prometheus's own tool checks the metrics, the alert rules and the queries of the dashboard. The test uses `promtool` from
-// the PATH. Without one, it unpacks Debian's `prometheus` package into a temporary folder, which needs no root.
+// Prometheus's own tool checks the metrics, the alert rules and the queries of the dashboard. The test uses `promtool`
+// from the PATH. Without one, it unpacks Debian's `prometheus` package into a temporary folder, which needs no root.
 import { execFileSync, spawnSync } from "node:child_process";
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,5 +1,5 @@
-// The reference of the HTTP API against real processes: its examples run with sh and curl, and swagger-parser, installed into a
-// temporary folder, validates the OpenAPI document.
+// The reference of the HTTP API against real processes: its examples run with sh and curl, and swagger-parser,
+// installed into a temporary folder, validates the OpenAPI document.
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";

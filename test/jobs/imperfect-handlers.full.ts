@@ -1,5 +1,6 @@
-// A job that ended done or undone on a release from 0.6.0 on ends so on this code, and repeats no more effects, even if its
-// handler breaks the manual's rules. Its only worker then holds none of its errors. --handlers and --seed choose the handlers.
+// A job that ended done or undone on a release from 0.6.0 on ends so on this code, and repeats no more effects, even if
+// its handler breaks the manual's rules. Its only worker then holds none of its errors. --handlers and --seed choose
+// the handlers.
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { setFlagsFromString } from "node:v8";
@@ -26,7 +27,9 @@ const wasTold = ({ reports, error = "" }, pattern: RegExp) => [...reports, error
 const strandsAtCopy = ({ undo, changes }, { error = "" }) =>
   undo !== undefined && changes.length > 0 && /its undo failed.*only a copy/.test(error);
 
-/** Each is deliberate, and is in docs/operations/earlier-releases.md. None applies to a release that it does not name. */
+/**
+ * Each is deliberate, and is in docs/operations/earlier-releases.md. None applies to a release that it does not name.
+ */
 const EXCEPTIONS: Record<string, (facts: Loose) => boolean> = {
   "a name that is used twice, or a sleep inside a step, fails the job at once": ({ release, here }) =>
     release === "0.6.0" && /is used twice|cannot suspend the job/.test(here.error),

@@ -1,4 +1,5 @@
-// Which error a replay gets for a failed step. imperfect-handlers.full.ts compares generated handlers with the releases.
+// Which error a replay gets for a failed step. imperfect-handlers.full.ts compares generated handlers with the
+// releases.
 import { EventEmitter, once } from "node:events";
 import { PassThrough } from "node:stream";
 import fc from "fast-check";

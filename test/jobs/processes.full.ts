@@ -1,4 +1,5 @@
-// Workers that need real processes: beside release 0.3.0 through an upgrade, blocking, and crashing. It needs git history.
+// Workers that need real processes: beside release 0.3.0 through an upgrade, blocking, and crashing. It needs git
+// history.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

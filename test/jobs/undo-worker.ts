@@ -1,4 +1,5 @@
-// A worker for undo.full.ts, of this checkout or of release 0.5.0. It appends each effect to a ledger outside the cluster.
+// A worker for undo.full.ts, of this checkout or of release 0.5.0. It appends each effect to a ledger outside the
+// cluster.
 import { appendFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";

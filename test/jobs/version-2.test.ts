@@ -1,5 +1,5 @@
-// Version 2 of the jobs machine and feature level 3 are released. Their nodes run beside today's, so both must compute the
-// same bytes.
+// Version 2 of the jobs machine and feature level 3 are released. Their nodes run beside today's, so both must compute
+// the same bytes.
 import { readFileSync } from "node:fs";
 import { brotliDecompressSync } from "node:zlib";
 import { test } from "uvu";

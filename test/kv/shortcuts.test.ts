@@ -1,4 +1,5 @@
-// An input that skips its schema must be treated as the schema treats it, or replicas of different releases would diverge.
+// An input that skips its schema must be treated as the schema treats it, or replicas of different releases would
+// diverge.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { kv, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../../src/kv/machine.ts";

@@ -1,5 +1,6 @@
-// Code that was written against `navigator.locks`, unchanged: typed by the DOM's own declarations, and with the runtime's own
-// lock manager beside ours on Node from 24 (that of Deno 2.9 never answers `ifAvailable` beside a waiter).
+// Code that was written against `navigator.locks`, unchanged: typed by the DOM's own declarations, and with the
+// runtime's own lock manager beside ours on Node from 24 (that of Deno 2.9 never answers `ifAvailable` beside a
+// waiter).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster } from "../../src/entry/cluster.ts";

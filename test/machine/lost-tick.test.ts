@@ -1,4 +1,5 @@
-// A new version that lacks the `tick` of the one before draws a warning, unless its definition shows that this is meant.
+// A new version that lacks the `tick` of the one before draws a warning, unless its definition shows that this is
+// meant.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";

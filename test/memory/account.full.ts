@@ -26,7 +26,9 @@ function maxRatio(title: string) {
 // The history for watches has a fixed bound of its own, which would hide the figures of so small a state.
 History.prototype.add = () => {};
 
-/** Byte arrays and some other garbage outlast the collection that finds them, so this collects until little is freed. */
+/**
+ * Byte arrays and some other garbage outlast the collection that finds them, so this collects until little is freed.
+ */
 async function memory() {
   collectGarbage();
   for (let before = Infinity; ; ) {

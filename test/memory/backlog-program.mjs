@@ -1,4 +1,5 @@
-// An application with a node in it, which does what backlog.ts asks. Arguments: the package's folder, and the options of `open`.
+// An application with a node in it, which does what backlog.ts asks. Arguments: the package's folder, and the options
+// of `open`.
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";

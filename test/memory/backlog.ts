@@ -16,7 +16,9 @@ import { root } from "../runtimes.ts";
 const HEAP_FLAGS = ["--max-old-space-size=256", "--max-semi-space-size=4"];
 const LIMIT_MS = 900_000;
 
-/** Builds a copy of the checkout without type declarations, so that no loader adds to the memory. Returns its folder. */
+/**
+ * Builds a copy of the checkout without type declarations, so that no loader adds to the memory. Returns its folder.
+ */
 export function buildCurrent() {
   const folder = bundleFolder();
   for (const name of ["src", "transports", "scripts", "mod.ts", "package.json", "deno.json", "tsconfig.json"])

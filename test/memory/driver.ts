@@ -6,7 +6,9 @@ import { replicated } from "../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { FEATURE_LEVELS, versionOf } from "../../src/protocol/machine-versions.ts";
 
-/** Short inputs cost most in rows and indexes, and long ones in copies and decoded values. `mixed` chooses each time. */
+/**
+ * Short inputs cost most in rows and indexes, and long ones in copies and decoded values. `mixed` chooses each time.
+ */
 export const SHAPES = ["short", "long", "mixed"] as const;
 
 export class Driver {

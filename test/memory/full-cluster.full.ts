@@ -1,4 +1,5 @@
-// Fills the state, its reserves, and the tables of sessions, subscriptions and connections at once, on heaps of 128 MiB.
+// Fills the state, its reserves, and the tables of sessions, subscriptions and connections at once, on heaps of 128
+// MiB.
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";

@@ -9,8 +9,8 @@ import { Driver } from "./driver.ts";
 import { RECIPES } from "./recipes.ts";
 
 /**
- * The most that a call with `grows: false` adds and that cannot be dropped, for each job or lock that it names. All other
- * such calls add nothing. docs/reference/limits.md says what bounds their number.
+ * The most that a call with `grows: false` adds and that cannot be dropped, for each job or lock that it names. All
+ * other such calls add nothing. docs/reference/limits.md says what bounds their number.
  */
 const BOUNDS = {
   "viewstampJobs.configure": 9000,

@@ -1,5 +1,5 @@
-// The costliest legal uses of each built-in command. A recipe prepares the state and returns the command's input. Its title
-// is the command, and after a colon the variant.
+// The costliest legal uses of each built-in command. A recipe prepares the state and returns the command's input. Its
+// title is the command, and after a colon the variant.
 import * as limits from "../../src/jobs/machine/limits.ts";
 import type { Driver } from "./driver.ts";
 

@@ -1,5 +1,6 @@
-// The law: whichever file of a single node is corrupt or missing, and however often a start has failed since, a recovery
-// with the last deploy's code keeps every order as it was. Only a fault in the log may lose the orders after the snapshot.
+// The law: whichever file of a single node is corrupt or missing, and however often a start has failed since, a
+// recovery with the last deploy's code keeps every order as it was. Only a fault in the log may lose the orders after
+// the snapshot.
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -36,7 +37,10 @@ const shopOf = (version, price, previous?) =>
     ...(previous && { previous, migrate: tenfold }),
   });
 
-/** Each deploy restarts, edits or upgrades the shop, and has only the versions that it needs. The last run may be killed. */
+/**
+ * Each deploy restarts, edits or upgrades the shop, and has only the versions that it needs. The last run may be
+ * killed.
+ */
 async function history(random) {
   const disk = new CrashDisk();
   const segmentBytes = random.pick([300, 1500, 1_000_000]);

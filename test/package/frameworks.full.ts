@@ -194,8 +194,8 @@ async function assertExitsWithoutItsDirectory(command) {
 }
 
 /**
- * A request that is answered only after SIGTERM, directly after a burst of publishes that it does not await. It holds up
- * the mail's job until the handle closes.
+ * A request that is answered only after SIGTERM, directly after a burst of publishes that it does not await. It holds
+ * up the mail's job until the handle closes.
  */
 const BUSY_ROUTE = `
   web.post("/busy", async (c) => {

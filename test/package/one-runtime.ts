@@ -1,5 +1,5 @@
-// On a machine with git and one runtime, the manual's recipe installs the package. Every entry point and the command then
-// work, and the user's code type-checks. The install needs the npm registry.
+// On a machine with git and one runtime, the manual's recipe installs the package. Every entry point and the command
+// then work, and the user's code type-checks. The install needs the npm registry.
 //
 //   node --import tsx test/package/one-runtime.ts bun
 import { copyFileSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";

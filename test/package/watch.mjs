@@ -1,4 +1,5 @@
-// The README's sample of `open` under a watch mode, whose command is the arguments. Runs where the tarball is installed.
+// The README's sample of `open` under a watch mode, whose command is the arguments. Runs where the tarball is
+// installed.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";

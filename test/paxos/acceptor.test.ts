@@ -16,7 +16,10 @@ function state(acceptor: Acceptor): string {
   return `${show(promised)} ${show(accepted?.ballot)} ${accepted === undefined ? "-" : textOf(accepted.value)}`;
 }
 
-/** Each line: `prepare BALLOT` or `accept BALLOT VALUE`, then what must follow: `yes` or `no`, promised, accepted, value. */
+/**
+ * Each line: `prepare BALLOT` or `accept BALLOT VALUE`, then what must follow: `yes` or `no`, promised, accepted,
+ * value.
+ */
 function follow(acceptor: Acceptor, transcript: string): void {
   for (const line of transcript.trim().split("\n")) {
     const [asked = "", expected = ""] = line.split("->").map((part) => part.trim());

@@ -218,7 +218,9 @@ export class Chaos {
     }
   }
 
-  /** One value for each instance; and what a primary knows to be committed is on the disks of all its view's members. */
+  /**
+   * One value for each instance; and what a primary knows to be committed is on the disks of all its view's members.
+   */
   #checkView({ core, member }: SimNode): void {
     const { view, commit, log } = core;
     if (view === undefined) return;

@@ -1,6 +1,6 @@
 /**
- * A small deterministic cluster for scripted tests of the core alone: nodes, a network that keeps order unless faults are
- * enabled, disks with a short latency, and a virtual clock. Random faults are the job of `src/simulator`.
+ * A small deterministic cluster for scripted tests of the core alone: nodes, a network that keeps order unless faults
+ * are enabled, disks with a short latency, and a virtual clock. Random faults are the job of `src/simulator`.
  * @module
  */
 import type { ClientMessage, ServerMessage } from "../../src/protocol/client-messages.ts";

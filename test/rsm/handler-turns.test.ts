@@ -1,4 +1,5 @@
-// The law: a kind of work waits for at most one turn of each other kind, and an iteration overruns by at most one handler.
+// The law: a kind of work waits for at most one turn of each other kind, and an iteration overruns by at most one
+// handler.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Output } from "../../src/rsm/output.ts";

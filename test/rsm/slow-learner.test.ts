@@ -102,7 +102,10 @@ interface Paces {
   readonly isSlow: (event: CoreEvent) => boolean;
 }
 
-/** c comes back to a state of hundreds of chunks: the members a minute later at the latest, and how many slow events waited at once. */
+/**
+ * c comes back to a state of hundreds of chunks: the members a minute later at the latest, and how many slow events
+ * waited at once.
+ */
 function joining({ writeMs, saveMs, slowMs, isSlow }: Paces): { members: string; mostWaiting: number } {
   const world = start(["a", "b", "c"], { snapshotEveryBytes: SNAPSHOT_EVERY });
   const session = open(world, "a", 600_000);

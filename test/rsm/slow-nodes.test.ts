@@ -103,7 +103,9 @@ for (const fault of ["killed", "cut off"]) {
   });
 }
 
-/** Gives node c syncs of 800 ms. Like the real storage, it syncs together all writes that arrived during the last sync. */
+/**
+ * Gives node c syncs of 800 ms. Like the real storage, it syncs together all writes that arrived during the last sync.
+ */
 function stallSyncs({ world, syncMs }: ReturnType<typeof cluster>) {
   world.intercept = () => {
     syncMs["c"] = (world.node("c").writing.length === 0 ? 800 : 1600) - (world.now % 800);

@@ -14,9 +14,10 @@ export interface Tally extends ReplicatedMachine {
 const CHUNK_CHARACTERS = 64;
 
 /**
- * After "wait" it waits for a moment that never comes. The reply is how many commands there are, from version 2 on with the version before it; a query gives all of them. To
- * migrate is to say so at the end of the list; to a version above `broken` it fails, and of a list with "bad" and no "good". `deceives`: not so in the rehearsal,
- * which takes `rehearsalSlices`.
+ * After "wait" it waits for a moment that never comes. The reply is how many commands there are, from version 2 on with
+ * the version before it; a query gives all of them. To migrate is to say so at the end of the list; to a version above
+ * `broken` it fails, and of a list with "bad" and no "good". `deceives`: not so in the rehearsal, which takes
+ * `rehearsalSlices`.
  */
 export function tally(
   able: readonly number[] = [1],

@@ -224,7 +224,8 @@ oneWay(
   180_000,
 );
 
-// No node is suspected within the time limit, so a stop that left the others waiting would hang. `npm run bench` has the gaps.
+// No node is suspected within the time limit, so a stop that left the others waiting would hang. `npm run bench` has
+// the gaps.
 oneWay(
   "32: a rolling restart with graceful stops, under load",
   { nodes: 3, core: { suspectMs: 600_000 }, viewMs: 30_000 },

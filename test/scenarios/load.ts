@@ -1,4 +1,5 @@
-// The lock tester as a load: it runs from before the story begins until after it has ended, all its parts at least once.
+// The lock tester as a load: it runs from before the story begins until after it has ended, all its parts at least
+// once.
 import { runLockTester, TESTER_PARTS, type TesterProgress } from "../../examples/lock-cluster/lock-tester.ts";
 import { PATIENT_CLIENT, scaled } from "../harness/patient.ts";
 import type { Visitors } from "../harness/visitors.ts";

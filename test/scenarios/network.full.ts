@@ -1,6 +1,6 @@
-// Partitions, packet loss and slow disks on real TCP. Three nodes run in network namespaces of their own, and this program
-// runs itself again in a fourth, which has the bridge. It needs root, iproute2, nftables and, for slow disks, strace.
-// An argument selects faults by name.
+// Partitions, packet loss and slow disks on real TCP. Three nodes run in network namespaces of their own, and this
+// program runs itself again in a fourth, which has the bridge. It needs root, iproute2, nftables and, for slow disks,
+// strace. An argument selects faults by name.
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";

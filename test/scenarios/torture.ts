@@ -1,5 +1,5 @@
-// SIGKILL again and again, on real files: `node --import tsx test/scenarios/torture.ts --rounds 500`. Each round one, two
-// or all replicas die at a random moment under load and come back; then every acknowledged write must be there.
+// SIGKILL again and again, on real files: `node --import tsx test/scenarios/torture.ts --rounds 500`. Each round one,
+// two or all replicas die at a random moment under load and come back; then every acknowledged write must be there.
 //
 //   --rounds=500    how many
 //   --runtimes=node,bun,deno   the hosts of the three replicas, in turn

@@ -1,4 +1,5 @@
-// Rounds of SIGKILL of one, two or all replicas at random moments under load; after each every acknowledged write is there.
+// Rounds of SIGKILL of one, two or all replicas at random moments under load; after each every acknowledged write is
+// there.
 import type { Cluster, ClusterOptions } from "../harness/cluster.ts";
 import type { TestClient, Visitors } from "../harness/visitors.ts";
 import { within } from "../harness/within.ts";
@@ -11,12 +12,14 @@ const LANES = 6;
  */
 const VIEW_MS = 70_000;
 
-/** Snapshots come every few rounds: so some deaths strike while one is written, and some nodes come back by a transfer. */
+/**
+ * Snapshots come every few rounds: so some deaths strike while one is written, and some nodes come back by a transfer.
+ */
 export const TORTURED: ClusterOptions = { nodes: 3, viewMs: VIEW_MS, core: { snapshotEveryBytes: 64 * 1024 } };
 
 /**
- * Between two writes of a lane while nodes come back. At full speed each round would leave the more to be loaded and checked, the
- * longer the last one took for that.
+ * Between two writes of a lane while nodes come back. At full speed each round would leave the more to be loaded and
+ * checked, the longer the last one took for that.
  */
 const EASY_MS = 200;
 

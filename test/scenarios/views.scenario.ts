@@ -86,7 +86,9 @@ async function acceptedButNotDecided(cluster: Cluster): Promise<void> {
   await cluster.died("p0", diesWithMajority.name);
 }
 
-/** The value that p0 left behind becomes view 2. Then a backup takes over, and replaces p0 by p3 in one or two views. */
+/**
+ * The value that p0 left behind becomes view 2. Then a backup takes over, and replaces p0 by p3 in one or two views.
+ */
 async function isDecidedAfterAll(cluster: Cluster): Promise<void> {
   const { primary } = await cluster.view("p1", "p2", "p3");
   // A takeover needs p3's vote. p1 is next in order, but p2 wins if its redial reaches p3 a heartbeat sooner.

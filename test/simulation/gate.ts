@@ -83,7 +83,8 @@ test.before(async () => {
 
 test.after(() => program.remove());
 
-// A bug can break several rules, and the seed decides which comes first. So each search goes on until its own rule fires.
+// A bug can break several rules, and the seed decides which comes first. So each search goes on until its own rule
+// fires.
 thorough("the rules catch the bugs that they are there for", async () => {
   const mutants = Object.entries(WITNESSES).map(([rule, name]) => {
     const mutant = MUTANTS.find((one) => one.name.includes(name));

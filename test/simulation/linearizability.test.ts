@@ -20,7 +20,9 @@ interface Line {
   readonly return_ns: number | null;
 }
 
-/** A folder of recorded histories: `NAME.jsonl` with one `Line` per line, and `expected.json` with each name's verdict. */
+/**
+ * A folder of recorded histories: `NAME.jsonl` with one `Line` per line, and `expected.json` with each name's verdict.
+ */
 const folder = process.env["VIEWSTAMP_HISTORIES"];
 
 function entryOf(line: Line): Entry {

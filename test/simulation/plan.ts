@@ -14,8 +14,8 @@ import {
 import { Random } from "../../src/simulator/world/random.ts";
 
 /**
- * `calls` runs only plain calls and faults. `locks` spends most calls on locks, and `jobs` on jobs. `quota` drains a full cluster.
- * `load` gives time to handlers, disks and connections, and checks that every client is served.
+ * `calls` runs only plain calls and faults. `locks` spends most calls on locks, and `jobs` on jobs. `quota` drains a
+ * full cluster. `load` gives time to handlers, disks and connections, and checks that every client is served.
  */
 export const WORKS = ["calls", "locks", "jobs", "quota", "load"] as const;
 export type Work = (typeof WORKS)[number];
@@ -139,8 +139,8 @@ function smallMemory(random: Random): Partial<Plan["options"]> {
 }
 
 /**
- * A restarted node reports old versions only if it starts from a snapshot, and its dry run lasts until the primary asks.
- * The long fault phase leaves time for an upgrade and the restarts after it.
+ * A restarted node reports old versions only if it starts from a snapshot, and its dry run lasts until the primary
+ * asks. The long fault phase leaves time for an upgrade and the restarts after it.
  */
 function withSlowRestarts(plan: Plan): Plan {
   return { ...plan, iterationMs: 2, faultPhaseMs: 8000, options: { ...plan.options, snapshotEveryBytes: 1000 } };

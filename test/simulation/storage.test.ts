@@ -1,4 +1,5 @@
-// The log storage keeps the contract on the simulator's disk, whatever the order and time in which that disk does things.
+// The log storage keeps the contract on the simulator's disk, whatever the order and time in which that disk does
+// things.
 
 import { FAST_DISK, SimDisk, SLOW_DISK } from "../../src/simulator/world/disk.ts";
 import { Host, type SimProcess } from "../../src/simulator/world/process.ts";

@@ -1,4 +1,5 @@
-// One seed gives one trace on every runtime: Node runs a few seeds on each runtime that is there, and compares their hashes.
+// One seed gives one trace on every runtime: Node runs a few seeds on each runtime that is there, and compares their
+// hashes.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { runCommand } from "../gate/process.ts";

@@ -1,5 +1,5 @@
-// What the actions in calls/ have at hand: a seeded choice, the clock, the sessions, and a way to call the machines. They
-// learn the state only from replies and notices, so they run against any release.
+// What the actions in calls/ have at hand: a seeded choice, the clock, the sessions, and a way to call the machines.
+// They learn the state only from replies and notices, so they run against any release.
 import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { FEATURE_LEVELS } from "../../src/protocol/machine-versions.ts";
 import { Random } from "../../src/simulator/world/random.ts";
@@ -84,7 +84,9 @@ export class Generator {
     return outcome;
   }
 
-  /** `run` sends a command and `ask` a query. Each returns the reply's value, or `undefined` if the call was refused. */
+  /**
+   * `run` sends a command and `ask` a query. Each returns the reply's value, or `undefined` if the call was refused.
+   */
   callsOf(machine: string) {
     return {
       run: (name: string, input?: unknown) => this.#call("command", machine, name, input),

@@ -1,4 +1,5 @@
-// Replicas can agree on a state in which a job waits for something that will never happen. These checks find such states.
+// Replicas can agree on a state in which a job waits for something that will never happen. These checks find such
+// states.
 import { type Entry, JOBS, type Replica, shown } from "./replica.ts";
 
 /** While an idle worker could take a job, a worker of its queue is woken or a tick is due. */

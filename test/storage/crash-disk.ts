@@ -1,7 +1,7 @@
 /**
  * A disk in memory that can lose power at any of its operations. Between what was written and what is found again
- * stands only `sync`; of the rest anything may be left, lost, torn or zeros. A sync that fails loses what it was to save,
- * though that can be read until the power goes.
+ * stands only `sync`; of the rest anything may be left, lost, torn or zeros. A sync that fails loses what it was to
+ * save, though that can be read until the power goes.
  */
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import type { Done } from "../../src/protocol/storage.ts";

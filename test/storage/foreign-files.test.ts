@@ -1,4 +1,5 @@
-// Files in a data directory that are not this storage's, or not where it left them: never removed, never taken for data.
+// Files in a data directory that are not this storage's, or not where it left them: never removed, never taken for
+// data.
 
 import { execFileSync } from "node:child_process";
 import fs, {

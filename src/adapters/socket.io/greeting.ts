@@ -1,6 +1,7 @@
 /**
- * A new server learns of the others from their answers to its greeting. Until then, Socket.IO would take it for the only
- * one, and acknowledge a server-side emit without sending it. So such an emit waits here, and later ones behind it.
+ * A new server learns of the others from their answers to its greeting. Until then, Socket.IO would take it for the
+ * only one, and acknowledge a server-side emit without sending it. So such an emit waits here, and later ones behind
+ * it.
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";

@@ -55,7 +55,9 @@ export async function saveToFile(file: string, copy: CopyState, signal: AbortSig
   }
 }
 
-/** Writes nothing before the first chunk arrives. A stream that breaks off lacks its end block, so it never verifies. */
+/**
+ * Writes nothing before the first chunk arrives. A stream that breaks off lacks its end block, so it never verifies.
+ */
 export async function saveToStream(
   write: (bytes: Uint8Array) => void,
   copy: CopyState,

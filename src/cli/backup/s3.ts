@@ -1,5 +1,6 @@
 /**
- * Backups in Amazon S3 or a compatible server. Objects travel in parts, which bounds the memory and each request's time.
+ * Backups in Amazon S3 or a compatible server. Objects travel in parts, which bounds the memory and each request's
+ * time.
  * @module
  */
 import { createHash, getFips } from "node:crypto";
@@ -64,7 +65,10 @@ export function s3StoreOf(location: string, args: Arguments): S3Store {
   return new S3Store(client, bucketUrl(bucket, region, endpoint), bucket, folders);
 }
 
-/** Compatible servers get the bucket in the path, and so does a bucket with a dot, which Amazon's certificate does not cover. */
+/**
+ * Compatible servers get the bucket in the path, and so does a bucket with a dot, which Amazon's certificate does not
+ * cover.
+ */
 export function bucketUrl(bucket: string, region: string, endpoint: string): string {
   if (!/^[\w-]+$/.test(region)) throw new UsageError(`${JSON.stringify(region)} is not the name of a region`);
   const amazon = `s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;

@@ -1,6 +1,6 @@
 /**
- * Takes backups at an interval and prunes old ones. The store's listing is the only record of past backups, so a restart
- * or a new leader neither repeats a backup nor postpones one.
+ * Takes backups at an interval and prunes old ones. The store's listing is the only record of past backups, so a
+ * restart or a new leader neither repeats a backup nor postpones one.
  * @module
  */
 
@@ -117,7 +117,9 @@ export class BackupSchedule {
     return join(stagingDirectory, prefix + systemEnvironment.randomId());
   }
 
-  /** Deletes only backups older than `saved`, so a deposed leader and its successor cannot delete each other's newest. */
+  /**
+   * Deletes only backups older than `saved`, so a deposed leader and its successor cannot delete each other's newest.
+   */
   async #prune(stored: readonly StoredBackup[], saved: StoredBackup, signal: AbortSignal): Promise<void> {
     const { store, keep, observer } = this.#options;
     const older = stored.filter((one) => newestFirst(saved, one) < 0).sort(newestFirst);

@@ -89,8 +89,8 @@ async function inputOf(json: string, terminal: Terminal): Promise<unknown> {
 }
 
 /**
- * A name is either a query or a command, and trying it as a query changes nothing. An unknown query needs the right to read the
- * whole machine, so `Forbidden` can also mean that the name is a command.
+ * A name is either a query or a command, and trying it as a query changes nothing. An unknown query needs the right to
+ * read the whole machine, so `Forbidden` can also mean that the name is a command.
  */
 async function queryOrCommand(core: ClientCore, { machine, name, input }: Call): Promise<unknown> {
   try {

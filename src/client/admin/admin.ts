@@ -19,8 +19,8 @@ export type StatusAnswer =
   | { readonly url: string; readonly status: undefined; readonly error: ViewstampError };
 
 /**
- * Asks every address at once. Each node has `timeoutMs` to answer, and more while the transport waits for DNS. A node that
- * fails gives an answer with an error, not a rejection.
+ * Asks every address at once. Each node has `timeoutMs` to answer, and more while the transport waits for DNS. A node
+ * that fails gives an answer with an error, not a rejection.
  * @throws {ViewstampError} `InvalidOptions`, or `Unauthorized` if the credential function fails
  */
 export async function clusterStatus(
@@ -77,8 +77,8 @@ export async function changeMembership(change: MembershipChange): Promise<number
 }
 
 /**
- * Makes the member `id` the primary. Without an id it first chooses the backup that is least behind, so that a retry cannot
- * move the primary twice.
+ * Makes the member `id` the primary. Without an id it first chooses the backup that is least behind, so that a retry
+ * cannot move the primary twice.
  * @throws {ViewstampError} `ChangeRefused`, `Timeout`, or the reason why no node answers
  */
 export async function movePrimary(

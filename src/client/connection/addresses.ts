@@ -121,8 +121,8 @@ export class Addresses {
   }
 
   /**
-   * The last refusal, if every known address refuses this client. A refused credential also counts if the other addresses
-   * do not answer, because all nodes share one secret.
+   * The last refusal, if every known address refuses this client. A refused credential also counts if the other
+   * addresses do not answer, because all nodes share one secret.
    */
   rejection(): ViewstampError | undefined {
     const all = [...this.#known.values()];

@@ -11,9 +11,14 @@ export type Candidate = { readonly link: ClientLink } & (
   { readonly purpose: "probe"; readonly timer: Timer | undefined }
   /** A probe that stays open while other addresses are dialed. The first to answer counts. */
   | { readonly purpose: "slow"; readonly since: number }
-  /** Listens at another node for a view that replaces the primary of `info`. If the link ends, the next of `urls` is dialed. */
+  /**
+   * Listens at another node for a view that replaces the primary of `info`. If the link ends, the next of `urls` is
+   * dialed.
+   */
   | { readonly purpose: "failover"; readonly info: ClusterInfo; readonly urls: string[] }
-  /** Tries the primary's own address while the current connection is relayed. It is `ready` once the primary accepts it. */
+  /**
+   * Tries the primary's own address while the current connection is relayed. It is `ready` once the primary accepts it.
+   */
   | { readonly purpose: "direct" }
   | { readonly purpose: "ready" }
 );

@@ -10,8 +10,8 @@ import type { Transport } from "../../protocol/transport.ts";
 import { unlessThrown } from "../../util/unless-thrown.ts";
 
 /**
- * The addresses of one or more nodes: a string such as `"a=ws://host:7001,b=ws://host:7002"`, an array, or a record of node
- * id to address. The ids are optional. `host:port` and `http://` mean `ws://`, and `https://` means `wss://`.
+ * The addresses of one or more nodes: a string such as `"a=ws://host:7001,b=ws://host:7002"`, an array, or a record of
+ * node id to address. The ids are optional. `host:port` and `http://` mean `ws://`, and `https://` means `wss://`.
  */
 export type ClusterAddresses = string | readonly string[] | Readonly<Record<string, string>>;
 
@@ -129,7 +129,8 @@ function entriesOfObject(cluster: unknown, transport: Transport | undefined): Gi
 }
 
 function entriesOf(text: string, option: string): GivenAddress[] {
-  // The brackets of a JSON or YAML array. An IPv6 address also starts with a bracket, but a list of them ends with a port.
+  // The brackets of a JSON or YAML array. An IPv6 address also starts with a bracket, but a list of them ends with a
+  // port.
   const list = unquoted(text.trim()).replace(/^\[(.*)\]$/s, "$1");
   const parts = list.split("=").map((piece) => piece.trim());
   return parts

@@ -1,6 +1,6 @@
 /**
- * Decides when a client dials next. One timer covers all addresses, because browsers throttle a page by its failed dials,
- * whatever their address.
+ * Decides when a client dials next. One timer covers all addresses, because browsers throttle a page by its failed
+ * dials, whatever their address.
  * @module
  */
 import type { Environment, Timer } from "../../protocol/environment.ts";
@@ -18,7 +18,10 @@ const OUTAGE_MAX_MS = 3000;
 
 /** A primary that answers BUSY for this long may be cut off from the other nodes, so the client asks them. */
 const BUSY_MS = 200;
-/** After this many such probes the wait doubles, because thousands of probing clients would delay the primary's recovery. */
+/**
+ * After this many such probes the wait doubles, because thousands of probing clients would delay the primary's
+ * recovery.
+ */
 const QUICK_BUSY_PROBES = 5;
 const MAX_BUSY_DOUBLINGS = 4;
 
@@ -79,9 +82,9 @@ export class DialTimer {
   }
 
   /**
-   * The minimum wait that the failed dials require. Chromium delays each new WebSocket exponentially in the page's ratio of
-   * failed to successful dials, by 1 to 5 s once the ratio is 16. A client with an open session passes `sessionTtlMs`, and
-   * dials often enough to reconnect before the session expires.
+   * The minimum wait that the failed dials require. Chromium delays each new WebSocket exponentially in the page's
+   * ratio of failed to successful dials, by 1 to 5 s once the ratio is 16. A client with an open session passes
+   * `sessionTtlMs`, and dials often enough to reconnect before the session expires.
    */
   outageMs(sessionTtlMs: number | undefined): number {
     const doublings = this.failedDials - QUICK_DIALS;

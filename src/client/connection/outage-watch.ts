@@ -31,7 +31,10 @@ export class OutageWatch {
   readonly #afterMs: number;
   readonly #handlers: Handlers<[ViewstampError | undefined]>;
   #timer: Timer | undefined;
-  /** The consecutive checks that found a problem. Checks are counted and not timed, so a pause of this process adds only one. */
+  /**
+   * The consecutive checks that found a problem. Checks are counted and not timed, so a pause of this process adds only
+   * one.
+   */
   #failedChecks = 0;
 
   constructor(

@@ -22,8 +22,8 @@ export class SilenceLimit {
   }
 
   /**
-   * Learns from a connection that has ended. The limit doubles if the node never answered in time, or timed out twice in a
-   * row, because the node may just be far away. Otherwise the limit is twice the slowest answer.
+   * Learns from a connection that has ended. The limit doubles if the node never answered in time, or timed out twice
+   * in a row, because the node may just be far away. Otherwise the limit is twice the slowest answer.
    */
   learn({ slowestMs, url }: ClientLink, { kind }: LinkEnd): void {
     const isTooShort = kind === "silent" && (slowestMs === undefined || url === this.#silentUrl);

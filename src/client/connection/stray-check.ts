@@ -1,6 +1,7 @@
 /**
  * Warns if a client's addresses lead to two clusters, as when a new node was started with a list of only itself. Each
- * cluster would grant the same lock. The dials are separate from `PrimaryFinder`, so no answer moves or fails the client.
+ * cluster would grant the same lock. The dials are separate from `PrimaryFinder`, so no answer moves or fails the
+ * client.
  * @module
  */
 import type { ClusterInfo } from "../../protocol/client-messages.ts";

@@ -20,7 +20,9 @@ export interface CallOwner {
   timeout(call: Call, outcomeUnknown: boolean): Error;
 }
 
-/** The body of a reply or answer, the view number after a membership change, or `undefined` for a call without a result. */
+/**
+ * The body of a reply or answer, the view number after a membership change, or `undefined` for a call without a result.
+ */
 export type CallAnswer = Uint8Array | number | undefined;
 
 /** `thrown` is what the machine threw, if the node has reported it. */

@@ -170,7 +170,8 @@ export class Questions {
 
   #remove(question: Question): void {
     this.#all.delete(question.message.xid);
-    // On V8 the discarded tables of an old Map keep their values alive until a full collection. A young Map has no such cost.
+    // On V8 the discarded tables of an old Map keep their values alive until a full collection. A young Map has no such
+    // cost.
     if (++this.#removals > RENEW_AFTER + 4 * this.#all.size) {
       this.#all = new Map(this.#all);
       this.#removals = 0;

@@ -24,7 +24,9 @@ const REPLY_OVERHEAD_BYTES = 64;
 /** A command that has no reply yet, or whose reply arrived before those of earlier commands. */
 class Pending implements Holder {
   number: number;
-  /** `undefined` once the caller has given up. The number is then sent as a skip, a no-op that lets later commands run. */
+  /**
+   * `undefined` once the caller has given up. The number is then sent as a skip, a no-op that lets later commands run.
+   */
   call: Call | undefined;
   body: Uint8Array;
   /** `unsent` and `sent` refer to the current connection. */

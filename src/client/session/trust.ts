@@ -21,7 +21,9 @@ export class SuspendAwareClock {
   #wallOffset: number;
   #suspendedMs = 0;
 
-  /** One clock is shared per environment, so that keep-alives also detect jumps for users that rarely read the clock. */
+  /**
+   * One clock is shared per environment, so that keep-alives also detect jumps for users that rarely read the clock.
+   */
   static of(environment: Environment): SuspendAwareClock {
     let clock = SuspendAwareClock.#ofEnvironment.get(environment);
     if (clock === undefined)

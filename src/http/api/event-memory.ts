@@ -1,5 +1,6 @@
 /**
- * Bounds the memory of the events that a node's watch streams are collecting or sending (docs/internals/http-gateway.md).
+ * Bounds the memory of the events that a node's watch streams are collecting or sending
+ * (docs/internals/http-gateway.md).
  * @module
  */
 import { HEAP_SHARES } from "../../protocol/heap-shares.ts";

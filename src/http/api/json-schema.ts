@@ -38,7 +38,8 @@ export function jsonSchemaOf(schema: unknown, hidden: readonly string[] = []): J
     case "string":
       return { type, minLength: bound("min_length"), maxLength: bound("max_length") };
     case "number": {
-      // Released documents have only integers, and no format for signed ones. Generated clients' types follow from that.
+      // Released documents have only integers, and no format for signed ones. Generated clients' types follow from
+      // that.
       const minimum = bound("min_value");
       return {
         type: "integer",

@@ -52,7 +52,9 @@ export class Caller {
     throw new ViewstampError("Forbidden", forbiddenText(principal.subject, need));
   }
 
-  /** Starts a client with the caller's credential, so that the primary checks the rights too. The client must be closed. */
+  /**
+   * Starts a client with the caller's credential, so that the primary checks the rights too. The client must be closed.
+   */
   async connect(machine: CalledMachine): Promise<ClientCore> {
     const { node, credential } = this;
     const { transport, environment } = node;
@@ -82,8 +84,8 @@ export class Caller {
   }
 
   /**
-   * Runs a query on the node's own state, so it works without a majority and adds nothing to the log. A listing shows only
-   * what the caller may read. For any other query, call `require` first.
+   * Runs a query on the node's own state, so it works without a majority and adds nothing to the log. A listing shows
+   * only what the caller may read. For any other query, call `require` first.
    */
   async query<Result>(machine: string, name: string, input: unknown, version = 1): Promise<Result> {
     const { node, principal } = this;

@@ -65,7 +65,9 @@ export async function readKey(caller: Caller, key: string): Promise<KeyDetail | 
   return found === undefined ? null : { ...rowOf(key, found, found.value.length), mayWrite };
 }
 
-/** Returns `false`, and changes nothing, unless the key still has `version`. An edited key keeps the rest of its TTL. */
+/**
+ * Returns `false`, and changes nothing, unless the key still has `version`. An edited key keeps the rest of its TTL.
+ */
 export async function writeKey(caller: Caller, { key, version, value }: KeyWrite): Promise<boolean> {
   caller.require({ machine: "kv", mode: "write", name: key, isPrefix: false });
   const hasTtls = (await caller.versionOf("kv")) >= 2;

@@ -53,7 +53,10 @@ export class Overviews {
   }
 }
 
-/** Every known node with the address that it advertises, and then the one in this node's `cluster` option if that differs. */
+/**
+ * Every known node with the address that it advertises, and then the one in this node's `cluster` option if that
+ * differs.
+ */
 function addressesOf({ cluster }: HttpNode, { acceptors, invited }: NodeStatus): Map<NodeId, string[]> {
   const addresses = new Map<NodeId, string[]>();
   for (const { id, url } of [...acceptors, ...invited, ...cluster])

@@ -3,7 +3,10 @@
  * @module
  */
 
-/** Reads an ISO 8601 date. It must have a time zone, because otherwise its meaning would depend on the process that reads it. */
+/**
+ * Reads an ISO 8601 date. It must have a time zone, because otherwise its meaning would depend on the process that
+ * reads it.
+ */
 export function parseDate(text: string): number | undefined {
   const [, day] = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/.exec(text) ?? [];
   const date = Date.parse(text);

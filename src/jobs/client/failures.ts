@@ -59,7 +59,10 @@ export class RetryAfter extends Error {
 
 const incurableErrors: WeakSet<object> = new WeakSet();
 
-/** Marks a misuse that every further try would repeat. Unlike a `PermanentError`, it does not say that a step had no effect. */
+/**
+ * Marks a misuse that every further try would repeat. Unlike a `PermanentError`, it does not say that a step had no
+ * effect.
+ */
 export function incurable<Misuse extends Error>(error: Misuse): Misuse {
   incurableErrors.add(error);
   return error;

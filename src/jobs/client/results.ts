@@ -1,6 +1,6 @@
 /**
- * Waiting for the outcomes of jobs. The client follows each job in its session, and the machine sends a notice when the job
- * ends. Whenever a notice may have been lost, the client follows all its jobs again.
+ * Waiting for the outcomes of jobs. The client follows each job in its session, and the machine sends a notice when the
+ * job ends. Whenever a notice may have been lost, the client follows all its jobs again.
  * @module
  */
 

@@ -17,13 +17,18 @@ export type ResultOf<Results, Queue> = Queue extends keyof Results ? Results[Que
 
 /** Options of `add`. `signal` and `timeoutMs` apply to the call, not to the job. */
 export interface AddOptions extends RunOptions, CallOptions {
-  /** An id is added once while its job is retained. With an id, a call that failed is safe to repeat. Default: a new id. */
+  /**
+   * An id is added once while its job is retained. With an id, a call that failed is safe to repeat. Default: a new id.
+   */
   readonly id?: string | undefined;
   /** The job is due after this many milliseconds. */
   readonly delayMs?: number | undefined;
   /** The job is due at this date, by the cluster's calendar. Excludes `delayMs`. */
   readonly at?: Date | number | undefined;
-  /** Replaces the data of the pending job with the same `debounce.id`, and postpones it. Excludes `id`, `delayMs` and `at`. */
+  /**
+   * Replaces the data of the pending job with the same `debounce.id`, and postpones it. Excludes `id`, `delayMs` and
+   * `at`.
+   */
   readonly debounce?: Debounce | undefined;
 }
 

@@ -40,7 +40,9 @@ export function execute<Result>(
   }
 }
 
-/** A child that has ended or shrunk may have held its parent's queue back. Replicas differ in the order of some writes. */
+/**
+ * A child that has ended or shrunk may have held its parent's queue back. Replicas differ in the order of some writes.
+ */
 function wakeParentQueues(execution: Execution): void {
   const { tables } = execution;
   if (tables.parentQueues === undefined) return;

@@ -34,7 +34,10 @@ export const MAX_TIME_LIMIT_MS: number = 2 ** 31 - 1;
 /** The default `maxMs` of a debounce, as a multiple of its `ms`. */
 export const DEBOUNCE_CAP_FACTOR = 10;
 
-/** In version 2 a job's steps travel in one reply with its data. The limits on bytes are for all steps or unread messages of a job. */
+/**
+ * In version 2 a job's steps travel in one reply with its data. The limits on bytes are for all steps or unread
+ * messages of a job.
+ */
 export const MAX_STEPS = 1000;
 export const MAX_STEP_BYTES: number = 64 * KIB;
 export const MAX_MESSAGES = 100;

@@ -1,6 +1,7 @@
 /**
- * The options of a job. Every other list of them derives from this table, or is a `Record` over its keys, so the compiler
- * names the places that a new option needs. The schemas do not derive from it, because released ones must not change.
+ * The options of a job. Every other list of them derives from this table, or is a `Record` over its keys, so the
+ * compiler names the places that a new option needs. The schemas do not derive from it, because released ones must not
+ * change.
  * @module
  */
 import type { AddInput, RunOptions } from "./calls.ts";

@@ -1,6 +1,6 @@
 /**
- * The refusals of the jobs machine, and the errors that a client makes of them. A refusal is part of the replicated state, so
- * it holds only a code and data. The wording belongs to the client and may change.
+ * The refusals of the jobs machine, and the errors that a client makes of them. A refusal is part of the replicated
+ * state, so it holds only a code and data. The wording belongs to the client and may change.
  * @module
  */
 

@@ -1,9 +1,9 @@
 /**
  * Schedules. A schedule is one row with its next slot, so no job has to succeed for the next to be added.
  *
- * Time zones differ between engines, so the machine cannot evaluate a cron expression. When a slot comes, the machine tells
- * a worker of the queue (in version 1, all of them). That computes the following slots and calls `fire`, and the first call for
- * a revision wins.
+ * Time zones differ between engines, so the machine cannot evaluate a cron expression. When a slot comes, the machine
+ * tells a worker of the queue (in version 1, all of them). That computes the following slots and calls `fire`, and the
+ * first call for a revision wins.
  * @module
  */
 import { insert } from "./adding.ts";
@@ -56,7 +56,9 @@ export function unschedule({ tables }: Execution, { name, queue }: ScheduleRef):
   return true;
 }
 
-/** A slot has come, or no worker has fired it in time. `reminded` has the queues whose workers this tick has all woken. */
+/**
+ * A slot has come, or no worker has fired it in time. `reminded` has the queues whose workers this tick has all woken.
+ */
 export function onSlotTimer(execution: Execution, row: Schedule, reminded: Set<string>): void {
   const { tables, date, rules } = execution;
   const queue = tables.queueOf(row);
@@ -111,8 +113,8 @@ function wouldOverlap(tables: Tables, { overlap, name, queue, lastSlot, lastJob 
 }
 
 /**
- * Adds the job of the latest slot that has come, and moves the schedule to the slot after it. Returns false, and changes
- * nothing, if another worker was first or the given slots are all in the past.
+ * Adds the job of the latest slot that has come, and moves the schedule to the slot after it. Returns false, and
+ * changes nothing, if another worker was first or the given slots are all in the past.
  */
 export function fire(execution: Execution, { name, queue, revision, slots }: FireInput): boolean {
   const { tables } = execution;

@@ -73,7 +73,9 @@ export function endUndo(
   return withUndoing(job, { tries: undefined, hasUndone: true });
 }
 
-/** The error with which a job that has undos ends. Its failed undos were reported one by one, and need no other report. */
+/**
+ * The error with which a job that has undos ends. Its failed undos were reported one by one, and need no other report.
+ */
 export function finalErrorOf(execution: Execution, job: Job): [error: string | undefined, needsReport: boolean] {
   const { failed, due } = job.extras.undos!;
   const [names, total] = notUndoneIn(execution, job);
@@ -153,7 +155,8 @@ export function wouldStartAfresh(job: Job): boolean {
 
 /**
  * False if a retry could repeat an effect, which an operator must decide for each job: a saga's retry replaces its
- * children, a call in doubt or without an undo would get a new key, and an earlier bulk retry may have meant only the undos.
+ * children, a call in doubt or without an undo would get a new key, and an earlier bulk retry may have meant only the
+ * undos.
  */
 export function isRetriedInBulk(execution: Execution, job: Job): boolean {
   const { parent, undoing, hasDoubtBelow } = job.extras;
@@ -168,7 +171,9 @@ export function isPartlyUndone(execution: Execution, job: Job): boolean {
   return undos!.started > undos!.stuck || (undoing.hasStepsLeft ?? hasStepsLeft(execution, job));
 }
 
-/** Call when a job has ended. Cancelled ancestors may have ended before it, so they cannot pass the mark on themselves. */
+/**
+ * Call when a job has ended. Cancelled ancestors may have ended before it, so they cannot pass the mark on themselves.
+ */
 export function markAncestors(execution: Execution, ended: Job): void {
   const { tables } = execution;
   if (ended.state === "done" || ended.extras.parent === undefined) return;

@@ -9,8 +9,8 @@ import { type KvList, type KvPage, MAX_PAGE_ENTRIES } from "../pages.ts";
 import type { KvEntry } from "../values.ts";
 
 /**
- * Yields the entries under a prefix in the order of their keys, and holds one page at a time. A key that exists throughout
- * comes exactly once, and any other at most once. `options` apply to the read of each page.
+ * Yields the entries under a prefix in the order of their keys, and holds one page at a time. A key that exists
+ * throughout comes exactly once, and any other at most once. `options` apply to the read of each page.
  * @throws {ViewstampError} from the iteration: `InvalidOptions`, and what `list` throws
  */
 export async function* entriesOf(

@@ -12,8 +12,8 @@ export interface KvMethods {
   /**
    * Yields a snapshot of the keys under a prefix, then their changes: in order, each once, without gaps, and never part
    * of a transaction. The watch resumes by itself after a reconnect or failover. A watcher that falls too far behind
-   * gets a new snapshot. The iteration ends when the signal aborts or the client closes. As in other calls, `signal` and
-   * `timeoutMs` may be in the second argument.
+   * gets a new snapshot. The iteration ends when the signal aborts or the client closes. As in other calls, `signal`
+   * and `timeoutMs` may be in the second argument.
    *
    * @example
    * ```ts
@@ -38,8 +38,8 @@ export interface KvMethods {
    */
   mirror(options?: KvMirrorOptions, callOptions?: CallOptions): Promise<KvMirror>;
   /**
-   * Writes an ephemeral key and keeps it present, through lost sessions and outages, until the registration or the client
-   * is closed. The second argument applies only to the first write.
+   * Writes an ephemeral key and keeps it present, through lost sessions and outages, until the registration or the
+   * client is closed. The second argument applies only to the first write.
    *
    * @example
    * ```ts

@@ -1,9 +1,9 @@
 /**
  * `mirror` of `kv` clients: a copy of a prefix in memory that knows how old it can be (docs/guides/watch.md).
  *
- * A watch keeps the copy current but proves nothing: it is also silent when the primary is cut off. The proof is a probe, a
- * linearizable query. Its answer names a log index that includes every write acknowledged before the probe was sent. Once
- * the copy has reached that index, it is no older than that moment.
+ * A watch keeps the copy current but proves nothing: it is also silent when the primary is cut off. The proof is a
+ * probe, a linearizable query. Its answer names a log index that includes every write acknowledged before the probe was
+ * sent. Once the copy has reached that index, it is no older than that moment.
  * @module
  */
 
@@ -26,7 +26,8 @@ export interface KvMirrorOptions {
   /** Mirrors the keys that begin with this. Default: all keys. */
   readonly prefix?: string | undefined;
   /**
-   * Reads throw `Stale` when the copy may be older than this many milliseconds, at least 50. With `Infinity` they never do.
+   * Reads throw `Stale` when the copy may be older than this many milliseconds, at least 50. With `Infinity` they never
+   * do.
    * @default 10000
    */
   readonly maxStaleMs?: number | undefined;
@@ -48,7 +49,9 @@ export interface KvMirror {
   readonly ageMs: number;
   /** Calls `listener` after each change of the copy. Returns a function that removes the listener. */
   subscribe(listener: (batch: KvWatchBatch) => void): () => void;
-  /** Resolves when the copy includes every write that was acknowledged before this call. `timeoutMs` defaults to 30 s. */
+  /**
+   * Resolves when the copy includes every write that was acknowledged before this call. `timeoutMs` defaults to 30 s.
+   */
   sync(options?: CallOptions): Promise<void>;
   /** Stops following the store. Later reads throw `Closed`. The client stays open. */
   close(): Promise<void>;

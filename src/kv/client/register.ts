@@ -33,7 +33,10 @@ export interface KvRegistration {
    * @throws {ViewstampError} `InvalidInput` or `Closed`, which change nothing
    */
   update(value: KvValue, options?: CallOptions): Promise<void>;
-  /** Deletes the key, unless another client has written it since. In an outage it resolves after a second, and deletes it later. */
+  /**
+   * Deletes the key, unless another client has written it since. In an outage it resolves after a second, and deletes
+   * it later.
+   */
   close(): Promise<void>;
   /** The same as `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
@@ -134,8 +137,8 @@ function checkedCopy(key: string, value: KvValue): KvValue {
 }
 
 /**
- * Resolves when the key is missing, or its session is lost. The client learns of a lost session before the cluster ends it,
- * so the key can move to the next session without a gap. Also resolves when a signal aborts or the client closes.
+ * Resolves when the key is missing, or its session is lost. The client learns of a lost session before the cluster ends
+ * it, so the key can move to the next session without a gap. Also resolves when a signal aborts or the client closes.
  */
 async function untilLost(core: ClientCore, key: string, session: SessionId, signals: AbortSignal[]): Promise<void> {
   if (core.session?.id !== session) return;

@@ -12,7 +12,9 @@ const ANSWER_MS = 1000;
 /** After a timeout the limit is shortened for this long, because the silent client may have cached more locks. */
 const SHORTENED_FOR_MS = 10_000;
 
-/** The shortened limit is twice the inquiry's round trip, since the answer takes the same route, and at least this long. */
+/**
+ * The shortened limit is twice the inquiry's round trip, since the answer takes the same route, and at least this long.
+ */
 const MIN_ANSWER_MS = 20;
 
 export class InquiryTimeouts {

@@ -27,7 +27,9 @@ import type { CachedLock } from "./cache/lock-cache.ts";
 import { withJson } from "./inspect.ts";
 import type { LockInfo, LockQueryOptions, LockSnapshot } from "./types.ts";
 
-/** A client that does not answer within this time counts as using its cached locks, since no other client can have them. */
+/**
+ * A client that does not answer within this time counts as using its cached locks, since no other client can have them.
+ */
 const ANSWER_MS = 1000;
 const MIN_PAUSE_MS = 1;
 const MAX_PAUSE_MS = 50;

@@ -8,8 +8,8 @@ import { removeGrant } from "./requests.ts";
 import type { Grant, LockStep, LockTable } from "./state.ts";
 
 /**
- * The grant to which a token belongs, if it still holds the lock. A cached grant owns every token from its first, because
- * it is the only holder and `refill` leaves no record.
+ * The grant to which a token belongs, if it still holds the lock. A cached grant owns every token from its first,
+ * because it is the only holder and `refill` leaves no record.
  */
 export function grantHeld(table: LockTable, { name, session, token }: Holding): Grant | undefined {
   const { holders } = table.get(name);

@@ -1,6 +1,6 @@
 /**
- * Recognises the usual inputs of `acquire` and `release`, so that they can skip their schemas. Each function must accept
- * only what the schema accepts.
+ * Recognises the usual inputs of `acquire` and `release`, so that they can skip their schemas. Each function must
+ * accept only what the schema accepts.
  * @module
  */
 import { type Acquisition, type GrantId, MAX_NAME_LENGTH, MAX_OWNER_LENGTH } from "./messages.ts";

@@ -32,7 +32,10 @@ export interface FlightLookup {
   readonly flight?: number | undefined;
 }
 
-/** The state of one caller of `singleFlight`. It moves only from `waiting` to another state, or from `running` to `done`. */
+/**
+ * The state of one caller of `singleFlight`. It moves only from `waiting` to another state, or from `running` to
+ * `done`.
+ */
 export type FlightStatus =
   /** Another caller runs the function. */
   | { readonly status: "waiting" }

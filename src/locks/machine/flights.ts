@@ -57,7 +57,10 @@ export class FlightTable {
   readonly #flights: VersionedMap<Pair, Flight> = new VersionedMap<Pair, Flight>(byPair);
   /** By session and request number. */
   readonly #callers: VersionedMap<Pair, FlightCaller> = new VersionedMap<Pair, FlightCaller>(byPair);
-  /** Derived: the callers that have not failed, by flight and queue position. The first of an unfinished flight is running. */
+  /**
+   * Derived: the callers that have not failed, by flight and queue position. The first of an unfinished flight is
+   * running.
+   */
   readonly #queues: VersionedMap<Pair, FlightCaller> = new VersionedMap<Pair, FlightCaller>(byPair);
   /** Derived: the sizes of the queues by flight id, and the number of callers by session. */
   readonly #counts: Map<number | SessionId, number> = new Map();

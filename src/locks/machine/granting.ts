@@ -218,8 +218,9 @@ function notifyAll(table: LockTable, { byLock, batches }: Granted, at: LockStep)
 }
 
 /**
- * The new grants of one lock. They are at the end of `holders`, or at the end of `stolen` if the same entry has preempted
- * them. Below feature level 5 they split the entry's tokens evenly, which repeats tokens if the queue advances again.
+ * The new grants of one lock. They are at the end of `holders`, or at the end of `stolen` if the same entry has
+ * preempted them. Below feature level 5 they split the entry's tokens evenly, which repeats tokens if the queue
+ * advances again.
  */
 function shareTokens(table: LockTable, name: string, granted: readonly Waiter[], at: LockStep): readonly Grant[] {
   const lock = table.get(name);

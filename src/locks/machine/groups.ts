@@ -1,7 +1,7 @@
 /**
- * Requests for several locks that are granted together. One log entry queues a group at all of its locks, so the queues agree
- * on the order of groups, and a waiting group holds nothing. The oldest group therefore waits only for holders, and groups
- * cannot deadlock with each other.
+ * Requests for several locks that are granted together. One log entry queues a group at all of its locks, so the queues
+ * agree on the order of groups, and a waiting group holds nothing. The oldest group therefore waits only for holders,
+ * and groups cannot deadlock with each other.
  * @module
  */
 import * as v from "valibot";

@@ -1,5 +1,6 @@
 /**
- * Lock and semaphore names as the cluster stores them. A semaphore's stored name begins with "-", which no lock name may.
+ * Lock and semaphore names as the cluster stores them. A semaphore's stored name begins with "-", which no lock name
+ * may.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
- * The claims of `runOnce`. The first claim of a key holds it until its TTL ends, downtime included. A claim belongs to no
- * session, so it outlives a client that dies.
+ * The claims of `runOnce`. The first claim of a key holds it until its TTL ends, downtime included. A claim belongs to
+ * no session, so it outlives a client that dies.
  * @module
  */
 import * as v from "valibot";

@@ -1,6 +1,6 @@
 /**
- * The wait queue of a lock. It is immutable, but appending and removing the head copy nothing, because tens of thousands of
- * requests may wait for one lock.
+ * The wait queue of a lock. It is immutable, but appending and removing the head copy nothing, because tens of
+ * thousands of requests may wait for one lock.
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";

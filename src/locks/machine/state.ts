@@ -67,8 +67,8 @@ export interface LockDelay {
  * grant is the only holder, so that tokens increase from each use to the next. A request that is granted while others
  * stay queued is not cached. There is no holder during a lock delay.
  *
- * The queue is in arrival order, except for round-robin between clients (`queuePosition`) and for `steal` requests, which
- * precede requests that must wait anyway. Its head cannot be granted; a group is granted once it heads all of its
+ * The queue is in arrival order, except for round-robin between clients (`queuePosition`) and for `steal` requests,
+ * which precede requests that must wait anyway. Its head cannot be granted; a group is granted once it heads all of its
  * queues. `ifAvailable` and `steal` requests stay queued only while the lock may be cached and idle (`isUndecided`).
  *
  * A lock with no requests and no delay is not stored.

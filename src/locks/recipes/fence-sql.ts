@@ -46,8 +46,8 @@ export interface SqlFence<Value extends bigint | string = bigint> {
   /** Like `named`, with the prefix in the key (`$fence`), as `sqlite3` and sql.js require. */
   readonly prefixed: Readonly<Record<string, Value>>;
   /**
-   * Checks the number of rows that the `UPDATE` matched; `null` counts as 0. On MySQL pass `affectedRows` and enable the
-   * `FOUND_ROWS` flag. mysql2 enables it by default; Sequelize and Bun do not.
+   * Checks the number of rows that the `UPDATE` matched; `null` counts as 0. On MySQL pass `affectedRows` and enable
+   * the `FOUND_ROWS` flag. mysql2 enables it by default; Sequelize and Bun do not.
    * @throws {ViewstampError} `Fenced` if no row matched, because the token is stale or the row does not exist;
    * `InvalidInput` if the argument is not a row count
    */

@@ -124,7 +124,10 @@ export class RedlockLock {
   readonly resources: readonly string[];
   /** The fencing token of each resource. The resource should refuse writes with lower tokens. */
   readonly tokens: ReadonlyMap<string, bigint>;
-  /** This lock, so that the second argument of a `using` routine also serves as the context of `@sesamecare-oss/redlock`. */
+  /**
+   * This lock, so that the second argument of a `using` routine also serves as the context of
+   * `@sesamecare-oss/redlock`.
+   */
   lock: RedlockLock = this;
   /** Part of the same context. Always 0, because `using` needs no extensions. */
   readonly extensions: number = 0;

@@ -1,6 +1,6 @@
 /**
- * Binary reading and writing, shared by values, entries, wire and disk. Numbers are big-endian; a varuint has seven bits
- * per byte, the lowest first, up to 2^53 - 1.
+ * Binary reading and writing, shared by values, entries, wire and disk. Numbers are big-endian; a varuint has seven
+ * bits per byte, the lowest first, up to 2^53 - 1.
  * @module
  */
 import { BytePool } from "../../util/byte-pool.ts";

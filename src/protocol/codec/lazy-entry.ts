@@ -10,8 +10,8 @@ import type { Viewstamp } from "../view.ts";
 import { readEntry } from "./entry-codec.ts";
 
 /**
- * The entry that was decoded last from each buffer. A caller that reads one field usually reads others. The map is weak,
- * because one entry would otherwise keep a whole segment in memory.
+ * The entry that was decoded last from each buffer. A caller that reads one field usually reads others. The map is
+ * weak, because one entry would otherwise keep a whole segment in memory.
  */
 const lastDecoded = new WeakMap<ArrayBufferLike, { readonly at: LazyEntry; readonly whole: Entry }>();
 

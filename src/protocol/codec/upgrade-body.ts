@@ -1,6 +1,6 @@
 /**
- * The body of an `upgrade` entry: the encoded value `[[name, from, to], …]`, in the order of the names. For a machine that
- * the entry adds, `from` is `ABSENT`.
+ * The body of an `upgrade` entry: the encoded value `[[name, from, to], …]`, in the order of the names. For a machine
+ * that the entry adds, `from` is `ABSENT`.
  * @module
  */
 import * as v from "valibot";

@@ -1,6 +1,6 @@
 /**
- * Converts the messages between clients and nodes to frames and back. Decoding validates each message as far as possible
- * without context, and throws `BadMessage` for any other bytes. Decoded bodies are views of the frame.
+ * Converts the messages between clients and nodes to frames and back. Decoding validates each message as far as
+ * possible without context, and throws `BadMessage` for any other bytes. Decoded bodies are views of the frame.
  * @module
  */
 import type { ClientMessage, ConnectionMessage, ServerMessage } from "../client-messages.ts";

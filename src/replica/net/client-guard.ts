@@ -1,6 +1,6 @@
 /**
- * Authorization of one client connection. Every message passes `check` before it reaches the core, so nothing is decided during
- * execution, and replicas with different settings still agree (docs/operations/security.md).
+ * Authorization of one client connection. Every message passes `check` before it reaches the core, so nothing is
+ * decided during execution, and replicas with different settings still agree (docs/operations/security.md).
  * @module
  */
 import { expiredText, NO_CREDENTIAL, type Principal } from "../../auth/credentials.ts";

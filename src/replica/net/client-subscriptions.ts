@@ -1,7 +1,7 @@
 /**
- * Keeps the subscriptions of one connection within its rights. Rights are checked when a subscription arrives, but it may
- * wait for longer than they last. So when the credential expires or its rights change, all subscriptions are withdrawn and
- * refused. The client sends them again, and they are checked again.
+ * Keeps the subscriptions of one connection within its rights. Rights are checked when a subscription arrives, but it
+ * may wait for longer than they last. So when the credential expires or its rights change, all subscriptions are
+ * withdrawn and refused. The client sends them again, and they are checked again.
  * @module
  */
 import type { ClientMessage, ServerMessage } from "../../protocol/client-messages.ts";

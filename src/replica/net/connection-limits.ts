@@ -1,6 +1,6 @@
 /**
- * How many connections a node accepts. Every connection takes a file descriptor, and a node that runs out of them can neither
- * reach its peers nor write its log.
+ * How many connections a node accepts. Every connection takes a file descriptor, and a node that runs out of them can
+ * neither reach its peers nor write its log.
  * @module
  */
 import type { HandshakeLimits } from "../../protocol/transport.ts";
@@ -24,7 +24,9 @@ const FILES_PER_NODE = 4;
 const PENDING_SHARE = 1 / 8;
 const MIN_PENDING = 8;
 
-/** Lowers the limits so that clients and pending handshakes leave enough descriptors for `nodes` nodes and the storage. */
+/**
+ * Lowers the limits so that clients and pending handshakes leave enough descriptors for `nodes` nodes and the storage.
+ */
 export function withinOpenFiles(
   wanted: ConnectionLimits,
   maxOpenFiles: number | undefined,

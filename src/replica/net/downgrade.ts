@@ -1,6 +1,7 @@
 /**
- * What a client or peer of wire protocol 1 is sent. Its decoders are strict and end the connection at an unknown message, code
- * or field. The lists name what protocol 1 knows, so anything added later is left out unless it is mapped here.
+ * What a client or peer of wire protocol 1 is sent. Its decoders are strict and end the connection at an unknown
+ * message, code or field. The lists name what protocol 1 knows, so anything added later is left out unless it is mapped
+ * here.
  * @module
  */
 import type { NodeStatus, RefusalCode, ServerMessage } from "../../protocol/client-messages.ts";

@@ -1,7 +1,7 @@
 /**
- * Passes clients' commands to the core no faster than the cluster commits them. Taken all at once, a burst would keep the
- * primary from its heartbeats and the backups from their acknowledgements, and overload would turn into view changes.
- * Keep-alives and reads do not wait here.
+ * Passes clients' commands to the core no faster than the cluster commits them. Taken all at once, a burst would keep
+ * the primary from its heartbeats and the backups from their acknowledgements, and overload would turn into view
+ * changes. Keep-alives and reads do not wait here.
  * @module
  */
 import type { ClientMessage } from "../../protocol/client-messages.ts";
@@ -12,8 +12,8 @@ import { FairQueue } from "../../rsm/reads/fair-queue.ts";
 const COMMAND_BYTES = 256;
 
 /**
- * While a snapshot is saved, the log cannot shrink and overwritten values stay in memory. Large commands would also starve
- * the snapshot. So beyond a burst, each byte of commands waits for this many bytes of the snapshot.
+ * While a snapshot is saved, the log cannot shrink and overwritten values stay in memory. Large commands would also
+ * starve the snapshot. So beyond a burst, each byte of commands waits for this many bytes of the snapshot.
  */
 const SNAPSHOT_BYTES_PER_BYTE = 16;
 
@@ -26,7 +26,9 @@ export interface IntakeOptions {
   readonly maxBacklog: number;
   /** The most memory that waiting commands may take. */
   readonly maxBytes: number;
-  /** The entries that are appended and not executed; 0 if the core would refuse a command, so that it does so at once. */
+  /**
+   * The entries that are appended and not executed; 0 if the core would refuse a command, so that it does so at once.
+   */
   readonly backlog: () => number;
   readonly accept: (event: CoreEvent) => void;
   /** Makes sure that `iterationEnded` is called. */

@@ -5,12 +5,13 @@
  * dialer   -> listener   hello, with the dialer's nonce
  * listener -> dialer     challenge: the listener's nonce
  * dialer   -> listener   proof: HMAC(dialer key; hello, listener's nonce, listener's id)
- * listener -> dialer     welcome, with HMAC(listener key; the same, and the welcome's protocol, cluster and incarnation)
+ * listener -> dialer     welcome, with HMAC(listener key; the same, and the welcome's protocol, cluster and
+ *                        incarnation)
  * ```
  *
- * The nonces defeat a replay, the two keys a reflection, and the listener's id a proof that is passed on to another node. The
- * dialer goes first, so a caller without the secret gets nothing to guess the secret from. A node without a secret ignores
- * the nonce and answers with a plain welcome.
+ * The nonces defeat a replay, the two keys a reflection, and the listener's id a proof that is passed on to another
+ * node. The dialer goes first, so a caller without the secret gets nothing to guess the secret from. A node without a
+ * secret ignores the nonce and answers with a plain welcome.
  * @module
  */
 import { quoted } from "../../auth/rights.ts";

@@ -1,6 +1,7 @@
 /**
- * Bounds the bytes that wait to be sent on all client connections together, relayed ones included. Above half of the budget,
- * long answers are refused and connections that have stalled are closed. Above all of it, the fullest connections are closed.
+ * Bounds the bytes that wait to be sent on all client connections together, relayed ones included. Above half of the
+ * budget, long answers are refused and connections that have stalled are closed. Above all of it, the fullest
+ * connections are closed.
  * @module
  */
 import type { Environment } from "../../protocol/environment.ts";

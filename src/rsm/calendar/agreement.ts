@@ -26,8 +26,9 @@ export function agreeingGroups(readings: readonly Reading[], quorum: number): (r
 }
 
 /**
- * The value that should replace `current`, or `undefined` to keep it. A whole group must be on the same side of `current`,
- * and the value moves only as far as the group's nearest reading. So every clock of a majority supports the whole move.
+ * The value that should replace `current`, or `undefined` to keep it. A whole group must be on the same side of
+ * `current`, and the value moves only as far as the group's nearest reading. So every clock of a majority supports the
+ * whole move.
  */
 export function correctionOf(
   readings: readonly Reading[],

@@ -79,7 +79,10 @@ export class ClockPoll {
     );
   }
 
-  /** The offset to append now, if new readings call for one. The view must be active, with no other offset waiting in the log. */
+  /**
+   * The offset to append now, if new readings call for one. The view must be active, with no other offset waiting in
+   * the log.
+   */
   takeCorrection(now: number): number | undefined {
     const { state } = this.#node;
     if (!this.#hasNewSamples || !hasFeature(state.versions, "calendarTime")) return undefined;
@@ -118,7 +121,10 @@ export class ClockPoll {
     return calendarVersions.some(({ name }) => !passive.includes(name) || versionOf(versions, name) > 0);
   }
 
-  /** Every member has promised to support the feature before its upgrade entry is appended, so that entry need not be executed. */
+  /**
+   * Every member has promised to support the feature before its upgrade entry is appended, so that entry need not be
+   * executed.
+   */
   get #isEnabled(): boolean {
     return this.#hasCalendarMachine && this.#node.versions.hasFeatureAt(this.#node.log.end, "calendarTime");
   }

@@ -53,7 +53,9 @@ export class LogDurability {
     return now - (this.#issued[0]?.at ?? now);
   }
 
-  /** How long the disk has had work and finished none. A write's age would also count the sync that it queued behind. */
+  /**
+   * How long the disk has had work and finished none. A write's age would also count the sync that it queued behind.
+   */
   stalledMs(now: number): number {
     return Math.min(this.waitedMs(now), now - this.#finishedAt);
   }

@@ -1,5 +1,6 @@
 /**
- * Handles an operator's membership changes and moves of the primary, one at a time. Each is answered once a view with the change is decided.
+ * Handles an operator's membership changes and moves of the primary, one at a time. Each is answered once a view with
+ * the change is decided.
  * @module
  */
 import { minMembers, type OperatorChange, type SizeOptions } from "../../config/next-view.ts";
@@ -108,8 +109,8 @@ export class MembershipChanges {
   }
 
   /**
-   * The running learners without which a removal would leave too few members. The client retries until they are admitted.
-   * Slow ones count too, or a cluster could never move to distant machines.
+   * The running learners without which a removal would leave too few members. The client retries until they are
+   * admitted. Slow ones count too, or a cluster could never move to distant machines.
    */
   #awaitedLearners(view: View, { action, id }: OperatorChange, now: number): NodeId[] {
     if (action !== "remove") return [];
@@ -179,7 +180,9 @@ function changeProblem(view: View, change: OperatorChange, options: SizeOptions)
     : undefined;
 }
 
-/** The fewest members that the removal of a node may leave. A view that is already below a majority may keep its size. */
+/**
+ * The fewest members that the removal of a node may leave. A view that is already below a majority may keep its size.
+ */
 function minMembersWithout({ acceptors, members }: View, id: NodeId, options: SizeOptions): number {
   const remaining = acceptors.filter((acceptor) => acceptor.id !== id).length;
   return Math.max(options.minCopies, Math.min(minMembers(options, remaining), members.length));

@@ -1,9 +1,10 @@
 /**
- * How the primary makes a learner a member (docs/internals/catch-up.md). Every member must hold every committed entry, so the
- * order of the steps matters:
+ * How the primary makes a learner a member (docs/internals/catch-up.md). Every member must hold every committed entry,
+ * so the order of the steps matters:
  *
  * 1. The primary stops appending.
- * 2. It sends `level` with its last viewstamp. The learner answers `leveled`, a durable promise to hold the log through there.
+ * 2. It sends `level` with its last viewstamp. The learner answers `leveled`, a durable promise to hold the log through
+ *    there.
  * 3. It proposes the view that includes the learner.
  * @module
  */
@@ -18,8 +19,8 @@ import type { Progress } from "./progress.ts";
 type Dependencies = Uses<"log">;
 
 /**
- * During an admission, requests wait for the entries in flight to the learner, and a process that has just started is slow.
- * So the learner must first have been replicating for this many times its current lag, or for `suspectMs`.
+ * During an admission, requests wait for the entries in flight to the learner, and a process that has just started is
+ * slow. So the learner must first have been replicating for this many times its current lag, or for `suspectMs`.
  */
 const WARM_UP_LAG_FACTOR = 10;
 
@@ -40,12 +41,17 @@ export class Admission {
     this.#vid = vid;
   }
 
-  /** Once an `accept` for the new view was sent, that view may still be chosen. Appends then stay blocked until the next view. */
+  /**
+   * Once an `accept` for the new view was sent, that view may still be chosen. Appends then stay blocked until the next
+   * view.
+   */
   get blocksAppends(): boolean {
     return this.#attempt !== undefined || this.#node.config.isAdmissionSent;
   }
 
-  /** Whether the learner has nearly caught up and may be admitted now. `isNeeded` is as in `Removals.isAdmissionDue`. */
+  /**
+   * Whether the learner has nearly caught up and may be admitted now. `isNeeded` is as in `Removals.isAdmissionDue`.
+   */
   isReady(learner: Progress, now: number, isNeeded: boolean): boolean {
     const { log, config, options } = this.#node;
     return (

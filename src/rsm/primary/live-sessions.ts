@@ -1,6 +1,6 @@
 /**
- * What the primary knows about sessions beyond the replicated state: their connections, the time of their last message, and
- * their last appended request. It starts empty at each activation, so every session then has a full TTL
+ * What the primary knows about sessions beyond the replicated state: their connections, the time of their last message,
+ * and their last appended request. It starts empty at each activation, so every session then has a full TTL
  * (docs/internals/replication.md).
  * @module
  */

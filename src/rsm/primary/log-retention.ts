@@ -1,6 +1,6 @@
 /**
- * How long the primary postpones its next snapshot for a learner. A new snapshot would restart the learner's transfer, or
- * compact the entries that the learner needs next.
+ * How long the primary postpones its next snapshot for a learner. A new snapshot would restart the learner's transfer,
+ * or compact the entries that the learner needs next.
  * @module
  */
 

@@ -183,7 +183,8 @@ export class MemoryLimits {
     if (kind === "writes" && meter.usage(config.view) === undefined) return MEASURING;
     if (this.#fits(demand, access, usage) || this.#wait.letsPass(kind, request.body.length, this.#now)) return kind;
     // While there is free quota, only the estimate of the growth is in the way, and it may be too high. And the
-    // session's last command may have been a delete, so we measure before we refuse, unless the kind is refused at once.
+    // session's last command may have been a delete, so we measure before we refuse, unless the kind is refused at
+    // once.
     const isCurrent = state.appliedSeqno >= live.lastCommandAt && meter.through >= live.lastUncountedAt;
     const isFinal = free <= 0 && (isCurrent || isRefusedAtOnce(kind, usage));
     return isFinal ? this.#quotaExceeded(request, access) : MEASURING;

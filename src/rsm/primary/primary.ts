@@ -93,7 +93,8 @@ export class Primary {
     }
     if (mayRunSlice) serving.answerReads(now);
     serving.refresh(now, this.#isImpaired);
-    // The event promises that requests are accepted. An activated view may first have to execute a correction of the calendar.
+    // The event promises that requests are accepted. An activated view may first have to execute a correction of the
+    // calendar.
     if (!this.#hasReportedActive && serving.acceptsRequests) {
       this.#hasReportedActive = true;
       this.#node.output.happened({ event: "active", vid: leadership.view.vid });

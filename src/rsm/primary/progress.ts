@@ -28,7 +28,10 @@ export interface Transfer {
   wanted: number;
   /** When the learner last asked for a new chunk, or when lost chunks were last sent again. */
   progressAt: number;
-  /** When the learner last reported that it still waits for chunks. That is not progress, because the chunks may be lost. */
+  /**
+   * When the learner last reported that it still waits for chunks. That is not progress, because the chunks may be
+   * lost.
+   */
   locatedAt?: number;
   /** The highest `wanted` on any connection. */
   furthest: number;
@@ -45,7 +48,9 @@ class FollowerConnection {
   isInvokeDue = false;
   /** When the first `invoke` was sent. */
   replicatingSince: number | undefined;
-  /** Defined while `snapshotting`. A late `snapshotWant` can also define it while `replicating`, where no chunk is sent. */
+  /**
+   * Defined while `snapshotting`. A late `snapshotWant` can also define it while `replicating`, where no chunk is sent.
+   */
   transfer: Transfer | undefined;
   /** The machine versions that the follower's build supports. */
   supported: readonly SupportedVersions[] | undefined;
@@ -75,7 +80,10 @@ export class Progress {
   differs: boolean | undefined;
   commitSent = 0;
   heartbeatAt: number = Number.NEGATIVE_INFINITY;
-  /** Like `connection.waitingSince`, but it survives reconnects, because the data being sent may be what breaks the connection. */
+  /**
+   * Like `connection.waitingSince`, but it survives reconnects, because the data being sent may be what breaks the
+   * connection.
+   */
   overdueSince: number | undefined;
   disconnectedSince: number | undefined;
   reprobedAt: number = Number.NEGATIVE_INFINITY;
@@ -139,8 +147,8 @@ export class Progress {
   /** Returns `false` if the answer is stale and must be ignored. */
   probeAnswered(now: number): boolean {
     const { connection } = this;
-    // The first probe took a round trip, which is not the follower's fault. Later answers do not restart the timer, or a
-    // follower that answers probes but never writes would stay a member.
+    // The first probe took a round trip, which is not the follower's fault. Later answers do not restart the timer, or
+    // a follower that answers probes but never writes would stay a member.
     if (!this.#hasEverAnswered && connection.waitingSince !== undefined) connection.waitingSince = now;
     this.#hasEverAnswered = true;
     if (this.isReplicating && connection.staleAnswers > 0) {

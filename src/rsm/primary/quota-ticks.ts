@@ -1,6 +1,6 @@
 /**
- * The ticks by which the primary tells every replica what to do about memory (docs/internals/memory.md). Heaps differ, so
- * no replica may consult its own in execution.
+ * The ticks by which the primary tells every replica what to do about memory (docs/internals/memory.md). Heaps differ,
+ * so no replica may consult its own in execution.
  * @module
  */
 import { SHORTAGE } from "../../protocol/heap-shares.ts";

@@ -46,7 +46,10 @@ export class Verdicts {
   readonly #demotion: Demotion;
   /** The last tick at which a backup's silence had another explanation. Only later silence counts. */
   readonly #excusedAt: Map<NodeId, number> = new Map();
-  /** The shortest silence that counts as a pause. It spans two heartbeats, so that a running backup has had one to answer. */
+  /**
+   * The shortest silence that counts as a pause. It spans two heartbeats, so that a running backup has had one to
+   * answer.
+   */
   readonly #floorMs: number;
 
   constructor(node: Dependencies, view: View, progress: ReadonlyMap<NodeId, Progress>) {
@@ -115,7 +118,8 @@ export class Verdicts {
           break;
         case "paused": {
           const silentMs = this.#silentMs(backup, now);
-          // Recording the pause raises the limit, so that a backup that often pauses this long is not removed each time.
+          // Recording the pause raises the limit, so that a backup that often pauses this long is not removed each
+          // time.
           paces.of(peer).record(silentMs, now);
           output.path("pausedBackupSuspected");
           removals.blockedWrites(peer, now);

@@ -1,5 +1,6 @@
 /**
- * Finds the subscriptions that a changed name concerns, at a cost that does not grow with the number of other subscriptions.
+ * Finds the subscriptions that a changed name concerns, at a cost that does not grow with the number of other
+ * subscriptions.
  * @module
  */
 import type { NamePattern } from "../../protocol/access.ts";

@@ -86,7 +86,9 @@ export class ResultCheck {
     return { type: "results", vid, served: this.#newest, runtime: this.#runtime, differs: this.differs, needs };
   }
 
-  /** This node is the primary of the active view `vid`, so its results are the served ones and nothing overrules them. */
+  /**
+   * This node is the primary of the active view `vid`, so its results are the served ones and nothing overrules them.
+   */
   serve(vid: number): void {
     const { applied, hash } = this.#setup.state;
     if (this.#ahead.length > 0) this.#ahead = [];

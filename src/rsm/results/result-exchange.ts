@@ -1,6 +1,6 @@
 /**
- * Sends `results` messages, which divergence repair depends on. The first release does not know them, so they wait for the
- * `resultChecks` feature.
+ * Sends `results` messages, which divergence repair depends on. The first release does not know them, so they wait for
+ * the `resultChecks` feature.
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";
@@ -26,8 +26,8 @@ export class ResultExchange {
   }
 
   /**
-   * The upgrade entry counts as soon as it is appended, because a diverged replica cannot execute it. That is safe: every
-   * member has durably promised to support the feature before the entry is appended.
+   * The upgrade entry counts as soon as it is appended, because a diverged replica cannot execute it. That is safe:
+   * every member has durably promised to support the feature before the entry is appended.
    */
   get canRepair(): boolean {
     return this.#hasReceived || this.isEnabledAt(this.#node.log.end);

@@ -1,6 +1,6 @@
 /**
- * Tracks how much memory the machines' state takes. Keys, jobs and tables count their own. Every node measures the other
- * machines from time to time, in slices, and estimates their growth in between.
+ * Tracks how much memory the machines' state takes. Keys, jobs and tables count their own. Every node measures the
+ * other machines from time to time, in slices, and estimates their growth in between.
  * Execution never consults these figures.
  * @module
  */
@@ -78,7 +78,9 @@ export class StateMeter {
     this.#unmeasured = new GrowthEstimate(options.maxBodyBytes);
   }
 
-  /** The last measurement plus the machines' own counts; `undefined` without a quota, and before the first measurement. */
+  /**
+   * The last measurement plus the machines' own counts; `undefined` without a quota, and before the first measurement.
+   */
   usage(view: View | undefined): Usage | undefined {
     return this.#last && this.knownUsage(view);
   }

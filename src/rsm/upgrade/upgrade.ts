@@ -1,6 +1,7 @@
 /**
- * How the primary switches the cluster to newer machine versions and adds machines. Once every member can run them, it asks
- * each for a durable promise; with all promises it appends the `upgrade` entry (docs/internals/machine-upgrades.md).
+ * How the primary switches the cluster to newer machine versions and adds machines. Once every member can run them, it
+ * asks each for a durable promise; with all promises it appends the `upgrade` entry
+ * (docs/internals/machine-upgrades.md).
  * @module
  */
 import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
@@ -111,7 +112,10 @@ export class Upgrade {
     return newestCommon(builds)?.map((one) => this.#withoutEarlyCalendar(one));
   }
 
-  /** A running machine keeps its version until the date that the newer one needs is known. Otherwise it would miss session ends. */
+  /**
+   * A running machine keeps its version until the date that the newer one needs is known. Otherwise it would miss
+   * session ends.
+   */
   #withoutEarlyCalendar(wanted: MachineVersion): MachineVersion {
     const { calendarOffset, machine, versions } = this.#node.state;
     const needsDate = machine.calendarVersions.some((one) => sameVersions([one], [wanted]));

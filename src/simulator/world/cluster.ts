@@ -188,8 +188,8 @@ export class SimCluster {
   }
 
   /**
-   * Whether the cluster must survive the loss of any minority right now, even if some nodes are not members. That holds with the
-   * default `minCopies`, unless the newest view is below a majority or is about to drop a lost incarnation.
+   * Whether the cluster must survive the loss of any minority right now, even if some nodes are not members. That holds
+   * with the default `minCopies`, unless the newest view is below a majority or is about to drop a lost incarnation.
    */
   get toleratesAnyMinority(): boolean {
     const { facts } = this.oracle;

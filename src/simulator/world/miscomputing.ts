@@ -1,8 +1,8 @@
 /**
  * Makes a node compute other replies, as an edited handler or another engine would.
  *
- * Only entries whose served result the node already knows are affected: in a replay up to its record, and live where the
- * primary's hash has arrived first. An earlier difference may rightly go unnoticed for a heartbeat
+ * Only entries whose served result the node already knows are affected: in a replay up to its record, and live where
+ * the primary's hash has arrived first. An earlier difference may rightly go unnoticed for a heartbeat
  * (docs/internals/divergence.md), and after that no single history would be left to check against.
  * @module
  */

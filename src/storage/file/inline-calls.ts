@@ -1,6 +1,6 @@
 /**
- * Makes short file system calls on the event loop while the disk is fast, because a round trip through the thread pool wakes
- * two threads (docs/internals/event-loop.md).
+ * Makes short file system calls on the event loop while the disk is fast, because a round trip through the thread pool
+ * wakes two threads (docs/internals/event-loop.md).
  * @module
  */
 
@@ -11,7 +11,10 @@ import type { FsCallback } from "./calls.ts";
 /** A call that takes longer than this shows that the disk is slow. */
 const SLOW_MS = 10;
 
-/** After a slow call, the thread pool is used for this many times as long, so slow calls block the loop for about 1 % of the time. */
+/**
+ * After a slow call, the thread pool is used for this many times as long, so slow calls block the loop for about 1 % of
+ * the time.
+ */
 const POOL_FACTOR = 100;
 const MAX_POOL_MS = 600_000;
 

@@ -97,7 +97,9 @@ function acquire(directory: string): KernelLock | "busy" {
   return NONE;
 }
 
-/** Whether the lock that is held on `path` excludes others. A runtime may ignore a flag, and a mount may grant anything. */
+/**
+ * Whether the lock that is held on `path` excludes others. A runtime may ignore a flag, and a mount may grant anything.
+ */
 function isReliable(path: string): boolean {
   try {
     if (process.platform === "linux" && !LOCAL_FILE_SYSTEMS.includes(statfsSync(path).type >>> 0)) return false;

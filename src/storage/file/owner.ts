@@ -17,7 +17,10 @@ export interface Owner {
   readonly pid: number;
   /** The process's start time as the kernel reports it. It distinguishes a later process with the same id. */
   readonly began: string | undefined;
-  /** The scope of `pid`: the kernel's boot id and pid namespace on Linux, otherwise the host name. Lock files store this key. */
+  /**
+   * The scope of `pid`: the kernel's boot id and pid namespace on Linux, otherwise the host name. Lock files store this
+   * key.
+   */
   readonly home: string | undefined;
   /** Tells apart the runs of a program that is restarted within one process. */
   readonly run?: number;

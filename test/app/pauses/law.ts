@@ -1,5 +1,6 @@
-// Wherever a pause ends the session, every call still settles, and a holder that checks its lock never finds it held after
-// it has moved on. A generated script runs on two handles and a real node, once for each reading of the first one's clock.
+// Wherever a pause ends the session, every call still settles, and a holder that checks its lock never finds it held
+// after it has moved on. A generated script runs on two handles and a real node, once for each reading of the first
+// one's clock.
 import assert from "node:assert/strict";
 import { appOn, calledMachines, reservedSlots } from "../../../src/app/app.ts";
 import { builtInMachines } from "../../../src/cli/built-in.ts";
@@ -16,8 +17,8 @@ const PAUSES_MS = [TTL_MS - 1, 2 * TTL_MS, 2 * TTL_MS];
 const PATIENCE_MS = 20_000;
 
 /**
- * Checks one script with the pause at each reading, or at one in `every`. Counts the pauses, and those in which the rival
- * took a lock over.
+ * Checks one script with the pause at each reading, or at one in `every`. Counts the pauses, and those in which the
+ * rival took a lock over.
  */
 export async function checkScript(names: readonly string[], { seed, steps, every = 1 }) {
   const run = (pause?: Pause) =>

@@ -1,5 +1,5 @@
-// `npm run bench:counts`: what a put, a lock, a job and a step cost through `open`, in this checkout and in the previous
-// release. Counts hold on a busy machine, where timings do not. It needs Linux and the git history.
+// `npm run bench:counts`: what a put, a lock, a job and a step cost through `open`, in this checkout and in the
+// previous release. Counts hold on a busy machine, where timings do not. It needs Linux and the git history.
 //
 //   --beside=VERSION  the release to compare with, from 0.4.0 on (default: the newest in test/compat/release.ts);
 //                     `itself` shows the noise

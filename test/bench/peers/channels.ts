@@ -1,10 +1,12 @@
-// Channels beside Redis's PUBLISH and PostgreSQL's NOTIFY. It needs Linux, `redis-server`, and PostgreSQL on the PATH or in
-// VIEWSTAMP_POSTGRES. Their clients are installed in a temporary folder.
-// This process publishes and subscribes, on separate connections. A message is in flight until it is both acknowledged and
-// delivered, and its latency ends at the delivery. A lost or repeated message fails the run. The products take turns under load.
+// Channels beside Redis's PUBLISH and PostgreSQL's NOTIFY. It needs Linux, `redis-server`, and PostgreSQL on the PATH
+// or in VIEWSTAMP_POSTGRES. Their clients are installed in a temporary folder.
+// This process publishes and subscribes, on separate connections. A message is in flight until it is both acknowledged
+// and delivered, and its latency ends at the delivery. A lost or repeated message fails the run. The products take
+// turns under load.
 //
-//   --rows=quiet,1,64,64:8   the messages in flight, and the channels that they go to in rotation, up to 8. With several,
-//                            viewstamp cannot pack a burst into one key. `quiet` sends one message at a time, 20 ms apart.
+//   --rows=quiet,1,64,64:8 the messages in flight, and the channels that they go to in rotation, up to 8. With several,
+//                            viewstamp cannot pack a burst into one key. `quiet` sends one message at a time,
+//                            20 ms apart.
 //   --ms=500                 the length of a turn; each row begins with a warm-up of three turns
 //   --rounds=5               the turns of each product for each row
 import { execFileSync } from "node:child_process";

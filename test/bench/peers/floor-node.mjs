@@ -1,5 +1,6 @@
-// The floor: the least that three Node processes can do for one replicated, durable write, with no protocol, checks or recovery.
-// The first node writes a frame of puts, sends it to the other two, and answers when all three have synced it.
+// The floor: the least that three Node processes can do for one replicated, durable write, with no protocol, checks or
+// recovery. The first node writes a frame of puts, sends it to the other two, and answers when all three have synced
+// it.
 //
 //   node floor-node.mjs PORT [BACKUP_PORT BACKUP_PORT]
 import { fdatasyncSync, fsyncSync, openSync, writeSync } from "node:fs";

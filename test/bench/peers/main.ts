@@ -1,12 +1,12 @@
-// `npm run bench:peers`: viewstamp beside whichever of etcd, ZooKeeper and Redis are installed, and beside the floor. Linux only.
-// A machine's speed drifts, so all clusters run at once and the load goes to each in turn, in short slices. A figure is the
-// median of its slices, and a ratio the median of the rounds' ratios. Above 1 ×, viewstamp is better.
+// `npm run bench:peers`: viewstamp beside whichever of etcd, ZooKeeper and Redis are installed, and beside the floor.
+// Linux only. A machine's speed drifts, so all clusters run at once and the load goes to each in turn, in short slices.
+// A figure is the median of its slices, and a ratio the median of the rounds' ratios. Above 1 ×, viewstamp is better.
 //
 //   apt-get install etcd-server zookeeper redis-server
 //   npm install --prefix FOLDER etcd3@1.1.2 node-zookeeper-client@1.1.3 ioredis@6.0.0 @sesamecare-oss/redlock@1.4.0
 //
-//   --peers=FOLDER              has the clients; its subfolder `root` may have the Debian packages, unpacked with `dpkg -x`
-//   --tables=quiet,loaded,gap   what to measure; add `jobs` for the rows of ../jobs.ts, beside BullMQ, and `restarts` for
+//   --peers=FOLDER has the clients; its subfolder `root` may have the Debian packages, unpacked with `dpkg -x`
+//   --tables=quiet,loaded,gap what to measure; add `jobs` for the rows of ../jobs.ts, beside BullMQ, and `restarts` for
 //                               those of restarts.ts, which need git history
 //   --rows=put,task             only these quiet and loaded rows, of: put, get, lock, handOver, task, idle
 //   --warm-calls=20000          the calls of each row before the second quiet table

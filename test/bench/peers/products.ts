@@ -1,4 +1,5 @@
-// How to start three servers of each product, and its usual npm client. All have their default settings unless a comment says otherwise.
+// How to start three servers of each product, and its usual npm client. All have their default settings unless a
+// comment says otherwise.
 import { type ChildProcess, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, writeFileSync } from "node:fs";
@@ -14,9 +15,15 @@ import { bundle, newDirectory, retrying, startServer, startViewstamp } from "../
 export interface Client {
   put?(key: string, value: string): Promise<unknown>;
   get?(key: string): Promise<string | undefined>;
-  /** Resolves to the release. Without `contended` the lock is known to be free, for which some products have a cheaper recipe. */
+  /**
+   * Resolves to the release. Without `contended` the lock is known to be free, for which some products have a cheaper
+   * recipe.
+   */
   lock?(name: string, contended: boolean): Promise<() => Promise<unknown>>;
-  /** Takes a free lock, and under it writes a key and adds a job, then unlocks. Without jobs, a second key stands for one. */
+  /**
+   * Takes a free lock, and under it writes a key and adds a job, then unlocks. Without jobs, a second key stands for
+   * one.
+   */
   task?(name: string, key: string, value: string): Promise<unknown>;
   /** Adds a job of three steps, works it, and awaits its result. */
   job?(data: string): Promise<unknown>;

@@ -1,4 +1,5 @@
-// Our own client. It is bundled before use, because the TypeScript loader makes closures slower than those of the built package.
+// Our own client. It is bundled before use, because the TypeScript loader makes closures slower than those of the built
+// package.
 import { open } from "../../../src/entry/app.ts";
 import type { Client } from "./products.ts";
 

@@ -1,9 +1,11 @@
-// A steady load of locks, keys, jobs, steps and children on heaps of 256 MiB, beside a standing backlog, with a fault in each
-// round. It prints memory and disk use, and fails if a process ends by itself, an order is not applied exactly once, the
-// backlog changes its size, or the workers are behind at the end. Node a and the first worker are paused but never killed,
-// so that no restart hides a leak. Unless it is given a rate, it first measures what the machine sustains.
+// A steady load of locks, keys, jobs, steps and children on heaps of 256 MiB, beside a standing backlog, with a fault
+// in each round. It prints memory and disk use, and fails if a process ends by itself, an order is not applied exactly
+// once, the backlog changes its size, or the workers are behind at the end. Node a and the first worker are paused but
+// never killed, so that no restart hides a leak. Unless it is given a rate, it first measures what the machine
+// sustains.
 //
-//   node --import tsx test/bench/soak/main.ts [--rounds=30] [--round-ms=60000] [--orders-per-second=N] [--backlog=200000]
+//   node --import tsx test/bench/soak/main.ts [--rounds=30] [--round-ms=60000] [--orders-per-second=N]
+//   [--backlog=200000]
 import assert from "node:assert/strict";
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -64,7 +66,10 @@ async function placeOrder(number: number): Promise<void> {
   if (number % 2 === 0) await retried(() => app.jobs.send("orders", id, "approved", true));
 }
 
-/** Each job of the backlog is replaced as it finishes. At this rate, the default backlog turns over within the default rounds. */
+/**
+ * Each job of the backlog is replaced as it finishes. At this rate, the default backlog turns over within the default
+ * rounds.
+ */
 async function fillBacklog(): Promise<void> {
   await app.jobs.configure("backlog", { rate: { limit: 150, perMs: 1000 }, retention: { done: { count: 100 } } });
   const job = { data: "x".repeat(100), attempts: 100 };

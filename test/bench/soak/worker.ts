@@ -1,4 +1,5 @@
-// Each order takes a step, a sleep, a message, two children and a lock, and then adds 1 to a counter. One in ten fails once.
+// Each order takes a step, a sleep, a message, two children and a lock, and then adds 1 to a counter. One in ten fails
+// once.
 import { open } from "../../../src/entry/app.ts";
 import { PermanentError } from "../../../src/entry/jobs.ts";
 

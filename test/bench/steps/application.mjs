@@ -1,5 +1,6 @@
-// The application of one product: its worker, and the callers that main.ts asks for. It runs in the folder where the packages
-// are installed. Each product returns a function that runs one job of so many recorded steps, and resolves to its result.
+// The application of one product: its worker, and the callers that main.ts asks for. It runs in the folder where the
+// packages are installed. Each product returns a function that runs one job of so many recorded steps, and resolves to
+// its result.
 import { Agent, request } from "node:http";
 import { createServer } from "node:http2";
 import { text } from "node:stream/consumers";

@@ -1,12 +1,12 @@
-// Jobs with recorded steps, from start to result, beside Restate, DBOS and BullMQ. All sync their writes. The products of a table
-// run at once and take turns under load. It needs Linux, `redis-server`, and PostgreSQL on the PATH or in VIEWSTAMP_POSTGRES.
-// The rest is installed in a temporary folder. Restate also needs Node 22 or later, and root and `ip`, for a network namespace.
+// Jobs with recorded steps, from start to result, beside Restate, DBOS and BullMQ. All sync their writes. The products
+// of a table run at once and take turns under load. It needs Linux, `redis-server`, and PostgreSQL on the PATH or in
+// VIEWSTAMP_POSTGRES. The rest is installed in a temporary folder. Restate also needs Node 22 or later, and root and
+// `ip`, for a network namespace.
 //
-//   --rows=0:1,3:1,3:64    the steps of a job, and the jobs in flight; `3:quiet` rests 20 ms, and gives 1 / the median time
-//   --ms=700               the length of a turn
-//   --rounds=5             the turns of each product for each row; the figures are their medians
-//   --nodes=1,3            the tables
-//   --beside=Restate,DBOS,BullMQ    the other products. A release such as 0.4.0 is built from git history.
+//   --rows=0:1,3:1,3:64 the steps of a job, and the jobs in flight; `3:quiet` rests 20 ms, and gives 1 / the median
+//   time --ms=700 the length of a turn --rounds=5 the turns of each product for each row; the figures are their medians
+//   --nodes=1,3 the tables --beside=Restate,DBOS,BullMQ the other products. A release such as 0.4.0 is built from git
+//   history.
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync } from "node:fs";

@@ -46,7 +46,10 @@ const THROWS = {
   aggregate: (error) => new AggregateError([error]),
 };
 
-/** `risky` is a step that fails at first, and `check` throws unless its error is tolerated. "a#1" and "a#2" have one effect. */
+/**
+ * `risky` is a step that fails at first, and `check` throws unless its error is tolerated. "a#1" and "a#2" have one
+ * effect.
+ */
 const SHAPES: Record<string, (tools: Loose) => Promise<unknown>> = {
   uncaught: ({ risky }) => risky("a"),
   optional: ({ risky, check }) => risky("a").catch(check),
@@ -139,7 +142,8 @@ export function generate(seed: number) {
 
 /**
  * Gives the job's state, how often each effect has happened, and what `onError` was told. The state is `undone` if the
- * plan's last charge was refunded. `countHeld` is asked, while the worker lives, how many of the steps' errors it holds.
+ * plan's last charge was refunded. `countHeld` is asked, while the worker lives, how many of the steps' errors it
+ * holds.
  */
 export async function runOn(
   { openTest, PermanentError, RetryAfter }: Loose,

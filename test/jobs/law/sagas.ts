@@ -1,7 +1,8 @@
 // The law of undo: a job ends done with nothing undone, or failed or cancelled with each recorded step undone, newest
-// first. From its first step with an undo on, its error names or counts each step that is not. The reference is a ledger
-// of the effects outside the cluster.
-// The law of retryAll: within the family of one root job, no step that has an undo or a result is in effect under two keys.
+// first. From its first step with an undo on, its error names or counts each step that is not. The reference is a
+// ledger of the effects outside the cluster.
+// The law of retryAll: within the family of one root job, no step that has an undo or a result is in effect under two
+// keys.
 import { PermanentError } from "../../../src/jobs/client/failures.ts";
 import { Random } from "../../../src/simulator/world/random.ts";
 import type { Loose } from "../support.ts";
@@ -283,7 +284,9 @@ function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {
   if (tries.some(({ began }) => began > firstUndo)) yield `a step of ${id} began after an undo`;
 }
 
-/** Every handler runs undisturbed, with a cancel, with a crash and with both. An exhaustive one has each at every point. */
+/**
+ * Every handler runs undisturbed, with a cancel, with a crash and with both. An exhaustive one has each at every point.
+ */
 export async function checkSagas({ firstSeed = 1, handlers, exhaustiveEvery = 1 }: Campaign) {
   const totals = { runs: 0, undos: 0, retried: 0 };
   for (let seed = firstSeed; seed < firstSeed + handlers; seed++) {

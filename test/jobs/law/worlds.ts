@@ -61,7 +61,9 @@ export class World {
     return node.undo && { undo, undoBackoffMs: 0 };
   }
 
-  /** A job that fails tells `onError` which of its steps with an undo have thrown, and which later ones have no undo. */
+  /**
+   * A job that fails tells `onError` which of its steps with an undo have thrown, and which later ones have no undo.
+   */
   reportLeft(id: string, steps: string[]) {
     this.effects.push(`${id} leaves ${steps.sort()}`);
   }
@@ -146,8 +148,8 @@ export async function runStraight(program) {
 }
 
 /**
- * The real machine and client. Each command that records or reports something is two points at which a fault can strike:
- * before the machine executes it, and before its reply arrives. At the second, `onPoint` gets its records.
+ * The real machine and client. Each command that records or reports something is two points at which a fault can
+ * strike: before the machine executes it, and before its reply arrives. At the second, `onPoint` gets its records.
  */
 export function connect(
   world,
@@ -201,7 +203,8 @@ export async function runDurably(program, crashAt = -1) {
   if (crashAt !== -1) world.read = async () => {};
   const recorded = new Set<string>();
   let points = 0;
-  // Attempts that were lost together are retried one by one, which would change races. So a family is handed back instead.
+  // Attempts that were lost together are retried one by one, which would change races. So a family is handed back
+  // instead.
   const hasChildren = JSON.stringify(program).includes('"child"');
   const { jobs, engine } = connect(world, !hasChildren, (records = []) => {
     for (const { name, kind } of records) if (kind !== "undo") recorded.add(`${name} ${world.clock.elapsedMs}`);

@@ -123,7 +123,8 @@ function scenes({ asking, having, hows, lasts }: Generators): fc.Arbitrary<Scene
       mode,
       how: fc.constantFrom(...hows),
       lasts: fc.constantFrom(...lasts),
-      // Behind a group, the cache can change which client is next (lock-protocol.md). A second deadline would show that.
+      // Behind a group, the cache can change which client is next (lock-protocol.md). A second deadline would show
+      // that.
       patience: fc.constantFrom(undefined, 1, asking.length > 1 ? 1 : 5),
     })
     // Locks are stolen one by one, and to have them alone.

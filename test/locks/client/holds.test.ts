@@ -53,7 +53,9 @@ const ENDS = {
   "a drain": ({ locks }) => locks.close({ drainLocks: true, graceMs: GRACE_MS }),
 };
 
-/** In the order of `ENDS`: the reason that the signal gives, and after how many milliseconds the next caller goes on. */
+/**
+ * In the order of `ENDS`: the reason that the signal gives, and after how many milliseconds the next caller goes on.
+ */
 const TABLE = {
   request: "- 0, - 0, maxHoldMs 1000, session 1000, stolen 0, closed 0, closed 1200",
   // The next caller also wants the lock that was not stolen, which the work keeps.

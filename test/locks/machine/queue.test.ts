@@ -105,7 +105,8 @@ test("thousands of inquiries slow no other request, and are scanned once when th
     release(log, "1.4", tokenOf(acquire(log, "1.4", { xid })), { xid });
     assert.is(log.apply("1.3", "cancel", { name: "all", xid }), "waiting");
   }
-  // It was minutes: each command had the cluster look at all of them, and through the line for each. This is for machines that are slow and busy.
+  // It was minutes: each command had the cluster look at all of them, and through the line for each. This is for
+  // machines that are slow and busy.
   assert.ok(processorMs() - begun < 20_000, `${processorMs() - begun} ms`);
 });
 

@@ -1,6 +1,6 @@
 /**
- * The rig of few runs, and all that is real: clients and three nodes in a simulated world, where the primary dies for good
- * reason.
+ * The rig of few runs, and all that is real: clients and three nodes in a simulated world, where the primary dies for
+ * good reason.
  * @module
  */
 

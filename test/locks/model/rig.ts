@@ -1,6 +1,6 @@
 /**
- * What the model is held against: some clients of a cluster, and what can happen to them, in a time that passes only when
- * it is told to.
+ * What the model is held against: some clients of a cluster, and what can happen to them, in a time that passes only
+ * when it is told to.
  * @module
  */
 import type { LockClientOptions } from "../../../src/locks/client/options.ts";

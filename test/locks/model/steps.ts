@@ -214,8 +214,8 @@ export class StepCommand implements fc.AsyncCommand<Model, ClientProgram> {
 }
 
 /**
- * What is foretold: a client has one request at a time for a lock that it may keep, the crowded one apart. What does not
- * wait is the only request for its lock in that turn: what others do about it crosses the next one's way.
+ * What is foretold: a client has one request at a time for a lock that it may keep, the crowded one apart. What does
+ * not wait is the only request for its lock in that turn: what others do about it crosses the next one's way.
  */
 function isPossible(
   model: Model,
@@ -286,8 +286,8 @@ function end(model: Model, program: ClientProgram, given: Extract<Step, { which:
 }
 
 /**
- * One steals, and as soon as it has the lock another asks for it: also one that kept it and has not heard of anything has to
- * stand behind the `steal` request.
+ * One steals, and as soon as it has the lock another asks for it: also one that kept it and has not heard of anything
+ * has to stand behind the `steal` request.
  */
 async function steal(model: Model, program: ClientProgram, given: Extract<Step, { do: "steal" }>): Promise<void> {
   if (!isStealable(model, given)) return;

@@ -1,5 +1,6 @@
 /**
- * A PostgreSQL to try statements on, where this machine has one: in the path, or in the folder that VIEWSTAMP_POSTGRES names.
+ * A PostgreSQL to try statements on, where this machine has one: in the path, or in the folder that VIEWSTAMP_POSTGRES
+ * names.
  * @module
  */
 import { type SpawnOptions, spawn, spawnSync } from "node:child_process";

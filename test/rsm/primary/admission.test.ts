@@ -57,7 +57,10 @@ test("requests do not wait for a learner that has only just started", () => {
   assert.ok(longest < 30, `requests waited for ${longest} ms`);
 });
 
-/** Asks for one thing after another at node a for so long; gives for how much of the time nothing was answered within 50 ms. */
+/**
+ * Asks for one thing after another at node a for so long; gives for how much of the time nothing was answered within 50
+ * ms.
+ */
 function shareWithoutService(world: CoreCluster, session: Viewstamp, ms: number, each: () => void): number {
   const { answers } = world.node("a");
   let number = 0;

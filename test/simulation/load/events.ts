@@ -24,7 +24,9 @@ export const PLAYS: Record<LoadPlan["event"], (stretch: Stretch) => Promise<void
   closing,
 };
 
-/** One customer's pages each unseat a primary. The same query stays fast for all others, and they must not be refused. */
+/**
+ * One customer's pages each unseat a primary. The same query stays fast for all others, and they must not be refused.
+ */
 async function slowPages(stretch: Stretch): Promise<void> {
   const customer = stretch.client("customer");
   const ms = 2 * stretch.plan.options.suspectMs;
@@ -80,7 +82,9 @@ async function upgrade(stretch: Stretch): Promise<void> {
   await stretch.recovers();
 }
 
-/** A node returns with a log that is slow to replay, and that the cluster has compacted. The replay must not delay it. */
+/**
+ * A node returns with a log that is slow to replay, and that the cluster has compacted. The replay must not delay it.
+ */
 async function transfer(stretch: Stretch): Promise<void> {
   const { cluster, load, plan } = stretch;
   const writer = stretch.client("writer");
@@ -133,7 +137,9 @@ function localRead(stretch: Stretch, { url }: SimNode): Promise<void> {
   });
 }
 
-/** Each node belongs to a copy of an application. All copies close at once, and each job that finishes must be recorded. */
+/**
+ * Each node belongs to a copy of an application. All copies close at once, and each job that finishes must be recorded.
+ */
 async function closing(stretch: Stretch): Promise<void> {
   const { cluster, plan, load } = stretch;
   const random = cluster.world.random.fork("closing");

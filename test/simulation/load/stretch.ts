@@ -1,6 +1,6 @@
 /**
- * Rule 40. A busy client keeps the cluster loaded, a crowd holds locks, and a bystander makes one call of each kind after
- * another. They go on through one event, such as a failover.
+ * Rule 40. A busy client keeps the cluster loaded, a crowd holds locks, and a bystander makes one call of each kind
+ * after another. They go on through one event, such as a failover.
  * @module
  */
 import type { ClientCore } from "../../../src/client/contract.ts";

@@ -1,6 +1,6 @@
 /**
- * After the faults, makes one node's disk slow under steady writes. Rule 30 requires that the node leaves the view and stays out.
- * The end of the run then checks that it returns.
+ * After the faults, makes one node's disk slow under steady writes. Rule 30 requires that the node leaves the view and
+ * stays out. The end of the run then checks that it returns.
  * @module
  */
 import { startCore } from "../../../src/client/core.ts";

@@ -7,7 +7,9 @@ import { quorumOf } from "../../../src/protocol/view.ts";
 import type { Rule } from "../../../src/simulator/oracle/rule.ts";
 import type { Host } from "../../../src/simulator/world/process.ts";
 
-/** A date may come from readings that are a few seconds old, on a host whose clock drifts or that was suspended since. */
+/**
+ * A date may come from readings that are a few seconds old, on a host whose clock drifts or that was suspended since.
+ */
 const SLACK_MS = 10_000;
 
 /** `hostOf` returns the host of a node. */

@@ -1,5 +1,6 @@
 /**
- * What the clients believe at this instant, by their own clocks. Rule 13 asks when the cluster ends a session or grants a lock.
+ * What the clients believe at this instant, by their own clocks. Rule 13 asks when the cluster ends a session or grants
+ * a lock.
  * @module
  */
 import type { SimCluster } from "../../../src/simulator/world/cluster.ts";

@@ -1,6 +1,6 @@
 /**
- * Rules 27 to 29 and 35 to 38. A plain model follows the committed commands of the jobs machine and their replies. It says what each job's
- * state must be, and the oracle's own replica is compared with it.
+ * Rules 27 to 29 and 35 to 38. A plain model follows the committed commands of the jobs machine and their replies. It
+ * says what each job's state must be, and the oracle's own replica is compared with it.
  * @module
  */
 

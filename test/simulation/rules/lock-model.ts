@@ -86,7 +86,10 @@ export class LockModel {
     }
   }
 
-  /** What the entry did, or `undefined` if it does not concern locks. Several rules ask, so only the first call applies it. */
+  /**
+   * What the entry did, or `undefined` if it does not concern locks. Several rules ask, so only the first call applies
+   * it.
+   */
   stepOf(entry: Entry, result: AppliedEntry): LockStep | undefined {
     if (this.#last?.entry !== entry) this.#last = { entry, step: this.#apply(entry, result) };
     return this.#last.step;

@@ -1,4 +1,5 @@
-// The law: a TTL never ends before its true time, and while the host's clocks are sound it ends on time despite restarts.
+// The law: a TTL never ends before its true time, and while the host's clocks are sound it ends on time despite
+// restarts.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";

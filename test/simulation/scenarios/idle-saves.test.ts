@@ -1,6 +1,6 @@
 // The law: with default options, a member of a whole cluster that has been idle for five seconds has little to replay,
-// whatever it did before. The snapshots that this takes cost no view change, no history that a watcher needs, and no log
-// that a single or an absent node needs.
+// whatever it did before. The snapshots that this takes cost no view change, no history that a watcher needs, and no
+// log that a single or an absent node needs.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { watch } from "../../../src/kv/client/watch.ts";

@@ -70,8 +70,8 @@ export class Moments {
   }
 
   /**
-   * Calls back when exactly one backup has an entry durably, and is about to say so. What the primary has to say to the other
-   * one, from that entry on, waits until the link between them is healed; if the primary dies of this it is lost.
+   * Calls back when exactly one backup has an entry durably, and is about to say so. What the primary has to say to the
+   * other one, from that entry on, waits until the link between them is healed; if the primary dies of this it is lost.
    */
   whenOnlyOneHas({ primary, has, misses }: Reach, reached: () => void): void {
     const { network } = this.#cluster;

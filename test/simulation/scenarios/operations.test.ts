@@ -8,7 +8,10 @@ import { membersOf, STEP_MS, type Stage } from "./stage.ts";
 const three = { nodes: 3 };
 const { suspectMs } = CORE_DEFAULTS;
 
-/** 100 MB are too many for a test of seconds: 2.5 MB over links of 2.5 MB/s are as long on their way, compared with `suspectMs`. */
+/**
+ * 100 MB are too many for a test of seconds: 2.5 MB over links of 2.5 MB/s are as long on their way, compared with
+ * `suspectMs`.
+ */
 const large = { nodes: 3, rate: 2_500, core: { snapshotEveryBytes: 500_000 } };
 const VALUES = 50;
 const VALUE_BYTES = 50_000;

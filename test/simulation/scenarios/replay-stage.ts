@@ -56,7 +56,9 @@ export async function start(seed, { nodes = 3, hasHook = true, ...options } = {}
   return { stage, costs, client, call, put, write, count, segmentBytes };
 }
 
-/** Kills and restarts all nodes. Returns the most bytes that one had to execute, and the most that one read of its log. */
+/**
+ * Kills and restarts all nodes. Returns the most bytes that one had to execute, and the most that one read of its log.
+ */
 export async function restartAll(stage) {
   stage.kill(stage.ids);
   const costs = stage.cluster.nodes.map(({ disk }) => {

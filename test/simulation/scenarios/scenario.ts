@@ -1,7 +1,7 @@
 // A scenario: a stage of its own for each seed, a script, and an end at which all must be well.
 //
-//   VIEWSTAMP_SCENARIO=11 (those whose titles begin so), VIEWSTAMP_SCENARIO_SEEDS=50, VIEWSTAMP_SCENARIO_SEED=3 (the first),
-//   VIEWSTAMP_VERBOSE=1 (tells each story)
+//   VIEWSTAMP_SCENARIO=11 (those whose titles begin so), VIEWSTAMP_SCENARIO_SEEDS=50, VIEWSTAMP_SCENARIO_SEED=3 (the
+//   first), VIEWSTAMP_VERBOSE=1 (tells each story)
 import { test } from "uvu";
 import { Stage, type StageOptions } from "./stage.ts";
 
@@ -11,7 +11,9 @@ Error.stackTraceLimit = 3;
 const { env } = process;
 const chosen = env["VIEWSTAMP_SCENARIO"] ?? "";
 const firstSeed = Number(env["VIEWSTAMP_SCENARIO_SEED"] ?? 1);
-/** A seed's story is the same on every runtime (trace.test.ts): all of them on the fastest, and the first on the others. */
+/**
+ * A seed's story is the same on every runtime (trace.test.ts): all of them on the fastest, and the first on the others.
+ */
 const seeds = Number(env["VIEWSTAMP_SCENARIO_SEEDS"] ?? ("deno" in process.versions ? 5 : 1));
 const isVerbose = env["VIEWSTAMP_VERBOSE"] !== undefined;
 

@@ -1,5 +1,6 @@
-// The law: with default options, a restart executes at most a sixteenth of the interval between snapshots or the size of the
-// state, plus what arrived during a save. That replay holds up no write on a backup, and makes no node seem dead.
+// The law: with default options, a restart executes at most a sixteenth of the interval between snapshots or the size
+// of the state, plus what arrived during a save. That replay holds up no write on a backup, and makes no node seem
+// dead.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { watch } from "../../../src/kv/client/watch.ts";

@@ -37,7 +37,10 @@ function shopWith(block: (ms: number) => void) {
 }
 
 export async function slowStage(seed: number, nodes: number, level?: number) {
-  /** `runs` has the node of each handler that blocked. `stallMs` is added to the next handler, as a paused process would. */
+  /**
+   * `runs` has the node of each handler that blocked. `stallMs` is added to the next handler, as a paused process
+   * would.
+   */
   const seen = { runs: [] as string[], warnings: [] as string[], stallMs: 0 };
   const block = (id: string, ownMs: number) => {
     const ms = ownMs + seen.stallMs;

@@ -1,4 +1,5 @@
-// One stage: a simulated cluster from one seed, and what a script can do to it. Time passes only while the script waits.
+// One stage: a simulated cluster from one seed, and what a script can do to it. Time passes only while the script
+// waits.
 
 import type { CacheOptions } from "../../../src/locks/client/options.ts";
 import { CORE_DEFAULTS, type CoreOptions } from "../../../src/protocol/options.ts";
@@ -228,7 +229,10 @@ export class Stage {
       throw new Error(`view ${this.newest.vid} {${membersOf(this.newest)}} was chosen, and must not be`);
   }
 
-  /** All nodes that run are members, have applied the same, and are equal. (That equal places are equal the oracle sees.) */
+  /**
+   * All nodes that run are members, have applied the same, and are equal. (That equal places are equal the oracle
+   * sees.)
+   */
   async agree(): Promise<void> {
     const { oracle, nodes } = this.cluster;
     await this.until("all nodes that run are equal", () =>

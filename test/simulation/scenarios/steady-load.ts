@@ -1,4 +1,5 @@
-// One client that never stops asking, one request after the other: none fails, each is done once, and the gaps are measured.
+// One client that never stops asking, one request after the other: none fails, each is done once, and the gaps are
+// measured.
 import type { Load, Stage } from "./stage.ts";
 import type { Visitor } from "./visitor.ts";
 

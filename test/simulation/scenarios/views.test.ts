@@ -60,7 +60,9 @@ scenario(5, "a proposer dies after the promises, before any accept", three, asyn
   s.hadViews("Abc", "Bc");
 });
 
-/** The value is chosen, and a dies before anybody has learned that: either before it has itself, or before it says so. */
+/**
+ * The value is chosen, and a dies before anybody has learned that: either before it has itself, or before it says so.
+ */
 async function acceptedButNotDecided(s: Stage): Promise<void> {
   const knowsItself = s.random.chance(0.5);
   if (knowsItself) s.moments.diesBefore("a", ({ type }) => type === "decided");

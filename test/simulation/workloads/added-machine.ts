@@ -16,8 +16,8 @@ interface Counts {
 }
 
 /**
- * Its replies show every call and session end that it has seen, so a replica that starts it at another entry has another hash.
- * Its name sorts first, so adding it moves every other machine in the lists of versions.
+ * Its replies show every call and session end that it has seen, so a replica that starts it at another entry has
+ * another hash. Its name sorts first, so adding it moves every other machine in the lists of versions.
  */
 export const added: AnyMachine = defineMachine({
   name: "added",

@@ -1,5 +1,6 @@
 /**
- * Commits as a load, on the real clients. Each job increments a counter under a lock, which others steal, and adds a receipt.
+ * Commits as a load, on the real clients. Each job increments a counter under a lock, which others steal, and adds a
+ * receipt.
  * @module
  */
 import { COMMIT_CALL } from "../../../src/commit/calls.ts";

@@ -1,6 +1,6 @@
 /**
- * Trees of jobs, on the real jobs client. Parents and children share a queue and its workers, a child sends its parent a
- * message, and some children fail. The result of each tree is known in advance.
+ * Trees of jobs, on the real jobs client. Parents and children share a queue and its workers, a child sends its parent
+ * a message, and some children fail. The result of each tree is known in advance.
  * @module
  */
 import { PermanentError } from "../../../src/jobs/client/failures.ts";

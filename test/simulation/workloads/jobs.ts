@@ -1,6 +1,6 @@
 /**
- * Jobs as a load, on the real jobs client. Each client adds, cancels and retries jobs, works on them and waits for their results.
- * It also declares the same schedule as all others, and works on its jobs.
+ * Jobs as a load, on the real jobs client. Each client adds, cancels and retries jobs, works on them and waits for
+ * their results. It also declares the same schedule as all others, and works on its jobs.
  * @module
  */
 import { commit } from "../../../src/commit/client.ts";
@@ -233,7 +233,9 @@ export async function insist<Result>({ sleep }: ClientProcess, call: () => Promi
   }
 }
 
-/** Each view change restarts the TTLs of abandoned sessions, so a series of outages can fill a tight table of sessions. */
+/**
+ * Each view change restarts the TTLs of abandoned sessions, so a series of outages can fill a tight table of sessions.
+ */
 function lacksSession(error: unknown): boolean {
   return hasCode(error, "QuotaExceeded") && String(error).includes("maxSessions");
 }

@@ -1,6 +1,6 @@
 /**
- * The calls that version 2 of `kv` adds, as a load. A pair of keys that is only ever written and read together counts as
- * one register, so the linearizability checker judges transactions. Rule 16 judges the expiring keys.
+ * The calls that version 2 of `kv` adds, as a load. A pair of keys that is only ever written and read together counts
+ * as one register, so the linearizability checker judges transactions. Rule 16 judges the expiring keys.
  * @module
  */
 

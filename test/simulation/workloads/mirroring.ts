@@ -1,6 +1,6 @@
 /**
- * Mirrors. Each client writes its own key now and then, and checks its mirror against the writes that any client has seen
- * acknowledged.
+ * Mirrors. Each client writes its own key now and then, and checks its mirror against the writes that any client has
+ * seen acknowledged.
  * @module
  */
 
@@ -23,7 +23,9 @@ export const mirrorLoad: LoadFactory = ({ plan, random, violated }) => {
 
 class AcknowledgedWrites {
   readonly #violated: Violated;
-  /** The highest acknowledged version. Nothing is deleted, so a copy that includes it has a version at least as high. */
+  /**
+   * The highest acknowledged version. Nothing is deleted, so a copy that includes it has a version at least as high.
+   */
   #latest = 0;
 
   constructor(violated: Violated) {

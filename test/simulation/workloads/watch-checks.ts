@@ -1,6 +1,6 @@
 /**
- * Judges what one watcher is given, by rules 19 to 22. The watched transactions form a chain: each raises the head by one,
- * and its other writes follow from that number. A watcher therefore knows exactly what must come next.
+ * Judges what one watcher is given, by rules 19 to 22. The watched transactions form a chain: each raises the head by
+ * one, and its other writes follow from that number. A watcher therefore knows exactly what must come next.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
- * Watchers and live queries as a load. Each client watches a chain of transactions while it adds to the chain, and follows
- * two live queries whose results only rise: one that is woken by name, and one that is run in passes.
+ * Watchers and live queries as a load. Each client watches a chain of transactions while it adds to the chain, and
+ * follows two live queries whose results only rise: one that is woken by name, and one that is run in passes.
  * @module
  */
 

@@ -1,5 +1,5 @@
-// The law: whichever call of the file system fails during a start, the start succeeds or rejects with a typed error that
-// names the directory, and the next start finds the data.
+// The law: whichever call of the file system fails during a start, the start succeeds or rejects with a typed error
+// that names the directory, and the next start finds the data.
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";

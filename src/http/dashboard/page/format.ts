@@ -45,8 +45,8 @@ export function hexDump(hex: string): string {
 const MAX_INDENT_LEVELS = 20;
 
 /**
- * Indents a JSON object or array; `undefined` for any other text. Only white space changes, because `JSON.parse` would round
- * large numbers and drop repeated keys.
+ * Indents a JSON object or array; `undefined` for any other text. Only white space changes, because `JSON.parse` would
+ * round large numbers and drop repeated keys.
  */
 export function formattedJson(text: string): string | undefined {
   try {

@@ -16,7 +16,10 @@ export function elWith(selector: string, props: Record<string, unknown>, ...chil
   return h(tag, { class: classes.join(" ") || undefined, ...props }, ...children);
 }
 
-/** Control characters, direction marks, invisible characters and unpaired surrogates, with which one name could imitate another. */
+/**
+ * Control characters, direction marks, invisible characters and unpaired surrogates, with which one name could imitate
+ * another.
+ */
 const HIDDEN = /([\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]+)/u;
 const HIDDEN_IN_BLOCK = /((?:(?![\n\t])[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}])+)/u;
 const ESCAPES: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };

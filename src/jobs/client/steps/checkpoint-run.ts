@@ -1,6 +1,6 @@
 /**
- * One run of a handler on a cluster that has no journals yet. As in version 2 of the machine, only results are recorded,
- * and a job waits for one thing at a time.
+ * One run of a handler on a cluster that has no journals yet. As in version 2 of the machine, only results are
+ * recorded, and a job waits for one thing at a time.
  * @module
  */
 

@@ -10,7 +10,10 @@ import type { AttemptControl } from "../attempt-control.ts";
 import { backOff } from "../connection.ts";
 import { TIMEOUTS } from "../timeouts.ts";
 
-/** Calls `retry` after each pause until it returns true, and returns whether it has. The time limit does not run in a pause. */
+/**
+ * Calls `retry` after each pause until it returns true, and returns whether it has. The time limit does not run in a
+ * pause.
+ */
 export async function retryForQuota(attempt: AttemptControl, retry: () => Promise<boolean>): Promise<boolean> {
   const { connection } = attempt.owner;
   const until = connection.timers.now() + TIMEOUTS.quotaWaitMs;

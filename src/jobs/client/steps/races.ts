@@ -1,7 +1,7 @@
 /**
- * Finds the promises that have lost a race. A handler that has left a wait behind looks like one that is waiting for it,
- * unless the promise notes how it is used. The language defines what is observed here: `await` and the combinators read a
- * promise's `constructor`, and a combinator then calls `then` with the function that settles its own promise.
+ * Finds the promises that have lost a race. A handler that has left a wait behind looks like one that is waiting for
+ * it, unless the promise notes how it is used. The language defines what is observed here: `await` and the combinators
+ * read a promise's `constructor`, and a combinator then calls `then` with the function that settles its own promise.
  * @module
  */
 

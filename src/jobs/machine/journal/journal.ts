@@ -106,8 +106,8 @@ export class Journal {
   }
 
   /**
-   * The records from `from` on, as far as they fit. The worker has the values of the steps from `ownFrom` on. If that is
-   * given, the page has at least one record.
+   * The records from `from` on, as far as they fit. The worker has the values of the steps from `ownFrom` on. If that
+   * is given, the page has at least one record.
    */
   page(from: number, maxBytes: number, date: number, ownFrom: number = Infinity): [page: JournalPage, bytes: number] {
     const records: JournalRecord[] = [];
@@ -125,8 +125,8 @@ export class Journal {
   }
 
   /**
-   * The name must have no open record. Returns false if the value does not fit. The record is then a failure, so that its
-   * work is not repeated.
+   * The name must have no open record. Returns false if the value does not fit. The record is then a failure, so that
+   * its work is not repeated.
    */
   append(record: JournalRecord, isReserved: boolean = false): boolean {
     const { name, kind, state, at, until, value, error } = record;
@@ -158,7 +158,9 @@ export class Journal {
     this.append({ name, kind, ...ending });
   }
 
-  /** Ends the records whose time has come. It precedes every other change, so the order holds even if a tick is late. */
+  /**
+   * Ends the records whose time has come. It precedes every other change, so the order holds even if a tick is late.
+   */
   expire(date: number): void {
     if (this.#waits.dueAt > date) return;
     const timers = this.#decodedTimers();
@@ -175,8 +177,8 @@ export class Journal {
   }
 
   /**
-   * Removes the last records of these names that pass the test, down to the last start of an undo, and returns them. Their
-   * calls must have ended. The later records get new indexes.
+   * Removes the last records of these names that pass the test, down to the last start of an undo, and returns them.
+   * Their calls must have ended. The later records get new indexes.
    */
   remove(names: ReadonlySet<string>, test: (record: JournalRecord) => boolean): JournalRecord[] {
     const { floor = -1 } = this.undos ?? {};

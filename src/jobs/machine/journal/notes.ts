@@ -23,7 +23,10 @@ export interface History {
   readonly tries: number;
   /** Whether one of the errors has used up an attempt, so that the step's success renews the job's attempts. */
   readonly renews: boolean;
-  /** The calls between catching one of the errors and rethrowing it. A run in which the step succeeds need not make them. */
+  /**
+   * The calls between catching one of the errors and rethrowing it. A run in which the step succeeds need not make
+   * them.
+   */
   readonly cleanup?: readonly string[];
   /** Of the first attempt that reported a `cleanup`. */
   readonly token?: bigint;

@@ -95,8 +95,8 @@ export function prepared(execution: Execution, job: Job): Job {
 }
 
 /**
- * For an operator's retry: forgets the failures that ended the job. A child that still exists keeps its own steps, so the
- * job waits for it again. The caller writes the row, and retries these children.
+ * For an operator's retry: forgets the failures that ended the job. A child that still exists keeps its own steps, so
+ * the job waits for it again. The caller writes the row, and retries these children.
  */
 export function forgiven(execution: Execution, job: Job, failedSteps: boolean): [row: Job, children: JobRef[]] {
   const { tables, date } = execution;
@@ -199,7 +199,10 @@ export function endChild(execution: Execution, link: ParentLink, ref: JobRef, ch
   writeAndWake(execution, journal.row({ ...parent, extras }), wakeDelayOf(journal, date - open.at));
 }
 
-/** The delay grows with the age of a fan-out, so the number of its replays grows only with the logarithm of its duration. */
+/**
+ * The delay grows with the age of a fan-out, so the number of its replays grows only with the logarithm of its
+ * duration.
+ */
 function wakeDelayOf({ waits }: Journal, ageMs: number): number {
   if (waits.children < FAN_OUT || waits.endedChildren <= PROMPT_CHILDREN) return 0;
   return Math.min(MAX_FAN_OUT_DELAY_MS, Math.max(MIN_FAN_OUT_DELAY_MS, Math.ceil(ageMs / 4)));

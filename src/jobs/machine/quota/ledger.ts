@@ -110,7 +110,10 @@ export class Ledger extends Balance {
     else this.childBytes.set(parent.queue, total);
   }
 
-  /** The group's bytes, if this is its first or last job. A delayed job counts, since nothing can refuse it when it is due. */
+  /**
+   * The group's bytes, if this is its first or last job. A delayed job counts, since nothing can refuse it when it is
+   * due.
+   */
   #countGroup(queue: QueueBalance, job: Job, change: 1 | -1): number {
     const { group } = job.extras;
     if (group === undefined || this.#costs.group === undefined) return 0;

@@ -17,7 +17,9 @@ const MAX_RUNNING_WHEN_FULL = 4096;
 export const OUT_OF_QUOTA =
   "JobOutOfRoom: begun jobs have used up the quota and its reserve; store less in steps, or add memory";
 
-/** A queue stops while its begun jobs could still double in size. Jobs without steps store nothing, and never stop it. */
+/**
+ * A queue stops while its begun jobs could still double in size. Jobs without steps store nothing, and never stop it.
+ */
 export function holdsBackFreshJobs(tables: Tables, queue: JobQueue, running: number = queue.ready.held): boolean {
   const { shortage, rules, ledger } = tables;
   if (shortage === undefined) return false;
@@ -62,7 +64,9 @@ export function hasQuotaForOther(tables: Tables, queue: string, resultBytes: num
   return resultBytes <= RESERVED_RESULT_BYTES || !isOutOfQuota(tables, queue, resultBytes);
 }
 
-/** The position of a job that wakes. If begun jobs took turns, all would grow before any ends, so the oldest goes first. */
+/**
+ * The position of a job that wakes. If begun jobs took turns, all would grow before any ends, so the oldest goes first.
+ */
 export function resumeAt({ shortage }: Tables, { addedAt }: Job, at: number): number {
   return shortage === undefined ? at : Math.min(at, addedAt);
 }

@@ -14,14 +14,16 @@ import { hasBegun, type Job, levelNeededBy } from "./rows.ts";
 /** What a worker may take. */
 export interface Taker {
   readonly level: JobsVersion;
-  /** How many retries of lost attempts its session would run with one more; `Infinity` if those it runs allow no more. */
+  /**
+   * How many retries of lost attempts its session would run with one more; `Infinity` if those it runs allow no more.
+   */
   readonly lostAttempts: number;
   readonly onlyBegun: boolean;
 }
 
 /**
- * Not every worker may take every job, so jobs are sorted within lanes. A job that has begun is in a second lane too, for
- * the takers of only such jobs, and so does not change the order for the others.
+ * Not every worker may take every job, so jobs are sorted within lanes. A job that has begun is in a second lane too,
+ * for the takers of only such jobs, and so does not change the order for the others.
  */
 interface Lane {
   readonly number: number;

@@ -1,6 +1,6 @@
 /**
- * What the machine remembers of the last minute, from version 3: how many jobs finished, and the outcomes of those that a
- * queue's retention has deleted already. Without the outcomes, a fast job would be gone between `add` and `result`.
+ * What the machine remembers of the last minute, from version 3: how many jobs finished, and the outcomes of those that
+ * a queue's retention has deleted already. Without the outcomes, a fast job would be gone between `add` and `result`.
  * @module
  */
 

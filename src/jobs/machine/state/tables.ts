@@ -98,7 +98,9 @@ export class Tables {
   salt: { readonly text: string; readonly afterOrder: number } | undefined;
   /** How many finished jobs have given up their data to free memory. */
   dropped = 0;
-  /** Set by the migration. Idle workers learn of the new version only from a reply, so the next tick makes them call. */
+  /**
+   * Set by the migration. Idle workers learn of the new version only from a reply, so the next tick makes them call.
+   */
   owesResync = false;
   /** What the primary has last logged about the free quota. */
   shortage: SharedShortage | undefined;
@@ -292,8 +294,9 @@ export class Tables {
   }
 
   /**
-   * Inserts, replaces or deletes a worker, which never changes its queue. Up to version 3 the row that leaves the indexes
-   * is the one that the caller has `read`, even if that is stale: logs of those versions must replay as they ran.
+   * Inserts, replaces or deletes a worker, which never changes its queue. Up to version 3 the row that leaves the
+   * indexes is the one that the caller has `read`, even if that is stale: logs of those versions must replay as they
+   * ran.
    */
   writeWorker(read: Worker | undefined, worker: Worker | undefined): void {
     const { queue: name, session, number } = (worker ?? read) as Worker;

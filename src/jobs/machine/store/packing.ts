@@ -1,6 +1,6 @@
 /**
- * A job as bytes: its sort fields, then the rest. Snapshots of version 3 hold these bytes and its account counts them, so
- * a change needs a new machine version.
+ * A job as bytes: its sort fields, then the rest. Snapshots of version 3 hold these bytes and its account counts them,
+ * so a change needs a new machine version.
  * @module
  */
 import { Reader, Writer } from "../../../protocol/codec/bytes.ts";
@@ -63,8 +63,8 @@ export function pack(job: Job): Uint8Array {
 }
 
 /**
- * `hold` turns a view of the data or result into what the job keeps. The literal is in the order of that in `insert`, so
- * that all rows have the same shape in the engine.
+ * `hold` turns a view of the data or result into what the job keeps. The literal is in the order of that in `insert`,
+ * so that all rows have the same shape in the engine.
  */
 export function unpack(bytes: Uint8Array, hold: (view: Uint8Array) => Encoded = copyOf): Job {
   const reader = new Reader(bytes, fields.at(bytes, 0).endOf(DEBOUNCE));

@@ -1,7 +1,7 @@
 /**
- * Holds byte strings outside the heap (docs/internals/job-store.md). They are appended to segments. While a snapshot may
- * read a segment only the last byte of a record can change there, so the snapshot remembers just the addresses and those
- * bytes. Handles and addresses differ between replicas: no answer, account or snapshot may depend on them.
+ * Holds byte strings outside the heap (docs/internals/job-store.md). They are appended to segments. While a snapshot
+ * may read a segment only the last byte of a record can change there, so the snapshot remembers just the addresses and
+ * those bytes. Handles and addresses differ between replicas: no answer, account or snapshot may depend on them.
  * @module
  */
 import { putU32, u32At } from "../../../protocol/codec/bytes.ts";
@@ -65,7 +65,10 @@ interface Segment {
 export class MemoryRecords implements Records {
   readonly #segments: (Segment | undefined)[] = [];
   readonly #freeNumbers: number[] = [];
-  /** Two words for each handle: its segment above its last byte, and its start; or `NO_SEGMENT`, and the next free handle. */
+  /**
+   * Two words for each handle: its segment above its last byte, and its start; or `NO_SEGMENT`, and the next free
+   * handle.
+   */
   #pages: Int32Array[] = [];
   #handles = 0;
   #freeHandle: Handle = -1;

@@ -1,7 +1,7 @@
 /**
- * The head of a record, by which indexes sort it without decoding it: a date (f64), an order (u48), and fields that each
- * begin with their length as a varuint. A text has one byte for each UTF-16 unit below 0xff, and otherwise 0xff and two
- * bytes, so any string fits and compares as it does in JavaScript.
+ * The head of a record, by which indexes sort it without decoding it: a date (f64), an order (u48), and fields that
+ * each begin with their length as a varuint. A text has one byte for each UTF-16 unit below 0xff, and otherwise 0xff
+ * and two bytes, so any string fits and compares as it does in JavaScript.
  * @module
  */
 import { u32At, type Writer } from "../../../protocol/codec/bytes.ts";

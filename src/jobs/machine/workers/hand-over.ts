@@ -1,5 +1,6 @@
 /**
- * What a worker of level 4 is told besides: more about each job that it takes, and the failures that no handler has seen.
+ * What a worker of level 4 is told besides: more about each job that it takes, and the failures that no handler has
+ * seen.
  * @module
  */
 import { encodeShortLived } from "../../../protocol/codec/values.ts";
@@ -26,7 +27,10 @@ export function detailsOf(tables: Tables, job: Job): Partial<WorkReply["jobs"][n
   return { idempotencyKey, attempt, isUndoing: true, ...defined({ suspendedAt: job.extras.undoing!.suspendedAt }) };
 }
 
-/** A reading precedes the first command, and no two clusters log the same: it names a host and a fraction of a millisecond. */
+/**
+ * A reading precedes the first command, and no two clusters log the same: it names a host and a fraction of a
+ * millisecond.
+ */
 export function saltFrom(tables: Tables, reading: UptimeReading | undefined): void {
   if (reading === undefined) return;
   const { clockId, uptimeMs, wallMs } = reading;

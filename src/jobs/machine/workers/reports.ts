@@ -15,14 +15,19 @@ export type NextRun =
   | { readonly type: "retry"; readonly ms: number }
   /** Records a step without a value, and runs the job again after `ms`. */
   | { readonly type: "sleep"; readonly name: string; readonly ms: number }
-  /** Runs the job again once the message has come or `ms` have passed. A step of that name then has its value, or none. */
+  /**
+   * Runs the job again once the message has come or `ms` have passed. A step of that name then has its value, or none.
+   */
   | { readonly type: "wait"; readonly name: string; readonly ms?: number | undefined }
   /**
-   * From version 3. Like `retry`, for a commit into the job's own full queue, or an undo at the quota. Too many in a row
-   * fail the attempt or the undo.
+   * From version 3. Like `retry`, for a commit into the job's own full queue, or an undo at the quota. Too many in a
+   * row fail the attempt or the undo.
    */
   | { readonly type: "crowded"; readonly ms: number }
-  /** From version 3. Wakes the job that this attempt has suspended. Its next run is idle for `ms` before it suspends. A closing worker gives 0. */
+  /**
+   * From version 3. Wakes the job that this attempt has suspended. Its next run is idle for `ms` before it suspends. A
+   * closing worker gives 0.
+   */
   | { readonly type: "resume"; readonly ms: number }
   | Suspend;
 

@@ -1,6 +1,7 @@
 /**
- * Decides which workers to wake. A job is never pushed to a worker: a dead worker's session lives on for a while, and the job
- * would wait that long and lose an attempt. A notice wakes the worker, and the worker takes the job with a command.
+ * Decides which workers to wake. A job is never pushed to a worker: a dead worker's session lives on for a while, and
+ * the job would wait that long and lose an attempt. A notice wakes the worker, and the worker takes the job with a
+ * command.
  * @module
  */
 
@@ -14,8 +15,8 @@ import { type Worker, workerKey } from "../state/rows.ts";
 import { freeSlotsOf, nextJob } from "./starting.ts";
 
 /**
- * Wakes one idle worker for each job that may start, the longest idle first. Every log entry that may let a job start calls
- * this. So while an idle worker could take a job, its queue also has a woken worker with a timer.
+ * Wakes one idle worker for each job that may start, the longest idle first. Every log entry that may let a job start
+ * calls this. So while an idle worker could take a job, its queue also has a woken worker with a timer.
  */
 export function wakeForJobs(execution: Execution, name: string): void {
   if (execution.wakeUps === undefined) wakeQueue(execution, name);
@@ -70,7 +71,9 @@ function wakeWorker({ tables, date, notify }: Execution, worker: Worker): void {
   if (worker.state === "idle") tables.writeWorker(worker, { ...worker, state: "woken", at: date + WAKE_TIMEOUT_MS });
 }
 
-/** A woken worker has not called. If it is only slow, it will still call, because it has the notice or gets a `resync`. */
+/**
+ * A woken worker has not called. If it is only slow, it will still call, because it has the notice or gets a `resync`.
+ */
 export function onWakeTimeout(execution: Execution, worker: Worker): void {
   execution.tables.writeWorker(worker, { ...worker, state: "busy" });
   const queue = execution.tables.queueOf(worker);

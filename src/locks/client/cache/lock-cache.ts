@@ -1,6 +1,7 @@
 /**
- * Everything that the lock client asks of its cache (docs/internals/lock-protocol.md). While nothing is cached, the questions
- * answer `false` or `undefined` and the events do nothing, so the path of an uncached lock can be read without this folder.
+ * Everything that the lock client asks of its cache (docs/internals/lock-protocol.md). While nothing is cached, the
+ * questions answer `false` or `undefined` and the events do nothing, so the path of an uncached lock can be read
+ * without this folder.
  * @module
  */
 import type { CachedGrantId, Listed, LockMode, LockNotice } from "../../machine/messages.ts";
@@ -18,8 +19,9 @@ export interface LockCache {
 
   readonly isEmpty: boolean;
   /**
-   * Whether this event-loop iteration has lasted long. A task that only takes and releases cached locks would never let it
-   * end, so no revocation would be read and no keep-alive sent. The next request must then wait for the end. Reads the clock.
+   * Whether this event-loop iteration has lasted long. A task that only takes and releases cached locks would never let
+   * it end, so no revocation would be read and no keep-alive sent. The next request must then wait for the end. Reads
+   * the clock.
    */
   readonly isLongIteration: boolean;
   has(name: string): boolean;

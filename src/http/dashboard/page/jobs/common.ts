@@ -14,7 +14,9 @@ import { badge, button, el, elWith, NONE, notice, type Tone, userText, type View
 import { encodedName } from "../key-links.ts";
 
 export interface JobsProps {
-  /** False while the cluster runs version 1 of the machine, which has no limits, pause, bulk changes or reverse order. */
+  /**
+   * False while the cluster runs version 1 of the machine, which has no limits, pause, bulk changes or reverse order.
+   */
   readonly hasControls: boolean;
 }
 
