@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret } from "../../mod.ts";
+import { CREDENTIAL_SEPARATOR } from "../../src/client/connection/credential.ts";
 import { offerOf } from "../../src/host/offer.ts";
 import { credentialsFrom } from "../../src/host/reach.ts";
 import { nodeSettingsOf } from "../../src/host/settings.ts";
@@ -39,7 +40,7 @@ test("while a directory has no owner, a process has a credential for each secret
   await until("the process has met the second owner", () => sharing.lender.about !== first);
   await killSecond();
   await sharing.leave();
-  assert.is((await credentials()).split("\0").length, 2);
+  assert.is((await credentials()).split(CREDENTIAL_SEPARATOR).length, 2);
 });
 
 test.run();
