@@ -45,9 +45,11 @@ export function findRuntime(name: RuntimeName): Runtime | undefined {
 
 /**
  * Node, Bun and Deno, as far as they are here. Under Node all count, so that a broken `npm ci` cannot hide two of them.
+ * But `deno install` brings no Bun, and `deno task test` also runs suites on a Node that it finds.
  */
 export function presentRuntimes(): RuntimeName[] {
-  return (["node", "bun", "deno"] as const).filter((name) => OWN_NAME === "node" || findRuntime(name));
+  const needsAll = OWN_NAME === "node" && !existsSync(join(root, "node_modules", ".deno"));
+  return (["node", "bun", "deno"] as const).filter((name) => needsAll || findRuntime(name));
 }
 
 /** Like {@link findRuntime}, for runtimes that `npm ci` always brings. */
