@@ -36,6 +36,8 @@ function blamedBy({ code, message, data }: ViewstampError): readonly string[] {
   if (code === "DataInUse" || code === "StorageFailed") return ["data"];
   if (code === "AddressInUse") return ["listen", "cluster"];
   if (code !== "InvalidOptions") return [];
+  // The `cluster` of a single node is made of its `listen`.
+  if (data["option"] === "cluster" && message.startsWith("not an address")) return ["listen", "cluster"];
   // A bad address has `cluster` as its option, even in `listen`. A conflict names its other option only in its text.
   const option = message.startsWith("listen ") ? "listen" : String(data["option"]);
   return [option, ...(message.match(/\b[a-z]+([A-Z][a-z]+)+\b/g) ?? [])];

@@ -19,6 +19,7 @@ test("the message gains the variable, and keeps its code and data", async () => 
     ["VIEWSTAMP_LISTEN", "listen", "nowhere"],
     ["VIEWSTAMP_LISTEN", "listen", taken],
     ["VIEWSTAMP_DATA", "data", file],
+    ["VIEWSTAMP_LISTEN", "listen", "http://no-port"],
   ]) {
     const failure = (given) => opened({ data: newDirectory(), [option]: given }).catch((error) => error);
     process.env[variable] = String(value);
