@@ -4,8 +4,8 @@
 // and delivered, and its latency ends at the delivery. A lost or repeated message fails the run. The products take
 // turns under load.
 //
-//   --rows=quiet,1,64,64:8 the messages in flight, and the channels that they go to in rotation, up to 8. With several,
-//                            viewstamp cannot pack a burst into one key. `quiet` sends one message at a time,
+//   --rows=quiet,1,64,64:8   the messages in flight, and the channels that they go to in rotation, up to 8. With
+//                            several, viewstamp cannot pack a burst into one key. `quiet` sends one message at a time,
 //                            20 ms apart.
 //   --ms=500                 the length of a turn; each row begins with a warm-up of three turns
 //   --rounds=5               the turns of each product for each row

@@ -5,9 +5,10 @@
 //   apt-get install etcd-server zookeeper redis-server
 //   npm install --prefix FOLDER etcd3@1.1.2 node-zookeeper-client@1.1.3 ioredis@6.0.0 @sesamecare-oss/redlock@1.4.0
 //
-//   --peers=FOLDER has the clients; its subfolder `root` may have the Debian packages, unpacked with `dpkg -x`
-//   --tables=quiet,loaded,gap what to measure; add `jobs` for the rows of ../jobs.ts, beside BullMQ, and `restarts` for
-//                               those of restarts.ts, which need git history
+//   --peers=FOLDER              has the clients; its subfolder `root` may have the Debian packages, unpacked with
+//                               `dpkg -x`
+//   --tables=quiet,loaded,gap   what to measure; add `jobs` for the rows of ../jobs.ts, beside BullMQ, and `restarts`
+//                               for those of restarts.ts, which need git history
 //   --rows=put,task             only these quiet and loaded rows, of: put, get, lock, handOver, task, idle
 //   --warm-calls=20000          the calls of each row before the second quiet table
 //   --rounds=9                  the slices of each product for each row

@@ -3,10 +3,12 @@
 // VIEWSTAMP_POSTGRES. The rest is installed in a temporary folder. Restate also needs Node 22 or later, and root and
 // `ip`, for a network namespace.
 //
-//   --rows=0:1,3:1,3:64 the steps of a job, and the jobs in flight; `3:quiet` rests 20 ms, and gives 1 / the median
-//   time --ms=700 the length of a turn --rounds=5 the turns of each product for each row; the figures are their medians
-//   --nodes=1,3 the tables --beside=Restate,DBOS,BullMQ the other products. A release such as 0.4.0 is built from git
-//   history.
+//   --rows=0:1,3:1,3:64            steps and jobs in flight; `3:quiet` rests 20 ms, and gives 1 / the median time
+//   --ms=700                       the length of a turn
+//   --rounds=5                     the turns of each product for each row; the figures are their medians
+//   --nodes=1,3                    the tables
+//   --beside=Restate,DBOS,BullMQ   the other products. A release such as 0.4.0 is built from git history, and
+//                                  `no-thread` is a single node with `thread: false`.
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync } from "node:fs";
@@ -34,7 +36,9 @@ const PACKAGES = {
   Restate: ["@restatedev/restate-server@1.8.1", "@restatedev/restate-sdk@1.17.2"],
   DBOS: ["@dbos-inc/dbos-sdk@5.3.0"],
   BullMQ: ["bullmq@6.9.0", "ioredis@6.2.0"],
+  "no-thread": [],
 };
+const ONE_NODE_ONLY = ["DBOS", "BullMQ", "no-thread"];
 const TURN_MS = Number(options.ms);
 const others = options.beside.split(",").filter(Boolean);
 for (const name of others)
@@ -58,11 +62,11 @@ interface Started {
   stop(): Promise<void>;
 }
 
-async function viewstamp(cli: string, nodes: number): Promise<Started> {
+async function viewstamp(cli: string, nodes: number, more: object = {}): Promise<Started> {
   const { urls, servers = [] } = nodes === 1 ? {} : await startViewstamp([cli]);
   const place = nodes === 1 ? { data: join(newDirectory(), "data") } : { cluster: urls };
   return {
-    settings: { product: "viewstamp", module: join(cli, "../../mod.js"), ...place },
+    settings: { product: "viewstamp", module: join(cli, "../../mod.js"), ...place, ...more },
     stop: () => stopServers(servers),
   };
 }
@@ -130,8 +134,10 @@ async function bullmq(): Promise<Started> {
   return { settings: { product: "bullmq", host: "127.0.0.1", port }, stop: () => stopServers([server]) };
 }
 
+const installed = join(project.folder, "node_modules/viewstamp/dist/entry/cli.js");
 const starters = {
-  viewstamp: (nodes) => viewstamp(join(project.folder, "node_modules/viewstamp/dist/entry/cli.js"), nodes),
+  viewstamp: (nodes) => viewstamp(installed, nodes),
+  "no-thread": (nodes) => viewstamp(installed, nodes, { thread: false }),
   Restate: restate,
   DBOS: dbos,
   BullMQ: bullmq,
@@ -170,7 +176,7 @@ async function measure(children: ChildProcess[], row: string): Promise<string[]>
 
 console.log([`Node ${process.versions.node}`, ...packages].join(", "));
 for (const nodes of options.nodes.split(",").map(Number)) {
-  const names = ["viewstamp", ...others.filter((name) => nodes === 1 || !["DBOS", "BullMQ"].includes(name))];
+  const names = ["viewstamp", ...others.filter((name) => nodes === 1 || !ONE_NODE_ONLY.includes(name))];
   const started: Started[] = [];
   const children: ChildProcess[] = [];
   for (const name of names) {
