@@ -40,6 +40,7 @@ const REGRESSIONS = {
   "a stopping node that executes on after it began its last snapshot breaks no rule": 1798743403641756,
   "a notice goes to a session's newer connection after a late message on the older one": 1798793451951480,
   "a replay that ends in the step that answers a keep-alive breaks no rule": 1798793756934298,
+  "a session opens although each attempt queues behind another slow sync": 1799077477381571,
 };
 
 const IS_QUICK = process.env["VIEWSTAMP_SIM_QUICK"] !== undefined;

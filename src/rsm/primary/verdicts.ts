@@ -62,7 +62,7 @@ export class Verdicts {
   }
 
   /** An entry that queues behind a sync waits for two. That is no stall if the primary's own disk is about as slow. */
-  get #stallMs(): number {
+  get stallMs(): number {
     const { config, options } = this.#node;
     return Math.max(options.suspectMs, 2 * config.paces.of(config.self).lastMeanMs);
   }
@@ -77,7 +77,7 @@ export class Verdicts {
     }
     const isLinked = config.liveness.isLinked(peer.id);
     if (now - overdueSince > timeout(options, "stalledAcrossConnections")) return "stalled";
-    if (isLinked && now - (connection.waitingSince ?? now) > this.#stallMs) return "stalled";
+    if (isLinked && now - (connection.waitingSince ?? now) > this.stallMs) return "stalled";
     if (!isLinked && now - disconnectedSince > options.suspectMs) return "unreachable";
     if (config.suspicions.isSuspected(peer.id)) return "suspected";
     if (this.#isPaused(follower, now)) return "paused";
@@ -92,7 +92,7 @@ export class Verdicts {
     const ms = Math.max(inFlight.lagMs(now), waitedMs);
     config.paces.of(peer).record(ms, now, isLearner);
     if (!isLearner) return;
-    if (ms > this.#stallMs + inFlight.bytes / LEAST_SPEED.linkBytesPerMs) config.removals.acknowledgedLate(peer, now);
+    if (ms > this.stallMs + inFlight.bytes / LEAST_SPEED.linkBytesPerMs) config.removals.acknowledgedLate(peer, now);
     // Entries that a probe has sent again look prompt, although they have waited for longer.
     const isFirstSending = seqno > acked && !inFlight.isEmpty && now - reprobedAt > options.suspectMs;
     if (isFirstSending && ms < timeout(options, "reprobe")) config.removals.acknowledgedInTime(peer, now);
