@@ -41,6 +41,7 @@ const REGRESSIONS = {
   "a notice goes to a session's newer connection after a late message on the older one": 1798793451951480,
   "a replay that ends in the step that answers a keep-alive breaks no rule": 1798793756934298,
   "a session opens although each attempt queues behind another slow sync": 1799077477381571,
+  "a learner is admitted although a slow handler follows each of its acknowledgements": 1799077477382943,
 };
 
 const IS_QUICK = process.env["VIEWSTAMP_SIM_QUICK"] !== undefined;

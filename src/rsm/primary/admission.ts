@@ -35,6 +35,9 @@ export class Admission {
   readonly #node: Dependencies;
   readonly #vid: number;
   #attempt: Attempt | undefined;
+  #tickedAt: number | undefined;
+  /** The time between the last two ticks. Slow handlers can make it longer than a heartbeat. */
+  #tickGapMs = 0;
 
   constructor(node: Dependencies, vid: number) {
     this.#node = node;
@@ -59,7 +62,8 @@ export class Admission {
       learner.isSentThrough(log.end) &&
       (learner.inFlight.bytes <= options.maxInvokeBytes ||
         learner.inFlight.drainMs <= timeout(options, "admissionDrain")) &&
-      learner.isResponsive(now, options.heartbeatMs) &&
+      // Only a tick begins an admission, so an acknowledgement must count as recent until the next one.
+      learner.isResponsive(now, Math.max(options.heartbeatMs, this.#tickGapMs)) &&
       (isNeeded || this.#isWarmedUp(learner, now)) &&
       config.removals.isAdmissionDue(learner.peer, now, isNeeded) &&
       config.addresses.mayJoin(learner.peer.id) === "yes" &&
@@ -89,6 +93,8 @@ export class Admission {
   }
 
   tick(now: number): void {
+    this.#tickGapMs = now - (this.#tickedAt ?? now);
+    this.#tickedAt = now;
     const attempt = this.#attempt;
     if (attempt === undefined) return;
     const { peer } = attempt.learner;
