@@ -5,7 +5,7 @@
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { SnapshotWriter, Storage } from "../protocol/storage.ts";
-import type { NodeId, Viewstamp } from "../protocol/view.ts";
+import { type NodeId, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
 import type { CoreEvent } from "../rsm/events.ts";
 import { isCorruptSnapshot } from "../storage/errors.ts";
 
@@ -22,7 +22,8 @@ export interface SnapshotsOptions {
 /** One snapshot is written at a time: a new one abandons the one under way. */
 export class Snapshots {
   readonly #options: SnapshotsOptions;
-  readonly #toRead: { readonly to: NodeId; readonly at: Viewstamp; readonly index: number }[] = [];
+  /** The first read is in progress. */
+  #toRead: { readonly to: NodeId; readonly at: Viewstamp; readonly index: number }[] = [];
   #underWay: { abandon(): void } | undefined;
   /** Reads are dropped until the corrupt snapshot is replaced, because another one would fail the storage. */
   #isCorrupt = false;
@@ -74,6 +75,9 @@ export class Snapshots {
    */
   read(to: NodeId, at: Viewstamp, index: number): void {
     if (this.#isCorrupt) return;
+    // A learner that has moved to another snapshot must not wait for reads of the old one. Each would fail, and then
+    // wait for the log's writes.
+    this.#toRead = this.#toRead.filter((read, place) => place === 0 || read.to !== to || sameViewstamp(read.at, at));
     this.#toRead.push({ to, at, index });
     if (this.#toRead.length === 1) this.#readNext();
   }

@@ -240,6 +240,24 @@ test("a chunk is read for a learner, and a missing chunk is reported", async () 
   ]);
 });
 
+test("a learner's queued reads are dropped when it moves to another snapshot, and no others are", async () => {
+  const stage = new Stage();
+  await stage.start();
+  stage.disk.chunks = [chunk, chunk, chunk];
+  const newer = { vid: 1, seqno: 9 };
+  const inProgress = { to: "b", at, index: 0 };
+  const stale = [1, 2].map((index) => ({ to: "b", at, index }));
+  const ofAnother = { to: "c", at, index: 0 };
+  const wanted = [0, 1, 2].map((index) => ({ to: "b", at: newer, index }));
+  const reads = [inProgress, ...stale, ofAnother, ...wanted];
+  await perform(stage, ...reads.map((read) => ({ type: "readChunk", ...read }) as const));
+  await stage.clock.advance(50);
+  assert.equal(
+    stage.core.of("chunkRead"),
+    [inProgress, ofAnother, ...wanted].map((read) => ({ type: "chunkRead", ...read, bytes: chunk })),
+  );
+});
+
 test("a chunk that cannot be read because the storage has failed stops the replica", async () => {
   const stage = new Stage();
   const replica = await stage.start();

@@ -42,6 +42,7 @@ const REGRESSIONS = {
   "a replay that ends in the step that answers a keep-alive breaks no rule": 1798793756934298,
   "a session opens although each attempt queues behind another slow sync": 1799077477381571,
   "a learner is admitted although a slow handler follows each of its acknowledgements": 1799077477382943,
+  "a transfer that restarts with a newer snapshot does not wait for reads of the old one": 1799081133477175,
 };
 
 const IS_QUICK = process.env["VIEWSTAMP_SIM_QUICK"] !== undefined;
