@@ -16,7 +16,11 @@ async function hashesOn(runtime: Runtime, ...args: string[]): Promise<string[]> 
   const command = [...commandFor(runtime, PROGRAM), ...args];
   const { code, output, timedOut } = await runCommand(command, { limitMs: LIMIT_MS });
   if (code !== 0) throw new Error(`${runtime.name} ${timedOut ? "takes too long" : `ends with ${code}`}: ${output}`);
-  return output.trim().split("\n");
+  // Some simulated handlers outlast their abort on purpose, which draws a warning.
+  return output
+    .trim()
+    .split("\n")
+    .filter((line) => !line.startsWith("viewstamp: "));
 }
 
 /** Why there is nothing to compare here, if so. (The others are compared once: where Node is the one that asks.) */
