@@ -1,0 +1,56 @@
+// Signals work where a test environment or a polyfill has replaced the globals, and where a caller passes a stand-in.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { checkedController } from "../../src/client/checked-signal.ts";
+import { openTest } from "../../src/entry/testing.ts";
+
+class WithGetter extends EventTarget {
+  #aborted = false;
+  get aborted() {
+    return this.#aborted;
+  }
+  end() {
+    this.#aborted = true;
+  }
+}
+class WithField extends EventTarget {
+  aborted = false;
+  end() {
+    this.aborted = true;
+  }
+}
+
+for (const [name, Signal] of Object.entries({
+  "inherits its getter, as under happy-dom": class extends WithGetter {},
+  "assigns to a field, as in node-abort-controller": WithField,
+}))
+  test(`a checked signal reads as aborted if the global class ${name}`, () => {
+    const { AbortController, AbortSignal } = globalThis;
+    class Controller {
+      signal = new Signal();
+      abort() {
+        this.signal.end();
+      }
+    }
+    Object.assign(globalThis, { AbortController: Controller, AbortSignal: Signal });
+    try {
+      const { signal, abort } = checkedController(() => {});
+      assert.is(signal.aborted, false);
+      abort();
+      assert.is(signal.aborted, true);
+    } finally {
+      Object.assign(globalThis, { AbortController, AbortSignal });
+    }
+  });
+
+test("a request is granted if its signal is a stub or a proxy", async () => {
+  await using app = await openTest();
+  const members = { aborted: false, addEventListener() {}, removeEventListener() {}, throwIfAborted() {} };
+  const stub = Object.create(AbortSignal.prototype, Object.getOwnPropertyDescriptors(members));
+  const proxy = new Proxy(new AbortController().signal, {
+    get: (real, name) => (typeof real[name] === "function" ? real[name].bind(real) : real[name]),
+  });
+  for (const signal of [stub, proxy]) assert.is(await app.locks.request("a", { signal }, () => "held"), "held");
+});
+
+test.run();
