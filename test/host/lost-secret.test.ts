@@ -34,4 +34,15 @@ test("a node that has lost its secret warns once, whether listen or cluster give
   }
 });
 
+test("a former member that is now a client draws no warning", async () => {
+  const { a, b } = await clusterOf("a", "b");
+  const data = newDirectory();
+  // The member is secured, but stores no view before its peer has started.
+  await opened({ data, secret, id: "b", cluster: { a, b } });
+  await closeAll();
+  const { role, events } = await opened({ data, id: "b", cluster: { a } });
+  assert.is(role, "client");
+  assert.not.match(JSON.stringify(events), "last ran with a secret");
+});
+
 test.run();
