@@ -1,9 +1,11 @@
-// npm runs `prepare` when the package is installed from a git URL or a folder, which needs a build. It also runs it
-// after `npm ci` in a checkout, which needs none, and in `npm pack`, where `prepack` has built already. In those two
-// cases npm was started inside this folder.
+// npm runs `prepare` in an install from git or a folder, which needs a build. `npm ci` and `npm pack` need none here.
 import { realpathSync } from "node:fs";
 import { sep } from "node:path";
+import { readManifests, withEntries, writeJson } from "./entries.mjs";
 
-const startedIn = process.env.INIT_CWD;
+const { INIT_CWD: startedIn, _PACOTE_NO_PREPARE_: gitDependencies } = process.env;
 const isCheckout = startedIn !== undefined && (realpathSync(startedIn) + sep).startsWith(realpathSync(".") + sep);
 if (!isCheckout) await import("./build.mjs");
+// npm's temporary clone loses its sources as a tarball does: a deploy that is traced for Node would lack them on Bun.
+else if (gitDependencies)
+  writeJson("package.json", withEntries(readManifests(), { hasSources: false })["package.json"]);

@@ -101,7 +101,10 @@ export const WAYS: Readonly<Record<string, Way>> = {
     { cli: "deno run -A viewstamp" },
   ),
 
-  "git, by npm": fromGit('npm install --allow-git=root "git+file://$CLONE"'),
+  // A deploy that is traced for Node, as by Next.js, has no sources. Bun must still run it.
+  "git, by npm": fromGit(
+    'npm install --allow-git=root "git+file://$CLONE" && rm -rf node_modules/viewstamp/src node_modules/viewstamp/mod.ts',
+  ),
   "git, by pnpm": fromGit('pnpm add --allow-build="viewstamp@git+file://$CLONE" "git+file://$CLONE"'),
   // Yarn refuses `git+file:`.
   "git, by Yarn": fromGit('yarn add "viewstamp@$GIT_SERVER$CLONE/.git"'),
