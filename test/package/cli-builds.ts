@@ -194,6 +194,11 @@ needing(test, LINUX)("--version fails like any command if its output cannot be w
   assert.is.not(launched.status, 0);
 });
 
+test("--version exits although a preload keeps the process alive", () => {
+  write("alive.cjs", "setInterval(() => {}, 1000);");
+  assert.is(run("--version", { NODE_OPTIONS: "--require ./alive.cjs" }).answer.status, 0);
+});
+
 test("the launcher runs when Bun has minified it into an application that has a CLI of its own", () => {
   mkdirSync(join(cwd, "app/src/cli"), { recursive: true });
   write("app/src/cli/main.ts", 'console.log("the application");');
