@@ -1,8 +1,11 @@
-// Signals work where a test environment or a polyfill has replaced the globals, and where a caller passes a stand-in.
+// Signals under replaced globals, stand-ins for signals, and what a signal retains.
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { checkedController } from "../../src/client/checked-signal.ts";
 import { openTest } from "../../src/entry/testing.ts";
+import { collectGarbage } from "../harness/garbage.ts";
+import { NODE, needing } from "../harness/needs.ts";
 
 class WithGetter extends EventTarget {
   #aborted = false;
@@ -51,6 +54,21 @@ test("a request is granted if its signal is a stub or a proxy", async () => {
     get: (real, name) => (typeof real[name] === "function" ? real[name].bind(real) : real[name]),
   });
   for (const signal of [stub, proxy]) assert.is(await app.locks.request("a", { signal }, () => "held"), "held");
+});
+
+needing(test, NODE)("the signal of a finished flight does not retain its callback", async () => {
+  await using app = await openTest();
+  const signals = [];
+  const callbacks = [];
+  for (let n = 0; n < 20; n++) {
+    const run = ({ signal }) => signals.push(signal);
+    callbacks.push(new WeakRef(run));
+    await app.locks.singleFlight(`flight ${n}`, { ttlMs: 1 }, run);
+  }
+  await nextIteration();
+  collectGarbage();
+  assert.is(signals.length, 20);
+  assert.not.ok(callbacks.slice(0, -1).some((callback) => callback.deref()));
 });
 
 test.run();
