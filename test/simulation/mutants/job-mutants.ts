@@ -62,13 +62,17 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     'job?.state !== "cancelled") || job.holder !== undefined',
     'job?.state !== "cancelled")',
   ),
-  mutant(
-    "a handler is not told that its session is lost",
-    [28],
-    WORKER,
-    "for (const attempt of attempts) attempt.revoke(reason);",
-    "void [attempts, reason];",
-  ),
+  {
+    name: "jobs: a handler is not told that its session is lost",
+    rules: [28],
+    // The worker tells it, and so does a read of its signal.
+    patches: [
+      { file: WORKER, find: "for (const attempt of attempts) attempt.revoke(reason);", replace: "" },
+      { file: ATTEMPT, find: '=== this.session || this.#state !== "live") return;', replace: '!== "") return;' },
+    ],
+    overrides: { work: "jobs" },
+    why: "Only some runs of the default mix have jobs.",
+  },
   mutant(
     "a new job ignores the earlier jobs of its key",
     [28],
