@@ -41,6 +41,7 @@ test("a former member that is now a client draws no warning", async () => {
   await opened({ data, secret, id: "b", cluster: { a, b } });
   await closeAll();
   const { role, events } = await opened({ data, id: "b", cluster: { a } });
+  await closeAll();
   assert.is(role, "client");
   assert.not.match(JSON.stringify(events), "last ran with a secret");
 });
