@@ -42,4 +42,17 @@ test("with a right to the whole machine or to a prefix, the answer is InvalidInp
   assert.is(await (await login("kv:write:*")).outcome("POST /v1/machines/stock/zod", invalid), "403 Forbidden");
 });
 
+test("a number that parsing would change is refused, and the command does not run", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [stock] });
+  for (const amount of ["1234567890123456789", "1e400"]) {
+    const body = `{"sku":"1","amount":${amount}}`;
+    const response = await fetch(`${cluster.urls[0]!.replace("ws", "http")}/v1/machines/stock/zod`, {
+      method: "POST",
+      body,
+    });
+    assert.is(response.status, 400);
+    assert.match(await response.text(), amount);
+  }
+});
+
 test.run();
