@@ -56,6 +56,11 @@ export interface ExecutionStats {
 
 /** A lock could not be acquired, or is no longer held. `code` and `cause` give the reason. */
 export class ExecutionError extends ViewstampError {
+  /** Also true for the copy with which `job.step` rejects. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return value instanceof ViewstampError && value.name === "ExecutionError";
+  }
+
   /** `"ExecutionError"`, also in minified code. */
   override readonly name: string = "ExecutionError";
 
@@ -70,6 +75,11 @@ export class ExecutionError extends ViewstampError {
 
 /** The cause of an `ExecutionError` when another request held the resource for the whole wait. */
 export class ResourceLockedError extends ViewstampError {
+  /** Also true for the copy with which `job.step` rejects. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return value instanceof ViewstampError && value.name === "ResourceLockedError";
+  }
+
   /** `"ResourceLockedError"`, also in minified code. */
   override readonly name: string = "ResourceLockedError";
 }

@@ -12,7 +12,6 @@ const ROWS = "src/jobs/machine/state/rows.ts";
 const REPLAY = "src/jobs/client/steps/replay.ts";
 const ATTEMPT = "src/jobs/client/attempt.ts";
 const ERRORS = "src/jobs/client/steps/stored-errors.ts";
-const ORIGINALS = "src/jobs/client/steps/original-errors.ts";
 const FAILURES = "src/jobs/client/failures.ts";
 const THROWN = "src/jobs/client/steps/thrown.ts";
 const JOURNAL = "src/jobs/machine/journal/journal.ts";
@@ -190,27 +189,10 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["a replayed old branch counts as cleanup", REPLAY, "|| this.isOnOldBranch", "", "rethrew wrapped"],
     ["a replay stops at a failed commit", UNDO_RUN, "hasChecks && wentOn", "false", "commits"],
   ],
-  "original-errors": [
-    ["a replay gets only copies", DELIVERY, "if (isOwn) owner", "if (false) owner", "on its worker"],
-    ["a rethrown copy stays recorded", REPLAY, "one.isCopy ||", "", "another worker runs"],
-    ["an outdated original is replayed", ORIGINALS, "kept.tries < tries", "false", "failed again"],
-    ["an edited original is replayed", ORIGINALS, "=== bytes", "!== 0", "edits"],
-    ["an original that lacks a field is replayed", ORIGINALS, "=== kept.shape", "!== 0", "deletes a field"],
-    ["a used-up original is replayed", REPLAY, "passed.reverse()", "[]", "parses a nested field"],
-    ["needless originals are kept", ATTEMPT, "dropOriginal();", ";", "crowd"],
-    ["a done saga keeps its errors", ATTEMPT, "if (isDone &&", "if (false &&", "of done sagas"],
-    [
-      "an undone saga keeps its errors",
-      UNDO_RUN,
-      "deleteJob(this.#attempt.jobKey)",
-      'deleteJob("")',
-      "of undone sagas",
-    ],
-    ["a cancelled saga counts as done", ATTEMPT, '&& this.#state !== "stopping"', "", "just before its handler"],
-    ["an outage counts as a copy's fault", UNDO_RUN, "isCopy && calls", "calls", "throws a new error"],
-    ["a rethrown original counts as a copy", UNDO_RUN, "get(one)?.isCopy", "has(one)", "throws the original"],
-    ["a replay that differs idles", UNDO_RUN, "differs &&", "false &&", "frees its slot"],
-    ["a slow branch is never awaited", UNDO_RUN, "hasSlowBranches = true", "hasSlowBranches = false", "slow branch"],
+  "step-errors": [
+    ["a first run gets the original", DELIVERY, "standingFor(call.own?.thrown,", "call.own?.thrown ?? (", "one form"],
+    ["onError gets the copy", ERRORS, "originals.get(error as object) ??", "", "what the step threw"],
+    ["a lost error counts as a result", JOURNAL, "hasThrown && {", "false && {", "not named as finished"],
   ],
   "machine-undo": [
     ["a small result fails a job at the quota", COMMAND, "&& isSmallResult(record)", "&& false"],

@@ -28,6 +28,10 @@ export function forget(
   const names = new Set(failures.map(({ name }) => name));
   const steps = rules.renewsAttempts ? failures.filter(({ kind }) => kind === "step") : [];
   const histories = new Map(steps.map(({ name }) => [name, historyOf(journal, name)]));
+  for (const [name, history] of rules.keepsCaughtErrors ? histories : []) {
+    const index = journal.indexOf(name)!;
+    if (index < journal.length - 1) histories.set(name, { ...history, caught: journal.value(index) });
+  }
   const removed = journal.remove(
     new Set([...names, ...steps.map(({ name }) => historyNameOf(name))]),
     ({ name, kind, state }) => kind === "history" || (names.has(name) && state !== "forgotten"),

@@ -9,6 +9,7 @@ import { decode, encode } from "../state/encoded.ts";
 import { defined, type Job, type Waits, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import type { JournalPage, JournalRecord } from "../workers/reports.ts";
+import { HAS_THROWN } from "./notes.ts";
 
 /** A record is stored as `[kind, state, name, at, ms, rare fields, value]`, so it can be read without its value. */
 const HEAD_ITEMS = 6;
@@ -28,13 +29,15 @@ export class Journal {
   undos: Job["extras"]["undos"];
   readonly #store: Tables["journals"];
   readonly #cascades: Tables["cascades"];
+  readonly #rules: Tables["rules"];
   #ref: Job["extras"]["journal"];
   readonly #waits: { -readonly [Field in keyof Waits]: Waits[Field] };
   /** Decoded on first use, so that a step costs the same however many waits are open. */
   #timers: Timer[] | undefined;
 
-  constructor({ journals, cascades }: Tables, { extras }: Pick<Job, "extras">) {
+  constructor({ journals, cascades, rules }: Tables, { extras }: Pick<Job, "extras">) {
     this.#cascades = cascades;
+    this.#rules = rules;
     this.#store = journals;
     this.#ref = extras.journal;
     this.undos = extras.undos;
@@ -118,7 +121,8 @@ export class Journal {
       if (total + size > maxBytes && (records.length > 0 || ownFrom === Infinity)) break;
       total += size;
       const head = index >= ownFrom ? this.head(index) : undefined;
-      records.push(head?.kind === "step" ? head : recordOf(decodeValue(bytes)));
+      const isKnown = head?.kind === "step" && !(this.#rules.marksLostErrors && head.fault !== undefined);
+      records.push(isKnown ? head : recordOf(decodeValue(bytes)));
     }
     const { dueAt } = this.#waits;
     return [{ records, length: this.length, ...(dueAt < MAX_DATE && { dueInMs: dueAt - date }) }, total];
@@ -132,10 +136,7 @@ export class Journal {
     const { name, kind, state, at, until, value, error } = record;
     let bytes = bytesOf(record);
     const isFull = (value ?? error) !== undefined && !isReserved && !this.hasCapacityFor(bytes.length);
-    if (isFull)
-      bytes = bytesOf(
-        state === "open" ? { name, kind, state, at, until } : { name, kind, state: "failed", at, fault: "full" },
-      );
+    if (isFull) bytes = bytesOf(state === "open" ? { name, kind, state, at, until } : this.lost(record, "full"));
     if (state === "open") this.#count(kind, 1);
     if (until !== undefined) {
       const timers = this.#decodedTimers();
@@ -144,6 +145,12 @@ export class Journal {
     }
     this.#ref = this.#store.append(this.#ref, bytes, name);
     return !isFull;
+  }
+
+  /** The failure that stands for a record whose value has found no room. */
+  lost({ name, kind, at, error, fault: own }: JournalRecord, fault: "unstorable" | "full"): JournalRecord {
+    const hasThrown = this.#rules.marksLostErrors && error !== undefined && own === undefined;
+    return { name, kind, state: "failed", at, fault, ...(hasThrown && { value: HAS_THROWN }) };
   }
 
   /** Ends the open record of a message or a child. */

@@ -14,6 +14,9 @@ export const NOT_UNDONE = "not undone: ";
 /** The value of an undo that has run, but may have acted on a placeholder. */
 export const IN_DOUBT = "in doubt";
 
+/** The value of a failed record that stands for an error, and not for a result, that could not be stored. */
+export const HAS_THROWN = "has thrown";
+
 /** `job.version` is recorded as a nested step. The prefix leaves its name free for another. */
 export const VERSION_PREFIX = "version of ";
 
@@ -30,6 +33,8 @@ export interface History {
   readonly cleanup?: readonly string[];
   /** Of the first attempt that reported a `cleanup`. */
   readonly token?: bigint;
+  /** The last error that other records followed, as the worker stored it. */
+  readonly caught?: unknown;
 }
 
 export const undoNameOf = (call: string): string => UNDO + call;

@@ -6,7 +6,7 @@ import type { Execution, Reading } from "../execution.ts";
 import type { Job } from "../state/rows.ts";
 import type { JournalRecord } from "../workers/reports.ts";
 import { Journal } from "./journal.ts";
-import { callOf, VERSION_PREFIX } from "./notes.ts";
+import { callOf, HAS_THROWN, VERSION_PREFIX } from "./notes.ts";
 import { undoOf } from "./undos.ts";
 
 /** Whether a fresh start of the job could repeat a finished step. An unfinished child may still finish one. */
@@ -40,7 +40,12 @@ export function* stepsLeft(execution: Reading, job: Job, from: "start" | "firstU
     if (record.kind === "undo") {
       if (record.state === "started" && record.child === undefined && covers(undo)) outer.add(name);
       else outer.delete(name);
-    } else if (isInRange && (undo ?? "void") === "void" && hasFinished(record) && journal.indexOf(name) === index) {
+    } else if (
+      isInRange &&
+      (undo ?? "void") === "void" &&
+      journal.indexOf(name) === index &&
+      hasFinished(journal, index)
+    ) {
       const isCovered = record.outer === undefined ? outer.size > 0 : covers(undoOf(journal, record.outer)?.state);
       if (!record.isNested || (!isCovered && !name.startsWith(VERSION_PREFIX))) yield record;
     }
@@ -52,6 +57,8 @@ function covers(undo: JournalRecord["state"] = "void"): boolean {
   return undo !== "void" && undo !== "started";
 }
 
-function hasFinished({ kind, state, fault }: JournalRecord): boolean {
-  return (kind === "step" || kind === "child") && (state === "done" || fault === "unstorable" || fault === "full");
+function hasFinished(journal: Journal, index: number): boolean {
+  const { kind, state, fault } = journal.head(index);
+  if (kind !== "step" && kind !== "child") return false;
+  return state === "done" || ((fault === "unstorable" || fault === "full") && journal.value(index) !== HAS_THROWN);
 }
