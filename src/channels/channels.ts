@@ -28,7 +28,9 @@ export function createChannels<Messages extends object = Record<string, unknown>
   const toWrite = (channel: string, message: unknown): KvPut => writeOf(prefix, publisherId, channel, message);
   return {
     async publish(channel, message) {
-      await outbox.add(toWrite(channel, message));
+      const write = toWrite(channel, message);
+      outbox.checkCapacity("await some before you publish more", write);
+      await outbox.add(write);
     },
     toWrite,
     subscribe: subscribe.bind(undefined, { store, prefix, closed: closing.signal }) as Channels<Messages>["subscribe"],

@@ -2,42 +2,56 @@
  * Sends published messages in order, one transaction at a time, so that a burst takes only one of the handle's calls.
  * @module
  */
-import type { KvPut } from "../kv/calls.ts";
+import type { KvDelete, KvPut, KvTransaction } from "../kv/calls.ts";
 import { PAGE_BYTES } from "../kv/pages.ts";
 import { entryBytes } from "../kv/values.ts";
 import { hasCode, ViewstampError } from "../protocol/errors.ts";
 import { joined, pathOf } from "./messages.ts";
-import type { ChannelStore } from "./types.ts";
 
 export const MAX_WAITING_BYTES: number = 32 * 1024 * 1024;
 /** Counts a message's promise, and keeps a batch below the 1000 writes of a transaction. */
 const OVERHEAD_BYTES = 128;
 
+type Write = KvPut | KvDelete;
+
+interface Store {
+  transact(input: KvTransaction): Promise<unknown>;
+}
+
 interface Waiting {
-  readonly write: KvPut;
+  readonly write: Write;
   readonly bytes: number;
   resolve(): void;
   reject(error: unknown): void;
 }
 
 export class Outbox {
-  readonly #store: ChannelStore;
+  readonly #store: Store;
   /** Oldest first, including the batch that is being sent. */
   readonly #waiting: Waiting[] = [];
   #bytes = 0;
   /** Resolves when nothing waits any more. */
   draining: Promise<void> | undefined;
 
-  constructor(store: ChannelStore) {
+  constructor(store: Store) {
     this.#store = store;
   }
 
-  add(write: KvPut): Promise<void> {
-    const bytes = entryBytes(write.key, write.value) + OVERHEAD_BYTES;
-    if (this.#bytes + bytes > MAX_WAITING_BYTES) {
-      const text = `${MAX_WAITING_BYTES >> 20} MiB of messages wait for the cluster; await some before you publish more`;
-      throw new ViewstampError("Overloaded", text);
-    }
+  get isFull(): boolean {
+    return this.#bytes >= MAX_WAITING_BYTES;
+  }
+
+  /** Call it before `add`. Without `write`, the next message may exceed the limit, whatever its number of writes. */
+  checkCapacity(remedy: string, write?: Write): void {
+    if (write === undefined ? !this.isFull : this.#bytes + bytesOf(write) <= MAX_WAITING_BYTES) return;
+    throw new ViewstampError(
+      "Overloaded",
+      `${MAX_WAITING_BYTES >> 20} MiB of messages wait for the cluster; ${remedy}`,
+    );
+  }
+
+  add(write: Write): Promise<void> {
+    const bytes = bytesOf(write);
     this.#bytes += bytes;
     this.draining ??= Promise.resolve().then(() => this.#drain());
     return new Promise((resolve, reject) => this.#waiting.push({ write, bytes, resolve, reject }));
@@ -66,11 +80,15 @@ export class Outbox {
   }
 
   /** At most one page of a watch, so that a subscriber reads as much in a round trip as a publisher writes. */
-  #nextBatch(maxCount: number): KvPut[] {
-    const writes: KvPut[] = [];
+  #nextBatch(maxCount: number): Write[] {
+    const writes: Write[] = [];
+    const keys = new Set<string>();
     let total = 0;
     for (const { write, bytes } of this.#waiting) {
       total += bytes;
+      // A transaction takes each key once.
+      if (keys.has(write.key)) break;
+      keys.add(write.key);
       if (writes.length >= maxCount || (writes.length > 0 && total > PAGE_BYTES)) break;
       writes.push(write);
     }
@@ -84,6 +102,10 @@ export class Outbox {
   }
 }
 
+function bytesOf(write: Write): number {
+  return entryBytes(write.key, "value" in write ? write.value : "") + OVERHEAD_BYTES;
+}
+
 function withAdvice(error: unknown): unknown {
   if (!hasCode(error, "Closed")) return error;
   const remedy = "await channels.close(), or io.close() with Socket.IO, before app.close()";
@@ -92,7 +114,7 @@ function withAdvice(error: unknown): unknown {
 }
 
 /** Whether nothing was written, and the cause may be a single channel, or a size above the nodes' `maxBodyBytes`. */
-function mayPassInParts(writes: readonly KvPut[], error: unknown): boolean {
+function mayPassInParts(writes: readonly Write[], error: unknown): boolean {
   if (!hasCode(error, "Forbidden", "InvalidInput") || error.outcomeUnknown) return false;
   return (error.code === "Forbidden" ? new Set(writes.map(pathOf)).size : writes.length) > 1;
 }

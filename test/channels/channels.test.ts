@@ -74,6 +74,12 @@ test("bad input is refused, and writes nothing", async () => {
   const large = ["x".repeat(65_535), new Uint8Array(131_073)];
   for (const message of [undefined, () => {}, { n: 1n }, new Map(), new ArrayBuffer(1), Promise.resolve(), ...large])
     await rejection(channels.publish("a", message), "InvalidInput");
+  const bytes = [Uint8Array.of(1), Buffer.from("a"), new ArrayBuffer(1)];
+  for (const lost of [new Map([[1, 2]]), new Set([1]), new Error("a"), /a/, NaN, Infinity, new Date(NaN), ...bytes])
+    for (const message of [{ lost }, [{ deep: { lost } }], { toJSON: () => ({ lost }) }]) {
+      assert.match((await rejection(channels.publish("a", message), "InvalidInput")).message, '"lost"');
+      assert.throws(() => channels.toWrite("a", message), /would not arrive/);
+    }
   for (const name of ["", 7, null, {}, "a/#b", "x".repeat(1025)]) {
     await rejection(channels.publish(name, 1), "InvalidInput");
     await rejection(listen(channels, name), "InvalidInput");
