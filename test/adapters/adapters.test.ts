@@ -14,6 +14,7 @@ import { verrouStore } from "../../src/adapters/verrou.ts";
 import { startCluster } from "../../src/entry/cluster.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks, locks, ViewstampError } from "../../src/entry/locks.ts";
+import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 
 test("node-cron: of three instances one runs a scheduled time and two skip it", async () => {
@@ -70,7 +71,7 @@ test("express-rate-limit: a decrement that is made or arrives after its window l
     if (input.by < 0 && input.key.endsWith("arrives")) await nextWindow("arrives");
     return client.increment(input);
   };
-  const store = rateLimitStore({ ...client, increment: slowDecrements });
+  const store = rateLimitStore({ ...client, increment: slowDecrements }, { prefix: "rate-limit/" });
   store.init({ windowMs: 200 });
   for (const key of ["made", "arrives"]) {
     await store.increment(key);
@@ -80,9 +81,11 @@ test("express-rate-limit: a decrement that is made or arrives after its window l
   }
 });
 
-test("express-rate-limit: two limiters share one count", async () => {
+test("express-rate-limit: the limiters of two instances share one count", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: kv });
-  const stores = [rateLimitStore(await cluster.connect()), rateLimitStore(await cluster.connect())];
+  const stores = [await cluster.connect(), await cluster.connect()].map((one) =>
+    rateLimitStore(one, { prefix: "all/" }),
+  );
   const app = express();
   for (const [n, store] of stores.entries())
     app.get(`/${n}`, rateLimit({ windowMs: 600_000, limit: 3, store, keyGenerator: () => "user" }), (_, res) =>
@@ -112,6 +115,18 @@ test("express-rate-limit: two limiters share one count", async () => {
   } finally {
     server.close();
   }
+});
+
+test("express-rate-limit: a store without a prefix, or for a second limiter, is refused", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const client = await cluster.connect();
+  for (const options of [undefined, {}, { prefix: "" }, { prefix: "a/", windowMs: 1 }])
+    assert.throws(() => rateLimitStore(client, options), /prefix|windowMs/);
+  const store = rateLimitStore(client, { prefix: "a/" });
+  store.init({ windowMs: 1000 });
+  assert.throws(() => store.init({ windowMs: 1000 }), /once for each/);
+  await rejection(store.increment("ada"), "InvalidOptions");
+  assert.is(await store.get("ada"), undefined);
 });
 
 test("keyv: namespaces stay apart over several pages, and the cluster gets the TTL", async () => {

@@ -53,7 +53,7 @@ test("a second instance that a store cannot tell from the first is refused", asy
     const store = keyvStore(client);
     const first = new First({ store, namespace: "first" });
     await first.set("k", 1);
-    for (const Second of First === Keyv ? [Keyv, Keyv6] : [Keyv]) {
+    for (const Second of [Keyv, Keyv6]) {
       for (const named of [{}, { namespace: "second" }])
         assert.throws(() => new Second({ store, ...named }), /once for each instance/);
     }
@@ -90,20 +90,20 @@ async function entriesOf(cache) {
 const on = (store, ...namespaces) => namespaces.map((namespace) => new Keyv6({ store, namespace }));
 const PROGRAMS = {
   "a store for each namespace": (open) => [undefined, "a", "b/c", "d::e"].flatMap((name) => on(open(), name)),
-  "namespaces on one store": (open) => on(open(), "a", "b", "c::d"),
-  "no namespace and then one, on one store": (open) => on(open(), undefined, "a"),
+  "namespaces on one store": (open) => on(open({ shared: true }), "a", "b", "c::d"),
+  "no namespace and then one, on one store": (open) => on(open({ shared: true }), undefined, "a"),
   "a namespace and then none, on a store declared as shared": (open) => on(open({ shared: true }), "a", undefined, "b"),
   "store.namespace set first": (open) =>
     [
       ["s", "a", "b"],
       ["t", "a"],
       ["u", undefined],
-    ].flatMap(([namespace, ...names]) => on(Object.assign(open(), { namespace }), ...names)),
+    ].flatMap(([namespace, ...names]) => on(Object.assign(open({ shared: true }), { namespace }), ...names)),
 };
 
 for (const [title, program] of Object.entries(PROGRAMS))
   for (const hasTransact of [true, false])
-    test(`a program of 0.2.0 keeps its values: ${title}${hasTransact ? "" : ", on a client without transact"}`, async () => {
+    test(`the values that 0.2.0 stored are found: ${title}${hasTransact ? "" : ", on a client without transact"}`, async () => {
       await using cluster = await startCluster({ nodes: 1, machine: kv });
       const client = await cluster.connect();
       const keys = ["deleted", "kept", "replaced"];
@@ -144,7 +144,7 @@ test("a value of 0.3.0 hides that of 0.2.0, and a delete removes both", async ()
 
 test("either of two instances with one namespace and one store clears it", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: kv });
-  const [first, second] = on(keyvStore(await cluster.connect()), "a", "a");
+  const [first, second] = on(keyvStore(await cluster.connect(), { shared: true }), "a", "a");
   for (const [writer, clearer] of [
     [first, second],
     [second, first],
