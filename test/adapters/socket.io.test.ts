@@ -155,16 +155,16 @@ test("a server that closes sends what waits, and is forgotten at once", async ()
   assert.equal([await until("the broadcast", () => all.b.heard[0]), all.errors], ["bye", []]);
 });
 
-test("errors of encoding, handlers and publishing are reported, and a silent server is forgotten", async () => {
+test("errors of encoding throw, those of handlers and publishing are reported, and a silent server is forgotten", async () => {
   await using all = await start({ heartbeatInterval: 200 });
   const { a, b, errors } = all;
   b.nsp.on("fail", (text) => JSON.parse(text));
-  a.nsp.serverSideEmit("fail", 1n);
+  for (const emit of ["emit", "serverSideEmit"]) assert.throws(() => a.nsp[emit]("fail", 1n), /BigInt/);
   a.nsp.serverSideEmit("fail", "{");
   await all.heard();
   assert.equal(
     errors.splice(0).map(({ name }) => name),
-    ["TypeError", "SyntaxError"],
+    ["SyntaxError"],
   );
   await a.store.close();
   a.nsp.emit("say", 1);
@@ -350,37 +350,87 @@ test("an emit with acknowledgements and a close with an open request end under f
   await limit.finally(() => (globalThis.setTimeout = set));
 });
 
-test("a close does not begin the wait of a waiting emit again", async () => {
-  await using app = await openTest();
-  const [{ setTimer }, waits] = [systemClock, []];
-  systemClock.setTimer = (ms, run) => waits.push(ms) && setTimer(ms, run);
-  try {
-    const nsp = new Server({ adapter: createAdapter(app.kv) }).of("/");
-    const answers = nsp.serverSideEmitWithAck("ask");
-    await app.drain();
-    await nsp.adapter.close();
-    assert.equal([await answers, waits.filter((ms) => ms === 500)], [[], [500]]);
-  } finally {
-    systemClock.setTimer = setTimer;
-  }
+test("a new namespace waits for a server that is slow to answer its greeting", async () => {
+  let held: Promise<unknown> | undefined;
+  let release: (value?: unknown) => void;
+  let listings = 0;
+  const wrap = (store) => ({ ...store, transact: (input) => Promise.resolve(held).then(() => store.transact(input)) });
+  await using all = await start({ wrap });
+  answer(all);
+  for (const { client } of all.servers) client.on("ask", (ack) => ack(1));
+  held = new Promise((resolve) => (release = resolve));
+  const scan = (store) => Object.assign((input) => store.scan(input).finally(() => listings++), store.scan);
+  const script = await all.script((store) => ({ ...store, scan: scan(store) }));
+  const found = [
+    script.fetchSockets(),
+    script.serverSideEmitWithAck("ask", 1),
+    script.timeout(30_000).emitWithAck("ask"),
+  ];
+  await until("each request has found the servers silent again", () => listings >= 6);
+  release();
+  assert.equal([(await Promise.all(found)).map(({ length }) => length), all.errors], [[3, 3, 3], []]);
 });
 
-test("clocks that are set back hold up no emit of an old namespace", async () => {
-  await using app = await openTest();
-  const nsp = new Server({ adapter: createAdapter(app.kv) }).of("/");
-  // The namespace that greets second shows that the first one's wait is over, although none of its emits has waited.
-  await app.drain();
-  const younger = nsp.server.of("/younger");
-  await within(5000, "the younger namespace's emit", younger.serverSideEmitWithAck("ask"));
-  const [clocks, sent] = [{ ...systemClock }, []];
-  Object.assign(systemClock, { now: () => -1, wallNow: () => -1 });
-  try {
-    nsp.serverSideEmit("ask", () => sent.push("asked"));
-    assert.equal(sent, ["asked"]);
-  } finally {
-    Object.assign(systemClock, clocks);
-    await Promise.all([nsp.adapter.close(), younger.adapter.close()]);
-  }
+test("fetchSockets finds the servers that Socket.IO has forgotten, and skips one whose session has ended", async () => {
+  await using all = await start({ heartbeatInterval: 600_000 });
+  await all.c.store.close();
+  all.a.nsp.adapter.nodesMap.clear();
+  const found = await all.a.nsp.fetchSockets();
+  assert.equal(found.map(({ id }) => id).sort(), [all.a.socket.id, all.b.socket.id].sort());
+});
+
+test("fetchSockets rejects in an outage, also when Socket.IO knows no other server", async () => {
+  await using all = await start();
+  await all.cluster.kill("a");
+  all.a.nsp.adapter.nodesMap.clear();
+  await rejection(all.a.nsp.timeout(50).fetchSockets(), "Timeout");
+  assert.is((await all.a.nsp.local.fetchSockets()).length, 1);
+  await all.cluster.restart("a");
+});
+
+test("handshakes and socket data reach the server that asks, and no key holds them", async () => {
+  await using all = await start();
+  Object.assign(all.b.socket.handshake.auth, { token: "made-up-token" });
+  all.b.socket.data = { bytes: Buffer.of(1, 2), user: "made-up-user" };
+  const [{ handshake, data }] = await all.a.nsp.in(all.b.socket.id).fetchSockets();
+  assert.equal([handshake.auth.token, data], ["made-up-token", all.b.socket.data]);
+  const stored = JSON.stringify((await all.a.store.list({ limit: 1000 })).entries);
+  assert.match(stored, "sealed");
+  assert.not.match(stored, "made-up");
+});
+
+test("an emit throws when too much waits, and every earlier one arrives", async () => {
+  await using all = await start();
+  let sent = 0;
+  const emitAll = () => {
+    for (; sent < 100; sent++) all.a.nsp.to(all.b.socket.id).emit("say", `${sent} ${"x".repeat(500_000)}`);
+  };
+  assert.throws(emitAll, ({ code }) => code === "Overloaded");
+  for (const call of ["serverSideEmit", "socketsJoin", "emit"])
+    assert.throws(() => all.a.nsp[call]("say", 1), /MiB of messages wait/);
+  await until("the last emit", () => all.b.heard.length === sent);
+  const [local, remote] = await all.heard();
+  assert.equal([local, remote.map((text) => Number.parseInt(text, 10))], [[], [...Array(sent).keys()]]);
+});
+
+test("emits arrive once and in order through a full quota and a write whose outcome is unknown", async () => {
+  const faults = [];
+  const wrap = (store) => ({
+    ...store,
+    async transact(input) {
+      const fault = JSON.stringify(input).includes("say") ? faults.shift() : undefined;
+      if (fault === "QuotaExceeded") throw new ViewstampError(fault, "full");
+      const result = await store.transact(input);
+      if (fault) throw new ViewstampError(fault, "ended", { outcomeUnknown: true });
+      return result;
+    },
+  });
+  await using all = await start({ wrap });
+  faults.push("QuotaExceeded", "SessionExpired", "SessionExpired");
+  const values = [1, "x".repeat(100_000), 3];
+  for (const value of values) all.a.nsp.emit("say", value);
+  assert.equal(await all.heard(), [values, values, values]);
+  assert.equal([faults, all.errors.map(({ code }) => code)], [[], ["QuotaExceeded"]]);
 });
 
 test("a new server's emit with acknowledgements fails in an outage, and works afterwards", async () => {
@@ -403,14 +453,14 @@ test("a new server's emit with acknowledgements fails in an outage, and works af
 test("an emit fails with the error of a refused greeting, and the next one greets again", async () => {
   await using all = await start({ heartbeatInterval: 600_000 });
   answer(all);
-  let isFull = true;
-  const refuse = () => Promise.reject(new ViewstampError("QuotaExceeded", "full"));
+  let isRefused = true;
+  const refuse = () => Promise.reject(new ViewstampError("Forbidden", "no right"));
   const script = await all.script((store) => ({
     ...store,
-    transact: (input) => (isFull ? refuse() : store.transact(input)),
+    transact: (input) => (isRefused ? refuse() : store.transact(input)),
   }));
-  await rejection(script.serverSideEmitWithAck("ask", 1), "QuotaExceeded");
-  isFull = false;
+  await rejection(script.serverSideEmitWithAck("ask", 1), "Forbidden");
+  isRefused = false;
   assert.is((await script.serverSideEmitWithAck("ask", 2)).length, 3);
 });
 
@@ -584,7 +634,7 @@ test("parts of different messages never mix, and an unfinished message is given 
     ({ text }) => heard.push(text.at(-1)),
     () => heard.push("gap"),
   );
-  const [x, y, z] = ["x", "y", "z"].map((letter) => partsOf({ uid: "u", text: letter.repeat(40_000) }));
+  const [x, y, z] = ["x", "y", "z"].map((letter, at) => partsOf({ uid: "u", text: letter.repeat(40_000) }, at + 1));
   for (const part of [x[0], z[0], y[1], z[1]]) hear(part);
   const { now } = Date;
   Date.now = () => now() + 61_000;
