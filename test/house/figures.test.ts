@@ -41,7 +41,7 @@ const shareOf = (limit: string, each?: string) => (small[limit] * (each ? memory
 const CLAIMS = {
   "guides/adapters": [
     says`waits up to ${src("adapters/socket.io")("CLOSE_WAIT_MS")} for`,
-    says`after ${src("adapters/socket.io/greeting")("MAX_WAIT_MS")} without the cluster`,
+    says`after ${src("adapters/socket.io/roster")("CLUSTER_WAIT_MS")} without the cluster`,
     says`at most ${kv("MAX_VALUE_BYTES") / 2} characters`,
   ],
   "guides/channels": [
