@@ -45,7 +45,7 @@ function chunk({ xid, next }: Copy, changes: Partial<Copied> = {}): ServerMessag
   return [{ type: "copied", xid, at: AT, index: next, isEnd, body, ...changes }];
 }
 
-function declined(message: Copy, code: "BUSY" | "INVALID"): ServerMessage[] {
+function declined(message: Copy, code: "BUSY" | "NOTPRIMARY" | "INVALID"): ServerMessage[] {
   return [{ type: "declined", xid: message.xid, code, outcomeUnknown: false, text: "because" }];
 }
 
@@ -191,7 +191,8 @@ test("a copy that meets a change of views goes after the primary", async () => {
   const c = world.node("c");
   let primary = a;
   c.answer = (message) => {
-    if (message.type === "copy") return chunk(message);
+    // A backup that cannot relay to its dead primary has no copy to give.
+    if (message.type === "copy") return primary === c ? chunk(message) : declined(message, "NOTPRIMARY");
     const status = message.type === "askStatus" ? [statusOf(c, primary, primary === a ? 3 : 4, 2)] : [];
     return status.map((one) => ({ type: "status", xid: (message as { xid: number }).xid, status: one }));
   };

@@ -120,8 +120,10 @@ test("a node that answers at once is not asked again and again for those that ar
   for (const id of [0, 3, 4]) nodes[id]!.mute = true;
   world.client();
   await world.clock.advance(20_000);
-  const dials = nodes.slice(1, 3).map((node) => node.dials.length);
-  assert.ok(Math.max(...dials) <= 12, String(dials));
+  const [other, current] = nodes.slice(1, 3).sort((one, next) => one.open.length - next.open.length);
+  assert.ok(other.dials.length <= 12, String(other.dials.length));
+  // The client's own node may reach the primary, so it is asked for a relay, on average less than once a second.
+  assert.ok(current.open.length > 0 && current.dials.length <= 20, String(current.dials.length));
 });
 
 test("a new primary that hears of its view a moment after the others is found at once, a silent one notwithstanding", async () => {

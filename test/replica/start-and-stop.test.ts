@@ -331,7 +331,15 @@ test("a graceful stop lets the core hand over, and sends its last messages", asy
   client.ask(7);
   await stage.clock.advance(20);
   await stopping;
-  assert.equal(client.said().at(-1), status(7));
+  assert.equal(client.said().at(-1), {
+    ...status(7),
+    status: {
+      ...status(7).status,
+      gauges: [{ name: "clients", value: 1, limit: 10_000 }],
+      release: VERSION,
+      recent: { snapshotPauseMs: 0, restorePauseMs: 0, diverged: false },
+    },
+  });
   assert.ok(client.lost);
   assert.equal(stage.of("stopped"), [{ event: "stopped", error: undefined }]);
   assert.is(await replica.stopped, undefined);
