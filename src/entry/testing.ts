@@ -52,7 +52,7 @@ export interface TestOptions<Machines extends readonly AnyMachine[] = readonly A
   readonly timeoutMs?: number | undefined;
 }
 
-/** The handle of `open`, with control over time. Its `close` gives running jobs no grace by default. */
+/** The handle of `open`, with control over time. Its `close` gives running jobs and lock callbacks no grace by default. */
 export interface TestApp<
   Queues extends object = UntypedQueues,
   Returns extends object = Record<never, never>,
@@ -125,7 +125,8 @@ export async function openTest<
   const coreOn = (environment: TestClock): PromiseClient =>
     new PromiseClient({ ...called, environment }, timeoutMs, (observer) => engine.observedBy(observer));
   // The lock cache yields to the event loop by the clock, which stands still here.
-  const app = appOn(coreOn(clock), {
+  const core = coreOn(clock);
+  const app = appOn(core, {
     machines,
     lockOptions: { cache: false },
     jobOptions: { keyPrefix: `${real.randomId().slice(0, 8)}-` },
@@ -144,10 +145,12 @@ export async function openTest<
 
   // A mirror confirms its freshness every few seconds. On the moving clock, `advance` would have to stop that often.
   const stoppedClock = new TestClock({ ...real, setTimer: () => ({ cancel() {} }) }, date);
+  const kvCore = coreOn(stoppedClock);
+  kvCore.refusal = (name) => core.refusal?.(name);
   const testApp: TestApp = {
     ...app,
     role: "node",
-    kv: typedClient(coreOn(stoppedClock), kv, async () => {}) as App["kv"],
+    kv: typedClient(kvCore, kv, async () => {}) as App["kv"],
     get now() {
       return clock.wallNow();
     },

@@ -4,7 +4,6 @@
  */
 
 import type { App, AppHooks } from "../app/app.ts";
-import { LEFT_TO_EXPIRE } from "../client/contract.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { CORE_DEFAULTS } from "../protocol/options.ts";
 import type { Transport } from "../protocol/transport.ts";
@@ -96,20 +95,21 @@ async function connectHandle(
   given: Omit<DirectoryNode, "mayUseOperatorSlot">,
 ): Promise<Handle> {
   countHandles(settings.data, 1);
+  let hasLeft = false;
   const node: DirectoryNode = {
     ...given,
     mayUseOperatorSlot: () => countHandles(settings.data) <= FEW_HANDLES,
     stop(graceMs) {
+      hasLeft = true;
       countHandles(settings.data, -1);
       return given.stop(graceMs);
     },
   };
   try {
     // A client may close during a takeover, before its session has ended. The next node needs the note then,
-    // and also for a session that is left to expire.
+    // and also for a session that outlasts its handle.
     const onSession: DirectoryNode["onSession"] = (change) => {
-      if (change.type === "opened" || (handle.role === "node" && change.reason !== LEFT_TO_EXPIRE))
-        noteSession(settings.data, change);
+      if (change.type === "opened" || (handle.role === "node" && !hasLeft)) noteSession(settings.data, change);
     };
     const app = makeApp(client, cluster === undefined ? { ...node, onSession } : node, hooks);
     const handle: Handle = { ...app, node: undefined };

@@ -94,7 +94,7 @@ const CALLS = {
     [({ jobs }) => jobs.list("mail", { state: "active" }), '"running"'],
   ],
   "no await": [
-    [({ locks }) => locks.acquire(later("a")), "await a promise first"],
+    [({ locks }) => locks.acquire(later("a")), AWAIT],
     [({ locks }) => locks.acquire("a", later({ ifAvailable: true })), AWAIT],
     [({ locks }) => locks.acquireAll(later(["a"])), AWAIT],
     [({ locks }) => locks.request("a", work()), "pass the function itself"],

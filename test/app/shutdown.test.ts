@@ -49,7 +49,7 @@ const isHeld = async (stage, { locks }) =>
   (await stage.within("the query", locks.query({ names: ["a"] }))).held.length > 0;
 
 for (const [isSignalled, drainLocks, afterJobs] of [
-  [false, undefined, ""],
+  [false, undefined, "query"],
   [false, false, ""],
   [false, true, "get add commit query"],
   [true, undefined, "query"],
@@ -101,15 +101,8 @@ for (const [options, seconds] of [
     assert.is(Math.round((stage.world.now - began) / 1000), seconds);
   });
 
-for (const [events, isKept] of [
-  [[], false],
-  [["signal"], true],
-  [["drain"], true],
-  [["release"], false],
-  [["signal", "release"], false],
-  [["release", "signal"], true],
-])
-  test(`a closed election ${isKept ? "keeps" : "releases"} its lock under a running body after [${events}]`, async () => {
+for (const events of [[], ["signal"], ["drain"], ["release"], ["signal", "release"], ["release", "signal"]])
+  test(`a closed election keeps its lock under a running body after [${events}]`, async () => {
     const stage = startStage();
     const { app, signal } = instanceOn(stage);
     const election = app.locks.elect("a");
@@ -118,7 +111,7 @@ for (const [events, isKept] of [
     for (const event of events) event === "signal" ? signal() : void app.close({ drainLocks: event === "drain" });
     await stage.within("the election", election.close());
     assert.ok(term.signal.aborted);
-    assert.is(await isHeld(stage, instanceOn(stage).app), isKept);
+    assert.ok(await isHeld(stage, instanceOn(stage).app));
   });
 
 for (const drainLocks of [undefined, true])
@@ -165,7 +158,7 @@ test("assertLeading throws once the election is closed, although the shutdown ke
   assert.is(term.signal.reason.data.reason, "closed");
 });
 
-test("a plain close drains if the signal follows it before any microtask, as in Deno's order of listeners", async () => {
+test("the signal limits the drain of a close that came just before it, as in Deno's order of listeners", async () => {
   const stage = startStage();
   const { app, signal } = instanceOn(stage);
   await lead(stage, app.locks.elect("a"), never);
@@ -188,6 +181,48 @@ test("a call that the drain of exitOnStop refuses names the remedy", async () =>
     assert.equal([reason.code, reason.outcomeUnknown], ["Closed", false]);
     assert.match(reason.message, /^the client is closed.*assertHeld\(\) before each item/);
   }
+});
+
+for (const nodes of [1, 3])
+  test(`a callback that outlasts the close keeps its lock, also through a restart of the primary of ${nodes}`, async () => {
+    const stage = startStage(1, nodes);
+    const [{ app }, { app: next }] = [instanceOn(stage), instanceOn(stage)];
+    let endedAt = Infinity;
+    const work = () => stage.sleep(60_000).then(() => (endedAt = stage.world.now));
+    const request = app.locks.request("a", work).catch((error) => error.code);
+    await stage.within("the key", app.kv.put({ key: "mine", value: "", ephemeral: true }));
+    const result = app.jobs
+      .add("q", 0)
+      .then(({ id }) => app.jobs.result("q", id))
+      .catch((error) => error.code);
+    await stage.passes(100);
+    const taken = next.locks.request("a", () => stage.world.now);
+    await stage.within("the close", app.close({ graceMs: 500, drainLocks: true }), 1000);
+    assert.equal(await stage.within("the calls", Promise.all([request, result])), ["LockLost", "Closed"]);
+    assert.is(await workingCalls(stage, app), "");
+    await stage.passes(15_000);
+    const { primary } = stage.newest;
+    stage.kill(primary);
+    stage.restart(primary);
+    const gapMs = (await stage.within("the next holder", taken, 60_000)) - endedAt;
+    assert.ok(gapMs >= 0 && gapMs < 1000, `the next holder began ${gapMs} ms after the callback's end`);
+    await stage.passes(1000);
+    assert.is(await stage.within("the key", next.kv.get("mine")), undefined, "the session has ended");
+  });
+
+test("the calls of an election's body that ignores its signal work until it ends", async () => {
+  const stage = startStage();
+  const { app } = instanceOn(stage);
+  let written = 0;
+  const election = app.locks.elect("a");
+  void (async () => {
+    for await (const _ of election)
+      for (; written < 20; written++) await stage.sleep(100).then(() => app.kv.put({ key: "k", value: "" }));
+  })();
+  await stage.until("the first write", () => written > 0);
+  await election.close();
+  await stage.within("the close", app.close());
+  assert.is(written, 20);
 });
 
 test.run();

@@ -83,9 +83,10 @@ async function stop(layout, runtime, seed) {
     assert.is((await within(PROCESS_START_MS, "the exit", old.exited)).code, 0, "the exit code");
     await told(next, "contend");
     const record = readFileSync(recordFile, "utf8").trim().split("\n").map(JSON.parse);
-    assertLaw(plan, record, { slackMs: 20, wrote: "Closed" });
+    assertLaw(plan, record, { slackMs: 20, exits: true });
     const hangs = plan.works.filter(({ ending }) => ending === "hangs");
-    for (const { name } of hangs) assert.match(old.complaints, new RegExp(`grace is over.*"${name}".*use acquire`));
+    for (const { name } of hangs)
+      assert.match(old.complaints, new RegExp(`whole grace period.*"${name}".*use acquire`));
   } catch (error) {
     error.message += `, on ${runtime} with VIEWSTAMP_SEED=${seed}`;
     for (const { name, complaints } of copies) error.message += `\n${name}: ${complaints}`;

@@ -1,5 +1,5 @@
-// At a graceful stop, a lock is not handed on while its callback runs, for as long as the grace lasts. Real handles
-// and nodes on virtual time; test/host/stops.full.ts checks the same with processes and signals.
+// A closing handle never releases a lock while its callback runs. Real handles and nodes on virtual time;
+// test/host/stops.full.ts checks the same with processes and signals.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { instanceOn, muteWarnings, startStage } from "../app/stage.ts";
@@ -8,7 +8,10 @@ import { assertLaw, contend, generateStop, hold, KINDS } from "./stops.ts";
 const SEEDS = Number(process.env["VIEWSTAMP_STOPS"] ?? 8);
 const GRACE_MS = 4000;
 
-async function stop(seed, { nodes, failsOver = false, drainLocks = true, isSignalled = false, kinds = undefined }) {
+async function stop(
+  seed,
+  { nodes, failsOver = false, drainLocks = undefined, isSignalled = false, kinds = undefined },
+) {
   const stage = startStage(seed, nodes);
   const plan = generateStop(stage.random, GRACE_MS, kinds);
   const record = [];
@@ -36,9 +39,9 @@ async function stop(seed, { nodes, failsOver = false, drainLocks = true, isSigna
     stage.kill(stage.newest.primary);
   }
   await stage.within("the hand-over", Promise.all([closed, contended]), 100_000);
+  await stage.passes(100);
   try {
-    const wrote = isSignalled ? "Closed" : "ok";
-    assertLaw(plan, record, { wrote, slackMs: 0.02 * GRACE_MS, promptMs: failsOver ? Infinity : 500 });
+    assertLaw(plan, record, { drainLocks, slackMs: 0.02 * GRACE_MS, promptMs: failsOver ? Infinity : 500 });
   } catch (error) {
     error.message += `, with seed ${seed}`;
     throw error;
@@ -50,6 +53,7 @@ muteWarnings(test);
 for (const [title, options] of [
   ["on one node", { nodes: 1 }],
   ["on three nodes", { nodes: 3 }],
+  ["with drainLocks: true", { nodes: 3, drainLocks: true }],
   ["with a failover during the stop", { nodes: 3, failsOver: true }],
   ["after the signal of exitOnStop", { nodes: 3, isSignalled: true }],
   ["after that signal, with a failover", { nodes: 3, isSignalled: true, failsOver: true }],
@@ -58,11 +62,11 @@ for (const [title, options] of [
     for (let seed = 1; seed <= SEEDS; seed++) await stop(seed, options);
   });
 
-test("a plain close breaks the law, for every kind of lock", async () => {
+test("drainLocks: false breaks the law, for every kind of lock", async () => {
   for (const kind of KINDS) {
     const kinds = [kind, kind, kind];
     const error = await stop(1, { nodes: 1, drainLocks: false, kinds }).catch((thrown) => thrown);
-    assert.match(error?.message ?? "", /ms before the end of/, kind);
+    assert.match(error?.message ?? "", /ms before the end of|came .* before its callback/, kind);
   }
 });
 

@@ -7,18 +7,21 @@ export const KINDS = "request shared requestAll semaphore cached runOnce singleF
 const WITH_DELAY = ["request", "requestAll", "election"];
 /** Taken with `acquire`. Its signal also tells the callbacks that never read their own. */
 const LIFE = "life";
+/** A callback that hangs ends this long after the abort, which outlasts the grace period and the session's TTL. */
+const HANG_MS = 30_000;
 /** Callbacks get this long even if a job has used up the grace period. */
 const MIN_DRAIN_MS = 100;
 
 export function generateStop(random, graceMs, kinds = KINDS.flatMap((kind) => Array(random.integer(0, 2)).fill(kind))) {
   const endings = random.pick([["returns"], ["returns", "throws"], ["returns", "throws", "hangs"]]);
+  const styles = random.pick([["heeds"], ["heeds", "ignores"], ["heeds", "ignores", "heeds another"]]);
   const works = kinds.map((kind, index) => ({
     kind,
     name: `${kind} ${index}`,
     ending: random.pick(endings),
     afterMs: graceMs * random.pick([0, 0.05, 0.2, random.between(0, 1.2)]),
     delayMs: WITH_DELAY.includes(kind) ? graceMs * random.pick([0, 0.25, 0.25, 1.1]) : 0,
-    readsSignal: random.chance(0.5),
+    style: random.pick(styles),
     writes: random.chance(0.5),
   }));
   return {
@@ -57,15 +60,17 @@ export async function hold(app, { works, jobMs }, { note, sleep, stopBegins }) {
   const life = await app.locks.acquire(LIFE, { lockDelayMs: 5000 });
   const stopped = aborted(life.signal).then(() => note("aborted", LIFE, life.signal.reason.data.reason));
   const run = (work, begun) => async (signalOf, lock) => {
-    const { name, ending, afterMs, readsSignal, writes } = work;
+    const { name, ending, afterMs, style, writes } = work;
     begun();
-    await (readsSignal && signalOf ? aborted(signalOf()) : stopped);
+    if (style === "ignores") await stopBegins.then(() => sleep(afterMs));
+    else await (style === "heeds" && signalOf ? aborted(signalOf()) : stopped);
     if (writes) {
       const commit = {
         holding: lock ? [lock] : [],
         writes: [{ key: name, value: "2" }],
         jobs: [{ queue: "q", data: 0 }],
       };
+      note("writes", name);
       const calls = [app.kv.put({ key: name, value: "1" }), app.jobs.add("q", name), app.commit(commit)];
       note(
         "wrote",
@@ -73,7 +78,7 @@ export async function hold(app, { works, jobMs }, { note, sleep, stopBegins }) {
         (await Promise.allSettled(calls)).map(({ reason }) => (reason ? reason.code : "ok")),
       );
     }
-    await (ending === "hangs" ? new Promise(() => {}) : sleep(afterMs));
+    if (ending === "hangs" || style !== "ignores") await sleep(ending === "hangs" ? HANG_MS : afterMs);
     note("ended", name);
     if (ending === "throws") throw new Error("planned");
     return "half a result";
@@ -114,42 +119,70 @@ const OUTCOMES = {
 };
 
 /**
+ * The law: a lock is never released while its callback runs, callbacks that ignore their signal finish first with
+ * their calls working, and nothing waits longer than that needs.
+ *
  * `record` has `{ at, event, name, detail }`, with "stop" before the stop began and "closed" after it. `slackMs` allows
- * for unequal clocks. With `promptMs`, nothing may be later than it must be by more than that. `wrote` is the
- * outcome of each write after the abort.
+ * for unequal clocks. With `promptMs`, nothing may be later than it must be by more than that. With `exits`, the
+ * process ends when it has closed.
  */
-export function assertLaw({ graceMs, works }, record, { slackMs, promptMs = Infinity, wrote }) {
+export function assertLaw(
+  { graceMs, works, jobMs },
+  record,
+  { slackMs, promptMs = Infinity, drainLocks = undefined, exits = false },
+) {
   const find = (event, name) => record.find((one) => one.event === event && one.name === name);
   const at = (event, name) => find(event, name)?.at ?? Infinity;
   const notBefore = (event, name, time, why) =>
     assert.ok(at(event, name) >= time - slackMs, `${event} of ${name} came ${time - at(event, name)} ms before ${why}`);
   const soonAfter = (event, name, time) =>
     assert.ok(at(event, name) <= time + promptMs, `${event} of ${name} came ${at(event, name) - time} ms late`);
-  const graceEnd = Math.max(at("stop") + graceMs, at("aborted", LIFE) + MIN_DRAIN_MS);
+  const abort = at("aborted", LIFE);
+  const graceEnd = Math.max(at("stop") + graceMs, abort + MIN_DRAIN_MS);
   assert.is(find("aborted", LIFE)?.detail, "closed");
-  let drainEnd = at("aborted", LIFE);
-  for (const { kind, name, ending, delayMs, writes } of works) {
+  let [abortDue, drainEnd] = [at("stop") + Math.min(jobMs, graceMs), abort];
+  const releasedLast = [LIFE];
+  for (const { kind, name, ending, delayMs, style, writes } of works) {
     const ended = at("ended", name);
     const workEnd = Math.min(ended, graceEnd);
+    if (!drainLocks && (style !== "heeds" || kind === "runOnce")) {
+      const due = Math.min(ended, at("stop") + graceMs - MIN_DRAIN_MS);
+      notBefore("aborted", LIFE, due, `the end of ${name}`);
+      abortDue = Math.max(abortDue, due);
+    }
+    // A callback that ends together with the abort or the grace period may count as on either side.
+    const isUndisturbed = ended < abort - slackMs;
+    const isStopped = style !== "ignores" || ended > abort + slackMs;
     const isInTime = ended < graceEnd - slackMs;
-    // A callback that ends together with the grace may or may not be cut off.
-    const isCutOff = (ending === "throws" && kind !== "election") || ended > graceEnd + slackMs;
-    const free = workEnd + (isCutOff ? delayMs : 0);
-    drainEnd = Math.max(drainEnd, free < graceEnd + slackMs ? free : workEnd);
+    const hasDelay = ending === "throws" && kind !== "election";
+    const [earliest, latest] = [isStopped, !isUndisturbed].map(
+      (applies) => ended + (hasDelay && applies ? delayMs : 0),
+    );
+    drainEnd = Math.max(drainEnd, latest < graceEnd + slackMs ? latest : workEnd);
     notBefore("closed", undefined, workEnd, `the end of ${name}`);
     notBefore("next", LIFE, workEnd, `the end of ${name}`);
     notBefore("settled", name, workEnd, "its callback's end");
-    if (writes && isInTime) assert.equal(find("wrote", name).detail, [wrote, wrote, wrote], `the writes of ${name}`);
-    if (isInTime || !(kind in OUTCOMES)) {
-      const outcome = find("settled", name)?.detail;
-      // The process may exit in the iteration in which the grace ends.
-      if (isInTime || outcome !== undefined) assert.is(outcome, OUTCOMES[kind]?.[ending] ?? "LockLost", name);
-    }
-    if (kind === "runOnce") continue;
+
+    const { detail: wrote, at: wroteAt } = find("wrote", name) ?? {};
+    if (writes && wroteAt < abort) assert.equal(wrote, ["ok", "ok", "ok"], `the writes of ${name}`);
+    else if (writes && isInTime && (style !== "ignores" || at("writes", name) > abort + slackMs))
+      assert.equal(wrote, Array(3).fill(drainLocks ? "ok" : "Closed"), `the writes of ${name}`);
+
+    const outcome = find("settled", name)?.detail;
+    if (isUndisturbed) assert.is(outcome, ending === "throws" ? "planned" : "resolved", name);
+    // The process may exit in the iteration in which the grace ends.
+    else if (isStopped && (isInTime || !(kind in OUTCOMES || (exits && outcome === undefined))))
+      assert.is(outcome, OUTCOMES[kind]?.[ending] ?? "LockLost", name);
+
+    // The next caller of a flight that has stored its result does not run.
+    if (kind === "runOnce" || (kind === "singleFlight" && outcome === "resolved")) continue;
     assert.ok(find("next", name), `${name} was never handed on`);
-    notBefore("next", name, free, isCutOff ? "its delay had passed" : "its callback's end");
-    if (delayMs === 0 || free < graceEnd - slackMs) soonAfter("next", name, free);
+    if (exits && ended === Infinity) notBefore("next", name, graceEnd + delayMs, "its delay had passed");
+    else notBefore("next", name, earliest, "its callback's end, or its delay's");
+    if (kind === "election" && !isStopped) releasedLast.push(name);
+    else if (!exits) soonAfter("next", name, latest);
   }
+  soonAfter("aborted", LIFE, abortDue);
   soonAfter("closed", undefined, drainEnd);
-  soonAfter("next", LIFE, drainEnd);
+  for (const name of releasedLast) soonAfter("next", name, drainEnd);
 }

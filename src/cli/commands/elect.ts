@@ -2,7 +2,7 @@
  * `viewstamp elect NAME -- COMMAND`: runs a command while this process leads, and again after each loss.
  * @module
  */
-import type { Election } from "../../entry/locks.ts";
+import type { Election, Leadership } from "../../entry/locks.ts";
 import type { Arguments } from "../arguments.ts";
 import { runChild } from "../child/run.ts";
 import type { Command } from "../command.ts";
@@ -68,6 +68,11 @@ interface Candidacy {
   readonly elected: () => void;
 }
 
+async function firstTermOf(election: Election): Promise<Leadership | undefined> {
+  for await (const leadership of election) return leadership;
+  return undefined;
+}
+
 /**
  * Each term has its own candidacy. A continuing one could win again while the previous term's command is still exiting.
  */
@@ -90,7 +95,7 @@ async function lead(
   });
   try {
     for (;;) {
-      const { value: leadership } = await election[Symbol.asyncIterator]().next();
+      const leadership = await firstTermOf(election);
       if (leadership === undefined) return signalCode(ended);
       const { term, signal } = leadership;
       isRunning = true;

@@ -5,13 +5,14 @@
  * @module
  */
 import { currentScopes, type Scope } from "../../client/scopes.ts";
+import type { Work } from "../../client/shutdown.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import { describeLocks } from "./errors.ts";
 import type { LockSpec } from "./options.ts";
 
 export interface LockScope extends Scope {
-  /** Absent for a group of locks. */
-  readonly lockName?: string | undefined;
+  /** `name` is absent for a group of locks. */
+  readonly held?: { readonly name?: string; readonly uses: readonly Work[] };
 }
 
 const WARN_AFTER_MS = 3000;
@@ -26,7 +27,7 @@ export function warnIfNested(
 ): void {
   const { name, timeoutMs, permits } = request.spec;
   if (hasWarned || timeoutMs !== undefined || permits > 0) return;
-  const outer = [running.scope, ...currentScopes()].find((scope?: LockScope) => scope?.lockName === name);
+  const outer = [running.scope, ...currentScopes()].find((scope?: LockScope) => scope?.held?.name === name);
   if (outer === undefined) return;
   const check = (): void => {
     if (hasWarned || request.isOver || !outer.isOpen) return;

@@ -228,7 +228,7 @@ export class RedlockLock {
     this.#checkExpiry();
     if (this.#end === "released") return;
     if (this.#end !== undefined) {
-      if (isDraining(this.#held)) await this.#giveBack().catch(() => {});
+      if (this.#isKept) await this.#giveBack().catch(() => {});
       throw this.#end;
     }
     this.#end = "released";
@@ -239,6 +239,11 @@ export class RedlockLock {
     if (stolenName === undefined) return;
     this.#end = asExecutionError(stolenError(stolenName));
     throw this.#end;
+  }
+
+  /** Whether a loss leaves the resources held: for the client's drain, or for a routine that has lost only some. */
+  get #isKept(): boolean {
+    return isDraining(this.#held) || (this.#held as HeldLocks).hasCallback;
   }
 
   /** Reads the clock, because the expiry timer may not have run yet. */
@@ -278,7 +283,7 @@ export class RedlockLock {
     try {
       this.#host.report(error);
     } finally {
-      if (isDraining(this.#held)) this.#timer?.cancel();
+      if (this.#isKept) this.#timer?.cancel();
       else this.#giveBack().catch(() => {});
     }
   }
@@ -467,6 +472,17 @@ export class Redlock {
     };
     signal.addEventListener("abort", explain);
     if (signal.aborted) explain();
+    // The routine is given its signal, so the drain learns from the signal itself that the routine uses it. Reading
+    // `aborted` reads the locks' signal.
+    const { addEventListener } = signal;
+    Object.defineProperty(signal, "addEventListener", {
+      configurable: true,
+      writable: true,
+      value(...listening: Parameters<typeof addEventListener>): void {
+        for (const use of held.uses) use.watch();
+        addEventListener.apply(signal, listening);
+      },
+    });
     held.beginCallback();
     const release = async (): Promise<void> => {
       if (isDraining(held)) await held.endCallback(false);
@@ -483,7 +499,7 @@ export class Redlock {
     return result;
   }
 
-  /** Closes the lock client. Locks that are still held are lost. */
+  /** Closes the lock client. A routine of `using` keeps its locks until it ends, and the other locks are lost. */
   quit(callback?: RedlockCallback<void>): Promise<void> {
     return withCallback(this.#locks.close(), callback);
   }

@@ -1,5 +1,5 @@
 // Wherever a pause ends the session, every call still settles, and a holder that checks its lock never finds it held
-// after it has moved on. A generated script runs on two handles and a real node, once for each reading of the first
+// after it has moved on. `close` lets no lock move on while its callback runs. A generated script runs on two handles and a real node, once for each reading of the first
 // one's clock.
 import assert from "node:assert/strict";
 import { appOn, calledMachines, reservedSlots } from "../../../src/app/app.ts";
@@ -45,6 +45,8 @@ class Script {
   /** When each holder was known to have begun, and when one found that it still held its lock. */
   beginnings = [];
   findings = [];
+  /** When each callback ended whose lock only `close` could have taken. */
+  stoppedWorks = [];
   unsettled = new Set();
   errors = [];
   isFinishing = false;
@@ -64,7 +66,10 @@ class Script {
       if (!this.isFinishing) for (const user of random.shuffle(users)) user.begin(instance);
     };
     // The rival always competes during the pause, and in some scripts it holds the locks first.
-    paused.process.onPause = () => begin(rival);
+    paused.process.onPause = () => {
+      paused.hasPaused = true;
+      begin(rival);
+    };
     if (random.chance(0.3)) begin(rival);
     begin(paused);
     const play = async (instance, count) => {
@@ -106,6 +111,9 @@ class Script {
     for (const found of this.findings)
       for (const { at } of successorsOf(found))
         assert.ok(found.at <= at, `${found.name} was found held ${found.at - at} ms after it had moved on`);
+    for (const work of this.stoppedWorks)
+      for (const { at } of successorsOf(work))
+        assert.ok(work.at <= at, `${work.name} moved on ${work.at - at} ms before its callback ended`);
     const isInPause = ({ instance, at }) => instance === rival && paused.process.isPausedAt(at);
     return this.findings.some(
       (found) => found.instance === paused && found.isCutOff?.() && successorsOf(found).some(isInPause),
@@ -117,6 +125,8 @@ class Script {
 class Instance {
   ttlMs = TTL_MS;
   isClosed = false;
+  keepsLocks = true;
+  hasPaused = false;
   #script;
   #holds = new Set();
 
@@ -140,8 +150,14 @@ class Instance {
   sleep = (ms) => new Promise((resolve) => this.process.setTimer(ms, resolve));
 
   close = () => {
+    const { random } = this.#script;
+    const options = {
+      drainLocks: random.pick([undefined, undefined, true, false]),
+      graceMs: random.pick([0, 20, 150]),
+    };
+    if (!this.isClosed) this.keepsLocks = options.drainLocks !== false;
     this.isClosed = true;
-    return this.app.close({ drainLocks: this.#script.random.chance(0.5) });
+    return this.app.close(options);
   };
 
   /** Also serves as every listener and callback, so that these call the client in the middle of its own work. */
@@ -173,6 +189,11 @@ class Instance {
     };
     signal.addEventListener("abort", this.step);
     return this.checking(check);
+  }
+
+  /** Call when the callback of a lock without a time limit ends. After a pause, the lock may have expired. */
+  ended(name, token) {
+    if (this.keepsLocks && !this.hasPaused) this.#script.stoppedWorks.push({ name, token, at: this.process.time });
   }
 
   checking(check) {

@@ -87,6 +87,7 @@ function flights(script) {
     const options = { ttlMs: 0, ...random.pick([{}, {}, { retry: false }, { maxHoldMs: 50 }, { timeoutMs: 20 }]) };
     const flight = instance.app.locks.singleFlight(key, options, async ({ token, signal }) => {
       await work(random, instance, instance.hold(`flight ${key}`, token, signal));
+      if (options.maxHoldMs === undefined) instance.ended(`flight ${key}`, token);
       if (random.chance(0.2)) throw PLANNED;
       results.add(`${key} ${token}`);
       return token;

@@ -283,14 +283,13 @@ test("an invalid hold limit is refused", async () => {
   }
 });
 
-test("acquire and acquireAll refuse a misspelt option, and the standard's request accepts it", async () => {
+test("acquire, acquireAll and request refuse a misspelt option", async () => {
   const { locks } = new FakeLockService().client();
   const mistyped = { timeout: 5, ifavailable: true } as object;
   const refused = [watch(locks.acquire("x", mistyped)), watch(locks.acquireAll(["x", "y"], mistyped))];
-  const request = watch(locks.request("x", mistyped, () => "done"));
+  refused.push(watch(locks.request("x", mistyped, () => "done")));
   await new Promise((resolve) => setImmediate(resolve));
   for (const { error } of refused) assert.match(String(error), 'has no option "timeout"; did you mean "timeoutMs"?');
-  assert.is(request.error, undefined);
 });
 
 eitherWay("microtasks that a callback has queued still run under the lock", async (cache) => {

@@ -179,14 +179,14 @@ eitherWay("arguments are refused as the standard says, by rejections", async (ca
 });
 
 eitherWay(
-  "arguments that browsers accept are accepted: null options, numbers as names, unknown members",
+  "arguments that browsers accept are accepted: null options, numbers as names, undefined members",
   async (cache) => {
     const world = new FakeLockService({ cache });
     const { locks } = world.client();
     const results = [
       watch(locks.request("", null as never, (lock) => lock?.name)),
       watch(locks.request(7 as never, (lock) => lock.name)),
-      watch(locks.request("x", { later: 1 } as never, (lock) => lock?.mode)),
+      watch(locks.request("x", { mode: undefined } as never, (lock) => lock?.mode)),
     ];
     await world.clock.advance(10);
     assert.equal(

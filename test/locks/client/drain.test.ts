@@ -1,4 +1,4 @@
-// close({ drainLocks: true }) in the cases that the generated stops of drain-law.test.ts do not reach.
+// The drain of `close` in the cases that the generated stops of drain-law.test.ts do not reach.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
@@ -61,18 +61,27 @@ test("waiters and new calls reject, and the holder is told of a loss while it st
   assert.is(world.clock.timers, 0);
 });
 
-test("the end of the grace rejects the request, and logs the lock with the remedy", async () => {
+test("the end of the grace rejects the request and logs the remedy, and the lock stays until the callback ends", async () => {
   const { world, locks, pass } = setUp();
-  const holder = watch(locks.request("a\n", never));
+  const done = gate();
+  const holder = watch(locks.request("a\n", () => done.opened));
+  void locks.acquire("b");
   await pass();
-  const closed = watch(locks.close(DRAIN));
+  const closed = watch(locks.close());
   await pass(7999);
   assert.not(holder.isSettled || closed.isSettled);
   await pass(2);
   assert.is(codeOf(holder.error), "LockLost");
   assert.ok(closed.isSettled);
-  assert.match(warnings.join(), /still run under "a\\n"\. .* use acquire$/);
+  assert.match(warnings.join(), /callbacks of "a\\n", which keep .* use acquire$/);
+  await pass(60_000);
+  assert.equal(await held(world), ["a\n 1.1"]);
+  for (const call of [locks.query(), locks.acquire("c")])
+    assert.is(codeOf(await call.catch((error) => error)), "Closed");
+  done.open();
+  await pass();
   assert.equal(await held(world), []);
+  assert.is(world.clock.timers, 0);
 });
 
 test("a plain close during a drain waits for it, also from a listener of the signal", async () => {
@@ -234,9 +243,9 @@ test("a term without a running body and a lock of Redlock's acquire are released
   assert.is(world.clock.timers, 0);
 });
 
-test("bad options change nothing, and a listener's argument still closes at once", async () => {
+test("bad options change nothing, and a listener's argument counts as no options", async () => {
   const { world, locks, pass } = setUp();
-  void locks.request("a", never);
+  void locks.request("a", aborted);
   await pass();
   for (const options of [{ drainLocks: "yes" }, { ...DRAIN, graceMs: -1 }, { ...DRAIN, grace: 1 }])
     assert.is(codeOf(await locks.close(options).catch((error) => error)), "InvalidOptions");
@@ -245,6 +254,107 @@ test("bad options change nothing, and a listener's argument still closes at once
   await pass();
   assert.ok(closed.isSettled);
   assert.equal(await held(world), []);
+});
+
+for (const [how, look] of Object.entries({
+  "reads its signal": (all) => all.signal,
+  "reads the signal of one of its locks": (all) => all.get("b").signal,
+  "calls assertHeld": (all) => all.assertHeld(),
+}))
+  test(`the signals abort as soon as the last callback that ignored them ${how}`, async () => {
+    const { locks, pass } = setUp();
+    let all = null;
+    void locks.requestAll(["a", "b"], (given) => {
+      all = given;
+      return never();
+    });
+    const life = watch(locks.acquire("life"));
+    await pass();
+    void locks.close();
+    await pass(1000);
+    assert.not(life.value.signal.aborted);
+    look(all);
+    await pass();
+    assert.ok(life.value.signal.aborted && all.signal.aborted);
+  });
+
+test("close does not wait for the callback that calls it, which still keeps its lock", async () => {
+  const { world, locks, pass } = setUp();
+  const done = gate();
+  let isClosed = false;
+  void locks.request("a", async () => {
+    await locks.close();
+    isClosed = true;
+    await done.opened;
+  });
+  await pass(10);
+  assert.ok(isClosed);
+  assert.equal(await held(world), ["a 1.1"]);
+  done.open();
+  await pass();
+  assert.equal(await held(world), []);
+  assert.equal(warnings, []);
+});
+
+test("a callback that awaits close after other work goes on when the grace period is over", async () => {
+  const { world, locks, pass } = setUp();
+  const request = watch(locks.request("a", () => locks.query().then(() => locks.close({ graceMs: 500 }))));
+  await pass(510);
+  assert.is(codeOf(request.error), "LockLost");
+  assert.equal(await held(world), []);
+});
+
+test("a closed election keeps the lead until its body ends, and warns if that takes long", async () => {
+  const { world, locks, pass } = setUp();
+  const done = gate();
+  const election = locks.elect("a");
+  const lead = async () => {
+    for await (const _ of election) await done.opened;
+  };
+  const loop = watch(lead());
+  await pass();
+  const { signal } = election.leadership;
+  await election.close();
+  assert.ok(signal.aborted);
+  await pass(10_001);
+  assert.equal(await held(world), ["a 1.1"]);
+  assert.match(warnings.join(), /"a" was closed 10 s ago/);
+  done.open();
+  await pass();
+  assert.ok(loop.isSettled);
+  assert.equal(await held(world), []);
+});
+
+test("a routine of Redlock's using that has lost one resource keeps the other until it ends", async () => {
+  const { world, locks, other, pass } = setUp();
+  const done = gate();
+  const using = watch(new Redlock(locks).using(["a", "b"], 1000, () => done.opened));
+  await pass();
+  void other.acquire("a", { steal: true });
+  await pass(100);
+  assert.equal(await held(world), ["a 2.1", "b 1.1"]);
+  done.open();
+  await pass();
+  assert.is(codeOf(using.error), "LockLost");
+  assert.equal(await held(world), ["a 2.1"]);
+});
+
+test("the listeners of 3,000 locks that read each other's signals each run once, to their end", async () => {
+  const { locks, pass } = setUp();
+  const taken = watch(Promise.all(Array.from({ length: 3000 }, (_, n) => locks.acquire(`shard/${n}`))));
+  await pass();
+  const signals = taken.value.map(({ signal }) => signal);
+  const ended = [];
+  for (const [n, signal] of signals.entries())
+    signal.addEventListener("abort", () => {
+      const next = signals[(n + 1) % signals.length];
+      if (next.aborted && next.reason.code === "LockLost") ended.push(n);
+    });
+  void locks.close();
+  assert.equal(
+    ended.sort((a, b) => a - b),
+    [...signals.keys()],
+  );
 });
 
 test.run();

@@ -73,71 +73,70 @@ test("a timeout names the cluster if it has not answered, and not if the lock is
   }
 });
 
-test("request warns once about each unknown option, and query only about a near miss", async () => {
-  const { world, locks } = setUp();
-  const misses = {
-    timeout: "timeoutMs",
-    timeout_ms: "timeoutMs",
-    timoutMs: "timeoutMs",
-    ifavailable: "ifAvailable",
-    singal: "signal",
-    abortSignal: "signal",
-    maxHold: "maxHoldMs",
-    Mode: "mode",
-  };
-  const options = { ...misses, ttlMs: 5, priority: 2, timeoutMs: 1000 };
-  const [warn, warnings] = [console.warn, []];
-  console.warn = (text) => warnings.push(text);
-  try {
-    for (const n of [1, 2])
-      assert.is(
-        await inTime(
-          world,
-          locks.request("x", options, () => n),
-        ),
-        n,
-      );
-    await inTime(world, locks.query({ priority: 2, name: ["x"] }));
-  } finally {
-    console.warn = warn;
+test("every lock call refuses an unknown option, names the right one, and sends nothing", async () => {
+  const { world, core, locks, failureOf } = setUp();
+  const run = () => assert.unreachable("the callback ran");
+  const misses = { timeout: "timeoutMs", timeout_ms: "timeoutMs", ifAvaliable: "ifAvailable", singal: "signal" };
+  for (const [given, meant] of Object.entries(misses))
+    assert.match((await failureOf(() => locks.request("x", { [given]: 1 }, run))).message, `did you mean "${meant}"?`);
+  const options = { priority: 2 };
+  for (const call of [
+    () => locks.request("x", options, run),
+    () => locks.requestAll(["x"], options, run),
+    () => locks.acquire("x", options),
+    () => locks.acquireAll(["x"], options),
+    () => locks.semaphore("x", 1).request(options, run),
+    () => locks.semaphore("x", 1).acquire(options),
+    () => locks.elect("x", options),
+    () => locks.observe("x", options),
+    () => locks.runOnce("x", { ttlMs: 9, ...options }, run),
+    () => locks.singleFlight("x", { ttlMs: 9, ...options }, run),
+    () => locks.query(options),
+    () => locks.close(options),
+    () => new Redlock(locks).using("x", 9, options, run),
+  ]) {
+    const error = await failureOf(call);
+    assert.equal([codeOf(error), error.data.option], ["InvalidOptions", "priority"], String(call));
   }
-  const all = "mode, ifAvailable, steal, signal, timeoutMs, maxHoldMs, lockDelayMs, owner";
-  assert.equal(warnings, [
-    ...Object.entries(misses).map(
-      ([given, meant]) => `viewstamp: request() ignores the unknown option "${given}". Did you mean "${meant}"?`,
-    ),
-    `viewstamp: request() ignores the unknown option "ttlMs". Its options are ${all}`,
-    `viewstamp: request() ignores the unknown option "priority". Its options are ${all}`,
-    'viewstamp: query() ignores the unknown option "name". Did you mean "names"?',
-  ]);
+  assert.equal(core.done, []);
+  assert.ok(await inTime(world, locks.acquire("x")), "the client is still open");
 });
 
-test("a name that is an array or has no text of its own is converted, and each kind warns once", async () => {
-  const { world, locks } = setUp();
-  const [warn, warnings] = [console.warn, []];
-  const nameOf = (name) =>
-    inTime(
-      world,
-      locks.request(name, (lock) => lock.name),
+test("a name is converted to its own text, and refused if it has none or is an array", async () => {
+  const { world, locks, failureOf } = setUp();
+  const id = { toString: () => "id" };
+  for (const name of [5, 5n, true, new URL("https://a.example/"), id, "[object Object]", "undefined", "a,b"])
+    assert.is(
+      await inTime(
+        world,
+        locks.request(name, (lock) => lock.name),
+      ),
+      String(name),
     );
-  console.warn = (text) => warnings.push(text);
-  try {
-    const id = { toString: () => "id" };
-    for (const name of [5, 5n, true, new URL("https://a.example/"), id, "[object Object]", "undefined", "a,b"])
-      assert.is(await nameOf(name), String(name));
-    await inTime(
-      world,
-      locks.requestAll(["a", 5], () => {}),
-    );
-    assert.equal(warnings, []);
-    for (const name of [["a", "b"], Promise.resolve("a"), ["c"], {}, undefined, null])
-      assert.is(await nameOf(name), String(name));
-  } finally {
-    console.warn = warn;
-  }
-  assert.is(warnings.length, 2);
-  assert.match(warnings[0], /the one lock "a,b".* acquireAll\(names\) or requestAll/);
-  assert.match(warnings[1], /the lock "\[object Promise\]".* Pass a string/);
+  const run = () => assert.unreachable("the callback ran");
+  for (const [name, advice] of [
+    [["a", "b"], "call requestAll"],
+    [["c"], "call requestAll"],
+    [Promise.resolve("a"), "is an await missing"],
+    [{}, "not an object"],
+    [() => "a", "not a function"],
+    [undefined, "not undefined"],
+    [null, "not null"],
+  ])
+    for (const call of [
+      () => locks.request(name, run),
+      () => locks.acquire(name),
+      () => locks.requestAll(["b", name], run),
+      () => locks.semaphore(name, 1),
+      () => locks.elect(name),
+      () => locks.observe(name),
+    ]) {
+      const error = await failureOf(call);
+      assert.instance(error, TypeError);
+      assert.match(error.message, advice);
+    }
+  assert.match((await failureOf(() => locks.acquire("x", run))).message, "request(name, callback)");
+  assert.equal(await held(world), []);
 });
 
 test("a range error shows the value as given and the range that applies", async () => {

@@ -49,33 +49,31 @@ const ENDS = {
   "its time limit": () => {},
   "an expired session": ({ core }) => core.lose("planned", "SessionExpired", true),
   "a steal": ({ operator }) => operator.request("a", { steal: true }, () => {}),
-  "a plain close": ({ locks }) => locks.close(),
-  "a drain": ({ locks }) => locks.close({ drainLocks: true, graceMs: GRACE_MS }),
+  "a close without a drain": ({ locks }) => locks.close({ drainLocks: false }),
+  "a close": ({ locks }) => locks.close({ graceMs: GRACE_MS }),
 };
 
 /**
  * In the order of `ENDS`: the reason that the signal gives, and after how many milliseconds the next caller goes on.
  */
 const TABLE = {
-  request: "- 0, - 0, maxHoldMs 1000, session 1000, stolen 0, closed 0, closed 1200",
+  request: "- 0, - 0, maxHoldMs 1000, session 1000, stolen 0, closed 0, closed never",
   // The next caller also wants the lock that was not stolen, which the work keeps.
-  requestAll: "- 0, - 0, maxHoldMs 1000, session 1000, stolen never, closed 0, closed 1200",
+  requestAll: "- 0, - 0, maxHoldMs 1000, session 1000, stolen never, closed 0, closed never",
   acquire: "- 0, - 0, maxHoldMs 1000, session 1000, stolen 0, closed 0, closed 0",
   acquireAll: "- 0, - 0, maxHoldMs 1000, session 1000, stolen never, closed 0, closed 0",
-  "a permit's request": "- 0, - 0, maxHoldMs 0, session 0, - never, closed 0, closed 200",
+  "a permit's request": "- 0, - 0, maxHoldMs 0, session 0, - never, closed 0, closed never",
   "a permit's acquire": "- 0, - 0, maxHoldMs 0, session 0, - never, closed 0, closed 0",
-  elect: "released 0, released 0, maxHoldMs 0, session 1000, stolen 0, released 0, closed 1200",
-  singleFlight: "- 0, - 0, maxHoldMs 0, session 0, - never, closed 0, closed 200",
+  elect: "released 0, released 0, maxHoldMs 0, session 1000, stolen 0, closed 0, closed never",
+  singleFlight: "- 0, - 0, maxHoldMs 0, session 0, - never, closed 0, closed never",
   "Redlock's acquire": "- 0, - 0, LockLost 0, session 0, stolen 0, closed 0, closed 0",
-  "Redlock's using": "- 0, - 0, - never, session 0, stolen 0, closed 0, closed 200",
+  "Redlock's using": "- 0, - 0, - never, session 0, stolen 0, closed 0, closed never",
 };
 
 function setUp() {
   const world = new FakeLockService();
   const [[core, locks], [, other], [, operator]] = ["1", "2", "3"].map((family) => {
     const core = new FakeCore(world, family);
-    // An abandoned session expires at once here, so its lock delay counts from the close.
-    Object.assign(core, { abandon: () => core.lose("left to expire", "Closed", true) });
     world.cores.push(core);
     return [core, new ClusterLocks(core, { cache: false })];
   });

@@ -263,10 +263,10 @@ test("a query of a client that has asked for nothing opens no session, and a loc
   assert.equal(core.done, []);
 });
 
-test("query ignores unknown arguments, as the standard's does", async () => {
+test("query ignores an argument that is no object of options, as the standard's does", async () => {
   const world = new FakeLockService();
   const { locks } = world.client();
-  for (const stray of [null, 5, "x", new Event("click"), { unknown: 1 }]) {
+  for (const stray of [null, 5, "x", new Event("click"), new Error("x")]) {
     assert.equal(await inTime(world, locks.query(stray as object)), { held: [], pending: [] });
   }
 });

@@ -188,8 +188,10 @@ for (const [what, warnings, body] of [
       console.warn = warn;
     }
     for (const text of warned) assert.match(text, /has led "x" for 10 s.* end this process/);
-    assert.ok(election.leadership, "it keeps campaigning");
+    const term = election.leadership;
+    assert.ok(term, "it keeps campaigning");
     await inTime(world, election.close());
+    await inTime(world, term.resign());
     assert.is(await timersLeft(world), 0);
   });
 

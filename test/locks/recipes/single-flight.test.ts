@@ -140,7 +140,7 @@ for (const reason of ["session", "maxHoldMs", "closed"]) {
     const runner = await call(0, run, reason === "maxHoldMs" ? { maxHoldMs: 50 } : {});
     const next = await call(1, () => "fresh");
     if (reason === "session") cores[0].lose("expired");
-    if (reason === "closed") await clients[0].close();
+    if (reason === "closed") await clients[0].close({ drainLocks: false });
     await world.clock.advance(50);
     done.open();
     assert.equal([runner.error.code, runner.error.data.reason], ["LockLost", reason]);

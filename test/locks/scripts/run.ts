@@ -122,6 +122,7 @@ class Actor {
   /** Like the signal of a job, this one checks the session when it is read. */
   #job = checkedController(() => void this.#core.session);
   #losses = 0;
+  #keepsLocks = true;
 
   constructor(run: Run, name: string) {
     const { world, script } = run;
@@ -166,7 +167,11 @@ class Actor {
       if (!isOver) claim?.keeper.uncache(claim);
     },
     return: ({ name }) => this.#follow("whenReturned", whenReturned(this.#client, name)),
-    close: () => this.#follow("close", this.#client.close()),
+    close: () => this.#follow("close", this.#client.close({ graceMs: 105 })),
+    closeAtOnce: () => {
+      this.#keepsLocks &&= this.#shutdown.hasBegun;
+      return this.#follow("close", this.#client.close({ drainLocks: false }));
+    },
     drain: () => this.#follow("drain", this.#shutdown.close({ drainLocks: true, graceMs: 10 })),
     failOver: () => this.#run.world.failOver(),
     transient: () => this.#core.failures.push({ code: "Timeout", isExecuted: true }),
@@ -226,13 +231,17 @@ class Actor {
     return this.#controllers.at(-1).signal;
   }
 
-  #work({ id, hold, throws, listens, inside, onAbort }, lock) {
+  #work({ id, method, hold, throws, listens, inside, onAbort }, lock) {
     const label = `request ${id} of client ${this.#name}`;
     for (const one of lock.locks ?? [lock]) this.#run.granted(label, one);
     this.#holds.push({ label, lock });
     if (listens) lock.signal.addEventListener("abort", () => this.act(onAbort, lock));
     this.act(inside, lock);
     const end = () => {
+      // The law of `close`: it takes no lock from a callback that runs.
+      const isTaken = (lock.locks ?? [lock]).some(({ loss }) => loss?.data.reason === "closed");
+      if (isTaken && this.#keepsLocks && !method.startsWith("acquire"))
+        this.#run.broken.push(`${label} lost its lock to close`);
       if (id % 2 === 0) this.#run.check(label, lock, id % 4 === 0);
       if (throws) throw new RangeError("the callback's own error");
     };

@@ -69,7 +69,7 @@ class Generator {
 
   action(depth: number) {
     if (this.chance(depth === 0 ? 0.74 : 0.4)) return this.#request(depth);
-    if (this.chance(0.02)) return { do: this.pick(["close", "drain"]) };
+    if (this.chance(0.02)) return { do: this.pick(["close", "drain", "closeAtOnce"]) };
     const name = this.pick(this.#names);
     return { do: this.pick(OTHER_ACTIONS), which: this.next(), name, ms: this.pick([0.6, 1.5, 6]) };
   }

@@ -1,0 +1,71 @@
+/**
+ * An environment whose timers can all stop keeping the process alive, also those that are already set.
+ * @module
+ */
+import type { Environment, Timer } from "../../protocol/environment.ts";
+
+interface ForegroundTimer {
+  readonly dueAt: number;
+  readonly callback: () => void;
+  timer: Timer;
+}
+
+export class DemotableTimers implements Environment {
+  readonly #inner: Environment;
+  /** `undefined` once the timers are demoted. */
+  #foreground: Set<ForegroundTimer> | undefined = new Set();
+
+  constructor(inner: Environment) {
+    this.#inner = inner;
+  }
+
+  get isDemoted(): boolean {
+    return this.#foreground === undefined;
+  }
+
+  /** Makes every timer a background one, now and later. */
+  demote(): void {
+    for (const one of this.#foreground ?? []) {
+      one.timer.cancel();
+      one.timer = this.#inner.setTimer(Math.max(0, one.dueAt - this.now()), one.callback, true);
+    }
+    this.#foreground = undefined;
+  }
+
+  setTimer(ms: number, callback: () => void, background = false): Timer {
+    const timers = this.#foreground;
+    if (background || timers === undefined) return this.#inner.setTimer(ms, callback, true);
+    const fire = (): void => {
+      timers.delete(one);
+      callback();
+    };
+    const one: ForegroundTimer = { dueAt: this.now() + ms, callback, timer: this.#inner.setTimer(ms, fire) };
+    timers.add(one);
+    return {
+      cancel() {
+        timers.delete(one);
+        one.timer.cancel();
+      },
+    };
+  }
+
+  now(): number {
+    return this.#inner.now();
+  }
+
+  wallNow(): number {
+    return this.#inner.wallNow();
+  }
+
+  afterIteration(callback: () => void): void {
+    this.#inner.afterIteration(callback);
+  }
+
+  random(): number {
+    return this.#inner.random();
+  }
+
+  randomId(): string {
+    return this.#inner.randomId();
+  }
+}
