@@ -1,7 +1,6 @@
 /**
  * Tells a job's calls whether they are made inside a step or inside the callback of a lock. `AsyncLocalStorage` slows
- * down every promise on Node 20 and 22, so it is first used when a step runs, or a lock is taken in a process that runs
- * jobs.
+ * down every promise on Node 20 and 22, so it is first used when a handler runs.
  * @module
  */
 
@@ -36,11 +35,6 @@ let lastOrder = 0;
 /** Whether this process has ever run a job. */
 export function hasHandlers(): boolean {
   return lastOrder > 0;
-}
-
-/** Whether this process already pays for scopes. */
-export function hasScopes(): boolean {
-  return storage !== undefined;
 }
 
 export function nextOrder(): number {

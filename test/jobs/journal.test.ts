@@ -309,17 +309,22 @@ rule("in a step with retries, RetryAfter sets the backoff and PermanentError end
   assert.equal(times, [0, 77]);
 });
 
-rule("a worker that closes during a race hands the job back with its waits", async ({ app }) => {
-  const started = gate();
-  const handler = (job) => Promise.race([job.waitFor("m"), job.step("hung", () => hang(started.open()))]);
-  const worker = app.jobs.work("q", handler);
-  await app.jobs.add("q", 0, { id: "j", attempts: 1 });
-  await started;
-  await worker.close({ graceMs: 1 });
-  await app.jobs.send("q", "j", "m", "message");
-  app.jobs.work("q", handler);
-  assert.is(await app.jobs.result("q", "j"), "message");
-});
+rule(
+  "a worker that closes during a race hands the job back with its waits",
+  async ({ app }) => {
+    const started = gate();
+    const handler = (job) => Promise.race([job.waitFor("m"), job.step("hung", () => hang(started.open()))]);
+    const worker = app.jobs.work("q", handler);
+    await app.jobs.add("q", 0, { id: "j", attempts: 1 });
+    await started;
+    await worker.close({ graceMs: 1 });
+    await app.jobs.send("q", "j", "m", "message");
+    app.jobs.work("q", handler);
+    await app.advance(300_000);
+    assert.is(await app.jobs.result("q", "j"), "message");
+  },
+  { handlerWaitMs: 0 },
+);
 
 rule("a commit into a full queue postpones the job, and uses no attempt", async ({ app, run }) => {
   await app.jobs.configure("ship", { maxWaiting: 0 });

@@ -1,11 +1,13 @@
 // Generated handlers against a plain reference. A longer run: --handlers 20000. One seed: --seed N --handlers 1.
-// One law: --law replay or --law undo.
+// One law: --law replay, --law moves or --law undo.
 
 import { parseArgs } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { checkLaw } from "./law/check.ts";
+import * as moves from "./law/moves.ts";
 import { checkSagas } from "./law/sagas.ts";
+import { jobsVersion } from "./versions.ts";
 
 const text = { type: "string" } as const;
 const { values } = parseArgs({ options: { seed: text, handlers: text, law: text, "exhaustive-every": text } });
@@ -23,6 +25,29 @@ law("replay", "sleeps, waits and crashes are invisible to a handler whose effect
   assert.is(violations.length, 0, violations[0]);
   console.log(`${handlers} handlers agree with the reference in ${runs} runs`);
 });
+
+law(
+  "moves",
+  "a job has the same effects wherever it moves to another worker, and gets the newest version",
+  async () => {
+    let runs = 0;
+    for (let at = +seed; at < +seed + +handlers; at++) {
+      const program = moves.generate(at);
+      const version = [6, 6, 5, 4][at % 4];
+      const run = (movesAt) => moves.run(program, jobsVersion(version), movesAt);
+      const steady = await run(() => false);
+      const where = `seed ${at} on version ${version}`;
+      if (version === 6) assert.not.ok(steady.versions.has(1), `${where}: a new job got version 1`);
+      if (steady.outcome.end === undefined) continue;
+      for (const point of ["each", ...Array(steady.points).keys()]) {
+        const { outcome } = await run((reached) => point === "each" || reached === point);
+        assert.equal(outcome, steady.outcome, `${where}, moved at point ${point}`);
+        runs++;
+      }
+    }
+    console.log(`${handlers} handlers agree with one worker in ${runs} runs`);
+  },
+);
 
 law("undo", "a job ends done with nothing undone, or with each recorded step undone, newest first", async () => {
   const { runs, undos, retried, violation } = await checkSagas({

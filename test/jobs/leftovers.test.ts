@@ -295,12 +295,13 @@ saga("a new job gets the new version from another worker that was already at wor
   assert.is(await app.jobs.result("q", "j"), 2);
 });
 
-const failingCommit = (job) => job.commit({ checks: [{ key: "k", version: 7 }] });
+const failingCommit = (job) =>
+  job.commit({ checks: [{ key: "k", version: 7 }] }).catch((error) => error.code === "Conflict" || fail(error));
 
 saga("a step after commits whose checks have failed is undone", async ({ run }) => {
   const refund = flaky(0);
   const { error } = await run(async (job) => {
-    for (let n = 0; n < 3; n++) if ((await failingCommit(job)).done) return;
+    for (let n = 0; n < 3; n++) await failingCommit(job);
     await charge(job, refund).then(giveUp);
   });
   assert.equal([error, refund.runs], ["PermanentError: no", 1]);

@@ -67,24 +67,6 @@ rule("a close wakes a suspended job once for each length of its journal", async 
 });
 
 rule(
-  "a step without await is reported, whether it fails before or after the job's end",
-  async ({ app, run, errors }) => {
-    const late = gate<string>();
-    await run(async (job) => {
-      job.step("early", flaky(1));
-      job.step("caught", flaky(1)).catch(() => {});
-      job.step("retrying", flaky(1), { attempts: 2, backoffMs: DAY });
-      await job.sleep("nap", 10);
-      job.step("late", () => late.then(fail));
-      job.step("unstarted", () => {}, { undo() {} });
-    });
-    late.open("declined");
-    await app.drain();
-    assert.equal(errors.map(({ data }) => data.name).sort(), ["early", "late", "retrying", "unstarted"]);
-  },
-);
-
-rule(
   "a job that loses its last worker is reported once",
   async ({ app, run, reports }) => {
     await run(() => app.loseSession(), { attempts: 2 });
@@ -200,7 +182,7 @@ rule(
     ]);
     assert.equal(
       [result, at, signals.map(({ reason }) => reason.code)],
-      [[0, "Timeout"], 1200, ["Timeout", "Timeout"]],
+      [[0, "Timeout"], 300_200, ["Timeout", "Timeout"]],
     );
   },
   NO_WAIT,

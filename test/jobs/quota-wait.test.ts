@@ -17,8 +17,10 @@ async function run(queues: string[], fullMs: number, cancelMs = Infinity) {
   const times = { starts: [] as number[], end: Infinity };
   const handler = async (job) => {
     times.starts.push(seconds());
-    await job.commit({ jobs: queues.map((queue) => ({ queue, data: 0 })) }).finally(() => (times.end = seconds()));
-    return "done";
+    const commit = job.commit({ jobs: queues.map((queue) => ({ queue, data: 0 })) });
+    return commit
+      .finally(() => (times.end = seconds()))
+      .catch((error) => (error.code === "Conflict" ? "done" : Promise.reject(error)));
   };
   jobs.work("q", handler, { timeLimitMs: 50, onError() {} });
   void world.sleep(cancelMs).then(() => jobs.cancel("q", "j"));

@@ -48,7 +48,7 @@ saga(
     const times: number[] = [];
     const undo = () => [() => fail(new RetryAfter(77)), hang, giveUp][times.push(app.now) - 1]();
     await run((job) => step(job, "a", { undo, timeLimitMs: 100, undoBackoffMs: 5 }).then(giveUp));
-    assert.equal(times, [0, 77, 187]);
+    assert.equal(times, [0, 77, 300_187]);
   },
 );
 
@@ -404,7 +404,7 @@ saga("a replay that stops does not keep a lock of acquire", async ({ app, run, s
 
 saga("every try that times out gets five minutes to return before the undos", async ({ app, run, step, undo, get }) => {
   const options = { undo, attempts: 3, backoffMs: 200_000, timeLimitMs: 100_000 };
-  await run((job) => step(job, "a").then(() => job.step("b", hang, options)), {}, 690_000);
+  await run((job) => step(job, "a").then(() => job.step("b", hang, options)), {}, 790_000);
   assert.is((await get()).state, "running");
   await app.advance(20_000);
   assert.is((await get()).state, "delayed");

@@ -126,12 +126,12 @@ story("RetryAfter uses no attempt, and PermanentError skips the remaining ones",
   assert.throws(() => new RetryAfter(Number.NaN), /ms must be/);
 });
 
-story("at the time limit a hung handler is aborted and fenced, and frees its key and its place", async () => {
+story("at the time limit a hung handler is aborted and fenced, and frees its place", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const seen: Loose[] = [];
   jobs.work("q", (job) => (seen.push(job) === 1 ? hang() : seen[0].signal.reason.code), { timeLimitMs: 1e9, ...quiet });
-  const [hung, next] = await jobs.addMany("q", numbered(2, { key: "k", attempts: 1, timeLimitMs: 5 }));
+  const [hung, next] = await jobs.addMany("q", numbered(2, { attempts: 1, timeLimitMs: 5 }));
   assert.match((await rejection(jobs.result("q", hung!.id), "JobFailed")).message, "time limit of 5 ms");
   assert.is(await jobs.result("q", next!.id), "Timeout");
   await rejection(seen[0].step("late", assert.unreachable), "Fenced");

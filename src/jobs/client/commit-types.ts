@@ -46,4 +46,4 @@ export type UncheckedJob<Name> = { readonly queue: Name; readonly data: string e
  * Marks, for the compiler only, whether a handler with a typed result may return this commit.
  * @internal
  */
-export type EndsHandler<May extends boolean> = { readonly "~hasResultAndNoChecks"?: May };
+export type EndsHandler<May extends boolean> = { readonly "~hasResult"?: May };

@@ -13,6 +13,7 @@ import { MAX_BATCH } from "../machine/limits.ts";
 import { resultNotStored } from "./attempt.ts";
 import type { CallQueue } from "./call-queue.ts";
 import { afterIteration, backOff, isWorthRetry, type JobsConnection } from "./connection.ts";
+import { copyOf } from "./contents.ts";
 import { revive } from "./values.ts";
 
 interface Waiter {
@@ -138,9 +139,12 @@ function takeBatch(unsent: Set<string>, maxBytes: number): string[] {
 }
 
 function settle(awaited: Awaited, job: JobRef, answer: Exclude<FollowAnswer, "followed">): void {
-  if (typeof answer === "string" || answer.state !== "done" || answer.error !== undefined)
-    rejectEach(awaited, [job.id], errorOf(job, answer));
-  else for (const waiter of awaited.waiters.get(job.id) ?? []) waiter.resolve(revive(answer.result, answer.buffers));
+  // Each waiter may change what it gets.
+  for (const waiter of awaited.waiters.get(job.id) ?? []) {
+    if (typeof answer === "string" || answer.state !== "done" || answer.error !== undefined)
+      waiter.reject(errorOf(job, answer));
+    else waiter.resolve(revive(copyOf(answer.result), answer.buffers));
+  }
 }
 
 function rejectEach(awaited: Awaited, ids: Iterable<string>, error: unknown): void {

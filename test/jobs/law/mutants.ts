@@ -10,6 +10,8 @@ const UNDOING = "src/jobs/machine/undoing.ts";
 const ATTEMPTS = "src/jobs/machine/workers/attempts.ts";
 const ROWS = "src/jobs/machine/state/rows.ts";
 const REPLAY = "src/jobs/client/steps/replay.ts";
+const REHEARSAL = "src/jobs/client/steps/rehearsal.ts";
+const ENDINGS = "src/jobs/client/steps/endings.ts";
 const ATTEMPT = "src/jobs/client/attempt.ts";
 const ERRORS = "src/jobs/client/steps/stored-errors.ts";
 const FAILURES = "src/jobs/client/failures.ts";
@@ -30,7 +32,7 @@ export const JOURNAL_MUTANTS = [
   mutant(
     "a run suspends while a step runs",
     RUN,
-    'if (this.#commits > 0) return { type: "goOn" };',
+    'if (this.#busy > 0) return { type: "goOn" };',
     "this.#tries.running.clear();",
   ),
   mutant("no sleep ends while a step runs", RUN, "this.link.startTimer();", ";"),
@@ -139,7 +141,7 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
       "true) return report",
     ],
     ["a step that returns after its own limit is lost", TRIES, "fields.fault === undefined", "false"],
-    ["a lost reply is not named", TRIES, "result.error instanceof PermanentError", "true"],
+    ["a lost reply is not named", TRIES, "originalOf(result.error) instanceof PermanentError", "true"],
     ["retryAll repeats a step in doubt", UNDOING, "undos!.started > undos!.stuck", "false"],
     ["a step that was declined is named", TRIES, "ownsStart &&", "false &&"],
     ["a later try's failure hides one that was cut short", TRIES, "this.#run(one, false)", "this.#run(one, true)"],
@@ -184,11 +186,16 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["a step that was cut short counts as added", UNDO_RUN, "!wasAdded &&", "false &&", "cut short"],
     ["an early rethrow is forgotten", REPLAY, "follows(call, one)", "false", "only a replay rethrows"],
     ["collected errors have a cleanup", REPLAY, '"errors" in Object(error)', "false", "collected"],
-    ["an old branch counts as cleanup", REPLAY, "this.#firstToken ?? Infinity", "0", "rethrew bare"],
+    ["an old branch counts as cleanup", REHEARSAL, "!hasMetVersion &&", "", "rethrew bare"],
     ["a rerun explains no other path", REPLAY, "index < from", "false", "one in each attempt"],
-    ["a replayed old branch counts as cleanup", REPLAY, "|| this.isOnOldBranch", "", "rethrew wrapped"],
+    ["a cleanup counts as an old branch", RUN, "this.replay.reruns.length === 0", "true", "already at work"],
     ["a replay stops at a failed commit", UNDO_RUN, "hasChecks && wentOn", "false", "commits"],
   ],
+  endings: [
+    ["a step without await fails in silence", ENDINGS, "failure === undefined", "true", "fails the attempt"],
+    ["a step's change to the data stays", TRIES, "this.#data.ended(one); const owner", "false; const owner", "a Map"],
+  ],
+  stragglers: [["a straggler frees its key", ATTEMPT, "this.taken.key !== undefined ||", "", "of a key"]],
   "step-errors": [
     ["a first run gets the original", DELIVERY, "standingFor(call.own?.thrown,", "call.own?.thrown ?? (", "one form"],
     ["onError gets the copy", ERRORS, "originals.get(error as object) ??", "", "what the step threw"],
@@ -211,15 +218,14 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
       "outlast the idle timeout",
     ],
     ["a reaction to the signal wakes a job for ever", RUN, "phase.hadMinIdle &&", "false &&", "only reacts"],
-    ["a close wakes no job", "src/jobs/client/worker.ts", "close(this.can.undo)", "close(false)", "a close wakes"],
-    ["every close wakes a job", SUSPENSION, "isClose && suspension.wasClosed", "false", "a close wakes"],
     [
-      "a step without await fails in silence",
-      RUN,
-      "this.#attempt.warn(notAwaited(name, error));",
-      ";",
-      "without await",
+      "a close wakes no job",
+      "src/jobs/client/worker.ts",
+      "suspended.close(true)",
+      "suspended.close(false)",
+      "a close wakes",
     ],
+    ["every close wakes a job", SUSPENSION, "isClose && suspension.wasClosed", "false", "a close wakes"],
     ["a lost job fails in silence", ATTEMPTS, "execution.rules.informsWorkers", "false", "last worker"],
     [
       "a step's errors are lost",
@@ -231,10 +237,10 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["a replay repeats its progress", CALLS, "!this.#run.isReplaying", "true", "progress"],
     ["attempts never renew", COMMAND, "job.attempt === 1", "true", "renew when"],
     ["any step renews attempts", COMMAND, "!historyOf(journal, step).renews", "false", "renews none"],
-    ["a replayed error has no status", ERRORS, "depth === 0", "false", "top-level"],
+    ["a replayed error has no status", ERRORS, "depth === 0 && plainFieldsOf", "false && plainFieldsOf", "top-level"],
     ["a stuck attempt says nothing", THROWN, "stuck.length > 0", "false", "only replays"],
     ["failedSteps does nothing", SUSPENSION, "failedSteps ? failedStepsOf", "false ? failedStepsOf", "only replays"],
-    ["a sleeping job gets the new version", CALLS, "this.#run.isBehind", "false", "a version"],
+    ["a sleeping job gets the new version", CALLS, "this.#run.hasPassed(name)", "false", "a version"],
     ["reschedule moves a sleep", LIFECYCLE, "suspension?.token ?? awaits", "awaits", "reschedule"],
   ],
 };

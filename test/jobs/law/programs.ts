@@ -113,5 +113,17 @@ export function interpret(node: Loose, job: Loose, world: Loose, suffix = ""): P
       ),
   };
   if (op === "then") return run(parts[0]).then((value) => ({ value }));
-  return ops[op]?.() ?? Promise[op](parts.map((part) => run(part)));
+  if (op in ops) return ops[op]();
+  const joined = Promise[op](parts.map((part) => run(part)));
+  // Only the reference looks at the promise, because that would count as a use.
+  world.noteLosers?.(
+    joined,
+    parts.map((part) => directName(part) + suffix),
+  );
+  return joined;
+}
+
+/** A combinator gets the promise of a call itself, unless an `async` function is in between. */
+function directName(node: Loose): string {
+  return node.op === "then" ? directName(node.parts[0]) : node.name;
 }

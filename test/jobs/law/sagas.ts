@@ -162,8 +162,9 @@ export async function runSaga({ program, shape, end, options }, { cancelAt = -1,
   const handler = async (job) => {
     await interpret(job.data.program ?? program, job, ledger, job.data.suffix);
     if (job.id === "root" && end !== "returns") throw end === "throws" ? new RangeError(end) : new PermanentError(end);
-    // A handler that returns gives up its running steps, even if a cancel then overtakes its report.
-    if (!job.signal.aborted) ledger.orphan(({ token }) => token === job.token);
+    // A job that ends gives up a try that has exceeded its time limit, even if a cancel then overtakes the report.
+    const isTimedOut = ({ token, node }) => token === job.token && node.options.timeLimitMs <= node.ms;
+    if (!job.signal.aborted) ledger.orphan(isTimedOut);
     return job.id;
   };
   jobs.work("q", handler, { concurrency: 100, onError: (error, job) => reports.push({ error, ...job }) });
@@ -214,7 +215,7 @@ function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {
   const isNamed = (name) => error.includes(`"${name}" (`);
   const counted = new Set<string>();
   const isTold = (name) => isNamed(name) || counted.add(name).size <= Number(/, and (\d+) more/.exec(error)?.[1] ?? 0);
-  if (ledger.shape !== SHAPES.instanceof && error.includes("was rethrown")) yield "a rethrow is blamed without reason";
+  if (error.includes("was rethrown")) yield "a rethrow is blamed without reason";
   // A replay that takes another path may not reach an undo. The error must then say so.
   const mayMissUndos = id === "root" && ledger.shape?.hidesUndos;
   const firstUndo = undos[0]?.began ?? Infinity;
@@ -257,10 +258,6 @@ function* faultsOf({ id, state, error = "" }, ledger, ends, reports) {
       if (!isTold(name)) yield `${name} is still in effect, and is not named`;
       continue;
     }
-    // A crash can lose the record of a try. The next worker lacks the original error, so it cannot
-    // reach the undo again, and reports the step as not undone.
-    if (ledger.shape === SHAPES.instanceof && ledger.crashes && isNamed(name) && own.length > 0)
-      if (reports.some((one) => one.error.message.includes(`on to "${name}"; this worker has only a copy`))) continue;
     if (own.length === 0) {
       if (effects.some((one) => !one.isOrphan || !isTold(name))) yield `${name} has returned, and is not undone`;
       if (isNamed(name) && !mayBeNamed) yield `${name} is named without reason`;

@@ -6,27 +6,27 @@ const POLLS = 5;
 
 /** Each gets a function that runs the shape's own steps, `x0` and `x1`. The first has `failures`. */
 export const SHAPES: Record<string, Loose> = {
-  instanceof: {
+  fallback: {
     failures: 1,
-    hidesUndos: true,
     async run(job, step) {
       try {
         await step(0);
       } catch (error) {
-        if (!(error instanceof RangeError)) throw error;
+        if (error.name !== "RangeError") throw error;
         await step(1);
         await job.sleep("term", 5000);
       }
     },
-    *faults({ timeline = [], state, error }) {
+    *faults({ timeline = [] }) {
       const isDone = (name) => timeline.some((one) => one.name === name && one.state === "done");
       if (isDone("x0") && isDone("x1")) yield "both branches were taken";
-      if (isDone("x1") && state === "failed" && /RangeError: x0#1$/.test(error)) yield "the error suggests no cause";
     },
   },
   commit: {
     async run(job, step) {
-      if (!(await job.commit({ checks: [{ key: "k", version: 1 }] })).done) await step(0);
+      await job
+        .commit({ checks: [{ key: "k", version: 1 }] })
+        .catch((error) => (error.code === "Conflict" ? step(0) : Promise.reject(error)));
     },
   },
   polling: {

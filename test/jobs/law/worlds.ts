@@ -97,6 +97,7 @@ export async function runStraight(program) {
   const messages = new Map<string, Loose>();
   /** The branches that a finished job leaves behind start nothing more. */
   const ended = new Set<string>();
+  const failed = new Set<string>();
   const never = () => new Promise(() => {});
   const ends: number[] = [];
   const { sleep } = world;
@@ -104,20 +105,43 @@ export async function runStraight(program) {
     ends.push(world.clock.elapsedMs + ms);
     return sleep.call(world, ms);
   };
+  const losers = new Set<string>();
+  world.noteLosers = (joined, names) => {
+    const note = () => names.forEach((name) => void losers.add(name));
+    joined.then(note, note);
+  };
+  /** A job ends when its steps have. One that has lost a race gets no further try. */
+  const steps: Loose[] = [];
+  const end = async (id: string) => {
+    ended.add(id);
+    const own = steps.filter((step) => step.id === id);
+    for (;;) {
+      const open = own.find((step) => step.current && (step.isTrying || !losers.has(step.name)));
+      if (open === undefined) return;
+      await open.current;
+      await world.read();
+    }
+  };
   const jobOf = (id: string, left: string[] = [], isSaga = false) => ({
     id,
     async step(name, run, { attempts = 1, backoffMs = 0, undo }: Loose = {}) {
+      const step: Loose = { id, name };
+      const during = (work, isTrying) => {
+        Object.assign(step, { isTrying, current: work.catch(() => {}) });
+        return work.finally(() => (step.current = undefined));
+      };
+      steps.push(step);
       for (let tries = 1; ; tries++) {
-        if (ended.has(id)) return never();
+        if (ended.has(id) && (tries === 1 || losers.has(name) || failed.has(id))) return never();
         isSaga ||= undo !== undefined;
         try {
-          const value = await run();
+          const value = await during(run(), true);
           if (isSaga && !undo) left.push(`"${name}" (it has no undo)`);
           return value;
         } catch (error) {
           if (tries === attempts && undo) left.push(`"${name}" (in doubt)`);
           if (tries === attempts) throw error;
-          await world.sleep(backoffMs * 2 ** (tries - 1));
+          await during(world.sleep(backoffMs * 2 ** (tries - 1)), false);
         }
       }
     },
@@ -137,13 +161,18 @@ export async function runStraight(program) {
     const left: string[] = [];
     const [outcome] = await Promise.allSettled([interpret(program, jobOf(id, left), world, suffix)]);
     if (outcome.status === "rejected") await world.sleep(CHILD_FAILS_AFTER_MS);
+    if (outcome.status === "fulfilled") return end(id).then(() => outcome.value);
     ended.add(id);
-    if (outcome.status === "fulfilled") return outcome.value;
+    failed.add(id);
     if (left.length > 0) world.reportLeft(id, left);
     throw { code: "JobFailed" };
   };
   world.expectMessage = (_, name, ms) => messages.set(name, ms);
-  const outcome = await world.finish(interpret(program, jobOf("root"), world).catch(describe));
+  const outcome = await world.finish(
+    interpret(program, jobOf("root"), world)
+      .catch(describe)
+      .finally(() => end("root")),
+  );
   return { outcome, hasTie: new Set(ends).size < ends.length };
 }
 
@@ -156,9 +185,10 @@ export function connect(
   losesAttempts: boolean,
   onPoint: (records?: Loose[]) => void,
   sendCommit: Loose = commit,
+  definition: Loose = viewstampJobs,
 ) {
   const { clock } = world;
-  const machine = replicated(viewstampJobs);
+  const machine = replicated(definition);
   const endSession = machine.endSession.bind(machine);
   machine.endSession = (session, _, entry) => endSession(session, losesAttempts, entry);
   const engine = new (class extends TestEngine {
@@ -211,7 +241,6 @@ export async function runDurably(program, crashAt = -1) {
     if (points++ !== crashAt) return;
     world.crash(recorded);
     engine.loseSession();
-    // The original errors of steps go with their worker.
     void worker.close();
     worker = work();
   });

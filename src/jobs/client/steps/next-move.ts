@@ -13,6 +13,8 @@ export interface IdleRun {
   readonly pending: Iterable<Call>;
   /** The calls whose steps are running. */
   readonly trying: ReadonlySet<Call>;
+  /** A lock of `acquire` has no callback, so it encloses every call. */
+  readonly holdsLock: boolean;
   /** Also true for a try that has outlived its time limit. */
   readonly hasRunningSteps: boolean;
   /** Since the handler last made a call or had one settled. */
@@ -38,7 +40,7 @@ export function nextMove(run: IdleRun): Move {
   const { trying, idleMs } = run;
   for (const call of trying) if (!hasLost(call) && !isNested(call)) return GO_ON;
   const awaited = [...run.pending].filter((call) => !trying.has(call) && !hasLost(call));
-  const enclosed = awaited.filter(({ scopes }) => scopes.some(isOpen));
+  const enclosed = awaited.filter(({ scopes }) => run.holdsLock || scopes.some(isOpen));
   // A handler that has only put its waits aside is busy with something else, so we let it go on.
   if (!awaited.some(({ step, promise }) => step !== undefined || promise.isUsed)) return GO_ON;
   // A step inside a lock or another step spends its backoff in this run.

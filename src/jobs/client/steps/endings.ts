@@ -1,0 +1,76 @@
+/**
+ * The handler's return and its commits, which end the job, and so wait for the job's steps.
+ * @module
+ */
+import type { Scope } from "../../../client/scopes.ts";
+import { TIMEOUTS } from "../timeouts.ts";
+import { type Call, hasLost, isNested } from "./delivery.ts";
+import type { Try } from "./step-tries.ts";
+
+interface Ending {
+  /** A commit inside a step cannot wait for that step. */
+  readonly scopes: readonly Scope[];
+  readonly resolve: () => void;
+  readonly reject: (error: unknown) => void;
+}
+
+export class Endings {
+  readonly #pending: ReadonlyMap<string, Call>;
+  readonly #running: ReadonlySet<Try>;
+  #waiting: Ending[] = [];
+  /** The failed steps whose promises nothing had used by then. */
+  readonly #unused: [call: Call, error: unknown][] = [];
+
+  constructor(pending: ReadonlyMap<string, Call>, running: ReadonlySet<Try>) {
+    this.#pending = pending;
+    this.#running = running;
+  }
+
+  get isAwaited(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  /** Whether an ending waits only for steps that have lost a race, which get a bounded time. */
+  get awaitsLosers(): boolean {
+    return this.#waiting.some(({ scopes }) => this.#obstacleTo(scopes) === "losers");
+  }
+
+  /** See `Run.finish`. */
+  add(scopes: readonly Scope[]): Promise<void> | undefined {
+    if (this.#unused.length === 0 && this.#obstacleTo(scopes) === undefined) return undefined;
+    return new Promise((resolve, reject) => this.#waiting.push({ scopes, resolve, reject }));
+  }
+
+  failed(call: Call, error: unknown): void {
+    if (!call.promise.isUsed) this.#unused.push([call, error]);
+  }
+
+  /** Call when the handler has had every record. Returns whether an ending has settled. */
+  settle(idleMs: number): boolean {
+    const waiting = this.#waiting;
+    if (waiting.length === 0) return false;
+    const failure = this.#unused.find(([call]) => !call.promise.isUsed);
+    this.#waiting = waiting.filter(({ scopes, resolve, reject }) => {
+      const obstacle = this.#obstacleTo(scopes);
+      if (obstacle === "steps" || (obstacle === "losers" && idleMs < TIMEOUTS.stragglerMs)) return true;
+      if (failure === undefined) resolve();
+      else reject(failure[1]);
+      return false;
+    });
+    return this.#waiting.length < waiting.length;
+  }
+
+  /** The attempt is over, so there is nothing left to wait for. */
+  release(): void {
+    for (const { resolve } of this.#waiting.splice(0)) resolve();
+  }
+
+  #obstacleTo(scopes: readonly Scope[]): "steps" | "losers" | undefined {
+    if (this.#pending.size === 0) return undefined;
+    const tries = [...this.#running].filter(({ call, scope }) => scope.timeout === undefined && !isNested(call));
+    const own = tries.find(({ scope }) => scopes.includes(scope))?.call;
+    for (const call of this.#pending.values())
+      if (call.step !== undefined && call !== own && !isNested(call) && !hasLost(call)) return "steps";
+    return tries.some(({ call }) => call !== own) ? "losers" : undefined;
+  }
+}

@@ -1,0 +1,119 @@
+// What a job's end waits for, and what a replay could not repeat: a change to its data, or a lock.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { DAY, fail, flaky, hang, rule } from "./journal-support.ts";
+import { gate } from "./support.ts";
+
+const MINUTE = 60_000;
+const check = (name: string, body) => rule(name, body, { handlerWaitMs: 0 });
+const ENDINGS = { return: () => 1, commit: (job) => job.commit({ result: 1 }) };
+
+for (const [how, end] of Object.entries(ENDINGS)) {
+  check(`a ${how} waits for a step without await, whose error fails the attempt`, async ({ app, run, errors }) => {
+    const [answer, mail] = [gate(), flaky(1)];
+    const handler = (job) => {
+      job.step("mail", () => answer.then(mail));
+      return end(job);
+    };
+    assert.is((await run(handler)).state, "running");
+    answer.open();
+    await app.advance(MINUTE);
+    const { state, result } = await app.jobs.get("q", "j");
+    assert.equal([state, result, mail.runs, errors.map(String)], ["done", 1, 2, ["Error: declined"]]);
+  });
+
+  check(`a ${how} waits for the retries of a step without await`, async ({ run, errors }) => {
+    const mail = flaky(2);
+    const { state } = await run((job) => {
+      job.step("mail", mail, { attempts: 3, backoffMs: 10 * MINUTE });
+      return end(job);
+    });
+    assert.equal([state, mail.runs, errors], ["done", 3, []]);
+  });
+}
+
+check("the error of a step that was caught or has lost a race fails no job", async ({ run, errors }) => {
+  const { state } = await run(async (job) => {
+    const late = gate<string>();
+    job.step("caught", flaky(1)).catch(() => {});
+    await Promise.race([job.step("slow", () => late.then(fail)), job.step("quick", () => {})]);
+    late.open("declined");
+  });
+  assert.equal([state, errors], ["done", []]);
+});
+
+check("a hung loser of a race delays the end by five minutes", async ({ app, run }) => {
+  const handler = (job) => Promise.race([job.step("hung", hang), job.step("quick", () => 1)]);
+  assert.is((await run(handler, {}, 4 * MINUTE)).state, "running");
+  await app.advance(2 * MINUTE);
+  assert.is((await app.jobs.get("q", "j")).result, 1);
+});
+
+check("a step fails with the error of an inner step without await", async ({ run }) => {
+  const { state, error } = await run((job) => job.step("outer", () => void job.step("inner", flaky(9))));
+  assert.equal([state, error], ["failed", "Error: declined"]);
+});
+
+check("a commit whose check fails rejects with Conflict, and writes nothing", async ({ app, run, errors }) => {
+  const request = { checks: [{ key: "k", version: 7 }], writes: [{ key: "k", value: "v" }] };
+  const { state } = await run((job) => job.commit(request), { attempts: 2 });
+  assert.equal([state, errors.map(({ code }) => code)], ["failed", ["Conflict", "Conflict"]]);
+  assert.is(await app.kv.get("k"), undefined);
+});
+
+const newData = () => ({ n: 1, list: [{ n: 1 }], map: new Map([[1, 1]]), at: new Date(1), bytes: Uint8Array.of(1) });
+
+for (const [what, change] of Object.entries({
+  "a field": (data) => data.n++,
+  "the set of fields": (data) => delete data.n,
+  "a nested field": (data) => data.list[0].n++,
+  "an array": (data) => data.list.pop(),
+  "a Map": (data) => data.map.set(1, 2),
+  "a Date": (data) => data.at.setTime(2),
+  "a byte": (data) => data.bytes[0]++,
+}))
+  check(`a step that changes ${what} in job.data fails, and the change is taken back`, async ({ app }) => {
+    const seen: unknown[] = [];
+    app.jobs.work("q", async (job) => {
+      const step = job.step("edit", async () => void change(await job.data));
+      seen.push([await step.catch(({ code }) => code), structuredClone(job.data)]);
+      await job.sleep("rest", MINUTE);
+    });
+    await app.jobs.add("q", newData());
+    await app.advance(DAY);
+    assert.equal(seen, Array(2).fill(["InvalidInput", newData()]));
+  });
+
+check("a handler may put the results of parallel steps into job.data", async ({ app }) => {
+  const answer = gate();
+  app.jobs.work("q", async (job) => {
+    await Promise.all([
+      job.step("a", () => 1).then((a) => (job.data.a = a)),
+      job.step("b", () => answer.then(() => 2)).then((b) => (job.data.b = b)),
+    ]);
+    await job.sleep("rest", MINUTE);
+    return job.data;
+  });
+  await app.jobs.add("q", {}, { id: "j" });
+  await app.advance(MINUTE);
+  answer.open();
+  await app.advance(2 * MINUTE);
+  assert.equal((await app.jobs.get("q", "j")).result, { a: 1, b: 2 });
+});
+
+for (const [what, call] of Object.entries({
+  "a sleep": (job) => job.sleep("rest", MINUTE),
+  "a wait": (job) => job.waitFor("answer"),
+  "a step with an undo": (job) => job.step("charge", assert.unreachable, { undo() {} }),
+}))
+  check(`${what} under a lock from acquire fails the job at once, and frees the lock`, async ({ app, run }) => {
+    const { state, error, attempt } = await run(async (job) => {
+      await using _lock = await app.locks.acquire("account");
+      await call(job);
+    });
+    assert.equal([state, attempt], ["failed", 1]);
+    assert.match(error, /(holds|under) a lock/);
+    assert.ok(await app.locks.request("account", { ifAvailable: true }, (lock) => lock !== null));
+  });
+
+test.run();
