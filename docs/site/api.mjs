@@ -33,9 +33,7 @@ const OPTIONS = {
 const commentOf = (name) => name.comment ?? name.signatures?.[0].comment ?? name.getSignature?.comment;
 
 function lineOf(name, router) {
-  const summary = Comment.combineDisplayParts(
-    commentOf(name)?.getTag("@deprecated")?.content ?? commentOf(name)?.summary,
-  );
+  const summary = Comment.combineDisplayParts(commentOf(name)?.summary);
   const [sentence] = summary
     .split("\n\n")[0]
     .replaceAll(/\s+/g, " ")
@@ -106,12 +104,8 @@ export async function writeApi() {
     `# API reference
 
 Most programs call \`open\`, and reach everything else through the \`App\` that it returns. These pages are generated from the comments that your
-editor shows. [Low-level](low-level.md), [internal](internal.md) and [deprecated](deprecated.md) names are listed apart.
+editor shows. [Low-level](low-level.md) and [internal](internal.md) names are listed apart.
 ${topics.map(({ title, names }) => section(title, names)).join("")}`,
-  );
-  writePage(
-    "api/deprecated.md",
-    `# Deprecated names\n\nThese names keep working, but each has a better one.\n\n${list(take((name) => name.isDeprecated()))}\n`,
   );
   writePage(
     "api/low-level.md",
@@ -135,7 +129,6 @@ ${project.children
     { text: "Entry points", collapsed: true, items: project.children.map(item) },
     { text: "Low-level names", link: "/api/low-level" },
     { text: "Internal types", link: "/api/internal" },
-    { text: "Deprecated names", link: "/api/deprecated" },
   ];
   writePage("api/sidebar.json", JSON.stringify(sidebar));
   return problems;

@@ -125,7 +125,11 @@ function usageFamilies(reported: readonly Gauge[]): Family[] {
       "The limits of viewstamp_usage.",
       samples(others, (one) => one.limit),
     ),
-    gauge("usage_ratio", "Each limited resource divided by its limit. At 1, work is refused.", samples(gauges, ratio)),
+    gauge(
+      "usage_ratio",
+      "Each limited resource divided by its limit. At 1, a built-in limit refuses work.",
+      samples(gauges, ratio),
+    ),
   ];
 }
 

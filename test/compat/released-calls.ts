@@ -1,4 +1,4 @@
-// The calls of the built-in machines, as pin-members.ts records them and released-calls.test.ts compares them.
+// The calls of the built-in machines, as pin-calls.ts records them and released-calls.test.ts compares them.
 import { join } from "node:path";
 import { chainOf } from "../../src/machine/chain.ts";
 import { root } from "../runtimes.ts";

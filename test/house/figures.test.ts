@@ -86,7 +86,7 @@ const CLAIMS = {
     says`| heartbeatMs | ${core.heartbeatMs} |`,
     says`| suspectMs | ${core.suspectMs} |`,
     says`| minSuspectMs | ${core.minSuspectMs}, …|…At least ${CORE_OPTIONS.minSuspectMs.range[0]}.`,
-    says`| upgradeAfterMs | ${DEFAULT_HOLD_MS} for what is new`,
+    says`| upgradeAfterMs | ${DEFAULT_HOLD_MS} for built-in versions`,
     says`| slowNodeMs | ${core.slowNodeMs} | A node that stays ${src("config/pace")("SLOW_FACTOR")} times slower`,
     says`| minCopies | ${core.minCopies}, or`,
     says`| driftPercent | ${core.driftPercent} |`,
