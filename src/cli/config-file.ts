@@ -2,18 +2,21 @@
  * The file of `serve --config`: one JSON object whose keys are the names of the flags.
  * @module
  */
+import { closeSync, openSync, readSync } from "node:fs";
 import { dirname, resolve } from "node:path";
+import { getNodeValue, type Node, parseTree } from "jsonc-parser";
 import { variableOf } from "../protocol/option-checks.ts";
+import { readTextFile } from "../setup/text-file.ts";
 import { kebab, nearest } from "../util/spelling.ts";
 import { UsageError } from "./exit-codes.ts";
 import { lineOfSyntaxError } from "./json-syntax.ts";
 import { type OptionSpec, type OptionSpecs, type Setting, type Settings, specOf } from "./option-spec.ts";
-import { readTextFile } from "./text-file.ts";
 
 /** @throws {UsageError} */
 export function readConfigFile(path: string, specs: OptionSpecs): Settings {
   const settings = new Map<string, Setting>();
-  for (const [key, value] of Object.entries(parseObject(readTextFile(path, `the config file ${path}`), path))) {
+  const text = readTextFile({ openSync, readSync, closeSync }, path, `the config file ${path}`);
+  for (const [key, value] of Object.entries(parseObject(text, path))) {
     const name = kebab(key);
     const label = `${JSON.stringify(key)} in ${path}`;
     const spec = specOf(specs, name);
@@ -50,38 +53,23 @@ function settingOf(value: unknown, spec: OptionSpec, label: string, directory: s
   return refuse(spec.value === "N" ? "a number" : "a non-empty string");
 }
 
-const STRING = String.raw`"(?:[^"\\\n]|\\.)*"`;
-
 /** JSON with comments and trailing commas, as editors accept it in `tsconfig.json`. */
 function parseObject(text: string, path: string): object {
-  // Blanks of the same length keep the line numbers right.
-  const blank = (match: string): string => (match.startsWith('"') ? match : match.replace(/[^\n]/g, " "));
-  const json = text
-    .replace(new RegExp(String.raw`${STRING}|//.*|/\*[^]*?\*/`, "g"), blank)
-    .replace(new RegExp(String.raw`${STRING}|,(?=\s*[}\]])`, "g"), blank);
+  const syntax = { allowTrailingComma: true };
   const expected = 'it must hold one JSON object, such as {"id": "a", "data": "/var/lib/viewstamp"}';
-  let parsed: unknown;
-  try {
-    parsed = JSON.parse(json);
-  } catch {
-    // The engine's message quotes the text, and a file named by mistake may hold a secret.
-    throw new UsageError(`the config file ${path} is not valid JSON on line ${lineOfSyntaxError(json)}; ${expected}`);
-  }
-  if (typeof parsed !== "object" || parsed === null || Array.isArray(parsed))
-    throw new UsageError(`the config file ${path} has the wrong form; ${expected}`);
-  refuseRepeatedKeys(json, path);
-  return parsed;
+  const line = lineOfSyntaxError(text, syntax);
+  if (line !== undefined)
+    throw new UsageError(`the config file ${path} is not valid JSON on line ${line}; ${expected}`);
+  const root = parseTree(text, [], syntax);
+  if (root?.type !== "object") throw new UsageError(`the config file ${path} has the wrong form; ${expected}`);
+  refuseRepeatedKeys(root, path);
+  return getNodeValue(root);
 }
 
-/** `JSON.parse` would silently keep the last one, and so drop a node from `cluster`. */
-function refuseRepeatedKeys(json: string, path: string): void {
-  const open: Set<string>[] = [];
-  for (const [token, text, colon] of json.matchAll(new RegExp(String.raw`(${STRING})(\s*:)?|[{}]`, "g"))) {
-    if (token === "{") open.push(new Set());
-    else if (token === "}") open.pop();
-    else if (text !== undefined && colon !== undefined) {
-      if (open.at(-1)?.has(text)) throw new UsageError(`${path} sets ${text} twice`);
-      open.at(-1)?.add(text);
-    }
-  }
+/** Only the last one would count, and so a node could be missing from `cluster`. */
+function refuseRepeatedKeys({ type, children = [] }: Node, path: string): void {
+  const keys = type === "object" ? children.map((property) => property.children?.[0]?.value) : [];
+  const repeated = keys.find((key, index) => keys.indexOf(key) < index);
+  if (repeated !== undefined) throw new UsageError(`${path} sets ${JSON.stringify(repeated)} twice`);
+  for (const child of children) refuseRepeatedKeys(child, path);
 }

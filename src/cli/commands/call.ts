@@ -5,7 +5,7 @@
 
 import type { ClientCore } from "../../client/contract.ts";
 import { startCore } from "../../client/core.ts";
-import { fromJson, toJson } from "../../client/http/json.ts";
+import { parseJson, toJson } from "../../client/http/json.ts";
 import { hasCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { systemEnvironment } from "../../setup/environment.ts";
 import type { Arguments } from "../arguments.ts";
@@ -13,7 +13,7 @@ import { newestView } from "../ask-cluster.ts";
 import type { Command } from "../command.ts";
 import { accessOf, type ClusterAccess, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
-import { inputLines, parseLines, warnOfRounding } from "../json-input.ts";
+import { inputLines, parseLines } from "../json-input.ts";
 import type { Terminal } from "../output/terminal.ts";
 
 const STATUS_TIMEOUT_MS = 2000;
@@ -51,7 +51,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const [, machine, name] = /^([\w$]+)\.([\w$]+)$/.exec(target) ?? [];
   if (machine === undefined || name === undefined)
     throw new UsageError(`write the call as MACHINE.CALL, such as kv.get, not ${JSON.stringify(target)}`);
-  const input = json === undefined ? undefined : await inputOf(json, terminal);
+  const input = json === undefined ? undefined : await inputOf(json);
   const access = accessOf(args);
   const core = startCore({ ...access, environment: systemEnvironment, machines: [], timeoutMs: timeoutOf(args) });
   try {
@@ -75,17 +75,15 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   }
 }
 
-async function inputOf(json: string, terminal: Terminal): Promise<unknown> {
+async function inputOf(json: string): Promise<unknown> {
   if (json === "-")
-    return parseLines((await inputLines(terminal, MAX_INPUT_BYTES)).join("\n"), 1, "the input must be one JSON value");
-  warnOfRounding(json, terminal);
-  let parsed: unknown;
+    return parseLines((await inputLines(MAX_INPUT_BYTES)).join("\n"), 1, "the input must be one JSON value");
   try {
-    parsed = JSON.parse(json);
-  } catch {
+    return parseJson(json);
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
     throw new UsageError(`the input is not valid JSON; a string needs both kinds of quotes in a shell: '"text"'`);
   }
-  return fromJson(parsed);
 }
 
 /**

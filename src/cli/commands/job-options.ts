@@ -3,7 +3,7 @@
  * @module
  */
 
-import { fromJson } from "../../client/http/json.ts";
+import { parseJson } from "../../client/http/json.ts";
 import { parseDate } from "../../jobs/client/dates.ts";
 import type { AddOptions } from "../../jobs/client/types.ts";
 import type { Debounce, QueueLimits, RunOptions, ScheduleSpec } from "../../jobs/machine/calls.ts";
@@ -110,7 +110,7 @@ export function limitsOf(args: Arguments): QueueLimits {
 
 export function dataOf(json: string | undefined, what: string = "the data"): unknown {
   try {
-    return json === undefined ? undefined : fromJson(JSON.parse(json));
+    return json === undefined ? undefined : parseJson(json);
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
     throw new UsageError(`${what} is not JSON; quote it for the shell, as in '{"to":"ada"}' or '"text"'`);

@@ -13,7 +13,7 @@ import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
 import { exitCode, messageOf, UsageError } from "../exit-codes.ts";
-import { inputLines, parseLines, warnOfRounding } from "../json-input.ts";
+import { inputLines, parseLines } from "../json-input.ts";
 import type { OptionSpecs } from "../option-spec.ts";
 import { jobReport } from "../output/job-report.ts";
 import { columns } from "../output/table.ts";
@@ -124,7 +124,6 @@ export const jobs: Command = {
       throw new UsageError(`jobs ${name} takes ${takes.join(" ") || "no arguments"}`);
     const stray = Object.keys(ACTION_OPTIONS).find((option) => args.has(option) && !(option in options));
     if (stray !== undefined) throw new UsageError(`jobs ${name} does not take ${args.label(stray)}`);
-    warnOfRounding(given[takes.indexOf("[JSON]")], terminal);
     await using client = await connectJobs({ ...accessOf(args), timeoutMs: timeoutOf(args) });
     return (await action.run({ client, args, terminal }, given[0] ?? "", given[1] ?? "")) ?? exitCode.ok;
   },
@@ -200,7 +199,7 @@ async function add({ client, args, terminal }: Context, queue: string): Promise<
 /** Reads all lines first, so that a malformed one adds nothing. */
 async function addMany(context: Context, queue: string): Promise<undefined> {
   if (process.stdin.isTTY) throw new UsageError("jobs add-many reads its jobs from a pipe or a file: add < FILE");
-  const lines = (await inputLines(context.terminal)).flatMap((json, index) => (json ? { json, line: index + 1 } : []));
+  const lines = (await inputLines()).flatMap((json, index) => (json ? { json, line: index + 1 } : []));
   const jobs = lines.map(({ json, line }) => jobOf(json, line));
   const results = await context.client.addMany(queue, jobs as never).catch((error: unknown) => {
     // The client names an invalid job by its index, which does not count blank lines.
