@@ -2,10 +2,12 @@
  * Parses a command line into typed values. Anything unknown, missing or out of range is a `UsageError`.
  * @module
  */
+import { closeSync, openSync, readSync } from "node:fs";
 import { parseArgs } from "node:util";
 import type { Reached } from "../host/reach.ts";
 import { variableOf } from "../protocol/option-checks.ts";
 import { noteOn } from "../setup/blame.ts";
+import type { SettingSource } from "../setup/setting-source.ts";
 import { nearest } from "../util/spelling.ts";
 import { UsageError } from "./exit-codes.ts";
 import { flagsOf, type OptionSpecs, type Setting, type Settings, specOf, type Variables } from "./option-spec.ts";
@@ -43,6 +45,15 @@ export interface Arguments {
   list(name: string): readonly string[];
   number(name: string, fallback?: number, min?: number, max?: number): number;
   integer(name: string, fallback?: number, min?: number, max?: number): number;
+}
+
+export function sourceOf(args: Arguments): SettingSource {
+  // A switch that is on has no value.
+  return {
+    text: (name) => (args.has(name) ? (args.list(name)[0] ?? "true") : undefined),
+    label: args.label,
+    files: { openSync, readSync, closeSync },
+  };
 }
 
 /** For the end of a message that shows only the option's value. It is empty unless that came from a variable. */

@@ -5,7 +5,6 @@
 
 import { type WebSocketOptions, webSocket } from "../../transports/websocket.ts";
 import { ADDRESS_FORM, parseAddress } from "../../transports/websocket-address.ts";
-import { originsIn } from "../auth/settings.ts";
 import {
   type GivenAddress,
   normalizeAddress,
@@ -13,12 +12,13 @@ import {
   parseNamedCluster,
 } from "../client/connection/cluster-list.ts";
 import type { ClientCredential } from "../client/options.ts";
-import { MAX_TIMEOUT_MS } from "../protocol/option-checks.ts";
+import { checkId, MAX_TIMEOUT_MS } from "../protocol/option-checks.ts";
 import type { Transport } from "../protocol/transport.ts";
-import type { Arguments } from "./arguments.ts";
+import { readCredential, readTls } from "../setup/setting-source.ts";
+import { type Arguments, sourceOf } from "./arguments.ts";
 import { UsageError } from "./exit-codes.ts";
 import type { OptionSpec, OptionSpecs } from "./option-spec.ts";
-import { clientTlsOptions, credentialOf, credentialOptions, tlsOf } from "./security-options.ts";
+import { clientTlsOptions, credentialOptions } from "./security-options.ts";
 
 export const clusterOption: OptionSpec = {
   type: "string",
@@ -63,16 +63,14 @@ export function accessOf(args: Arguments): ClusterAccess {
   // The directory's node comes first, and knows its own cluster. The others in its list may belong to another.
   const cluster = args.reached === undefined ? listed : listed.slice(0, 1);
   const { transport = transportOf(args), credentials } = args.reached ?? {};
-  return { cluster, transport, credential: credentialOf(args) ?? credentials };
+  return { cluster, transport, credential: readCredential(sourceOf(args), "Unauthorized") ?? credentials };
 }
 
 export function transportOf(
   args: Arguments,
-  origins: WebSocketOptions["origins"] = [],
-  idleTimeoutMs?: number,
+  options: Pick<WebSocketOptions, "origins" | "idleTimeoutMs"> = {},
 ): Transport {
-  const tls = tlsOf(args);
-  return webSocket({ origins, idleTimeoutMs, ...(tls !== undefined && { tls }) });
+  return webSocket({ ...options, tls: readTls(sourceOf(args)) });
 }
 
 export function timeoutOf(args: Arguments, fallback: number = DEFAULT_TIMEOUT_MS): number {
@@ -101,11 +99,6 @@ export function checkedAddress(text: string, label: string): string {
 }
 
 export function checkedId(id: string, label: string): string {
-  if (/^[\w.-]{1,64}$/.test(id)) return id;
-  throw new UsageError(`${label} is ${JSON.stringify(id)}, but an id is 1 to 64 letters, digits, ".", "_" or "-"`);
-}
-
-/** The web pages that `--origins` admits. */
-export function originsOf(args: Arguments): string[] {
-  return originsIn(args.text("origins", ""));
+  checkId("id", label, id);
+  return id;
 }

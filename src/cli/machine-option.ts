@@ -5,11 +5,9 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
-import { machinesIn } from "../host/machines.ts";
-import { isMachine } from "../machine/define.ts";
+import { builtInMachines, isNamedIn, machinesIn, type UserMachines } from "../host/machines.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { Arguments } from "./arguments.ts";
-import { builtInMachines } from "./built-in.ts";
 import { UsageError } from "./exit-codes.ts";
 import type { OptionSpec } from "./option-spec.ts";
 
@@ -21,8 +19,8 @@ export const machineOption: OptionSpec = {
 };
 
 /**
- * Which exports of a file count if its default export is a machine. A node takes only that one, as it always has,
- * because adding a machine to a cluster cannot be undone. A replay runs only the machines that the data names.
+ * Which exports of a file count if its default export is a machine. A node takes only that one, because
+ * adding a machine to a cluster cannot be undone. A replay runs only the machines that the data names.
  */
 type Exports = "default" | "all";
 
@@ -30,30 +28,26 @@ type Exports = "default" | "all";
 export async function machinesOf(args: Arguments, exports: Exports = "default"): Promise<readonly AnyMachine[]> {
   const machines = [...builtInMachines];
   const spare: AnyMachine[] = [];
-  const isTaken = (machine: AnyMachine): boolean => machines.some(({ name }) => name === machine.name);
   for (const file of args.list("machine")) {
     const what = `${args.label("machine")} ${file}`;
-    const { main, all } = await exportsOf(file, what);
-    for (const machine of main === undefined ? all : [main]) {
-      if (isTaken(machine))
-        throw new UsageError(`${what}: this node already has a machine named "${machine.name}"; rename it`);
-      machines.push(exports === "all" ? (all.find(({ name }) => name === machine.name) ?? machine) : machine);
-    }
-    if (exports === "all") spare.push(...all);
+    const loaded = await exportsOf(file, what, exports);
+    const taken = loaded.machines.find((machine) => isNamedIn(machines, machine));
+    if (taken) throw new UsageError(`${what}: this node already has a machine named "${taken.name}"; rename it`);
+    machines.push(...loaded.machines);
+    if (exports === "all") spare.push(...loaded.passive);
   }
-  for (const machine of spare) if (!isTaken(machine)) machines.push(machine);
+  for (const machine of spare) if (!isNamedIn(machines, machine)) machines.push(machine);
   return machines;
 }
 
-async function exportsOf(file: string, what: string): Promise<{ main: AnyMachine | undefined; all: AnyMachine[] }> {
+async function exportsOf(file: string, what: string, exports: Exports): Promise<UserMachines> {
   const isPath = existsSync(file);
   if (!isPath && !/^[a-z]{2,}:/.test(file)) throw new UsageError(`${what}: there is no such file`);
   const url = isPath ? pathToFileURL(resolve(file)).href : file;
   try {
-    const { default: exported } = await import(/* webpackIgnore: true */ url);
-    // A module that was compiled to CommonJS has its default export one level down.
-    const main = exported?.__esModule === true ? exported.default : exported;
-    return { main: isMachine(main) ? main : undefined, all: await machinesIn([url]) };
+    const loaded = await machinesIn(url);
+    // A replay may need a newer version than the default export.
+    return exports === "all" ? await machinesIn(url, loaded.machines) : loaded;
   } catch (error) {
     const { code, message = String(error) } = Object(error) as { code?: string; message?: string };
     const advice =

@@ -3,20 +3,23 @@
  * @module
  */
 
-import { variableOf, variableSwitch, variableText } from "../protocol/option-checks.ts";
+import { refuseHiddenVariables, variableOf, variableSwitch, variableText } from "../protocol/option-checks.ts";
+import { refuseUnexpanded } from "../storage/file/unexpanded.ts";
 import { readConfigFile } from "./config-file.ts";
 import { UsageError } from "./exit-codes.ts";
 import type { OptionSpecs, Setting, Settings, Variables } from "./option-spec.ts";
 
 /** @throws {UsageError} */
 export function combineSettings(flags: Settings, specs: OptionSpecs, variables: Variables): Settings {
+  refuseHiddenVariables(variables);
   const unset = Object.keys(specs).filter((name) => !isDecided(name, flags, specs));
   const direct = new Map([...fromEnvironment(unset, specs, variables), ...flags]);
   const path = direct.get("config")?.value;
   const file = typeof path === "string" ? [...readConfigFile(path, specs)] : [];
   const all = [...file.filter(([name]) => !isDecided(name, direct, specs)), ...direct];
   const settings = new Map(all.filter(([, { value }]) => value !== false));
-  for (const [name, { label }] of settings) {
+  for (const [name, { label, value }] of settings) {
+    if (specs[name]?.value === "DIR") refuseUnexpanded(String(value), label);
     const other = settings.get(specs[name]?.replaces ?? "");
     if (other !== undefined) throw new UsageError(`${label} and ${other.label} cannot be used together; remove one`);
   }

@@ -12,13 +12,13 @@
  */
 import { webSocketDialer } from "../../transports/websocket-dialer.ts";
 import type { App } from "../app/app.ts";
-import { readTls } from "../auth/settings.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
 import { APP_OPTION_NAMES, type AppOptions, makeApp } from "../setup/app-client.ts";
-import { environmentSource, variablesBehind, withEnvironment } from "../setup/app-environment.ts";
+import { environmentSource, originsBehind, withEnvironment } from "../setup/app-environment.ts";
 import { withVariablesNamed } from "../setup/blame.ts";
+import { readTls } from "../setup/setting-source.ts";
 
 /**
  * Opens a client of a cluster. It resolves without waiting for a node, and its calls wait as in any outage. The handle
@@ -48,7 +48,7 @@ export async function open<
   try {
     return makeApp(completed) as unknown as App<Queues, Returns, Machines>;
   } catch (error) {
-    throw withVariablesNamed(error, variablesBehind(options, completed));
+    throw withVariablesNamed(error, originsBehind(options, completed));
   }
 }
 

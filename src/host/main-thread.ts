@@ -5,18 +5,21 @@
 import { invalidOption } from "../protocol/option-checks.ts";
 import { Channel } from "./channel.ts";
 import type { NodeSettings, RunningNode } from "./contract.ts";
-import { machinesIn } from "./machines.ts";
+import { isNamedIn, machinesIn } from "./machines.ts";
 import { type NodeParts, startInThisThread } from "./node.ts";
 
-export async function startInMainThread(settings: NodeSettings, parts: NodeParts): Promise<RunningNode | undefined> {
+export async function startInMainThread(
+  settings: NodeSettings,
+  parts: Omit<NodeParts, "passive">,
+): Promise<RunningNode | undefined> {
   const given = parts.machines;
-  const loaded = await machinesIn(settings.modules).catch((cause: Error) => {
+  const loaded = await machinesIn(settings.modules[0], given).catch((cause: Error) => {
     // A bundle has the machines, but not their module.
-    if (given.length > 0) return [];
+    if (given.length > 0) return { machines: [], passive: [] };
     throw invalidOption("machinesUrl", `machinesUrl could not be loaded: ${cause.message}`);
   });
-  const machines = [...given, ...loaded.filter(({ name }) => !given.some((one) => one.name === name))];
-  const node = await startInThisThread(settings, { ...parts, machines });
+  const machines = [...given, ...loaded.machines.filter((machine) => !isNamedIn(given, machine))];
+  const node = await startInThisThread(settings, { ...parts, machines, passive: loaded.passive });
   if (node === undefined) return undefined;
   const near: Channel = new Channel((message) => void Promise.resolve().then(() => far.receive(message)));
   const far: Channel = new Channel((message) => void Promise.resolve().then(() => near.receive(message)), node.accept);

@@ -75,7 +75,7 @@ function inCluster(given: Given, listed: ReadonlyMap<string, string>, stored: St
   throw invalidOption(
     "id",
     `${given.data} holds a node's data, but "${id}" is not in cluster (${[...listed.keys()].join(", ")}), so the ` +
-      "data would be left behind: pass one of those as id, or set VIEWSTAMP_ID",
+      "data would be left behind: pass one of those as id, or set VIEWSTAMP_ID. To run a single node alone, leave out cluster",
   );
 }
 

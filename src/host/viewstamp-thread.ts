@@ -5,22 +5,19 @@
 
 import { workerData } from "node:worker_threads";
 import { type TlsOptions, webSocket } from "../../transports/websocket.ts";
-import type { AnyMachine } from "../machine/definition.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { VERSION } from "../protocol/release.ts";
 import { brokenInvariant } from "../replica/failures.ts";
 import { borrowKernelLock } from "../storage/file/kernel-lock.ts";
 import { Channel } from "./channel.ts";
 import type { FromThread, ThreadData, ThreadStart, ToThread } from "./contract.ts";
-import { machinesIn } from "./machines.ts";
+import { machinesIn, type UserMachines } from "./machines.ts";
 import { type StartedNode, startInThisThread } from "./node.ts";
 
 const { viewstampRelease, port } = workerData as ThreadData;
 let tls: TlsOptions | undefined;
 
-interface Loaded extends ThreadStart {
-  readonly machines: readonly AnyMachine[];
-}
+type Loaded = ThreadStart & UserMachines;
 
 function post(message: FromThread): void {
   port.postMessage(message);
@@ -30,21 +27,28 @@ async function load(): Promise<Loaded> {
   if (viewstampRelease !== VERSION) throw new Error(`the installed files are of viewstamp ${VERSION}`);
   const start = await new Promise<ThreadStart>((resolve) => port.once("message", resolve));
   const { settings } = start;
-  const machines = await machinesIn(settings.modules);
+  const { machines, passive } = await machinesIn(settings.modules[0], settings.machines);
   for (const { name, version } of settings.machines) {
     if (!machines.some((one) => one.name === name && one.version === version))
       throw new Error(`machinesUrl does not export version ${version} of the machine "${name}"`);
   }
-  return { ...start, machines };
+  return { ...start, machines, passive };
 }
 
-async function run({ settings, kernelScope, tls: firstTls, machines }: Loaded): Promise<ViewstampError | undefined> {
+async function run({
+  settings,
+  kernelScope,
+  tls: firstTls,
+  machines,
+  passive,
+}: Loaded): Promise<ViewstampError | undefined> {
   tls = firstTls;
   post({ type: "loaded" });
   borrowKernelLock(settings.data, kernelScope);
   const { origins, idleTimeoutMs } = settings;
   const node = await startInThisThread(settings, {
     machines,
+    passive,
     transport: webSocket({ origins, idleTimeoutMs, tls: tls && (() => tls as TlsOptions) }),
     observer: (event) => post({ type: "event", event }),
     thread: "own thread",

@@ -10,6 +10,8 @@ import { ViewstampError } from "./errors.ts";
 /** A longer delay overflows the timers of every runtime, which then fire at once. */
 export const MAX_TIMEOUT_MS: number = 2 ** 31 - 1;
 
+const MAX_ID_LENGTH = 64;
+
 export function invalidOption(
   option: string,
   text: string,
@@ -38,6 +40,14 @@ export function checkWhole(option: string, value: unknown, min: number, max: num
   const isValid = typeof value === "number" && Number.isInteger(value) && value >= min && value <= max;
   if (!isValid) checkOption(false, option, `a whole number from ${min} to ${max}`, value);
   return value;
+}
+
+/** The id of a node. */
+export function checkId(option: string, label: string, id: unknown): void {
+  const refuse = (rule: string): Error => invalidOption(option, `${label} must ${rule}, not ${shownValue(id)}`);
+  if (typeof id !== "string") throw refuse("be a string");
+  if (!/^[\w.-]+$/.test(id)) throw refuse('be letters, digits, ".", "_" and "-"');
+  if (id.length > MAX_ID_LENGTH) throw refuse(`have at most ${MAX_ID_LENGTH} characters`);
 }
 
 /** Accepts `undefined`. */
@@ -120,6 +130,15 @@ export function variableText(option: string, value: string | undefined): string 
   if (text === "" && option.startsWith("secret"))
     throw invalidOption("secret", `${variableOf(option)} is set but empty; give it a value, or unset it`);
   return text || undefined;
+}
+
+/** `node --env-file` keeps a byte order mark in the first name, so that variable would count as unset. */
+export function refuseHiddenVariables(variables: object): void {
+  for (const key of Object.keys(variables)) {
+    const name = /^\uFEFF.*?(VIEWSTAMP_\w+)$/s.exec(key)?.[1];
+    if (name !== undefined)
+      throw invalidOption(name, `a byte order mark hides ${name}: save the env file as UTF-8 without a BOM`);
+  }
 }
 
 export function variableSwitch(option: string, text: string): boolean {

@@ -8,18 +8,12 @@ import { MEMORY_SHARES } from "../protocol/heap-shares.ts";
 import { invalidOption, shownValue } from "../protocol/option-checks.ts";
 import { CORE_DEFAULTS, CORE_OPTIONS, type CoreOptions, type TuningOptions } from "../protocol/options.ts";
 import { MAX_FRAME_BYTES } from "../protocol/transport.ts";
-import { kebab } from "../util/spelling.ts";
 import { heapLimitBytes, memoryLimitBytes } from "./heap-limit.ts";
 import { coreMemoryDefaults } from "./memory-defaults.ts";
 
 type Name = keyof TuningOptions;
 
 export const CORE_NAMES = Object.keys(CORE_OPTIONS) as Name[];
-
-/** The name of an option's flag, from which that of its variable follows. */
-export function flagNameOf(option: string): string {
-  return CORE_OPTIONS[option as Name]?.flag ?? kebab(option);
-}
 
 /** Space in a frame for the headers around a body, an entry or a message. */
 const FRAME_OVERHEAD_BYTES = 16 * 1024;

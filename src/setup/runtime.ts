@@ -34,6 +34,18 @@ export function checkRuntimeForNode(url: string, { bun }: Versions = processVers
   );
 }
 
+/** `undefined` if a flush reaches the drive on this runtime. */
+export function flushWarning(
+  platform: string | undefined = globalThis.process?.platform,
+  { bun }: Versions = processVersions(),
+): string | undefined {
+  if (platform !== "darwin" || bun === undefined) return undefined;
+  return (
+    "Bun on macOS does not flush the drive's cache, so a power failure can lose acknowledged writes; " +
+    "run the node on Node.js if that matters"
+  );
+}
+
 function isOlder(version: string, than: string): boolean {
   const needed = than.split(".").map(Number);
   const differences = version.split(".", 3).map((part, index) => Number.parseInt(part, 10) - needed[index]!);
@@ -43,16 +55,17 @@ function isOlder(version: string, than: string): boolean {
 interface Permission {
   readonly name: string;
   readonly kind?: string;
+  readonly variable?: string;
 }
 
 interface DenoGlobal {
-  readonly permissions: { querySync(permission: Permission): { readonly state: string } };
+  readonly permissions?: { querySync?(permission: Permission): { readonly state: string } };
 }
 
 /** Never prompts. Other runtimes than Deno grant everything. */
 export function isGranted(permission: Permission): boolean {
-  const deno = (globalThis as { Deno?: DenoGlobal }).Deno;
-  return deno === undefined || deno.permissions.querySync(permission).state === "granted";
+  const status = (globalThis as { Deno?: DenoGlobal }).Deno?.permissions?.querySync?.(permission);
+  return status === undefined || status.state === "granted";
 }
 
 /** Otherwise Deno stops and prompts when `/proc` or `/sys` is read. */

@@ -1,9 +1,9 @@
 // Real handles and nodes on virtual time, for the tests of a shutdown.
 import { appOn, calledMachines, reservedSlots } from "../../src/app/app.ts";
-import { builtInMachines } from "../../src/cli/built-in.ts";
 import { startCore } from "../../src/client/core.ts";
 import { AppShutdown } from "../../src/client/shutdown.ts";
 import { withSystem } from "../../src/gateway/system.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { tally } from "../harness/tally.ts";
 import { Stage } from "../simulation/scenarios/stage.ts";

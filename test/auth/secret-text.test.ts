@@ -3,49 +3,42 @@ import { SignJWT } from "jose";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { verifyCredential } from "../../src/auth/credentials.ts";
-import { parseSecrets, secretWarnings } from "../../src/auth/secrets.ts";
+import { parseSecrets } from "../../src/auth/secrets.ts";
 
 const secret = "3d".repeat(32);
 
-function read(text: string) {
-  const warnings = [...secretWarnings(text, "the file")];
-  const secrets = parseSecrets(text, "the file");
-  for (const one of secrets) assert.not.match(warnings.join(), one);
-  return { secrets, warnings: warnings.join("\n") };
-}
-
-test("a heading is skipped, with the advice to reissue credentials", () => {
+test("a comment or a heading is skipped", () => {
   const title = "the secret of the production cluster, Berlin";
-  const marked = ["// T", "; T", "-- T", "/* T */", "<!-- T -->", "REM T", "T:", "[T]", "== T =="];
+  const marked = ["# T", "// T", "; T", "-- T", "/* T */", "<!-- T -->", "REM T", "T:", "[T]", "== T =="];
   const rules = [..."-/*_"].map((mark) => mark.repeat(40));
-  for (const heading of [...marked.map((form) => form.replace("T", title)), ...rules]) {
-    const { secrets, warnings } = read(`\r\n${heading}\r\n${secret}\r\n`);
-    assert.equal(secrets, [secret], heading);
-    assert.match(warnings, /^the file has a heading in line 2.*need reissuing$/);
-  }
+  for (const heading of [...marked.map((form) => form.replace("T", title)), ...rules, "// prod", "secret:"])
+    for (const end of ["\n", "\r\n", "\r"])
+      assert.equal(parseSecrets(["", heading, secret, ""].join(end)), [secret], heading);
 });
 
-test("comments and headings too short to have signed anything need no warning", () => {
-  for (const heading of ["# the secret of the production cluster", "// prod", "secret:", "[viewstamp]"])
-    assert.equal(read(`${heading}\n${secret}`), { secrets: [secret], warnings: "" });
+test("a line of prose beside a secret is refused, and never shown", () => {
+  for (const prose of [
+    "This is the secret of the production cluster",
+    "https://wiki.example.com/runbooks/cluster",
+    "secret-of-the-production-cluster-in-berlin",
+    "本番クラスタの秘密鍵です。他の人と共有しないでください。更新は毎年行います。",
+  ])
+    for (const [line, text] of [`${prose}\n${secret}`, `${secret}\n${prose}`].entries())
+      assert.throws(
+        () => parseSecrets(text, "the file"),
+        ({ message }) => message.startsWith(`the file has text in line ${line + 1}`) && !message.includes(prose),
+      );
 });
 
-test("a passphrase keeps working, with a warning", () => {
-  const texts = [
-    ["// a passphrase that is the only line of its file"],
-    ["correct horse battery staple and more", secret],
-    [`//${"Ab+".repeat(14)}`, secret],
-  ];
-  for (const lines of texts) {
-    const { secrets, warnings } = read(lines.join("\n"));
-    assert.equal(secrets, lines);
-    assert.match(warnings, /^the file has text in line 1 that "viewstamp secret" would not print[^\n]*$/);
-  }
+test("a passphrase works alone, and beside another secret on its line", () => {
+  const passphrase = "correct horse battery staple and more";
+  for (const secrets of [["// a passphrase that is the only line of its file"], [passphrase], [passphrase, secret]])
+    assert.equal(parseSecrets(`# production\n${secrets.join(",")}\n`), secrets);
 });
 
 test("a list of random secrets is no heading, whatever its first and last characters", () => {
   const listed = [`//${"Ab+".repeat(14)}`, `${"x7!".repeat(14)}:`];
-  assert.equal(read(`${listed.join(", ")}\n${secret}`).secrets, [...listed, secret]);
+  assert.equal(parseSecrets(`${listed.join(", ")}\n${secret}`), [...listed, secret]);
 });
 
 test("a refusal names the mistake in the signing key", async () => {

@@ -1,5 +1,5 @@
 // Data as a node would have it after a long log, made without running a cluster for it.
-import { builtInMachines } from "../../src/cli/built-in.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";

@@ -5,7 +5,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { builtInMachines } from "../../src/cli/built-in.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";

@@ -8,7 +8,8 @@ import { open } from "../../src/entry/app.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { invalidOption, variableOf } from "../../src/protocol/option-checks.ts";
 import { withVariablesNamed } from "../../src/setup/blame.ts";
-import { CORE_NAMES, flagNameOf } from "../../src/setup/core-options.ts";
+import { CORE_NAMES } from "../../src/setup/core-options.ts";
+import { flagOf } from "../../src/setup/settings.ts";
 import { folder, viewstampWith } from "./support.ts";
 
 const file = join(folder, "a-file");
@@ -43,15 +44,15 @@ test("the open of viewstamp/app names VIEWSTAMP_CLUSTER, but not if the option o
 
 test("each tuning option leads to its own variable", () => {
   for (const name of CORE_NAMES) {
-    const { message } = withVariablesNamed(invalidOption(name, "bad"), () => true) as Error;
-    assert.is(message, `bad (the environment sets ${variableOf(flagNameOf(name))})`);
+    const { message } = withVariablesNamed(invalidOption(name, "bad"), () => "variable") as Error;
+    assert.is(message, `bad (the environment sets ${variableOf(flagOf(name))})`);
   }
 });
 
 test("an error that blames no setting, or names the variable already, is left alone", () => {
   for (const error of [new ViewstampError("Timeout", "raise timeoutMs"), invalidOption("id", "VIEWSTAMP_ID is bad")])
     assert.is(
-      withVariablesNamed(error, () => true),
+      withVariablesNamed(error, () => "variable"),
       error,
     );
 });

@@ -14,10 +14,10 @@ import {
   Table,
   type Transport,
 } from "../../mod.ts";
-import { builtInMachines } from "../../src/cli/built-in.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { memory } from "../../transports/memory.ts";
 import { HANG_MS, within } from "../harness/within.ts";

@@ -3,8 +3,8 @@
 // does: a node must not outlive the test.
 import { writeSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { builtInMachines } from "../../src/cli/built-in.ts";
 import { eventJson } from "../../src/cli/output/event-log.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import type { Storage } from "../../src/protocol/storage.ts";
 import type { Transport } from "../../src/protocol/transport.ts";
 import type { ReplicaEvent } from "../../src/replica/contract.ts";

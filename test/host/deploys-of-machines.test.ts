@@ -6,9 +6,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, open, Table } from "../../mod.ts";
-import { parseArguments } from "../../src/cli/arguments.ts";
+import { parseArguments, sourceOf } from "../../src/cli/arguments.ts";
 import { serve } from "../../src/cli/commands/serve.ts";
-import { coreOptionsOf } from "../../src/cli/core-options.ts";
+import { readSettings } from "../../src/setup/settings.ts";
 import { until } from "../harness/until.ts";
 import { root } from "../runtimes.ts";
 
@@ -73,7 +73,7 @@ test("the start of a wait is stored in the directory, and the old build still op
 
 test("serve takes the wait from a flag, a variable or a config file", () => {
   const waitOf = (flags, variables = {}) =>
-    coreOptionsOf(parseArguments(["--id=a", "--cluster=a=ws://127.0.0.1:1", ...flags], serve, variables))
+    readSettings(sourceOf(parseArguments(["--id=a", "--cluster=a=ws://127.0.0.1:1", ...flags], serve, variables)))
       .upgradeAfterMs;
   const file = join(data, "config.json");
   for (const given of [0, 5000, "Infinity"]) {

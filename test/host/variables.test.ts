@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import process from "node:process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { closeAll, newDirectory, opened } from "./support.ts";
+import { closeAll, clusterOf, newDirectory, opened } from "./support.ts";
 
 test.after(closeAll);
 
@@ -28,6 +28,19 @@ test("the message gains the variable, and keeps its code and data", async () => 
     assert.is(byVariable.message, `${byOption.message} (the environment sets ${variable})`);
     assert.equal([byVariable.code, byVariable.data], [byOption.code, byOption.data]);
   }
+});
+
+test("the error names only the variables that it depends on", async () => {
+  const data = newDirectory();
+  await (await opened({ data })).close();
+  const listen = (await opened({ data: newDirectory(), listen: 0 })).node.url;
+  process.env["VIEWSTAMP_CLUSTER"] = `a=${(await clusterOf("a")).a}`;
+  const leftOut = await opened({ data }).catch((error) => error);
+  const busy = await opened({ data: newDirectory(), id: "a", listen }).catch((error) => error);
+  delete process.env["VIEWSTAMP_CLUSTER"];
+  assert.match(leftOut.message, /is not in cluster.*the environment sets VIEWSTAMP_CLUSTER/);
+  assert.is(busy.code, "AddressInUse");
+  assert.not.match(busy.message, "VIEWSTAMP_");
 });
 
 test.run();

@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster, ViewstampError } from "../../mod.ts";
-import { builtInMachines } from "../../src/cli/built-in.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import { read } from "./figures.ts";
 
 function namesIn(text: string, pattern: RegExp): string[] {

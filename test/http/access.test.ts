@@ -3,7 +3,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
 import { nodeCredential } from "../../src/auth/node-credential.ts";
-import { builtInMachines } from "../../src/cli/built-in.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import { openApi } from "../../src/http/api/openapi.ts";
 import { loadSecurity } from "../../src/setup/platform.ts";
 import { acquisition, bodyOf, outcome, TestNode } from "../auth/kit.ts";

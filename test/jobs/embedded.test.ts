@@ -2,10 +2,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, memoryStorage, startReplica } from "../../mod.ts";
-import { builtInMachines } from "../../src/cli/built-in.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import { memory } from "../../transports/memory.ts";
 import { until } from "../harness/until.ts";
 

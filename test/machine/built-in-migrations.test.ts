@@ -3,8 +3,8 @@
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { builtInMachines } from "../../src/cli/built-in.ts";
 import { withSystem } from "../../src/gateway/system.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { salvage } from "../../src/offline/salvage.ts";
 import { newestCommon, sameVersions, withoutSystem } from "../../src/protocol/machine-versions.ts";

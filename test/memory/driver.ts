@@ -1,7 +1,7 @@
 // The built-in machines without a cluster, and seeded inputs for them.
 import * as assert from "uvu/assert";
-import { builtInMachines } from "../../src/cli/built-in.ts";
 import { withSystem } from "../../src/gateway/system.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { FEATURE_LEVELS, versionOf } from "../../src/protocol/machine-versions.ts";

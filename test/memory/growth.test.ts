@@ -1,9 +1,9 @@
 // What one built-in command can add to the account. account.full.ts compares that account with the heap.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { builtInMachines } from "../../src/cli/built-in.ts";
 import { COMMIT_CALL } from "../../src/commit/calls.ts";
 import { gatewaySchemas } from "../../src/gateway/calls.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import { HEAP_SHARES, RESERVES } from "../../src/protocol/heap-shares.ts";
 import { Driver } from "./driver.ts";
 import { RECIPES } from "./recipes.ts";

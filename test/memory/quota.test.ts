@@ -2,10 +2,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, issueCredential } from "../../mod.ts";
-import { builtInMachines } from "../../src/cli/built-in.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
 import { viewstampWith } from "../cli/support.ts";
 import { until } from "../harness/until.ts";

@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { open } from "../../mod.ts";
-import { builtInMachines } from "../../src/cli/built-in.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import { quotaRefusalIn } from "../../src/jobs/client/steps/quota-wait.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";

@@ -13,7 +13,7 @@ export const MACHINE_SOURCE = /src\/(jobs\/machine|locks\/machine|kv(?!\/client)
 const LIMIT_FUNCTION = `const limitOfBuild = (real, small) => (import.meta.url.endsWith("small.mjs") ? small : real);`;
 
 const ENTRY = `
-  export { builtInMachines } from "./src/cli/built-in.ts";
+  export { builtInMachines } from "./src/host/machines.ts";
   export { errorOf as commitErrorOf } from "./src/commit/calls.ts";
   export { commitSchema } from "./src/commit/executor.ts";
   export { GATEWAY_MACHINE, gatewaySchemas } from "./src/gateway/calls.ts";

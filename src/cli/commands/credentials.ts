@@ -4,9 +4,11 @@
  */
 import { issueCredential } from "../../auth/credentials.ts";
 import { generateSecret } from "../../auth/secrets.ts";
+import { readSecrets } from "../../setup/setting-source.ts";
+import { sourceOf } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
-import { secretOptions, secretsOf } from "../security-options.ts";
+import { secretOptions } from "../security-options.ts";
 
 export const secret: Command = {
   name: "secret",
@@ -42,7 +44,7 @@ export const credential: Command = {
   ],
   run: async (args, terminal) => {
     const ttlMs = args.has("ttl-ms") ? args.integer("ttl-ms", undefined, 1, Number.MAX_SAFE_INTEGER) : undefined;
-    const secrets = secretsOf(args, (text) => terminal.message(`warning: ${text}`));
+    const secrets = readSecrets(sourceOf(args));
     if (secrets === undefined)
       throw new UsageError("the cluster's secret is missing; give --secret-file FILE or set VIEWSTAMP_SECRET");
     const subject = args.text("subject");

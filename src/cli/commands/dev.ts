@@ -7,20 +7,23 @@ import { join } from "node:path";
 import { httpRoutes } from "../../http/app.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
+import type { TuningOptions } from "../../protocol/options.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { ReplicaDriver } from "../../replica/replica.ts";
 import { startDriver } from "../../replica/start.ts";
+import { CORE_NAMES } from "../../setup/core-options.ts";
 import { resolveSetup } from "../../setup/replica-setup.ts";
+import { readSettings } from "../../setup/settings.ts";
 import { loadUptime } from "../../setup/uptime.ts";
 import { fileStorage } from "../../storage/file.ts";
 import { memoryStorage } from "../../storage/memory.ts";
-import type { Arguments } from "../arguments.ts";
+import { type Arguments, sourceOf } from "../arguments.ts";
 import type { Command } from "../command.ts";
-import { originsOf, transportOf } from "../connection.ts";
-import { coreOptionSpecs, coreOptionsOf, inFlagTerms } from "../core-options.ts";
+import { transportOf } from "../connection.ts";
 import { exitCode, exitCodeOf } from "../exit-codes.ts";
 import { onInterruption } from "../interruption.ts";
 import { machineOption, machinesOf } from "../machine-option.ts";
+import { inFlagTerms, nodeOptions } from "../node-options.ts";
 import { eventLogger } from "../output/event-log.ts";
 import type { Terminal } from "../output/terminal.ts";
 
@@ -40,8 +43,8 @@ export const dev: Command = {
     data: { type: "string", value: "DIR", help: "store the data in DIR/a, DIR/b, … (default: in memory)" },
     machine: machineOption,
     // A handler that is edited between two runs with --data leads to a warning that names this flag.
-    "accept-results-through": coreOptionSpecs["accept-results-through"]!,
-    "upgrade-after": coreOptionSpecs["upgrade-after"]!,
+    "accept-results-through": nodeOptions["accept-results-through"]!,
+    "upgrade-after": nodeOptions["upgrade-after"]!,
     origins: {
       type: "string",
       value: "LIST",
@@ -57,7 +60,7 @@ export const dev: Command = {
   ],
   run: (args, terminal) =>
     run(args, terminal).catch((error: unknown) => {
-      throw inFlagTerms(error, args, coreOptionSpecs);
+      throw inFlagTerms(error, args);
     }),
 };
 
@@ -110,8 +113,17 @@ async function startOne(
 ): Promise<ReplicaDriver> {
   const storage = args.has("data") ? fileStorage(join(args.text("data"), id)) : memoryStorage();
   const observer = eventLogger(id, args.has("json"), terminal);
-  const transport = transportOf(args, ["localhost", ...originsOf(args)]);
-  const options = { id, cluster, machines, storage, transport, observer, ...coreOptionsOf(args) };
+  const { origins = [] } = readSettings(sourceOf(args), ["origins"]);
+  const transport = transportOf(args, { origins: ["localhost", ...origins] });
+  const options = {
+    id,
+    cluster,
+    machines,
+    storage,
+    transport,
+    observer,
+    ...(readSettings(sourceOf(args), CORE_NAMES) as Partial<TuningOptions>),
+  };
   return startDriver({ ...resolveSetup(options, { uptime: await loadUptime() }), http: httpRoutes });
 }
 

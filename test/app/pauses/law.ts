@@ -3,8 +3,8 @@
 // one's clock.
 import assert from "node:assert/strict";
 import { appOn, calledMachines, reservedSlots } from "../../../src/app/app.ts";
-import { builtInMachines } from "../../../src/cli/built-in.ts";
 import { startCore } from "../../../src/client/core.ts";
+import { builtInMachines } from "../../../src/host/machines.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import { Random } from "../../../src/simulator/world/random.ts";
 import { VirtualCluster } from "../../channels/virtual-cluster.ts";
