@@ -16,6 +16,8 @@ export interface Account<State> {
   readonly count?: (state: State) => Partial<Omit<Counted, "bytes">>;
   /** One queue's part of `backlogBytes` and `failedBytes`. */
   readonly backlogOf?: (state: State, queue: string) => number;
+  /** One queue's part of `idBytes`, without `failedBytes`. */
+  readonly idBytesOf?: (state: State, queue: string) => number;
   readonly parts?: (state: State) => Iterable<readonly [queue: string, bytes: number, isHeldBack: boolean]>;
   /**
    * Frees one batch, and stops when `droppableBytes` is at most `keepBytes`. Every replica runs it at the same entry.

@@ -80,6 +80,10 @@ export class CombinedMemory implements MachineMemory {
     return this.#router.running.reduce((sum, { account, state }) => sum + (account?.backlogOf?.(state, queue) ?? 0), 0);
   }
 
+  idBytesOf(queue: string): number {
+    return this.#router.running.reduce((sum, { account, state }) => sum + (account?.idBytesOf?.(state, queue) ?? 0), 0);
+  }
+
   expectedBytes(command: Uint8Array): number {
     const content = this.#contentOf(command);
     if (typeof content === "number") return inputBytes(command) + content;

@@ -21,7 +21,7 @@ export const THRESHOLDS: readonly (readonly [gauge: string, label: string, atLim
 export const ID_ADVICE = "shorten the queue's retention with jobs.configure(queue, { retention })";
 
 export function heldBackText(queue: string): string {
-  return `queue ${JSON.stringify(queue)} starts no fresh jobs, because its begun jobs, or the children that its jobs have added to any queue, take too much of the quota; let those finish or cancel some, add urgent jobs to another queue, or give the nodes more memory`;
+  return `queue ${JSON.stringify(queue)} starts no fresh jobs, because the steps of its begun and failed jobs, or the children that its jobs have added to any queue, take too much of the quota; let those finish or cancel some, retry or prune the failed ones, add urgent jobs to another queue, or give the nodes more memory`;
 }
 
 export function isReadable({ machine, queue }: MemoryUse, scope: ReadScope | undefined): boolean {

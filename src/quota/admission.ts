@@ -67,7 +67,8 @@ export function freeForAddedJobs(
   const isClaimed = claim === "undo" ? backlog < reserve : claim !== undefined;
   if ((drains || isClaimed) && !fillsWithIds) return undefined;
   // Clients may keep a queue full, so a commit has the free quota of an empty one.
-  return freeForJobs(usage, addsFrom === undefined ? backlog : 0, keepsIds);
+  const ownIdBytes = keepsIds ? Math.max(...addsTo.map((queue) => memory.idBytesOf(queue))) : undefined;
+  return freeForJobs(usage, addsFrom === undefined ? backlog : 0, ownIdBytes);
 }
 
 /** Jobs are counted and need no measurement, and waiting for one would hold up the handlers that share the session. */

@@ -43,16 +43,21 @@ function weightOf(bytes: number, outsideBytes: number, outsideWeight: number): n
   return outsideBytes >= bytes ? outsideWeight : 1 - ((1 - outsideWeight) * outsideBytes) / bytes;
 }
 
-/** Other queues' backlogs count half, so the handlers of a full queue can still add to them. */
-export function freeForJobs(usage: Usage, ownBacklogBytes: number, keepsIds = false): number {
+/**
+ * Other queues' backlogs and ids count half, so that a full queue leaves quota for them. Ids count only against jobs
+ * that have one, for which the caller gives `ownIdBytes`.
+ */
+export function freeForJobs(usage: Usage, ownBacklogBytes: number, ownIdBytes?: number): number {
   const { backlogBytes, idBytes, failedBytes } = usage.counted;
-  const bytes = (backlogBytes + failedBytes + ownBacklogBytes) / 2 + (keepsIds ? idBytes - failedBytes : 0);
+  const ids = ownIdBytes === undefined ? 0 : idBytes - failedBytes + ownIdBytes;
+  const bytes = (backlogBytes + failedBytes + ownBacklogBytes + ids) / 2;
   return freeForWrites(usage) - Math.ceil((bytes * usage.jobWeight) / SHORTAGE.backlogPerFree);
 }
 
 /** The free quota of a queue that had the whole backlog. No queue has less. */
 export function leastFreeForJobs(usage: Usage, keepsIds: boolean): number {
-  return freeForJobs(usage, usage.counted.backlogBytes + usage.counted.failedBytes, keepsIds);
+  const { backlogBytes, idBytes, failedBytes } = usage.counted;
+  return freeForJobs(usage, backlogBytes + failedBytes, keepsIds ? idBytes - failedBytes : undefined);
 }
 
 export function freeForWrites({ quota, charge }: Usage): number {
@@ -91,16 +96,16 @@ export function droppableLimits(usage: Usage): { readonly maxBytes: number; read
 }
 
 /** Each limit is where its value would meet its threshold, if only more of the same were added. */
-export function quotaGauges(usage: Usage, longestBacklogBytes: number): Gauge[] {
+export function quotaGauges(usage: Usage, longestBacklogBytes: number, mostIdBytes: number): Gauge[] {
   const { quota, bytes, charge, lockBytes, jobWeight, outsideWeight } = usage;
-  const { backlogBytes, droppableBytes, idBytes, work } = usage.counted;
+  const { backlogBytes, droppableBytes, idBytes, failedBytes, work } = usage.counted;
   const within = (name: string, value: number, free: number): Gauge[] =>
     value === 0 && free <= 0 ? [] : [{ name, value, limit: Math.max(0, Math.ceil(value + free)) }];
   const asJobs = (free: number): number =>
     (free / jobWeight) * (SHORTAGE.backlogPerFree / (SHORTAGE.backlogPerFree + 1));
   const freeJobBytes = asJobs(freeForJobs(usage, longestBacklogBytes));
   const gauges = [
-    ...(work || backlogBytes > 0 ? within("backlog_bytes", backlogBytes, freeJobBytes) : []),
+    ...(work || backlogBytes > 0 ? within("backlog_bytes", backlogBytes + failedBytes, freeJobBytes) : []),
     { name: "state_bytes", value: bytes, limit: charge === bytes ? quota : Math.round((quota * bytes) / charge) },
   ];
   if (work !== undefined) {
@@ -117,13 +122,13 @@ export function quotaGauges(usage: Usage, longestBacklogBytes: number): Gauge[] 
     ...gauges,
     ...within("lock_bytes", lockBytes, freeInReserve(usage, "lockRequests")),
     ...(areIdsLarger(usage)
-      ? within("job_id_bytes", idBytes, asJobs(freeForJobs(usage, longestBacklogBytes, true)))
+      ? within("job_id_bytes", idBytes - failedBytes, asJobs(freeForJobs(usage, longestBacklogBytes, mostIdBytes)))
       : []),
     { name: "droppable_bytes", value: droppableBytes },
   ];
 }
 
-/** Whether the ids of finished jobs, rather than unfinished jobs, are what keeps out a job with an id. */
+/** Whether the ids of finished jobs, rather than unfinished or failed jobs, are what keeps out a job with an id. */
 export function areIdsLarger({ counted }: Usage): boolean {
-  return counted.idBytes > counted.backlogBytes;
+  return counted.idBytes - counted.failedBytes > counted.backlogBytes + counted.failedBytes;
 }

@@ -89,10 +89,11 @@ function gaugesOf(
 ): readonly Gauge[] {
   const { sessions, machine } = state;
   const usage = meter.usage(config.view);
-  const backlogs = uses.map(({ queue }) => (queue === undefined ? 0 : machine.memory.backlogOf(queue)));
+  const most = (figure: "backlogOf" | "idBytesOf"): number =>
+    Math.max(0, ...uses.map(({ queue }) => (queue === undefined ? 0 : machine.memory[figure](queue))));
   return [
     { name: "sessions", value: sessions.size, limit: options.maxSessions },
-    ...(usage ? quotaGauges(usage, Math.max(0, ...backlogs)) : []),
+    ...(usage ? quotaGauges(usage, most("backlogOf"), most("idBytesOf")) : []),
     { name: "retained_reply_bytes", value: sessions.replyBytes, limit: options.maxRetainedReplyBytes },
     { name: "diverged", value: results.differs ? 1 : 0 },
     { name: "divergences", value: results.divergence?.count ?? 0 },

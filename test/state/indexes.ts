@@ -52,7 +52,7 @@ export function contentOf({ router, build }: Replica): Loose {
   const row = (handle) => router.find(JOBS).state.records.read(handle);
   const plain = (value: Loose): unknown => {
     if (typeof value === "function") return undefined;
-    if (typeof value !== "object" || value === null || value instanceof Uint8Array) return value;
+    if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return value;
     if (Array.isArray(value)) return value.map(plain);
     // These keep the order of insertion, on which nothing may depend.
     if (value instanceof Map || value instanceof Set)

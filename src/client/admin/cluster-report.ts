@@ -6,6 +6,7 @@
 import type { NodeStatus, SlowNode } from "../../protocol/client-messages.ts";
 import type { ErrorCode } from "../../protocol/errors.ts";
 import { holdTexts } from "../../protocol/hold-text.ts";
+import type { Gauge } from "../../protocol/machine.ts";
 import { heldBackText, ID_ADVICE, largestUseText, sizeText, THRESHOLDS } from "../../protocol/memory-uses.ts";
 import type { Divergence } from "../../protocol/results.ts";
 import type { NodeId } from "../../protocol/view.ts";
@@ -189,7 +190,7 @@ const atLimit: Readonly<Record<string, string>> = {
   subscriptions: "new watches and live queries are refused; end unused ones or raise --max-subscriptions",
   state_bytes:
     "writes that grow the state are refused; delete data, or raise the memory, or --max-state-bytes if it is set",
-  backlog_bytes: "new jobs are refused; add workers, or cancel jobs",
+  backlog_bytes: "new jobs are refused; add workers, cancel jobs, or retry or prune failed ones",
   job_id_bytes: `new jobs with an id are refused; ${ID_ADVICE}`,
   begun_bytes: "a job that stores another step fails; store less in steps, or raise the memory",
   lock_bytes: "new locks and leases are refused; release some, or delete other data",
@@ -205,8 +206,15 @@ export function causeText(gauge: string, status: NodeStatus | undefined): string
 }
 
 function jobNotes(primary: NodeStatus | undefined): string[] {
-  const count = primary?.gauges?.find(({ name }) => name === "viewstampJobs.need_newer_worker")?.value ?? 0;
-  return count === 0 ? [] : [`jobs that wait for a worker of a newer release: ${count}`];
+  const gauge = (wanted: string): Gauge | undefined => primary?.gauges?.find(({ name }) => name === wanted);
+  const count = gauge("viewstampJobs.need_newer_worker")?.value ?? 0;
+  const projected = gauge("viewstampJobs.projected_id_bytes")?.value ?? 0;
+  const limit = (gauge("job_id_bytes") ?? gauge("backlog_bytes"))?.limit ?? Infinity;
+  const outgrowing = `at the present rate, the ids of finished jobs will take ${sizeText(projected)} before they expire, and new jobs with an id are refused at ${sizeText(limit)}${causeText("job_id_bytes", primary)}; ${ID_ADVICE}`;
+  return [
+    ...(count > 0 ? [`jobs that wait for a worker of a newer release: ${count}`] : []),
+    ...(projected > limit ? [outgrowing] : []),
+  ];
 }
 
 export function heldBackQueues({ nodes }: Findings): string[] {

@@ -19,6 +19,7 @@ import type {
 } from "./calls.ts";
 import { wholeDateOf } from "./execution.ts";
 import { journalInfoOf } from "./journal/timeline.ts";
+import { projectedIdBytes } from "./kept-ids.ts";
 import { JOB_STATES, MAX_NAME_LENGTH, MAX_QUEUES, MAX_REPLY_BYTES, MAX_SCHEDULES, SHOWN_STEPS } from "./limits.ts";
 import { isHeldBack } from "./quota/thresholds.ts";
 import type { Rules } from "./rules.ts";
@@ -160,6 +161,7 @@ export function gaugesOf(tables: Tables, date: number | undefined, rules: Rules)
     ...(rules.remembersLastMinute
       ? [{ name: "finished_last_minute", value: finishedRecently(tables.finishCounts, date ?? 0) }]
       : []),
+    ...(rules.keepsUntilExpiry ? [{ name: "projected_id_bytes", value: projectedIdBytes(tables, date ?? 0) }] : []),
   ];
 }
 

@@ -8,6 +8,7 @@ import type { NextRun, StepValue } from "./control-calls.ts";
 import type { Execution } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
 import { writeAndWake } from "./journal/suspension.ts";
+import { keeperOf } from "./kept-ids.ts";
 import { isIn, recordOf, suspendedAtCheckpoint, withStep } from "./legacy/checkpoints.ts";
 import { continueUndoing, stateAt } from "./lifecycle.ts";
 import { MAX_DATE, MAX_MESSAGE_BYTES, MAX_MESSAGES } from "./limits.ts";
@@ -21,6 +22,7 @@ export function send(execution: Execution, input: JobRef & StepValue): boolean {
   const { tables, date } = execution;
   const { queue, id, name } = input;
   const job = tables.job(queue, id);
+  if (job === undefined && keeperOf(execution, input) !== undefined) return false;
   if (job === undefined) throw refusal({ code: "JobNotFound", queue, id });
   const { steps, messages: earlier = [], awaits } = job.extras;
   if (isFinished(job.state) || isUndoing(job) || isIn(steps, name) || isIn(earlier, name)) return false;

@@ -240,10 +240,12 @@ export class MemoryLimits {
     const { meter, config, state } = this.#node;
     const usage = meter.knownUsage(config.view);
     if (this.#uses.usage !== usage) this.#uses = { usage, list: state.machine.memory.uses() };
-    const largest = largestUseText(
-      this.#uses.list.filter((use) => isReadable(use, scope)),
-      state.machine.memory.kvGauges(),
-    );
+    const { memory } = state.machine;
+    // The largest queue may have only results, which give way by themselves. So queues are ranked by what they keep.
+    const keptBy = ({ queue }: MemoryUse): number =>
+      queue === undefined ? Number.MAX_SAFE_INTEGER : memory.backlogOf(queue) + memory.idBytesOf(queue);
+    const uses = this.#uses.list.filter((use) => isReadable(use, scope)).sort((a, b) => keptBy(b) - keptBy(a));
+    const largest = largestUseText(uses, memory.kvGauges());
     // A number for maxStateBytes would end the larger budget outside the heap.
     const isAutomatic = usage !== undefined && usage.outsideWeight < 1;
     const quota = isAutomatic ? "quota" : `quota of ${meter.quota(config.view)} bytes`;
@@ -253,7 +255,7 @@ export class MemoryLimits {
         keepsIds && areIdsLarger(usage)
           ? `the ids of finished jobs have reached their part of the ${quota}: ${largest}; ${ID_ADVICE}`
           : usage.counted.failedBytes > usage.counted.backlogBytes
-            ? `failed jobs have reached their part of the ${quota}: ${largest}; delete them with jobs.prune(queue, "failed")`
+            ? `failed jobs have reached their part of the ${quota}: ${largest}; run them again with jobs.retryAll(queue, "failed"), delete them with jobs.prune(queue, "failed"), ${ID_ADVICE}`
             : `the backlog of jobs has reached its part of the ${quota}: ${largest}; run or cancel jobs`;
     const text = `${cause}, or raise ${isAutomatic ? "the memory" : "maxStateBytes (--max-state-bytes)"} and the heap limit on every node`;
     return { code: "QUOTA_EXCEEDED", text };

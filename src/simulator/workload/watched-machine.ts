@@ -57,6 +57,7 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
       bytes: () => 0,
       calleeOf: () => undefined,
       backlogOf: () => 0,
+      idBytesOf: () => 0,
       expectedBytes: () => 0,
       claimOf: () => undefined,
       uses: () => [],

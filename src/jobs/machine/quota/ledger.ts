@@ -15,10 +15,12 @@ export class Balance {
   bytes = 0;
   /** What the unfinished jobs need. */
   backlogBytes = 0;
-  /** The part of `backlogBytes` that jobs have added since they began: steps and children. */
+  /** What jobs that may still run have added since they began: steps and children. */
   begunBytes = 0;
   /** What stays of jobs only because they have failed. */
   failedBytes = 0;
+  /** What stays of finished jobs, with `failedBytes`. */
+  idBytes = 0;
 }
 
 class QueueBalance extends Balance {
@@ -36,7 +38,6 @@ export class Ledger extends Balance {
   outsideBytes = 0;
   droppableBytes = 0;
   droppableOutsideBytes = 0;
-  idBytes = 0;
   /** What the unfinished children of each queue's jobs take in other queues. */
   readonly childBytes: Map<string, number> = new Map();
   readonly #costs: CostModel;
@@ -74,8 +75,16 @@ export class Ledger extends Balance {
     this.#add(name, this.#queue(name), bytes);
   }
 
+  countIds(name: string, bytes: number, outside: number, change: 1 | -1): void {
+    const queue = this.#queue(name);
+    this.#add(name, queue, signed(change, bytes));
+    queue.idBytes += signed(change, bytes);
+    this.idBytes += signed(change, bytes);
+    this.outsideBytes += signed(change, outside);
+  }
+
   countJob(job: Job, handle: Handle, change: 1 | -1): void {
-    const { bytes, outside, droppable, begun } = this.#costs.job(job, this.#store.packedLengthOf(handle));
+    const { bytes, outside, droppable, begun, isWhole } = this.#costs.job(job, this.#store.packedLengthOf(handle));
     const queue = this.#queue(job.queue);
     const groupBytes = isRetained(job) ? 0 : this.#countGroup(queue, job, change);
     this.#add(job.queue, queue, change * (bytes + groupBytes));
@@ -89,17 +98,18 @@ export class Ledger extends Balance {
       index.count({ at: 0, order: job.extras.droppedAt ?? job.order }, handle, change);
     }
     const kept = signed(change, bytes + groupBytes - droppable);
+    queue.begunBytes += signed(change, begun);
+    this.begunBytes += signed(change, begun);
     if (isRetained(job)) {
+      queue.idBytes += kept;
       this.idBytes += kept;
-      if (!hasGeneratedId(job)) return;
+      if (!isWhole && !hasGeneratedId(job)) return;
       queue.failedBytes += kept;
       this.failedBytes += kept;
     } else {
       this.#countChild(job, signed(change, begun));
       queue.backlogBytes += kept;
       this.backlogBytes += kept;
-      queue.begunBytes += signed(change, begun);
-      this.begunBytes += signed(change, begun);
     }
   }
 

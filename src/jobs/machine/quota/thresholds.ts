@@ -30,7 +30,8 @@ export function holdsBackFreshJobs(tables: Tables, queue: JobQueue, running: num
     return false;
   if (running > 0) return true;
   // The begun jobs may sleep for weeks, while the fresh ones would end at once and so end the shortage.
-  if (backlogBytes + childBytes < SHORTAGE.backlogPerFreeRunningSingly * shortage.freeBytes) return false;
+  const failedBytes = rules.keepsUntilExpiry ? queue.failedBytes : 0;
+  if (backlogBytes + failedBytes + childBytes < SHORTAGE.backlogPerFreeRunningSingly * shortage.freeBytes) return false;
   // A begun job may be blocked by the key of a fresh one, so those go on one at a time while writes still fit.
   return jobs.blocked.size === 0 || shortage.freeBytes <= shortage.reserveBytes;
 }

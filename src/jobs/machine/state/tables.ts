@@ -3,6 +3,7 @@
  * through this file, which derives the indexes from the rows alone, so a restored replica has the same indexes.
  * @module
  */
+
 import { assert } from "../../../protocol/errors.ts";
 import type { Shortage } from "../../../protocol/machine-memory.ts";
 import type { SessionId } from "../../../protocol/session.ts";
@@ -11,16 +12,19 @@ import type { JobRef, JobState } from "../calls.ts";
 import { MAX_DATE, SHORT_JOURNAL } from "../limits.ts";
 import {
   CASCADE_MEMORY,
+  KEPT_IDS_MEMORY,
   OBJECT_COSTS,
   PACKED_COSTS,
   QUEUE_MEMORY,
   SESSION_MEMORY,
   SETTINGS_MEMORY,
   scheduleMemory,
+  WHOLE_COSTS,
   workerMemory,
 } from "../quota/costs.ts";
 import { Ledger } from "../quota/ledger.ts";
 import type { Rules } from "../rules.ts";
+import type { IdSet } from "../store/id-set.ts";
 import { JobIndex, JobStore } from "../store/job-store.ts";
 import { Journals } from "../store/journals.ts";
 import { unpack } from "../store/packing.ts";
@@ -40,6 +44,8 @@ import {
   type Job,
   type JournalRef,
   jobKey,
+  type KeptIds,
+  type KeptState,
   levelOf,
   NO_FOLLOWERS,
   type Position,
@@ -52,7 +58,10 @@ import {
 } from "./rows.ts";
 
 /** A row that has something to do at a date. */
-export type Timer = Job | Worker | Schedule | Settings;
+export type Timer = Job | Worker | Schedule | Settings | KeptIds;
+
+/** Kept ids are freed at multiples of this, so that they cause few ticks. */
+const ID_EXPIRY_STEP_MS = 5000;
 
 /** What one session has. The order of these collections differs between replicas, so sort before acting on them. */
 class SessionIndex {
@@ -110,14 +119,16 @@ export class Tables {
   /** The number of pairs of a job and a follower. */
   follows = 0;
   /**
-   * The first is that of the running version. An older version also keeps the newest ledger, so that its migration need
+   * The first is that of the running version. An older version also keeps the later ledgers, so that its migration need
    * not read every job in one step.
    */
-  #ledgers: readonly Ledger[] = [OBJECT_COSTS, PACKED_COSTS].map((costs) => new Ledger(this.store, costs));
+  #ledgers: readonly Ledger[] = [OBJECT_COSTS, PACKED_COSTS, WHOLE_COSTS].map((costs) => new Ledger(this.store, costs));
   /** The delayed and the retained jobs. */
   readonly #jobTimers: JobIndex<Position> = new JobIndex(this.store, this.store.byDate);
   /** All other timers. */
   readonly #timers: Index<Timer> = newIndex();
+  /** The date of each timer of kept ids, by their `order`. */
+  readonly #idTimers: Map<number, number> = new Map();
   /** The held jobs of each worker, by `workerKey` and id. */
   readonly #held: Map<string, Map<string, Job>> = new Map();
   /** The date of the first timer, cached because the replica asks after every entry. */
@@ -137,7 +148,7 @@ export class Tables {
 
   migrate(rules: Rules): this {
     this.rules = rules;
-    if (rules.countsPackedJobs) this.#ledgers = this.#ledgers.slice(-1);
+    if (rules.countsPackedJobs) this.#ledgers = this.#ledgers.slice(rules.keepsUntilExpiry ? -1 : -2);
     this.owesResync = this.workers.size > 0;
     return this;
   }
@@ -345,6 +356,7 @@ export class Tables {
     const queue = this.#queue(name, old, settings);
     this.#count(name, (settings ? SETTINGS_MEMORY : 0) - (old ? SETTINGS_MEMORY : 0));
     queue.settings = settings;
+    for (const row of queue.keptIds.values()) this.#retimeIds(row, idTimerOf(queue, row));
     queue.ready.limitGroups(settings?.limits.groupConcurrency ?? Infinity);
     if (old !== undefined) this.#clearTimer(throttledUntil(old), old);
     if (settings === undefined) this.settings.delete(name);
@@ -352,6 +364,37 @@ export class Tables {
       this.settings.set(name, settings);
       this.#setTimer(throttledUntil(settings), settings);
     }
+  }
+
+  /** Inserts the row with its first id, and deletes it with its last. */
+  changeKeptIds(row: KeptIds, change: (ids: IdSet) => void): void {
+    const old = this.queues.get(row.queue)?.keptIds.get(row.state);
+    const queue = this.#queue(row.queue, old, row);
+    if (old !== undefined) this.#countIds(old, -1);
+    change(row.ids);
+    queue.keptIds.set(row.state, row);
+    this.#countIds(row, 1);
+    if (row.ids.size === 0) this.deleteKeptIds(row);
+    else this.#retimeIds(row, idTimerOf(queue, row));
+  }
+
+  deleteKeptIds(row: KeptIds): void {
+    this.#countIds(row, -1);
+    this.#retimeIds(row, undefined);
+    this.#queue(row.queue, row, undefined).keptIds.delete(row.state);
+  }
+
+  #countIds({ queue, ids }: KeptIds, change: 1 | -1): void {
+    for (const ledger of this.#ledgers) ledger.countIds(queue, KEPT_IDS_MEMORY + ids.bytes, ids.outsideBytes, change);
+  }
+
+  #retimeIds(row: KeptIds, at: number | undefined): void {
+    const old = this.#idTimers.get(row.order);
+    if (old === at) return;
+    this.#clearTimer(old, row);
+    this.#setTimer(at, row);
+    if (at === undefined) this.#idTimers.delete(row.order);
+    else this.#idTimers.set(row.order, at);
   }
 
   /** The queue of a row that is being written. Creates the queue for its first row, and drops it with its last. */
@@ -379,6 +422,8 @@ export class Tables {
   #countJob(queue: JobQueue, job: Job, handle: Handle, change: 1 | -1): void {
     queue.count(job, handle, change);
     this.counts[job.state] += change;
+    const keptIds = queue.keptIds.get(job.state as KeptState);
+    if (keptIds !== undefined) this.#retimeIds(keptIds, idTimerOf(queue, keptIds));
     for (const ledger of this.#ledgers) ledger.countJob(job, handle, change);
     if (job.holder !== undefined) return this.#countHeld(job, job.holder.worker, change);
     const at = timerOf(job);
@@ -449,6 +494,11 @@ function timerOf(job: Job): number | undefined {
   const { state, at, extras } = job;
   if (state === "delayed") return (extras.awaits ?? extras.journal) !== undefined && at === MAX_DATE ? undefined : at;
   return isRetained(job) ? expiryOf(job) : undefined;
+}
+
+function idTimerOf(queue: JobQueue, row: KeptIds): number {
+  if (queue.excessIds(row) > 0) return 0;
+  return Math.ceil((row.ids.oldest + queue.retainedMsOf(row.state)) / ID_EXPIRY_STEP_MS) * ID_EXPIRY_STEP_MS;
 }
 
 function dueIndexOf(queue: JobQueue, { isOffered }: Schedule): Index<Schedule> {

@@ -23,7 +23,7 @@ import {
 } from "../limits.ts";
 import { isHeldBack } from "../quota/thresholds.ts";
 import { checkQueueLimit, refusal } from "../refusals.ts";
-import { outcomeOf } from "../retention.ts";
+import { outcomeOf, outcomeOfKeptId } from "../retention.ts";
 import { offerSchedules } from "../schedules.ts";
 import { decode, lengthOf, tryEncode } from "../state/encoded.ts";
 import type { JobQueue } from "../state/queue.ts";
@@ -210,7 +210,7 @@ export function follow(execution: Execution, session: SessionId, input: FollowIn
     }
     const found = job
       ? { outcome: outcomeOf(job), bytes: sizeOf(job) - lengthOf(job.data) }
-      : tables.recentOutcomes.find(input.queue, id);
+      : (tables.recentOutcomes.find(input.queue, id) ?? outcomeOfKeptId(execution, { queue: input.queue, id }));
     bytes += found?.bytes ?? 0;
     if (found !== undefined && bytes > (input.maxBytes ?? MAX_REPLY_BYTES) && answers.length > 0) break;
     answers.push(found?.outcome ?? "missing");
