@@ -3,6 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { MAX_VALUE_DEPTH } from "../../src/jobs/machine/limits.ts";
 import { done, failed, ids, Replica } from "./support.ts";
+import { jobsVersion } from "./versions.ts";
 
 const [A, B] = ["1.1", "1.2"];
 const WORKER = { host: "h", level: 3 };
@@ -82,8 +83,8 @@ test("a session with thousands of attempts ends over several entries, also on a 
   );
 });
 
-test("no limit on bytes deletes a failed job, and a huge one costs the others nothing", () => {
-  const replica = new Replica();
+test("in version 5 no limit on bytes deletes a failed job, and a huge one costs the others nothing", () => {
+  const replica = new Replica(jobsVersion(5));
   const fail = (steps: number, value) => {
     const attempt = begin(
       replica,

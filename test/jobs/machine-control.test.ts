@@ -230,7 +230,7 @@ test("a message arrives whether it is sent before or during the wait, and not af
   assert.equal(work(A, 1).jobs[0].steps, [{ name: "early", value: 1 }, { name: "during", value: 1 }, { name: "late" }]);
 });
 
-test("to free memory, the oldest done job gives up its data first, a failed one last, and given ids stay", () => {
+test("to free memory, the oldest done job gives up its data first, a failed one never, and given ids stay", () => {
   const data = "x".repeat(5000);
   for (const id of ["failed", "old", "new", undefined, "live"]) replica.run("add", { queue, id, data, attempts: 1 });
   const [first, ...others] = work(A, 4).jobs;
@@ -250,12 +250,15 @@ test("to free memory, the oldest done job gives up its data first, a failed one 
     "live failed (old) (new) @4",
     "live failed (old) (new) (@4)",
     "live failed (old) (new)",
-    "live (failed) (old) (new)",
+    "live failed (old) (new)",
   ]);
   assert.is(replica.add("old").added, false);
   assert.is(replica.run("follow", { queue, ids: ["old"] })[0].isDropped, true);
-  assert.throws(() => replica.run("retry", { queue, id: "failed" }), refusedWith("DataDropped"));
-  assert.is(replica.run("retryAll", { queue, state: "failed" }), 0);
+  replica.run("cancel", { queue, id: "live" });
+  drop(replica.state, 0);
+  assert.throws(() => replica.run("retry", { queue, id: "live" }), refusedWith("DataDropped"));
+  assert.is(replica.run("retryAll", { queue, state: "cancelled" }), 0);
+  assert.is(replica.run("retryAll", { queue, state: "failed" }), 1);
 });
 
 test("a search pages through the matching jobs, newest first", () => {

@@ -88,8 +88,8 @@ test("retryAll passes over a job that has left a step behind in version 4", () =
   assert.is(replica.run("retryAll", { queue: "q", state: "failed" }), 0);
 });
 
-test("a dropped error still counts what is not undone, and has its cause", () => {
-  const { replica, job, write } = charged();
+test("in version 5 a dropped error still counts what is not undone, and has its cause", () => {
+  const { replica, job, write } = charged(new Replica(jobsVersion(5)));
   write(...[..."bcdefg"].map((name) => ({ kind: "step", name, value: new Uint8Array(1000) })));
   const [undoRun] = replica.work("1.1", 1, [failed(job)], NEW).jobs;
   replica.run("journal", {
@@ -147,8 +147,8 @@ test("a job that reaches the limit on records is undone", () => {
   assert.ok(replica.ask("get", JOB).isUndoing);
 });
 
-test("a job whose undo has failed keeps its payloads", () => {
-  const { replica, job } = charged();
+test("in version 5 only a job whose undo has failed keeps its payloads", () => {
+  const { replica, job } = charged(new Replica(jobsVersion(5)));
   const [undoRun] = replica.work("1.1", 1, [failed(job)], NEW).jobs;
   assert.match(replica.work("1.1", 1, [failed(undoRun)], NEW).failed[0].error, '"a" (its undo failed: boom)');
   assert.is(replica.state.droppableBytes, 0);

@@ -29,7 +29,7 @@ function quotaOf({ value = "v".repeat(60_000), given = {}, peer = {}, level = 4 
   const meter = new StateMeter(state, coreOptionsOf(given, 1, 128 * MIB, 512 * MIB));
   meter.setPeerQuota("b", peer);
   while (meter.advance(0, undefined, () => new Slice(100)));
-  const gauges = quotaGauges(meter.usage({ acceptors: [{ id: "b" }] }), 0);
+  const gauges = quotaGauges(meter.usage({ acceptors: [{ id: "b" }] }), 0, 0);
   return gauges.find(({ name }) => name === "state_bytes").limit / MIB;
 }
 

@@ -26,6 +26,9 @@ const BOUNDS = {
   "~system.gateway: call": 2000,
 };
 
+/** A retry turns what could be dropped of its job into live data. So its bound is on top of the whole account. */
+const RETRY_BOUND = 400;
+
 /** These also create a queue, or copy the data of a schedule. The primary learns of that when they are executed. */
 const BEYOND_INPUT = {
   "viewstampJobs.add: new queue": 6000,
@@ -60,10 +63,13 @@ for (const [title, recipe] of Object.entries(RECIPES)) {
         host: driver.text(100),
       });
       const body = driver.encode(title.split(":")[0], recipe(driver));
+      const isRetry = title.startsWith("viewstampJobs.retry");
       const bound = driver.machine.access("command", body).grows
         ? 3 * driver.machine.memory.expectedBytes(body) + 1024 + (BEYOND_INPUT[title] ?? 0)
-        : (BOUNDS[title] ?? 0);
-      const before = driver.account().live;
+        : isRetry
+          ? RETRY_BOUND
+          : (BOUNDS[title] ?? 0);
+      const before = driver.account()[isRetry ? "all" : "live"];
       driver.apply(body);
       const { live } = driver.account();
       assert.ok(live - before <= bound, `with ${shape} inputs it adds ${live - before} bytes; the bound is ${bound}`);

@@ -19,8 +19,8 @@ const QUOTA = 1_000_000;
 const LARGE = "x".repeat(20_000);
 const secret = "5e".repeat(32);
 
-async function start(ids = ["a"]) {
-  const cluster = await Cluster.ready(ids, { machines: builtInMachines, maxStateBytes: QUOTA, secret });
+async function start(ids = ["a"], maxStateBytes = QUOTA) {
+  const cluster = await Cluster.ready(ids, { machines: builtInMachines, maxStateBytes, secret });
   const as = async (rights: string[]) => {
     const credential = await issueCredential({ secret, subject: "ann", rights });
     const options = { cluster: cluster.urls, credential };
@@ -69,6 +69,55 @@ test("a backlog stops its own queue first, and leaves free quota for its handler
   );
   await until("all are done", async () => (await jobs.counts("mail")).done === count, 30_000);
   assert.ok((await jobs.add("mail", LARGE)).added);
+});
+
+test("failed jobs stop their own queue, outlast a full store, and can all be retried", async () => {
+  const { jobs, store } = await start();
+  const failing = jobs.work("bill", () => Promise.reject(new Error("down")), { onError() {} });
+  const { count, message } = await fill(async (n) => {
+    await jobs.add("bill", LARGE, { id: `${n}`, attempts: 1 });
+    await jobs.result("bill", `${n}`).catch(() => {});
+  });
+  assert.match(message, /^failed jobs|: failed jobs/);
+  assert.match(message, /queue "bill".*retryAll.*retention/);
+  await failing.close();
+  await jobs.add("other", 1, { id: "a" });
+  await fill((n) => store.put({ key: `${n}`, value: LARGE }));
+  assert.ok(await jobs.retry("bill", "0"));
+  assert.is(await jobs.retryAll("bill", "failed"), count - 1);
+  jobs.work("bill", ({ data }) => data === LARGE);
+  for (let n = 0; n < count; n++) assert.is(await jobs.result("bill", `${n}`), true);
+});
+
+test("one queue's ids leave quota for those of another, and a shorter retention frees them", async () => {
+  const { jobs, status } = await start(["a"], 4 * QUOTA);
+  jobs.work("hooks", () => {}, { concurrency: 500 });
+  const isIdle = async () => {
+    const { waiting, running } = await jobs.counts("hooks");
+    return waiting + running === 0;
+  };
+  let warnedAt = Infinity;
+  const { count, message } = await fill(async (batch) => {
+    await until("the jobs are done", isIdle, 30_000);
+    if (batch === 24 && /at the present rate.*queue "hooks".*retention/.test(await status())) warnedAt = batch;
+    await jobs.addMany(
+      "hooks",
+      Array.from({ length: 500 }, (_, n) => ({ data: n, id: `${batch}/${n}` })),
+    );
+  });
+  assert.match(message, /ids of finished jobs.*queue "hooks".*retention/);
+  assert.ok(warnedAt < count / 2, `status warns at batch ${warnedAt} of ${count}`);
+  assert.ok((await jobs.add("other", 1, { id: "a" })).added);
+  await jobs.configure("hooks", { retention: { done: { count: 100 } } });
+  await until(
+    "the id is free",
+    () =>
+      jobs.add("hooks", 1, { id: "0/0" }).then(
+        ({ added }) => added,
+        () => false,
+      ),
+    30_000,
+  );
 });
 
 test("finished jobs give way to keys on every replica, and locks and leases outlast a full store", async () => {

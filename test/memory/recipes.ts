@@ -78,6 +78,11 @@ const failure = (d: Driver) => ({
   error: d.text(limits.MAX_ERROR_LENGTH),
   detail: d.text(limits.MAX_DETAIL_LENGTH),
 });
+function failedJob(d: Driver) {
+  const input = report(d, failure(d), { attempts: 1, ...runOptions(d), data: d.value(limits.MAX_DATA_BYTES) });
+  d.call("viewstampJobs.work", input);
+  return { queue: d.queue, id: (input.outcomes[0] as { id: string }).id };
+}
 function cancelled(d: Driver) {
   const ref = added(d);
   d.call("viewstampJobs.cancel", ref);
@@ -202,6 +207,8 @@ export const RECIPES: Record<string, (d: Driver) => unknown> = {
   "viewstampJobs.cancel": added,
   "viewstampJobs.cancelAll": (d) => ({ queue: added(d).queue, state: "waiting" }),
   "viewstampJobs.retry": cancelled,
+  "viewstampJobs.retry: failed": failedJob,
+  "viewstampJobs.retryAll: failed": (d) => ({ queue: failedJob(d).queue, state: "failed" }),
   "viewstampJobs.reschedule": (d) => ({ ...added(d), delayMs: HOUR }),
   "viewstampJobs.retryAll": (d) => ({ queue: cancelled(d).queue, state: "cancelled" }),
   "viewstampJobs.remove": cancelled,

@@ -18,7 +18,7 @@ const NODES = [512, 4096].flatMap((mib) =>
 );
 
 const lock = { mode: "exclusive", how: "wait", owner: "", keep: false, ageMs: 0 };
-const forJobs = (usage) => freeForJobs(usage, usage.counted.backlogBytes, true);
+const forJobs = (usage) => freeForJobs(usage, usage.counted.backlogBytes, usage.counted.idBytes);
 const job = (bytes: number) => (driver, id) =>
   driver.call("viewstampJobs.add", { queue: "mail", id, data: "v".repeat(bytes), delayMs: 1e9 });
 const key = (bytes: number) => (driver, key) => driver.call("kv.put", { key, value: "v".repeat(bytes) });

@@ -18,7 +18,7 @@ compiles("each queue has its own data and result", async () => {
   yes<Same<typeof sent, number>>();
   yes<Same<typeof swept, unknown>>();
   const job = await jobs.get("mail", id);
-  yes<Same<NonNullable<typeof job>["data"], { to: string }>>();
+  yes<Same<NonNullable<typeof job>["data"], { to: string } | undefined>>();
   jobs.work("mail", async ({ data }) => {
     yes<Same<typeof data, { to: string }>>();
     return data.to.length;

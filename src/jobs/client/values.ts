@@ -4,7 +4,7 @@
  * @module
  */
 import { explained } from "../../client/habits.ts";
-import { decodeValue, encodeShortLived } from "../../protocol/codec/values.ts";
+import { decodeValue, encodeUpTo } from "../../protocol/codec/values.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { MAX_NOTE_LENGTH, MAX_VALUE_DEPTH } from "../machine/limits.ts";
 
@@ -24,15 +24,17 @@ const NOTHING: Captured = { value: undefined, buffers: undefined, bytes: 1 };
 /** @throws {ViewstampError} `InvalidInput` */
 export function capture(value: unknown, what: string, max: number): Captured {
   if (value === undefined) return NOTHING;
-  let encoded: Uint8Array;
+  // A value near the limit is told its size. A larger one must not block the event loop only to be refused.
+  const measured = 2 * max;
+  let encoded: Uint8Array | undefined;
   try {
-    encoded = encodeShortLived(value, MAX_VALUE_DEPTH);
+    encoded = encodeUpTo(value, MAX_VALUE_DEPTH, measured);
   } catch (error) {
     throw explained(error, what, value);
   }
-  const bytes = encoded.length;
-  if (bytes > max) {
-    const message = `${what} has ${bytes} bytes, and the limit is ${max}; store it elsewhere and pass a reference`;
+  const bytes = encoded?.length ?? measured;
+  if (encoded === undefined || bytes > max) {
+    const message = `${what} has ${encoded ? "" : "more than "}${bytes} bytes, and the limit is ${max}; store it elsewhere and pass a reference`;
     throw new ViewstampError("InvalidInput", message, { data: { bytes, max } });
   }
   if (typeof value !== "object") return { value, buffers: undefined, bytes };

@@ -65,7 +65,11 @@ export function editLimits(queue: string, limits: QueueLimits): Change {
   const edited = (after: Options): Options => {
     const names = Object.keys({ ...before, ...after });
     const changed = names.filter((name) => JSON.stringify(before[name]) !== JSON.stringify(after[name]));
-    return Object.fromEntries(changed.map((name) => [name, after[name] ?? null]));
+    const changes: Options = Object.fromEntries(changed.map((name) => [name, after[name] ?? null]));
+    // A state that is left out would keep its retention, so one whose fields were emptied is sent as empty.
+    const emptied = Object.keys(limits.retention ?? {}).map((state) => [state, {}]);
+    if (changes["retention"]) changes["retention"] = { ...Object.fromEntries(emptied), ...changes["retention"] };
+    return changes;
   };
   return {
     action: "Set limits",
