@@ -31,7 +31,7 @@ test("a debounce within a key does not block the key's later jobs", async () => 
   assert.equal(seen, [3, 2, 4]);
 });
 
-test("a debounced job that is retried runs before its successor, and holds up no other job", async () => {
+test("a debounced job in its backoff takes the data of addMany, and holds up no other job", async () => {
   await using app = await openTest();
   const seen: string[] = [];
   app.jobs.work("q", ({ data }) => assert.ok(seen.push(data) > 1), quiet);
@@ -42,7 +42,7 @@ test("a debounced job that is retried runs before its successor, and holds up no
     { data: "other", delayMs: 2000 },
   ]);
   await app.advance(5000);
-  assert.equal(seen, ["first", "other", "first", "second"]);
+  assert.equal(seen, ["first", "second", "other"]);
 });
 
 test("a backlog under a rate and a group limit drains at that rate, and waiting uses no attempt", async () => {
