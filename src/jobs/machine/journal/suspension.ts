@@ -11,11 +11,12 @@ import {
   MAX_QUOTA_RETRY_MS,
   MIN_FAN_OUT_DELAY_MS,
   MIN_QUOTA_RETRY_MS,
+  OUT_OF_QUOTA,
   PROMPT_CHILDREN,
   RECHECK_MS,
   RESERVED_RESULT_BYTES,
 } from "../limits.ts";
-import { hasQuotaForUndoable, isOutOfQuota, OUT_OF_QUOTA, resumeAt } from "../quota/thresholds.ts";
+import { hasQuotaForUndoable, isOutOfQuota, resumeAt } from "../quota/thresholds.ts";
 import { decode, lengthOf } from "../state/encoded.ts";
 import { defined, holderOf, isFinished, isUndoing, type Job, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";

@@ -5,10 +5,11 @@
 import type { Shortage, Work } from "../../../protocol/machine-memory.ts";
 import type { Execution } from "../execution.ts";
 import { fail } from "../lifecycle.ts";
+import { OUT_OF_QUOTA } from "../limits.ts";
 import { holderOf, type Job, sessionOfWorker } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { wakeForJobs, wakeForLostAttempts } from "../workers/waking.ts";
-import { isOutOfQuota, OUT_OF_QUOTA } from "./thresholds.ts";
+import { isOutOfQuota } from "./thresholds.ts";
 
 export function workOf({ counts, begunBytes, shortage }: Tables): Work {
   return { unfinishedJobs: counts.waiting + counts.delayed + counts.blocked + counts.running, begunBytes, shortage };

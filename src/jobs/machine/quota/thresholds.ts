@@ -13,10 +13,6 @@ import type { Tables } from "../state/tables.ts";
 /** Beyond this many in a full state, each queue runs only one job. */
 const MAX_RUNNING_WHEN_FULL = 4096;
 
-/** Short enough to outlast `drop`. */
-export const OUT_OF_QUOTA =
-  "JobOutOfRoom: begun jobs have used up the quota and its reserve; store less in steps, or add memory";
-
 /**
  * A queue stops while its begun jobs could still double in size. Jobs without steps store nothing, and never stop it.
  */
