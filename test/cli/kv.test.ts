@@ -59,6 +59,7 @@ test("put stores standard input exactly, and get writes it exactly into a pipe",
   const text = "\uFEFFé\r\n\x1b[2J\n";
   assert.is(put(text).code, 0);
   assert.is(await stored("in"), text);
+  assert.is(String(piped("", "get", "in", "--cluster", url).out), text);
   for (const [input, why] of [
     ["", /VALUE is missing/],
     ["x".repeat(MAX_VALUE_BYTES + 1), /longer than 131072 bytes/],

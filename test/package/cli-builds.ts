@@ -119,7 +119,7 @@ test("results, errors and exit codes are the same, with TLS and credentials", as
   const pid = await serving(serve("--tls-cert cert.pem --tls-key key.pem --tls-ca ca.pem", "wss"), secret, (url) => {
     const env = { VIEWSTAMP_CLUSTER: url, VIEWSTAMP_TLS_CA: "ca.pem", VIEWSTAMP_CREDENTIAL: issued.stdout.trim() };
     assert.is(run("put app/color green", env).answer.status, 0);
-    assertAlike("get app/color", 0, /^green\n$/, env);
+    assertAlike("get app/color", 0, /^green$/, env);
     assertAlike("get app/none", 5, /there is no key/, env);
     assertAlike("get app/color --lokal", 2, /did you mean --local/, env);
     assertAlike("get other", 9, /other/, env);
@@ -142,8 +142,8 @@ test("a data directory leads to its application, by flag and by variable", async
     setInterval(() => {}, 1000);`,
   );
   await serving(["app.mjs"], {}, () => {
-    assertAlike("get color --data data", 0, /^red\n$/);
-    assertAlike("get color", 0, /^red\n$/, { VIEWSTAMP_DATA: "data" });
+    assertAlike("get color --data data", 0, /^red$/);
+    assertAlike("get color", 0, /^red$/, { VIEWSTAMP_DATA: "data" });
     assertAlike("get color --data data --cluster ws://127.0.0.1:0", 2, /cannot be used together/);
     assert.is(run("jobs add mail {} --id first --data data").answer.status, 0);
     assertAlike("jobs list mail --data data --json", 0, /"first"/);
