@@ -48,7 +48,7 @@ export function createOutput(app: App, queue: string, options: OutputOptions = {
   // The output lives as long as its job. A TTL would cut the output of a job that waits, or is retried days later.
   app.jobs.work(cleanUps, async ({ data: { id, prefix } }) => {
     if ((await prefixOf(id)) === prefix) throw new RetryAfter(CLEAN_UP_MS);
-    while ((await app.kv.deletePrefix(prefix)).more);
+    await app.kv.deletePrefix(prefix);
   });
 
   /** The head key keeps an old attempt out. Its version is checked, because a `fence` would outlive the key. */

@@ -15,7 +15,8 @@
  * @module
  */
 import type { CallsOf } from "../client/connect.ts";
-import type { KvDelete, KvPut, kv } from "../kv/machine.ts";
+import type { KvDelete, KvWrite, kv } from "../kv/machine.ts";
+import { hasCode } from "../protocol/errors.ts";
 
 /** Options of `verrouStore`. */
 export interface VerrouStoreOptions {
@@ -42,9 +43,17 @@ export function verrouStore(
   client: Pick<CallsOf<typeof kv>, "get" | "delete" | "transact">,
   { prefix = "verrou/" }: VerrouStoreOptions = {},
 ): { readonly factory: () => VerrouStore } {
-  const writeAt = async (version: number, write: KvPut | KvDelete): Promise<boolean> =>
-    (await client.transact({ checks: [{ key: write.key, version }], writes: [write] })).done;
-  const writeAs = async (owner: string, write: KvPut | KvDelete): Promise<void> => {
+  const writeAt = async (version: number, write: KvWrite | KvDelete): Promise<boolean> => {
+    try {
+      return (await client.transact({ checks: [{ key: write.key, version }], writes: [write] })).done;
+    } catch (error) {
+      // A cluster below feature level 6 lacks the field, and ends no TTL early.
+      const lacksField = hasCode(error, "InvalidInput") && (error as Error).message.includes("neverEarly");
+      if (!lacksField || "delete" in write || write.neverEarly === undefined) throw error;
+      return await writeAt(version, { ...write, neverEarly: undefined });
+    }
+  };
+  const writeAs = async (owner: string, write: KvWrite | KvDelete): Promise<void> => {
     // The write fails while the owner stays the same only if that owner extended the lock meanwhile.
     for (let held = await client.get(write.key); held?.value === owner; held = await client.get(write.key)) {
       if (await writeAt(held.version, write)) return;
@@ -53,8 +62,12 @@ export function verrouStore(
     const { E_LOCK_NOT_OWNED } = await import("@verrou/core");
     throw new E_LOCK_NOT_OWNED();
   };
-  const holding = (key: string, owner: string, ttl: number | null): KvPut => {
-    return { key: prefix + key, value: owner, ttlMs: ttl ? Math.ceil(ttl) : undefined };
+  const holding = (key: string, owner: string, ttl: number | null): KvWrite => {
+    return {
+      key: prefix + key,
+      value: owner,
+      ...(ttl ? { ttlMs: Math.ceil(ttl), neverEarly: true } : { ttlMs: null }),
+    };
   };
   const store: VerrouStore = {
     save: (key, owner, ttl) => writeAt(0, holding(key, owner, ttl)),

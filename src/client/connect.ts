@@ -229,7 +229,8 @@ function clientOfMany(core: ClientCore, members: Members, machines: readonly Sig
 
 type UntypedCaller = (input: unknown, options?: QueryOptions) => Promise<unknown>;
 
-function callsOf(core: ClientCore, machine: Signature): Record<string, unknown> {
+function callsOf(core: ClientCore, given: Signature): Record<string, unknown> {
+  const machine = given.signature ?? given;
   // A command or query overrides a built-in client method of the same name.
   const calls: Record<string, unknown> = { ...machine.client?.methods?.(core as never) };
   for (const name of Object.keys(machine.commands)) {
@@ -245,7 +246,7 @@ function callsOf(core: ClientCore, machine: Signature): Record<string, unknown> 
     };
     calls[name] = Object.assign(ask, { live });
   }
-  return calls;
+  return Object.assign(calls, machine.wrapCalls?.(calls as never, core as never));
 }
 
 /** Bad input rejects before anything is sent. */

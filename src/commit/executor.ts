@@ -5,7 +5,7 @@
 import * as v from "valibot";
 import { keepsIds } from "../jobs/machine/quota/claims.ts";
 import { addSchema2, completionSchema2 } from "../jobs/machine/schemas.ts";
-import { transactionFields } from "../kv/schemas.ts";
+import { statedTransactionFields, transactionFields } from "../kv/schemas.ts";
 import { transactionGrows } from "../kv/state.ts";
 import { shownName } from "../locks/machine/names.ts";
 import type { CallKind } from "../machine/access.ts";
@@ -31,12 +31,18 @@ const holdingSchema = v.strictObject({
   token: v.bigint(),
   release: v.boolean(),
 });
-const commitSchema: v.GenericSchema<CommitInput> = v.strictObject({
-  holding: v.optional(v.pipe(v.array(holdingSchema), v.maxLength(MAX_COMMIT_ITEMS))),
-  ...transactionFields,
-  jobs: v.optional(v.pipe(v.array(addSchema2), v.maxLength(MAX_COMMIT_ITEMS))),
-  outcome: v.optional(completionSchema2),
-});
+const commitSchema = schemaWith(statedTransactionFields);
+/** For clusters without `statedLifetimes`. */
+const earlierSchema = schemaWith(transactionFields);
+
+function schemaWith(fields: typeof transactionFields): v.GenericSchema<CommitInput> {
+  return v.strictObject({
+    holding: v.optional(v.pipe(v.array(holdingSchema), v.maxLength(MAX_COMMIT_ITEMS))),
+    ...fields,
+    jobs: v.optional(v.pipe(v.array(addSchema2), v.maxLength(MAX_COMMIT_ITEMS))),
+    outcome: v.optional(completionSchema2),
+  });
+}
 
 const NOT_DONE = encodeReply({ type: "ok", value: { done: false, version: 0, jobs: [] } });
 
@@ -58,9 +64,10 @@ export class CommitExecutor implements Executor {
     // Before the upgrade, the reply must be the generic refusal that older releases give.
     if (!isCommit(call) || this.#featureLevel() < call.version) return this.#inner.apply(call, session, context);
     const notices: Notice[] = [];
-    const parsed = parseInput(commitSchema, call.input);
+    const schema = this.#featureLevel() < FEATURE_LEVELS.statedLifetimes ? earlierSchema : commitSchema;
+    const parsed = parseInput(schema, call.input);
     if ("issue" in parsed) {
-      const text = replicatedIssueText(COMMIT_CALL, commitSchema, parsed.issue);
+      const text = replicatedIssueText(COMMIT_CALL, schema, parsed.issue);
       return { reply: encodeReply({ type: "failed", code: "InvalidInput", text }), notices };
     }
     try {

@@ -7,7 +7,7 @@ import type { KvChanges } from "./history.ts";
 import type { KvList, KvPage, KvWanted } from "./pages.ts";
 import type { KvState, KvValue, KvVersioned } from "./values.ts";
 
-/** Input of `put`, and a write of `transact`. It replaces the key's value, expiry and owner. */
+/** Input of `put`. It replaces the key's value, expiry and owner. */
 export interface KvPut {
   /** Any string, up to `MAX_KEY_LENGTH`. */
   readonly key: string;
@@ -19,6 +19,19 @@ export interface KvPut {
   readonly ephemeral?: boolean | undefined;
   /** A lock's fencing token. The call rejects with `Fenced` if the key has seen a higher one, even before a delete. */
   readonly fence?: bigint | undefined;
+}
+
+/**
+ * A write of `transact` or `commit`. If the key has a TTL or is ephemeral, the write must say what becomes of that, or
+ * the call rejects with `InvalidInput`.
+ */
+export interface KvWrite extends Omit<KvPut, "ttlMs"> {
+  /** The key expires after this many milliseconds. With `null` it has no TTL, and is ephemeral only if the write says so. */
+  readonly ttlMs?: number | null | undefined;
+  /** Whether the key keeps its expiry and its owner, except where the write gives new ones. Default: `false`. */
+  readonly keep?: boolean | undefined;
+  /** With `ttlMs`: the TTL ignores the date, so it may end late after an outage, but never early. For keys that are locks. */
+  readonly neverEarly?: boolean | undefined;
 }
 
 /** A delete in `transact`. */
@@ -46,11 +59,9 @@ export interface KvCheck {
 }
 
 /** Input of `compareAndSet`. */
-export interface KvCompareAndSet extends KvCheck {
-  /** The new value. Without one, the key is deleted. */
+export interface KvCompareAndSet extends KvCheck, Pick<KvWrite, "ttlMs" | "keep" | "neverEarly"> {
+  /** The new value. Without this field, the key is deleted. `undefined` is refused. */
   readonly value?: KvValue | undefined;
-  /** The new value expires after this many milliseconds, as with `put`. Default: never. */
-  readonly ttlMs?: number | undefined;
 }
 
 /** The result of `compareAndSet`. */
@@ -66,7 +77,7 @@ export interface KvTransaction {
   /** Up to 1000 conditions, all of which must hold. */
   readonly checks?: readonly KvCheck[] | undefined;
   /** Up to 1000 writes, each to a different key. */
-  readonly writes?: readonly (KvPut | KvDelete)[] | undefined;
+  readonly writes?: readonly (KvWrite | KvDelete)[] | undefined;
 }
 
 /** The result of `transact`. */
@@ -105,9 +116,9 @@ export interface KvExpiring extends KvVersioned {
 
 /** The result of `deletePrefix` and `forgetFences`. */
 export interface KvDeleted {
-  /** How many were deleted, at most 1000. */
+  /** How many were deleted. */
   readonly deleted: number;
-  /** Whether the call stopped at its limit. Call it again until this is `false`. */
+  /** Whether the command stopped at its limit. A client repeats the command, so its result has `false`. */
   readonly more: boolean;
 }
 
@@ -182,12 +193,9 @@ export type KvCommands = {
    * ```
    */
   readonly increment: Command<KvState, KvIncrement, KvCounter>;
-  /** Deletes up to 1000 keys that begin with a prefix. */
+  /** Deletes all keys that begin with a prefix, in atomic batches of 1000. An empty prefix is refused. */
   readonly deletePrefix: Command<KvState, string, KvDeleted>;
-  /**
-   * Forgets the fencing tokens of up to 1000 deleted keys that begin with a prefix. Stale writers can then recreate
-   * them.
-   */
+  /** Forgets the fencing tokens of the deleted keys that begin with a prefix. Stale writers can then recreate them. */
   readonly forgetFences: Command<KvState, string, KvDeleted>;
 };
 
@@ -212,10 +220,11 @@ export type KvQueries = {
    */
   readonly getMany: Query<KvState, readonly string[], (KvVersioned | undefined)[]>;
   /**
-   * One page of the keys that begin with a prefix. `entriesOf` from `viewstamp/kv` reads them all.
+   * All keys that begin with a prefix, or with `limit` one page of them. Beyond 16 MiB the call is refused; `entriesOf`
+   * from `viewstamp/kv` reads any number.
    * @example
    * ```ts
-   * const { entries, next } = await app.kv.list({ prefix: "users/", limit: 100 });
+   * const { entries } = await app.kv.list({ prefix: "users/" });
    * ```
    */
   readonly list: Query<KvState, KvList, KvPage, KvWanted>;

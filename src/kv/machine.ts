@@ -5,10 +5,11 @@
 
 import type * as v from "valibot";
 import { withAccount } from "../machine/account.ts";
-import { amended, builtIn, withDowntime } from "../machine/built-in.ts";
+import { amended, builtIn, withOwnParts } from "../machine/built-in.ts";
 import { command, defineMachine, query } from "../machine/define.ts";
 import type { CommandContext, Machine, QueryContext, Touched } from "../machine/definition.ts";
 import { type Operations, withOperations } from "../machine/participants.ts";
+import type { Parts } from "../machine/parts.ts";
 import { encodeValue } from "../protocol/codec/values.ts";
 import type { VersionedMap } from "../util/versioned-map.ts";
 import type {
@@ -20,15 +21,16 @@ import type {
   KvDeleted,
   KvExpiring,
   KvIncrement,
-  KvPut,
   KvQueries,
   KvScan,
   KvScanned,
   KvTransacted,
   KvTransaction,
+  KvWrite,
 } from "./calls.ts";
 import { type KvClientParts, methodsOf } from "./client/methods.ts";
 import { EntryMap } from "./counted-map.ts";
+import { attributesOf, checkStated } from "./lifetimes.ts";
 import { listSchema, MAX_PAGE_ENTRIES, pageOf } from "./pages.ts";
 import { readableEntries } from "./ranges.ts";
 import { errorOf, refusal } from "./refusals.ts";
@@ -38,12 +40,15 @@ import {
   compareWithoutTtlSchema,
   incrementSchema,
   keysSchema,
+  prefixSchema,
   putSchema,
   scanSchema,
+  statedCompareSchema,
+  statedTransactionSchema,
   transactionSchema,
 } from "./schemas.ts";
-import { lowestVersion } from "./signature.ts";
-import { account, changedKeys, MAX_DELETES, type Store, storeOf, transactionGrows } from "./state.ts";
+import { KV_SIGNATURE, lowestVersion } from "./signature.ts";
+import { type Attributes, account, changedKeys, MAX_DELETES, type Store, storeOf, transactionGrows } from "./state.ts";
 import { StoreRestoration, snapshotOf } from "./state-snapshot.ts";
 import { kvVersion1 } from "./v1.ts";
 import { type KvState, type KvVersioned, keySchema as key, unpacked, versionOf } from "./values.ts";
@@ -65,6 +70,9 @@ export { MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "./values.ts";
 
 /** Leaves space for the versions of a full batch within the default limit on a reply. */
 const MAX_GET_MANY_BYTES = 224 * 1024;
+
+/** Throws if a conditional write may not be made. */
+type WriteCheck = (store: Store, write: KvWrite, now: number) => void;
 
 const kvVersion2 = defineMachine({
   name: "kv",
@@ -92,21 +100,11 @@ const kvVersion2 = defineMachine({
       "ttlInCompareAndSet",
       compareCommand(compareSchema),
     ),
-    transact: withOperations(
-      command(transactionSchema, (state: KvState, transaction, ctx) => transact(storeOf(state), transaction, ctx), {
-        names: touchedBy,
-        grows: transactionGrows,
-      }),
-      operationsOf,
-    ),
+    transact: transactCommand(transactionSchema),
     increment: command(incrementSchema, (state, wanted, ctx) => increment(storeOf(state), wanted, ctx), {
       names: (wanted) => [wanted.key],
     }),
-    deletePrefix: command(
-      key,
-      (state, prefix, ctx) => deleteUnder(state, prefix, (name) => storeOf(state).remove(name, ctx)),
-      { names: (prefix) => [{ prefix }], grows: false },
-    ),
+    deletePrefix: deletePrefixCommand(key),
     forgetFences: command(
       key,
       (state, prefix) => {
@@ -172,52 +170,70 @@ const kvVersion2 = defineMachine({
  * const { entries, next } = await app.kv.list({ prefix: "config/", limit: 50 });
  * ```
  */
-export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts = withDowntime(
-  kvVersion2,
-  (state, ms) => void (storeOf(state).downtimeMs += ms),
-) as typeof kv;
+export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts = withOwnParts(kvVersion2, {
+  countDowntime: (state, ms) => storeOf(state as KvState).countDowntime(ms),
+  countUnproved: (state, ms) => void (storeOf(state as KvState).dated.downtimeMs += ms),
+  amendment: {
+    feature: "statedLifetimes",
+    commands: {
+      compareAndSet: compareCommand(statedCompareSchema, checkStated),
+      transact: transactCommand(statedTransactionSchema, checkStated),
+      deletePrefix: deletePrefixCommand(prefixSchema),
+    } as unknown as Parts["commands"],
+  },
+  signature: KV_SIGNATURE,
+}) as typeof kv;
 
 builtIn(kv, 2);
 
-function compareCommand(schema: v.GenericSchema<KvCompareAndSet>): KvCommands["compareAndSet"] {
-  return command(schema, (state: KvState, wanted, ctx) => compareAndSet(storeOf(state), wanted, ctx), {
+function compareCommand(schema: v.GenericSchema<KvCompareAndSet>, check?: WriteCheck): KvCommands["compareAndSet"] {
+  return command(schema, (state: KvState, wanted, ctx) => compareAndSet(storeOf(state), wanted, ctx, check), {
     names: (wanted) => [wanted.key],
     grows: (wanted) => wanted.value !== undefined,
   });
+}
+
+function transactCommand(schema: v.GenericSchema<KvTransaction>, check?: WriteCheck): KvCommands["transact"] {
+  const run = (state: KvState, transaction: KvTransaction, ctx: CommandContext): KvTransacted =>
+    transact(storeOf(state), transaction, ctx, check);
+  return withOperations(
+    command(schema, run, { names: touchedBy, grows: transactionGrows }),
+    (state): Operations["kv"] => ({ transact: (transaction: KvTransaction, ctx) => run(state, transaction, ctx).done }),
+  );
+}
+
+function deletePrefixCommand(schema: v.GenericSchema<string>): KvCommands["deletePrefix"] {
+  return command(
+    schema,
+    (state: KvState, prefix, ctx) => deleteUnder(state, prefix, (name) => storeOf(state).remove(name, ctx)),
+    { names: (prefix) => [{ prefix }], grows: false },
+  );
 }
 
 function touchedBy({ checks = [], writes = [] }: KvTransaction): readonly Touched[] {
   return [...checks.map((check): Touched => ({ name: check.key, mode: "read" })), ...writes.map((one) => one.key)];
 }
 
-function operationsOf(state: KvState): Operations["kv"] {
-  return { transact: (transaction: KvTransaction, ctx) => transact(storeOf(state), transaction, ctx).done };
-}
-
-function checkFence(store: Store, { key, fence: token }: KvPut | KvDelete): void {
+function checkFence(store: Store, { key, fence: token }: KvWrite | KvDelete): void {
   if (token === undefined) return;
   const greatest = store.fenceOf(key);
   if (greatest !== undefined && token < greatest) throw refusal({ code: "Fenced", key, token, greatest });
 }
 
-function write(store: Store, { key, value, ttlMs, ephemeral, fence }: KvPut, ctx: CommandContext): void {
-  const session = ephemeral === true ? ctx.session : undefined;
-  const isPlain = (ttlMs ?? session ?? fence) === undefined;
-  store.write(key, value, isPlain ? undefined : { expiresAt: expiryOf(store, ttlMs, ctx), session, fence }, ctx);
+function write(store: Store, wanted: KvWrite, ctx: CommandContext): void {
+  store.write(wanted.key, wanted.value, attributesOf(store, wanted, ctx), ctx);
 }
 
-function expiryOf(store: Store, ttlMs: number | undefined, { now }: CommandContext): number | undefined {
-  return ttlMs === undefined ? undefined : store.ttlTime(now) + ttlMs;
-}
-
-function compareAndSet(store: Store, wanted: KvCompareAndSet, ctx: CommandContext): KvCompared {
+function compareAndSet(store: Store, wanted: KvCompareAndSet, ctx: CommandContext, check?: WriteCheck): KvCompared {
   const current = versionOf(wanted.key, store.find(wanted.key, ctx.now));
   if (current !== wanted.version) return { done: false, version: current };
   if (wanted.value === undefined) {
     store.remove(wanted.key, ctx);
     return { done: true, version: 0 };
   }
-  write(store, { key: wanted.key, value: wanted.value, ttlMs: wanted.ttlMs }, ctx);
+  const { key, value, ttlMs, keep, neverEarly } = wanted;
+  check?.(store, { ...wanted, value }, ctx.now);
+  write(store, { key, value, ttlMs, keep, neverEarly }, ctx);
   return { done: true, version: ctx.viewstamp.seqno };
 }
 
@@ -225,10 +241,16 @@ function compareAndSet(store: Store, wanted: KvCompareAndSet, ctx: CommandContex
  * Nothing changes until every token and check has passed. Tokens are checked first, so that a writer with a stale token
  * stops retrying.
  */
-function transact(store: Store, { checks = [], writes = [] }: KvTransaction, ctx: CommandContext): KvTransacted {
+function transact(
+  store: Store,
+  { checks = [], writes = [] }: KvTransaction,
+  ctx: CommandContext,
+  check?: WriteCheck,
+): KvTransacted {
   for (const one of writes) checkFence(store, one);
   const holds = checks.every(({ key, version }) => versionOf(key, store.find(key, ctx.now)) === version);
   if (!holds) return { done: false, version: 0 };
+  for (const one of writes) if (!("delete" in one)) check?.(store, one, ctx.now);
   for (const one of writes) {
     if ("delete" in one) store.remove(one.key, ctx, one.fence);
     else write(store, one, ctx);
@@ -243,10 +265,11 @@ function increment(store: Store, { key, by = 1, ttlMs }: KvIncrement, ctx: Comma
   if (!isCounter) throw refusal({ code: "NotACounter", key });
   const value = Number(text) + by;
   if (!Number.isSafeInteger(value)) throw refusal({ code: "CounterOverflow", key });
-  const attributes = found && store.attributes.get(key);
-  const expiresAt = attributes?.expiresAt ?? expiryOf(store, ttlMs, ctx);
-  store.write(key, `${value}`, { expiresAt, session: attributes?.session, fence: undefined }, ctx);
-  return { value, version: ctx.viewstamp.seqno, ...remaining(expiresAt, store.ttlTime(ctx.now)) };
+  const kept = found && store.attributes.get(key);
+  const expiresAt = kept?.expiresAt ?? (ttlMs === undefined ? undefined : store.dated.at(ctx.now) + ttlMs);
+  const attributes = { expiresAt, neverEarly: kept?.neverEarly, session: kept?.session, fence: undefined };
+  store.write(key, `${value}`, attributes, ctx);
+  return { value, version: ctx.viewstamp.seqno, ...remaining(store, attributes, ctx.now) };
 }
 
 function deleteUnder(map: VersionedMap<string, unknown>, prefix: string, remove: (key: string) => boolean): KvDeleted {
@@ -273,11 +296,11 @@ function get(store: Store, key: string, now: number): KvVersioned | undefined {
 
 function getWithTtl(store: Store, key: string, now: number): KvExpiring | undefined {
   const found = get(store, key, now);
-  return found && { ...found, ...remaining(store.attributes.get(key)?.expiresAt, store.ttlTime(now)) };
+  return found && { ...found, ...remaining(store, store.attributes.get(key), now) };
 }
 
-function remaining(expiresAt: number | undefined, now: number): { readonly expiresInMs?: number } {
-  return expiresAt === undefined ? {} : { expiresInMs: expiresAt - now };
+function remaining(store: Store, of: Attributes | undefined, now: number): { readonly expiresInMs?: number } {
+  return of?.expiresAt === undefined ? {} : { expiresInMs: of.expiresAt - store.clockOf(of).at(now) };
 }
 
 /** Stops at the limit, so that a small request cannot make the node encode a huge reply. */

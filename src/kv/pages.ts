@@ -15,8 +15,8 @@ export interface KvList {
   /** Lists only keys after this one. Pass the `next` of the previous page. */
   readonly after?: string | undefined;
   /**
-   * The maximum number of entries, from 1 to 1000. A page also ends at about 64 KiB.
-   * @default 100
+   * Asks for one page, of at most this many entries, from 1 to 1000. A page also ends at about 64 KiB.
+   * @default all keys
    */
   readonly limit?: number | undefined;
 }

@@ -7,7 +7,7 @@ import { MachineError, ViewstampError } from "../protocol/errors.ts";
 
 type Refusal =
   | { readonly code: "Fenced"; readonly key: string; readonly token: bigint; readonly greatest: bigint }
-  | { readonly code: "NotACounter" | "CounterOverflow"; readonly key: string }
+  | { readonly code: "NotACounter" | "CounterOverflow" | "KeyHasTtl" | "KeyIsEphemeral"; readonly key: string }
   | { readonly code: "ReplyTooLarge"; readonly key: string; readonly maxBytes: number };
 
 export function refusal({ code, ...data }: Refusal): MachineError {
@@ -33,6 +33,12 @@ export function errorOf({ code, data }: MachineError): Error | undefined {
       return error("InvalidInput", `cannot increment ${key}: its value is not a safe integer in decimal text`);
     case "CounterOverflow":
       return error("InvalidInput", `cannot increment ${key}: the result would not be a safe integer`);
+    case "KeyHasTtl":
+    case "KeyIsEphemeral":
+      return error(
+        "InvalidInput",
+        `nothing was written, because ${key} ${code === "KeyHasTtl" ? "has a TTL" : "is ephemeral"}: write it with keep: true to keep that, or with ttlMs: null to make the key permanent`,
+      );
     case "ReplyTooLarge":
       return error(
         "InvalidInput",

@@ -4,13 +4,23 @@
  */
 import * as v from "valibot";
 import { withShortcut } from "../machine/input.ts";
-import type { KvChangesAfter, KvCompareAndSet, KvDelete, KvIncrement, KvPut, KvScan, KvTransaction } from "./calls.ts";
+import type {
+  KvChangesAfter,
+  KvCompareAndSet,
+  KvDelete,
+  KvIncrement,
+  KvPut,
+  KvScan,
+  KvTransaction,
+  KvWrite,
+} from "./calls.ts";
 import { isPlainPut, keySchema as key, MAX_TTL_MS, valueSchema as value, versionSchema as version } from "./values.ts";
 
 /** The maximum number of checks or writes in a transaction, and of keys in `getMany`. */
 const MAX_BATCH = 1000;
 
-const ttlMs = v.optional(v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(MAX_TTL_MS)));
+const duration = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(MAX_TTL_MS));
+const ttlMs = v.optional(duration);
 const fence = v.optional(
   v.pipe(v.bigint("a fencing token is a bigint, such as lock.token"), v.minValue(1n), v.maxValue(2n ** 63n - 1n)),
 );
@@ -19,7 +29,6 @@ export const putSchema: v.GenericSchema<KvPut> = withShortcut(
   isPlainPut,
 );
 const deleteSchema: v.GenericSchema<KvDelete> = v.strictObject({ key, delete: v.literal(true), fence });
-const writeSchema = v.lazy((write) => ("delete" in Object(write) ? deleteSchema : putSchema));
 const compareFields = { key, version, value: v.optional(value) };
 export const compareWithoutTtlSchema: v.GenericSchema<KvCompareAndSet> = v.strictObject(compareFields);
 export const compareSchema: v.GenericSchema<KvCompareAndSet> = v.strictObject({ ...compareFields, ttlMs });
@@ -27,19 +36,11 @@ type Field<Name extends keyof KvTransaction> = v.OptionalSchema<
   v.GenericSchema<NonNullable<KvTransaction[Name]>>,
   undefined
 >;
-export const transactionFields: { readonly checks: Field<"checks">; readonly writes: Field<"writes"> } = {
-  checks: v.optional(v.pipe(v.array(v.strictObject({ key, version })), v.maxLength(MAX_BATCH))),
-  writes: v.optional(
-    v.pipe(
-      v.array(writeSchema),
-      v.maxLength(MAX_BATCH),
-      v.check(
-        (writes) => new Set(writes.map((write) => write.key)).size === writes.length,
-        "a transaction may write each key only once",
-      ),
-    ),
-  ),
+type TransactionFields = {
+  readonly checks: Field<"checks">;
+  readonly writes: Field<"writes">;
 };
+export const transactionFields: TransactionFields = fieldsWith(putSchema);
 export const transactionSchema: v.GenericSchema<KvTransaction> = v.strictObject(transactionFields);
 export const incrementSchema: v.GenericSchema<KvIncrement> = v.strictObject({
   key,
@@ -58,3 +59,51 @@ export const changesSchema: v.GenericSchema<KvChangesAfter> = v.strictObject({
   skip: v.optional(version),
   steady: v.optional(v.boolean()),
 });
+
+// The schemas of the feature `statedLifetimes`, which clients use too.
+const lifetime = { ttlMs: v.nullish(duration), keep: v.optional(v.boolean()), neverEarly: v.optional(v.boolean()) };
+export const statedCompareSchema: v.GenericSchema<KvCompareAndSet> = v.pipe(
+  consistent<KvCompareAndSet>(v.strictObject({ ...compareFields, ...lifetime })),
+  v.check(
+    (wanted) => wanted.value !== undefined || !("value" in wanted),
+    "the value is undefined; to delete the key, leave the field out",
+  ),
+  v.check(
+    (wanted) => wanted.value !== undefined || (wanted.ttlMs === undefined && wanted.keep !== true),
+    "ttlMs and keep need a value, because a call without one deletes the key",
+  ),
+);
+export const statedTransactionFields: TransactionFields = fieldsWith(
+  consistent<KvWrite>(v.strictObject({ key, value, ephemeral: v.optional(v.boolean()), fence, ...lifetime })),
+);
+export const statedTransactionSchema: v.GenericSchema<KvTransaction> = v.strictObject(statedTransactionFields);
+export const prefixSchema: v.GenericSchema<string> = v.pipe(
+  key,
+  v.minLength(1, "the prefix is empty, which would delete every key"),
+);
+
+function consistent<Write extends Pick<KvWrite, keyof typeof lifetime>>(
+  schema: v.GenericSchema<Write>,
+): v.GenericSchema<Write> {
+  return v.pipe(
+    schema,
+    v.check((write) => write.keep !== true || write.ttlMs !== null, "give either keep: true or ttlMs: null"),
+    v.check((write) => write.neverEarly !== true || typeof write.ttlMs === "number", "neverEarly needs a ttlMs"),
+  );
+}
+
+function fieldsWith(writeSchema: v.GenericSchema<KvWrite>): TransactionFields {
+  return {
+    checks: v.optional(v.pipe(v.array(v.strictObject({ key, version })), v.maxLength(MAX_BATCH))),
+    writes: v.optional(
+      v.pipe(
+        v.array(v.lazy((write) => ("delete" in Object(write) ? deleteSchema : writeSchema))),
+        v.maxLength(MAX_BATCH),
+        v.check(
+          (writes) => new Set(writes.map((write) => write.key)).size === writes.length,
+          "a transaction may write each key only once",
+        ),
+      ),
+    ),
+  };
+}

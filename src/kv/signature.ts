@@ -4,18 +4,21 @@
  */
 import type { VersionedInput } from "../machine/definition.ts";
 import { callsWith, type Signature } from "../machine/signature.ts";
-import type { KvCompareAndSet, KvPut } from "./calls.ts";
+import type { KvPut, KvTransaction } from "./calls.ts";
 import { methodsOf } from "./client/methods.ts";
+import { checkFence, sentWrite, sentWrites } from "./client/sent.ts";
+import { wholeCalls } from "./client/whole.ts";
 import { listSchema } from "./pages.ts";
 import { errorOf } from "./refusals.ts";
 import {
   changesSchema,
-  compareSchema,
   incrementSchema,
   keysSchema,
+  prefixSchema,
   putSchema,
   scanSchema,
-  transactionSchema,
+  statedCompareSchema,
+  statedTransactionSchema,
 } from "./schemas.ts";
 import { isPlainPut, keySchema } from "./values.ts";
 
@@ -27,10 +30,10 @@ export const KV_SIGNATURE: Signature = {
   commands: callsWith({
     put: putSchema,
     delete: keySchema,
-    compareAndSet: compareSchema,
-    transact: transactionSchema,
+    compareAndSet: statedCompareSchema,
+    transact: statedTransactionSchema,
     increment: incrementSchema,
-    deletePrefix: keySchema,
+    deletePrefix: prefixSchema,
     forgetFences: keySchema,
   }),
   queries: callsWith({
@@ -42,16 +45,20 @@ export const KV_SIGNATURE: Signature = {
     changes: changesSchema,
   }),
   client: { lowestVersion, errorOf, methods: methodsOf },
+  wrapCalls: wholeCalls,
 };
 
 /** Version 1 refuses unknown fields even if they are `undefined`, so a plain call is sent without them. */
 export function lowestVersion(name: string, input: unknown): VersionedInput {
-  if (name === "compareAndSet" && "ttlMs" in Object(input)) {
-    const { ttlMs, ...plain } = input as KvCompareAndSet;
-    return ttlMs === undefined ? { version: 1, input: plain } : { version: 2, input };
+  if (name === "compareAndSet") {
+    const sent = sentWrite(input);
+    return { version: "ttlMs" in Object(sent) || "keep" in Object(sent) ? 2 : 1, input: sent };
   }
+  if (name === "transact" && "writes" in Object(input))
+    return { version: 2, input: { ...(input as object), writes: sentWrites((input as KvTransaction).writes) } };
   if (name !== "put") return { version: CALLS_OF_VERSION_1.has(name) ? 1 : 2, input };
   if (isPlainPut(input)) return { version: 1, input };
+  checkFence(Object(input));
   const { ttlMs, ephemeral = false, fence, ...plain } = Object(input) as KvPut;
   const isInVersion1 = ttlMs === undefined && ephemeral === false && fence === undefined;
   return isInVersion1 ? { version: 1, input: plain } : { version: 2, input };

@@ -10,14 +10,17 @@ import type { SessionId } from "../protocol/session.ts";
 import { VersionedMap } from "../util/versioned-map.ts";
 import type { KvTransaction } from "./calls.ts";
 import { EntryMap, SideTable } from "./counted-map.ts";
+import { byPair, Expiries, firstKey, type Pair } from "./expiries.ts";
 import { History } from "./history.ts";
 import { PinnedScans } from "./pinned-scans.ts";
 import { type KvKept, type KvState, type KvValue, packed } from "./values.ts";
 
 /** What a key has besides its value. Snapshots share these objects, so they are replaced and never changed. */
 export interface Attributes {
-  /** The `ttlTime` from which the key is expired. */
+  /** The time of the key's clock from which it is expired. */
   readonly expiresAt: number | undefined;
+  /** Chooses that clock; see `clockOf`. */
+  readonly neverEarly?: true | undefined;
   /** The session that the key ends with. */
   readonly session: SessionId | undefined;
   /** The highest fencing token that the key has seen. */
@@ -38,35 +41,40 @@ const MAX_EXPIRY_LAG_MS = 1000;
 export class Store {
   readonly entries: KvState;
   /** Only keys that are in `entries` and have at least one attribute. */
-  readonly attributes: SideTable<Attributes> = new SideTable(({ expiresAt, session, fence }) => [
-    expiresAt,
-    session,
-    fence,
-  ]);
+  readonly attributes: SideTable<Attributes> = new SideTable(({ expiresAt, session, fence, neverEarly }) =>
+    neverEarly === true ? [expiresAt, session, fence, true] : [expiresAt, session, fence],
+  );
   /** The highest tokens of keys that are not in `entries`. A delete must not let a stale writer recreate the key. */
   readonly deletedFences: SideTable<bigint> = new SideTable((fence) => [fence]);
   /** Sessions that have ended and still own keys. These keys count as expired. */
   readonly endedSessions: SideTable<true> = new SideTable(() => []);
   /** The log index of the last change. It is 0 between the migration from version 1 and the next tick or change. */
   version = 0;
-  /** All downtime so far. It stays 0 below feature level 5. */
-  downtimeMs = 0;
+  /** The clock that counts only proved downtime, which begins at feature level 5. */
+  readonly proved: Expiries = new Expiries();
+  /** The clock that also counts outages by the agreed date, which begins at feature level 6. */
+  readonly dated: Expiries = new Expiries();
   history: History = new History(0);
   readonly pins: PinnedScans;
-  /** Indexes over `attributes`. */
-  readonly #byExpiry = new VersionedMap<Pair<number>, undefined>(byPair);
   readonly #bySession = new VersionedMap<Pair<SessionId>, undefined>(byPair);
-  /** The first time in `#byExpiry`, cached because the deadline is asked for after every step. */
-  #nextExpiry: number | undefined;
 
   constructor(entries: KvState) {
     this.entries = entries;
     this.pins = new PinnedScans(entries);
   }
 
-  /** The clock of TTLs, at the replicated time `now`. */
-  ttlTime(now: number): number {
-    return now + this.downtimeMs;
+  clockOf(attributes: Pick<Attributes, "neverEarly"> | undefined): Expiries {
+    return attributes?.neverEarly === true ? this.proved : this.dated;
+  }
+
+  countDowntime(ms: number): void {
+    this.proved.downtimeMs += ms;
+    this.dated.downtimeMs += ms;
+  }
+
+  /** The attributes of a key, unless it has expired. */
+  liveAttributes(key: string, now: number): Attributes | undefined {
+    return this.isExpired(key, now) ? undefined : this.attributes.get(key);
   }
 
   /** The entry of a key, unless it has expired. */
@@ -90,7 +98,12 @@ export class Store {
       if (this.isExpired(key, step.now)) this.remove(key, step);
       const fence = wanted?.fence ?? this.fenceOf(key);
       this.deletedFences.delete(key);
-      this.setAttributes(key, { expiresAt: wanted?.expiresAt, session: wanted?.session, fence });
+      this.setAttributes(key, {
+        expiresAt: wanted?.expiresAt,
+        neverEarly: wanted?.neverEarly,
+        session: wanted?.session,
+        fence,
+      });
     }
     const written = packed(value, step.viewstamp.seqno);
     this.pins.beforeChange(key, step.now);
@@ -119,14 +132,18 @@ export class Store {
     const previous = this.attributes.get(key);
     if ((next?.expiresAt ?? next?.session ?? next?.fence) !== undefined) this.attributes.set(key, next!);
     else if (previous !== undefined) this.attributes.delete(key);
-    if (previous?.expiresAt !== next?.expiresAt) this.#moveExpiry(key, previous?.expiresAt, next?.expiresAt);
+    if (previous?.expiresAt !== next?.expiresAt || previous?.neverEarly !== next?.neverEarly) {
+      if (previous?.expiresAt !== undefined) this.clockOf(previous).delete(key, previous.expiresAt);
+      if (next?.expiresAt !== undefined) this.clockOf(next).add(key, next.expiresAt);
+    }
     if (previous?.session !== next?.session) this.#moveOwner(key, previous?.session, next?.session);
   }
 
   get deadline(): number | undefined {
     // `migrate` does not know its log index, so a tick supplies the first version.
     if (this.#lacksVersion || this.endedSessions.size > 0) return 0;
-    return this.#nextExpiry === undefined ? undefined : this.#nextExpiry - this.downtimeMs;
+    const first = Math.min(this.dated.deadline, this.proved.deadline);
+    return first === Number.POSITIVE_INFINITY ? undefined : first;
   }
 
   tick(step: Step): void {
@@ -164,24 +181,16 @@ export class Store {
 
   #firstExpired(now: number): string | undefined {
     if (this.endedSessions.size > 0) return this.#firstKeyOf(firstKey(this.endedSessions)!);
-    const first = firstKey(this.#byExpiry);
-    return first !== undefined && first[0] <= this.ttlTime(now) ? first[1] : undefined;
+    return this.dated.firstExpired(now) ?? this.proved.firstExpired(now);
   }
 
   #isOver(attributes: Attributes | undefined, now: number): boolean {
     if (attributes === undefined) return false;
     const { expiresAt, session } = attributes;
     return (
-      (expiresAt !== undefined && expiresAt <= this.ttlTime(now)) ||
+      (expiresAt !== undefined && expiresAt <= this.clockOf(attributes).at(now)) ||
       (session !== undefined && this.endedSessions.has(session))
     );
-  }
-
-  #moveExpiry(key: string, from: number | undefined, to: number | undefined): void {
-    if (from !== undefined) this.#byExpiry.delete([from, key]);
-    if (to !== undefined) this.#byExpiry.set([to, key], undefined);
-    if (from === this.#nextExpiry) this.#nextExpiry = firstKey(this.#byExpiry)?.[0];
-    else if (to !== undefined) this.#nextExpiry = Math.min(to, this.#nextExpiry ?? to);
   }
 
   #moveOwner(key: string, from: SessionId | undefined, to: SessionId | undefined): void {
@@ -221,20 +230,6 @@ export const account: Account<KvState> = {
 /** The keys that changed after a log index, or `undefined` if the history does not reach back that far. */
 export function changedKeys(state: KvState, after: number): readonly string[] | undefined {
   return storeOf(state).history.keysAfter(after);
-}
-
-/** An indexed attribute and the key that has it. */
-type Pair<First> = readonly [First, string];
-
-function byPair<First>(a: Pair<First>, b: Pair<First>): number {
-  if (a[0] !== b[0]) return a[0] < b[0] ? -1 : 1;
-  if (a[1] !== b[1]) return a[1] < b[1] ? -1 : 1;
-  return 0;
-}
-
-function firstKey<Key>(map: VersionedMap<Key, unknown>, from?: Key): Key | undefined {
-  for (const [key] of map.entries(from)) return key;
-  return undefined;
 }
 
 /** A fenced delete of a missing key stores its token. */

@@ -9,7 +9,7 @@ import type { Feature } from "../protocol/machine-versions.ts";
 import type { UptimeReading } from "../protocol/uptime.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine } from "./definition.ts";
-import type { Parts } from "./parts.ts";
+import type { OwnParts, Parts } from "./parts.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -38,12 +38,18 @@ export function amended<Call extends (...args: never[]) => unknown>(
   return Object.freeze(Object.assign(current.bind(undefined), current, { before: { feature, released } })) as Call;
 }
 
-/** Tells a machine of downtime. The hook is not enumerable, so that no user's machine inherits it. */
+/** Adds parts that are not enumerable, so that no user's machine inherits them. */
+export function withOwnParts<Machine extends AnyMachine>(machine: Machine, own: OwnParts): Machine {
+  const descriptors = Object.fromEntries(Object.entries(own).map(([name, value]) => [name, { value }]));
+  return Object.freeze(Object.defineProperties({ ...machine }, descriptors));
+}
+
+/** Tells a machine of the downtime that the cluster has proved. */
 export function withDowntime<Machine extends AnyMachine>(
   machine: Machine,
   count: (state: ReturnType<Machine["init"]>, ms: number, reading: UptimeReading | undefined) => void,
 ): Machine {
-  return Object.freeze(Object.defineProperty({ ...machine }, "countDowntime", { value: count }));
+  return withOwnParts(machine, { countDowntime: count as NonNullable<OwnParts["countDowntime"]> });
 }
 
 /** Registers the exported version of a built-in machine. No later release may raise `inheritedVersion`. */

@@ -19,6 +19,7 @@ import type {
   StepContext,
 } from "./definition.ts";
 import type { Hints } from "./hints.ts";
+import type { Signature } from "./signature.ts";
 
 /** An error in a machine's code. Errors differ between engines, so they are reported here and kept out of replies. */
 export interface MachineFault {
@@ -71,7 +72,19 @@ type Typed =
   | "snapshot"
   | "migrate";
 
-export interface Parts extends Omit<AnyMachine, Typed> {
+/** What only a built-in machine has; see `withOwnParts`. */
+export interface OwnParts {
+  /** See `withDowntime`. */
+  readonly countDowntime?: (state: object, ms: number, reading: UptimeReading | undefined) => void;
+  /** Tells the machine of the further downtime that only the agreed date shows. */
+  readonly countUnproved?: (state: object, ms: number) => void;
+  /** Commands that replace their namesakes once the cluster has the feature. */
+  readonly amendment?: { readonly feature: Feature; readonly commands: Parts["commands"] };
+  /** What clients go by, in place of the machine. */
+  readonly signature?: Signature;
+}
+
+export interface Parts extends Omit<AnyMachine, Typed>, OwnParts {
   readonly commands: Readonly<Record<string, Handler<CommandContext>>>;
   readonly queries: Readonly<Record<string, Handler<QueryContext>>>;
   readonly notices?: (state: object, session: SessionId) => readonly unknown[];
@@ -87,8 +100,6 @@ export interface Parts extends Omit<AnyMachine, Typed> {
   readonly migrate?: (state: object) => object;
   /** See `MachineChecks`. Never throws. */
   readonly checkFields?: (state: object, origin: "migrate" | "restore") => void;
-  /** See `withDowntime`. */
-  readonly countDowntime?: (state: object, ms: number, reading: UptimeReading | undefined) => void;
 }
 
 /** Whether the value has a `then` method. If so, its rejection is suppressed, so that it cannot end the process. */

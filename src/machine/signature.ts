@@ -10,6 +10,10 @@ type Calls = Readonly<Record<string, { readonly schema: Schema }>>;
 export interface Signature extends Pick<AnyMachine, "name" | "version" | "client"> {
   readonly commands: Calls;
   readonly queries: Calls;
+  /** See `OwnParts`. */
+  readonly signature?: Signature;
+  /** Returns the calls of a client that replace its plain ones. The second parameter is a `ClientCore`. */
+  readonly wrapCalls?: (calls: never, core: never) => object;
 }
 
 export function callsWith(schemas: Readonly<Record<string, Schema>>): Calls {

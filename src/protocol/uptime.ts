@@ -18,6 +18,11 @@ export interface UptimeReading {
 /** The body of a tick that replaces the reading in the state; `null` from a primary that has none. */
 export interface UptimeTick {
   readonly uptime: UptimeReading | null;
+  /**
+   * From feature level 6, in a view's first reading: the calendar's offset, whose rise is the outage. `null` says that
+   * the calendar may be behind, so that its next correction measures no outage.
+   */
+  readonly offset?: number | null;
 }
 
 /**

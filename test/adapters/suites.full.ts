@@ -39,7 +39,9 @@ const VERROU = `${CLUSTER}
 import { registerStoreTestSuite } from "@verrou/core/test_suite";
 import { test } from "@japa/runner";
 test.group("verrou", (group) => {
-  group.each.setup(async () => void (await client.deletePrefix("")));
+  group.each.setup(async () => {
+    for (const { key } of (await client.list({})).entries) await client.delete(key);
+  });
   group.teardown(() => cluster.close());
   registerStoreTestSuite({ test, createStore: verrouStore(client).factory });
 });`;

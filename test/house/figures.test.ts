@@ -198,7 +198,8 @@ const CLAIMS = {
     says`| transact | ${kvSchemas("MAX_BATCH")} checks and ${kvSchemas("MAX_BATCH")} writes, …(${core.maxBodyBytes} by default)`,
     says`| getMany | ${kvSchemas("MAX_BATCH")} keys and ${kvMachine("MAX_GET_MANY_BYTES")} of values`,
     says`| page of list | …at most ${src("kv/pages")("MAX_PAGE_ENTRIES")}) or about ${src("kv/pages")("PAGE_BYTES")} |`,
-    says`deletePrefix deletes up to ${src("kv/state")("MAX_DELETES")} keys`,
+    says`in atomic batches of ${src("kv/state")("MAX_DELETES")} keys`,
+    says`refuses a listing of more than ${src("kv/client/whole")("MAX_LISTING_BYTES")}.`,
     says`the last ${kvHistory("MAX_HISTORY_CHANGES")} changes or ${kvHistory("MAX_HISTORY_BYTES")} in memory`,
   ],
   "guides/watch": [

@@ -3,7 +3,6 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { watch } from "../../src/kv/client/watch.ts";
 import { MAX_PINNED_BYTES, MAX_PINS, PIN_IDLE_MS } from "../../src/kv/pinned-scans.ts";
-import { ViewstampError } from "../../src/protocol/errors.ts";
 import { systemEnvironment } from "../../src/setup/environment.ts";
 import { Kv } from "./support.ts";
 
@@ -51,18 +50,6 @@ test("a snapshot finishes although each round trip overflows the history", async
     for (let count = 0; count < 70; count++) store.put("doc/hot", new Uint8Array(128 * 1024));
   });
   assert.is(entries.length, 5);
-});
-
-test("on a node that does not know `at`, a snapshot is still the state at one version", async () => {
-  for (const code of ["InvalidInput", "Forbidden"]) {
-    const store = filled(6);
-    const states = new Map();
-    const { version, entries } = await snapshotOf(store, (input) => {
-      if ("at" in input) throw new ViewstampError(code, "no such field");
-      if (!("after" in input) || typeof input.after !== "number") churn(store, states, 2);
-    });
-    assert.ok(JSON.stringify(entries) === JSON.stringify(states.get(version)), code);
-  }
 });
 
 test("a snapshot that can never finish fails", async () => {

@@ -270,7 +270,7 @@ test("a position from before the upgrade gets no changes, because those of versi
 test("a call is sent in the lowest version that has it", () => {
   const sent = kv.client!.lowestVersion!;
   const put = { key: "a", value: "x" };
-  assert.equal(sent("put", { ...put, ttlMs: undefined, ephemeral: false, fence: undefined }), {
+  assert.equal(sent("put", { ...put, ttlMs: undefined, ephemeral: false }), {
     version: 1,
     input: put,
   });

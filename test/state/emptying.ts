@@ -32,7 +32,8 @@ export function checkEmptying(g: Generator, replica: Replica): void {
     jobs.run("resume", queue);
     jobs.run("configure", { queue, ...NO_LIMITS });
   }
-  while (kv.run("deletePrefix", "").more);
+  for (let page = kv.ask("scan", { prefix: "" }); page.entries.length > 0; page = kv.ask("scan", { prefix: "" }))
+    kv.run("transact", { writes: page.entries.map(({ key }) => ({ key, delete: true })) });
   advance(g, 101 * 366 * DAY_MS);
 
   const { records, queues: left, turns, failedAttempts, follows, bytes } = stateOf(JOBS);

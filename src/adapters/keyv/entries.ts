@@ -49,8 +49,10 @@ export class Entries {
     await this.#deletes.get(key);
     const put = { key, value, ttlMs };
     if (oldKeys.length > 0 && this.#client.transact !== undefined) {
-      const writes = [put, ...oldKeys.map(deletionOf)];
-      if (await this.#throttle.run(() => this.#client.transact!({ writes })).catch(ignoreForbidden)) return;
+      const writes = [{ key, value, ttlMs: ttlMs ?? null }, ...oldKeys.map(deletionOf)];
+      const written = this.#throttle.run(() => this.#client.transact!({ writes }));
+      // A machine that extends `kv` refuses `null`. If the input is invalid in another way, `put` says so.
+      if (await written.catch((error) => (hasCode(error, "InvalidInput") ? false : ignoreForbidden(error)))) return;
     }
     await this.#throttle.run(() => this.#client.put(put));
     for (const old of oldKeys) await this.#remove(old).catch(ignoreForbidden);
@@ -70,7 +72,7 @@ export class Entries {
   /** Deletes the old keys first, so that an interruption uncovers no outdated value. */
   async clear(layout: Layout): Promise<void> {
     for await (const page of this.#oldPages(layout)) await Promise.all(page.map(({ key }) => this.#remove(key)));
-    while ((await this.#throttle.run(() => this.#client.deletePrefix(layout.prefix))).more);
+    await this.#throttle.run(() => this.#client.deletePrefix(layout.prefix));
   }
 
   /** Yields each key once, without its prefix. */

@@ -25,7 +25,7 @@ export const put: Command = {
   options: clientOptions({
     "timeout-ms": timeoutOption,
     "ttl-ms": { type: "string", value: "MS", help: "delete the key after MS (default: keep it)" },
-    bytes: { type: "boolean", help: "store the value as bytes, which get prints without a line end" },
+    bytes: { type: "boolean", help: "store the value as bytes, even if it is text" },
     json: jsonOption,
   }),
   details: [
@@ -60,8 +60,8 @@ export const get: Command = {
     json: { type: "boolean", help: "print the key, value and version as one JSON object, with bytes in base64" },
   }),
   details: [
-    "Into a pipe or a file the value is written exactly, with a line end after text. On a terminal, control " +
-      "characters are escaped. The exit code is 5 if the key does not exist.",
+    "Into a pipe or a file the value is written exactly. On a terminal, control characters are escaped and " +
+      "a line end is added. The exit code is 5 if the key does not exist.",
   ],
   run: async (args, terminal) => {
     const [key = ""] = args.positionals;
@@ -123,17 +123,7 @@ export const list: Command = {
 async function removePrefix(prefix: string, args: Arguments, terminal: Terminal): Promise<number> {
   if (prefix === "") throw new UsageError("the prefix is empty, which would delete every key; give a prefix");
   await using client = await connectFor(args);
-  let deleted = 0;
-  try {
-    for (let more = true; more; ) {
-      const batch = await client.deletePrefix(prefix);
-      deleted += batch.deleted;
-      more = batch.more;
-    }
-  } catch (error) {
-    if (deleted > 0) terminal.message(`viewstamp: ${deleted} keys were deleted before the error`);
-    throw error;
-  }
+  const { deleted } = await client.deletePrefix(prefix);
   terminal.data(args.has("json") ? JSON.stringify({ prefix, deleted }) : String(deleted));
   return exitCode.ok;
 }

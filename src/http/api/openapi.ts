@@ -80,8 +80,8 @@ function keyPaths(): Json {
   ];
   return {
     "/v1/kv": {
-      get: operation("listKeys", "List keys, a page at a time", [], {
-        parameters: [prefix, ...pageParameters()],
+      get: operation("listKeys", "List all keys, or with a limit one page", [], {
+        parameters: [prefix, ...pageParameters({})],
         ok: json(object({ entries: { type: "array", items: { $ref: "#/components/schemas/Entry" } } }, { next: TEXT })),
       }),
     },
@@ -93,7 +93,18 @@ function keyPaths(): Json {
       }),
       put: operation("putKey", "Write a key", [...WRITE_ERRORS, 409, 412, 413, 507], {
         parameters: [
-          parameter("query", "ttlMs", { ...WHOLE, minimum: 1 }, "The key expires after this many milliseconds."),
+          parameter(
+            "query",
+            "ttlMs",
+            { type: "string", pattern: "^([1-9][0-9]*|null)$" },
+            "The key expires after this many milliseconds. With null it is permanent.",
+          ),
+          parameter(
+            "query",
+            "keep",
+            { type: "boolean", const: true },
+            "A conditional write keeps the key's TTL and lease.",
+          ),
           parameter("query", "fence", TOKEN, "The write is refused if the key has seen a higher token."),
           parameter("query", "lease", TEXT, "The key is deleted when this lease ends."),
           ...conditions,
@@ -185,7 +196,17 @@ function jobPaths(): Json {
     maxItems: MAX_COMMIT_ITEMS,
     description,
   });
-  const write = object({ key: TEXT }, { value: VALUE, delete: FLAG, ttlMs: WHOLE, fence: object({ $bigint: TOKEN }) });
+  const write = object(
+    { key: TEXT },
+    {
+      value: VALUE,
+      delete: FLAG,
+      ttlMs: { ...WHOLE, type: ["integer", "null"] },
+      keep: FLAG,
+      neverEarly: FLAG,
+      fence: object({ $bigint: TOKEN }),
+    },
+  );
   const commit = {
     holding: list(TEXT, "Ids of leases. If one has ended, the commit is refused with Fenced."),
     checks: list(object({ key: TEXT, version: WHOLE }), "The versions that keys must have; 0 for a missing key."),
@@ -287,8 +308,8 @@ function callPaths(): Json {
   };
 }
 
-function pageParameters(): Json[] {
-  const limit = { type: "integer", minimum: 1, maximum: MAX_LIMIT, default: DEFAULT_LIMIT };
+function pageParameters(limitDefault: Json = { default: DEFAULT_LIMIT }): Json[] {
+  const limit = { type: "integer", minimum: 1, maximum: MAX_LIMIT, ...limitDefault };
   return [
     parameter("query", "after", TEXT, "The next of the previous page."),
     parameter("query", "limit", limit, "The maximum number of entries."),

@@ -5,6 +5,7 @@
 import type { KvExpiring, KvTransacted } from "../../kv/calls.ts";
 import { kv } from "../../kv/machine.ts";
 import type { KvPage } from "../../kv/pages.ts";
+import { hasCode } from "../../protocol/errors.ts";
 import {
   type FolderRow,
   type KeyDetail,
@@ -65,20 +66,24 @@ export async function readKey(caller: Caller, key: string): Promise<KeyDetail | 
   return found === undefined ? null : { ...rowOf(key, found, found.value.length), mayWrite };
 }
 
-/**
- * Returns `false`, and changes nothing, unless the key still has `version`. An edited key keeps the rest of its TTL.
- */
+/** Returns `false`, and changes nothing, unless the key still has `version`. An edited key keeps its TTL and its owner. */
 export async function writeKey(caller: Caller, { key, version, value }: KeyWrite): Promise<boolean> {
   caller.require({ machine: "kv", mode: "write", name: key, isPrefix: false });
   const hasTtls = (await caller.versionOf("kv")) >= 2;
   const core = await caller.connect(kv);
+  const isDone = async (name: string, input: unknown): Promise<boolean> =>
+    ((await core.execute("kv", name, input)) as KvTransacted).done;
   try {
+    if (value === undefined) return await isDone("compareAndSet", { key, version });
+    const kept = await isDone("compareAndSet", { key, version, value, keep: true }).catch((error: unknown) => {
+      if (!hasCode(error, "InvalidInput", "WrongMachine")) throw error;
+    });
+    if (kept !== undefined) return kept;
+    // A cluster below feature level 6 lacks `keep`, and so does a machine that extends `kv`.
     const found = hasTtls ? ((await core.ask("kv", "getWithTtl", key)) as KvExpiring | undefined) : undefined;
-    const ttlMs = found?.expiresInMs === undefined ? undefined : Math.max(1, Math.ceil(found.expiresInMs));
-    const result = await (ttlMs === undefined || value === undefined
-      ? core.execute("kv", "compareAndSet", { key, version, value })
-      : core.execute("kv", "transact", { checks: [{ key, version }], writes: [{ key, value, ttlMs }] }));
-    return (result as KvTransacted).done;
+    if (found?.expiresInMs === undefined) return await isDone("compareAndSet", { key, version, value });
+    const ttlMs = Math.max(1, Math.ceil(found.expiresInMs));
+    return await isDone("transact", { checks: [{ key, version }], writes: [{ key, value, ttlMs }] });
   } finally {
     await core.close();
   }

@@ -10,6 +10,14 @@ export const AGREEMENT_MS = 2000;
 export const TOLERANCE_MS = 100;
 
 /**
+ * How long an outage has at least lasted, by the calendar's offsets before and after it. Each offset may come from
+ * another clock of those that agree.
+ */
+export function outageBetween(before: number, after: number): number {
+  return Math.max(0, after - before - AGREEMENT_MS - TOLERANCE_MS);
+}
+
+/**
  * One node's estimate of a value, such as the calendar's offset. That node's exact value is within `errorMs` of `ms`.
  */
 export interface Reading {

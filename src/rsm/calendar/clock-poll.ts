@@ -1,6 +1,7 @@
 /**
  * The primary polls the wall clocks of its view's acceptors, and derives corrections of the calendar from them
- * (docs/internals/calendar.md). It does nothing unless this build has a machine with `calendar: true`.
+ * (docs/internals/calendar.md). It does nothing unless this build has a machine with `calendar: true`, or
+ * keys count outages by the date.
  * @module
  */
 import { FEATURE_LEVELS, hasFeature, SYSTEM_MACHINE, versionOf, versionsOf } from "../../protocol/machine-versions.ts";
@@ -73,7 +74,7 @@ export class ClockPoll {
   /** Whether the view's activation should wait, because clocks that may form a majority have yet to answer. */
   delaysActivation(now: number): boolean {
     const { config, options } = this.#node;
-    if (now - this.#beganAt >= options.suspectMs || !this.#isEnabled || this.#hasAgreement) return false;
+    if (now - this.#beganAt >= options.suspectMs || !this.#isEnabled || this.hasAgreement) return false;
     return this.#view.acceptors.some(
       ({ id }) => !this.#samples.has(id) && (id === config.self.id || config.liveness.isLinked(id)),
     );
@@ -89,7 +90,7 @@ export class ClockPoll {
     this.#hasNewSamples = false;
     const shift = this.#shift(now);
     const offsets = [...this.#samples.values()].map(({ ms, errorMs }) => ({ ms: ms + shift, errorMs }));
-    const offset = correctionOf(offsets, quorumOf(this.#view), state.calendarOffset);
+    const offset = correctionOf(offsets, quorumOf(this.#view), state.isDateInDoubt ? undefined : state.calendarOffset);
     return offset === undefined ? undefined : Math.round(offset);
   }
 
@@ -101,7 +102,7 @@ export class ClockPoll {
       return ["machines with calendar: true must wait until every member runs viewstamp 0.3.0 or later"];
     const { calendarOffset: offset } = state;
     const notes: string[] = [];
-    if (!this.#hasAgreement && now - this.#beganAt >= options.suspectMs) {
+    if (!this.hasAgreement && now - this.#beganAt >= options.suspectMs) {
       const effect = offset === undefined ? "machines with calendar: true must wait" : "the calendar is not corrected";
       notes.push(
         `no majority of the nodes' wall clocks agrees to within ${AGREEMENT_MS / 1000} s, so ${effect}; synchronize the clocks`,
@@ -126,10 +127,11 @@ export class ClockPoll {
    * executed.
    */
   get #isEnabled(): boolean {
+    if (this.#node.state.machine.countsOutages) return true;
     return this.#hasCalendarMachine && this.#node.versions.hasFeatureAt(this.#node.log.end, "calendarTime");
   }
 
-  get #hasAgreement(): boolean {
+  get hasAgreement(): boolean {
     return agreeingGroups([...this.#samples.values()], quorumOf(this.#view)).length > 0;
   }
 

@@ -21,6 +21,7 @@ export interface StateHeader {
   readonly hash: number;
   /** Absent until the calendar is set, so that the header stays as older releases write it. */
   readonly calendarOffset?: number;
+  readonly isDateInDoubt?: true;
   readonly uptime?: UptimeReading;
 }
 
@@ -241,6 +242,7 @@ function headerOf(value: unknown): StateHeader & { readonly sessions: number } {
     time?: unknown;
     hash?: unknown;
     calendarOffset?: unknown;
+    isDateInDoubt?: unknown;
     uptime?: unknown;
     sessions?: unknown;
   };
@@ -254,6 +256,7 @@ function headerOf(value: unknown): StateHeader & { readonly sessions: number } {
     time: numberOf(header?.time),
     hash: numberOf(header?.hash),
     ...(calendarOffset !== undefined && { calendarOffset }),
+    ...(header?.isDateInDoubt === true && { isDateInDoubt: true }),
     ...(uptime && { uptime }),
     sessions: numberOf(header?.sessions),
   };

@@ -43,6 +43,7 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
     // Left out of a simulation: the state counts as empty, and the core gets no hints, digests or problems.
     passive: [],
     countsDowntime: false,
+    countsOutages: false,
     lastUserCommand: undefined,
     tableDigests: () => [],
     timeWith: () => {},

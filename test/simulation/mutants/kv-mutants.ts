@@ -5,6 +5,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const MACHINE = "src/kv/machine.ts";
+const LIFETIMES = "src/kv/lifetimes.ts";
 const STATE = "src/kv/state.ts";
 const SERVING = "src/rsm/primary/serving.ts";
 
@@ -35,20 +36,8 @@ export const KV_MUTANTS: readonly Mutant[] = [
   mutant("a page begins too far after the one before", [8], "src/kv/ranges.ts", "`${after}\\0`", "`${after}~`"),
   mutant("a deleted key is still there", [8], MACHINE, DELETE, "state.has(name), {"),
   mutant("a missing key is reported as deleted", [8], MACHINE, DELETE, "storeOf(state).remove(name, ctx) || true, {"),
-  mutant(
-    "a key expires early",
-    [16],
-    MACHINE,
-    "undefined : store.ttlTime(now) + ttlMs",
-    "undefined : store.ttlTime(now) + Math.ceil(ttlMs / 2)",
-  ),
-  mutant(
-    "a key expires late",
-    [16],
-    MACHINE,
-    "undefined : store.ttlTime(now) + ttlMs",
-    "undefined : store.ttlTime(now) + ttlMs + 20",
-  ),
+  mutant("a key expires early", [16], LIFETIMES, "at(ctx.now) + ttlMs", "at(ctx.now) + Math.ceil(ttlMs / 2)"),
+  mutant("a key expires late", [16], LIFETIMES, "at(ctx.now) + ttlMs", "at(ctx.now) + ttlMs + 20"),
   mutant(
     "a read runs at the time of the last executed entry",
     [16, 23],
@@ -68,8 +57,8 @@ export const KV_MUTANTS: readonly Mutant[] = [
     "an expiry is missing from the snapshot",
     [10, 16],
     "src/kv/state-snapshot.ts",
-    "store.setAttributes(key, { expiresAt, session, fence });",
-    "store.setAttributes(key, { expiresAt: undefined, session, fence });",
+    "store.setAttributes(key, { expiresAt, neverEarly, session, fence });",
+    "store.setAttributes(key, { expiresAt: undefined, neverEarly, session, fence });",
   ),
   mutant("an expired key forgets its token", [13], STATE, "token ?? attributes?.fence;", "token;"),
   mutant("one check that holds is enough for a transaction", [8], MACHINE, "checks.every(", "checks.some("),

@@ -1,5 +1,5 @@
 // The law: a TTL never ends before its true time, and while the host's clocks are sound it ends on time despite
-// restarts.
+// restarts. The TTL of an ordinary key also counts reboots and moves, and in return relies on the date.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -16,6 +16,10 @@ import { PARTS } from "./visitor.ts";
 const SEEDS = Number(process.env["VIEWSTAMP_SCENARIO_SEEDS"] ?? 4);
 /** The errors of two readings. */
 const LOST_PER_START_MS = 62;
+/** The dates' margin, and the error of their readings. */
+const LOST_BY_DATE_MS = 2300;
+
+type Faults = "none" | "reboots" | "dates" | "dates at level 5";
 
 const { kind, previous, migrate, ...borrowed } = kv;
 const queries = { ...kv.queries, now: query(v.undefined(), (_state, _input, ctx) => ctx.now) };
@@ -59,7 +63,7 @@ async function start(seed: number, nodes: number, level?: number) {
 }
 
 /** Each kind stores something with a TTL, and returns a function that tells whether it is still there. */
-function kindsOf({ run, ask }) {
+function kindsOf({ run, ask }, faults: Faults) {
   const keyBy = (name: string, fields: object) => async (key, ttlMs) => {
     await run("kv", name, { key, ttlMs, ...fields });
     return async () => (await ask("kv", "get", key)) !== undefined;
@@ -74,17 +78,21 @@ function kindsOf({ run, ask }) {
     await run("locks", "leaveFlight", { name, xid: 1 });
     return async () => (await ask("locks", "flightResult", { name })) !== undefined;
   };
-  return [
+  const dated = [
     keyBy("put", { value: "v" }),
     keyBy("increment", {}),
     keyBy("compareAndSet", { version: 0, value: "v" }),
+  ];
+  const proved = [
+    keyBy("compareAndSet", { version: 0, value: "v", ...(faults !== "dates at level 5" && { neverEarly: true }) }),
     claim,
     flight,
   ];
+  return faults === "reboots" ? dated : faults === "dates" ? proved : [...dated, ...proved];
 }
 
-async function play(seed: number, nodes: number, areClocksSound: boolean): Promise<void> {
-  const rig = await start(seed, nodes);
+async function play(seed: number, nodes: number, faults: Faults): Promise<void> {
+  const rig = await start(seed, nodes, faults === "dates at level 5" ? 5 : undefined);
   const { stage, host, restart } = rig;
   const { random, world } = stage;
   const anyHost = () => random.pick(stage.cluster.nodes).host;
@@ -103,15 +111,22 @@ async function play(seed: number, nodes: number, areClocksSound: boolean): Promi
   const unsound = [setDate, moveToOtherHost, () => (host.isHidden = !host.isHidden)].map(
     (act) => (ms) => restart(ms, act),
   );
+  const reboot = (ms) => restart(2 * ms, () => Object.assign(host, { boots: host.boots + 1, bootedAt: world.now }));
+  const areDatesRight = faults === "none" || faults === "reboots";
+  const acts = [
+    ...sound,
+    ...(faults === "reboots" ? [reboot, reboot, reboot] : areDatesRight ? [] : [...unsound, setDate]),
+  ];
+  const lostMs = faults === "reboots" ? LOST_BY_DATE_MS : LOST_PER_START_MS;
   const stored = new Set();
   for (let step = 0; step < 25; step++) {
     const [ttlMs, sentAt] = [random.integer(500, 12_000), world.now];
-    const isThere = await random.pick(kindsOf(rig))(`key ${step}`, ttlMs);
+    const isThere = await random.pick(kindsOf(rig, faults))(`key ${step}`, ttlMs);
     stored.add({ isThere, step, earliest: sentAt + ttlMs, latest: world.now + ttlMs });
-    await random.pick(areClocksSound ? sound : [...sound, ...unsound, setDate])(random.integer(10, 3000));
+    await random.pick(acts)(random.integer(10, 3000));
     for (const one of stored) {
-      const lateMs = world.now - one.latest - LOST_PER_START_MS * (step - one.step + 1);
-      if (await one.isThere()) assert.ok(!areClocksSound || lateMs < 0, `seed ${seed}: ${lateMs} ms late`);
+      const lateMs = world.now - one.latest - lostMs * (step - one.step + 1);
+      if (await one.isThere()) assert.ok(!areDatesRight || lateMs < 0, `seed ${seed}: ${lateMs} ms late`);
       else
         assert.ok(
           stored.delete(one) && world.now >= one.earliest - 1,
@@ -122,11 +137,30 @@ async function play(seed: number, nodes: number, areClocksSound: boolean): Promi
 }
 
 test("TTLs on a single node end on time through stops, kills and suspensions", async () => {
-  for (let seed = 1; seed <= SEEDS; seed++) await play(seed, 1, true);
+  for (let seed = 1; seed <= SEEDS; seed++) await play(seed, 1, "none");
 });
 
-test("no TTL ends early through wrong dates, other hosts, a hidden uptime and other primaries", async () => {
-  for (let seed = 1; seed <= SEEDS; seed++) await play(seed, seed % 4 === 0 ? 3 : 1, false);
+test("keys count reboots by the date, and end neither early nor more than its margin late", async () => {
+  for (let seed = 1; seed <= SEEDS; seed++) await play(seed, seed % 4 === 0 ? 3 : 1, "reboots");
+});
+
+test("a rise of the date is no outage if the nodes had not agreed on it when the key was written", async () => {
+  const { stage, host, run, ask, restart } = await start(1, 3);
+  const shiftDates = (sign: number) => {
+    for (const [at, node] of stage.cluster.nodes.entries()) node.host.jumpWall(sign * at * 1e7);
+    host.boots++;
+  };
+  await restart(60_000, () => shiftDates(1));
+  await run("kv", "put", { key: "k", value: "v", ttlMs: 40_000 });
+  await restart(100, () => shiftDates(-1));
+  assert.ok((await ask("kv", "getWithTtl", "k")).expiresInMs > 30_000);
+  await restart(60_000, () => host.boots++);
+  assert.is(await ask("kv", "get", "k"), undefined);
+});
+
+test("no claim and no neverEarly key ends early through wrong dates, other hosts, a hidden uptime and other primaries", async () => {
+  for (let seed = 1; seed <= SEEDS; seed++)
+    for (const faults of ["dates", "dates at level 5"] as const) await play(seed, seed % 4 === 0 ? 3 : 1, faults);
 });
 
 test("ctx.now and a machine that builds on kv count no downtime", async () => {

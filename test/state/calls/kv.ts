@@ -12,17 +12,28 @@ export function kvCalls(g: Generator) {
     return pick("7", `${Number.MAX_SAFE_INTEGER}`, "x".repeat(length), "é".repeat(length), new Uint8Array(length));
   };
   const ttlMs = () => maybe(30, 500, 5000);
-  const fence = () => seldom(1n, 2n, 3n, BigInt(g.seqno));
+  const fence = () => {
+    const token = seldom(1n, 2n, 3n, BigInt(g.seqno));
+    return token && { fence: token };
+  };
   const put = (key) => ({
     key,
     value: value(),
-    ...(chance(0.7) && { ttlMs: ttlMs(), ephemeral: maybe(true, true, false), fence: fence() }),
+    ...(chance(0.7) && { ttlMs: ttlMs(), ephemeral: maybe(true, true, false), ...fence() }),
   });
+  // An absent `ttlMs` and one that is `undefined` mean different things.
+  const lifetime = () => ({
+    ...(chance(0.6) && { ttlMs: chance(0.2) ? null : ttlMs() }),
+    ...(chance(0.3) && { keep: maybe(true, true, false) }),
+    ...(chance(0.3) && { neverEarly: maybe(true, true, false) }),
+  });
+  const write = (key) =>
+    chance(0.5) ? put(key) : { key, value: value(), ephemeral: seldom(true, false), ...lifetime() };
   const check = (key) => ({ key, version: seldom(0, 1) ?? ask("get", key)?.version ?? 0 });
   const transaction = () => ({
     checks: chance(0.3) ? some(2, () => check(key())) : undefined,
     writes: chance(0.8)
-      ? [...new Set(some(3, key))].map((key) => pick(put(key), { key, delete: true, fence: fence() }))
+      ? [...new Set(some(3, key))].map((key) => pick(write(key), { key, delete: true, ...fence() }))
       : undefined,
   });
   const recent = () => Math.max(0, g.seqno - pick(0, 5, 40, 400));
@@ -37,7 +48,14 @@ export function kvCalls(g: Generator) {
   const actions: Actions = {
     put: [8, () => run("put", put(key()))],
     delete: [2, () => run("delete", key())],
-    compareAndSet: [2, () => run("compareAndSet", { ...check(key()), value: maybe(value()), ttlMs: ttlMs() })],
+    compareAndSet: [
+      2,
+      () =>
+        run("compareAndSet", {
+          ...check(key()),
+          ...(chance(0.7) && { value: maybe(value(), value(), value()), ...lifetime() }),
+        }),
+    ],
     transact: [4, () => run("transact", transaction())],
     increment: [3, () => run("increment", { key: key(), by: maybe(5, -9), ttlMs: ttlMs() })],
     deleteUnder: [1, () => run(pick("deletePrefix", "forgetFences"), prefix())],

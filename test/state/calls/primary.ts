@@ -48,6 +48,7 @@ export function primaryActions(g: Generator): Actions {
       g.entry("tick", {
         room: {
           downtimeMs: pick(0, 70, 900, DAY_MS),
+          unprovedMs: pick(0, 0, 400, DAY_MS),
           uptime: pick(undefined, { clockId: "host", uptimeMs: 1.5, wallMs: 2.5, errorMs: 10 }),
         },
       });

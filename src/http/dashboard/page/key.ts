@@ -104,7 +104,7 @@ function editor(
 
 function confirmation(write: KeyWrite, onClose: (isChanged: boolean) => void): View {
   const { key, version, value } = write;
-  const effect = "The key keeps its TTL. An ephemeral key no longer ends with its session.";
+  const effect = "The key keeps its TTL, and an ephemeral key its session.";
   return h(Confirm, {
     title: value === undefined ? "Delete this key?" : "Replace this key's value?",
     content: [

@@ -1,0 +1,110 @@
+/**
+ * Makes `list` and `deletePrefix` cover all keys. One query or command covers only some, so that no call stalls a node.
+ * @module
+ */
+import type { CallOptions, ClientCore, LiveOptions, QueryOptions } from "../../client/contract.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import type { KvDeleted } from "../calls.ts";
+import { type KvList, type KvPage, MAX_PAGE_ENTRIES } from "../pages.ts";
+import { entryBytes, type KvEntry } from "../values.ts";
+
+/** The most that `list` without a limit collects. */
+export const MAX_LISTING_BYTES: number = 16 * 1024 * 1024;
+
+interface Calls {
+  readonly list: ((input: KvList, options?: QueryOptions) => Promise<KvPage>) & {
+    readonly live: (input: KvList, options?: LiveOptions) => AsyncGenerator<KvPage, void, undefined>;
+  };
+  readonly deletePrefix: (prefix: string, options?: CallOptions) => Promise<KvDeleted>;
+  readonly forgetFences: Calls["deletePrefix"];
+}
+
+/** The calls of a client that replace its plain ones. */
+export function wholeCalls({ list, deletePrefix, forgetFences }: Calls, core: ClientCore): Calls {
+  const sharing = <Options extends CallOptions>(options: Options | undefined): (() => Options | undefined) => {
+    let began: number | undefined;
+    // The first call checks the options. The others get what is left of the time.
+    return () => {
+      const now = core.environment.now();
+      const isFirst = began === undefined;
+      began ??= now;
+      if (isFirst || options?.timeoutMs === undefined) return options;
+      return { ...options, timeoutMs: Math.max(1, Math.ceil(began + options.timeoutMs - now)) };
+    };
+  };
+  const repeated =
+    (call: Calls["deletePrefix"]): Calls["deletePrefix"] =>
+    (prefix, options) => {
+      const left = sharing(options);
+      return deleteAll(() => call(prefix, left()));
+    };
+  const listed = (input: KvList, options?: QueryOptions): Promise<KvPage> => {
+    const left = sharing(options);
+    return listAll((page) => list(page, left()), input);
+  };
+  const live: Calls["list"]["live"] = (input, options) =>
+    lacksLimit(input)
+      ? wholePages(list.live({ ...input, limit: MAX_PAGE_ENTRIES }, options))
+      : list.live(input, options);
+  return {
+    list: Object.assign(listed, { live }),
+    deletePrefix: repeated(deletePrefix),
+    forgetFences: repeated(forgetFences),
+  };
+}
+
+/** One page if the input has a limit, and otherwise all. `reserve` is told the size of each page, and may throw. */
+export async function listAll(
+  read: (input: KvList) => Promise<KvPage>,
+  input: KvList,
+  reserve?: (bytes: number) => void,
+): Promise<KvPage> {
+  if (!lacksLimit(input)) return await read(input);
+  const entries: KvEntry[] = [];
+  let wanted = { ...input, limit: MAX_PAGE_ENTRIES };
+  for (let total = 0; ; ) {
+    const page = await read(wanted);
+    const bytes = page.entries.reduce((sum, { key, value }) => sum + entryBytes(key, value), 0);
+    total += bytes;
+    if (total > MAX_LISTING_BYTES)
+      throw new ViewstampError(
+        "InvalidInput",
+        `the listing has more than ${MAX_LISTING_BYTES} bytes: read it with entriesOf from viewstamp/kv, or in pages with limit and after`,
+      );
+    reserve?.(bytes);
+    entries.push(...page.entries);
+    if (page.next === undefined) return { entries };
+    wanted = { ...wanted, after: page.next };
+  }
+}
+
+/** Repeats a batch until nothing is left. */
+export async function deleteAll(batch: (step: number) => Promise<KvDeleted>): Promise<KvDeleted> {
+  let deleted = 0;
+  for (let step = 0; ; step++) {
+    const result = await batch(step).catch((cause: unknown) => {
+      if (step === 0 || !(cause instanceof ViewstampError)) throw cause;
+      const text = `${cause.message} (after ${deleted} were deleted; repeat the call for the rest)`;
+      throw new ViewstampError(cause.code, text, { cause, data: cause.data, outcomeUnknown: true });
+    });
+    deleted += result.deleted;
+    if (!result.more) return { deleted, more: false };
+  }
+}
+
+/** Any other input goes to the schema as it is. */
+function lacksLimit(input: KvList): boolean {
+  return Object.prototype.toString.call(input) === "[object Object]" && input.limit === undefined;
+}
+
+/** A live query has one result at a time, so it cannot join pages. */
+async function* wholePages(pages: AsyncIterable<KvPage>): AsyncGenerator<KvPage, void, undefined> {
+  for await (const page of pages) {
+    if (page.next !== undefined)
+      throw new ViewstampError(
+        "InvalidInput",
+        "the keys exceed one page of list.live: use watch or mirror, or a limit",
+      );
+    yield page;
+  }
+}
