@@ -15,10 +15,10 @@ import type { DurableMachines, Storage } from "../protocol/storage.ts";
 import type { ClusterId, Incarnation, Member, View, Viewstamp } from "../protocol/view.ts";
 import { ReplicatedState } from "../rsm/state/state.ts";
 import { movedHeader } from "../rsm/state/state-chunks.ts";
-import { isBug, tryDecoding } from "../storage/errors.ts";
+import { isBug, messageOf, tryDecoding } from "../storage/errors.ts";
 import { readChunk } from "../storage/snapshot-reader.ts";
-import { call, catchUnlessBug, type Steps } from "../storage/steps.ts";
-import { movedEntries, movedViewstamp } from "./relocation.ts";
+import { call, type Steps } from "../storage/steps.ts";
+import { movedViewstamp } from "./relocation.ts";
 import type { Salvaged } from "./salvage.ts";
 
 /** More entries than any cluster commits between a backup and its restoration: 2^32, days at full speed. */
@@ -94,40 +94,24 @@ export interface SalvageOptions {
  * Makes a one-member cluster from what is still readable of a node's data.
  *
  * Entries are executed at their original log indexes, because machines derive tokens and versions from those, and
- * replies that clients have seen must stay true. Only the resulting state moves to a higher index. A build that lacks
- * the machines can only renumber the entries, and reports that in `isRenumbered`.
+ * replies that clients have seen must stay true. Only the resulting state moves to a higher index.
  *
- * Throws `InvalidInput` if the machines that the log starts with are unknown or missing from this build.
+ * Throws `InvalidInput` if the machines that the log starts with are unknown, or if this build cannot execute the log.
  */
-export function* clusterFromSalvage(options: SalvageOptions): Steps<NewCluster & { readonly isRenumbered: boolean }> {
+export function* clusterFromSalvage(options: SalvageOptions): Steps<NewCluster> {
   const { clusterId, found, member, machine } = options;
   const { facts, base, entries, highest } = found;
   const end = entries.at(-1) ?? base;
   const last = Math.max(facts.view?.vid ?? 0, base.vid, entries.at(-1)?.vid ?? 0);
   const stored = storedChunks(found);
-  const common = { clusterId, view: firstView([member], last) };
   const machines = machinesKnown(found) ?? (stored === undefined ? machinesGuessed(options) : undefined);
   if (machines === undefined && stored === undefined && versionsCalled(entries).size > 0)
     throw unknownBeginning(entries, machine);
-  const given = { ...common, machines: forEntries(machines, entries, 0) };
-  if (options.skip === 0) return { ...given, snapshot: snapshotAt(base, stored), entries, isRenumbered: false };
+  const given = { clusterId, view: firstView([member], last), machines: forEntries(machines, entries) };
+  if (options.skip === 0) return { ...given, snapshot: snapshotAt(base, stored), entries };
   const skip = highest - end.seqno + options.skip;
-  // The starting state is saved first, because a failed execution leaves the machine in an unusable state.
-  let begun = stored;
-  const lacking = catchUnlessBug(() => {
-    begun ??= emptyState(machine, machines?.origin);
-  });
-  const chunks = entries.length === 0 ? stored : yield* executeAll(options, machines?.origin, stored);
-  if (chunks !== undefined)
-    return { ...given, snapshot: movedSnapshot(movedViewstamp(end, skip), chunks), entries: [], isRenumbered: false };
-  if (begun === undefined) throw lacking;
-  return {
-    ...common,
-    machines: forEntries(machines, entries, skip),
-    snapshot: movedSnapshot(movedViewstamp(base, skip), begun),
-    entries: movedEntries(entries, base, skip),
-    isRenumbered: entries.length > 0,
-  };
+  const chunks = entries.length === 0 && stored ? stored : yield* executeAll(options, machines?.origin, stored);
+  return { ...given, snapshot: movedSnapshot(movedViewstamp(end, skip), chunks), entries: [] };
 }
 
 /**
@@ -194,31 +178,49 @@ function snapshotAt(at: Viewstamp, chunks: ChunkList | undefined): NewSnapshot |
   return chunks && { at, ...chunks };
 }
 
-/** The state after all entries, or `undefined` if this build cannot execute them. */
+/** The state after all entries. Throws `InvalidInput` if this build cannot execute them. */
 function* executeAll(
   { found, machine }: SalvageOptions,
   origin: readonly MachineVersion[] | undefined,
   stored: ChunkList | undefined,
-): Steps<ChunkList | undefined> {
-  if (machine === undefined) return undefined;
+): Steps<ChunkList> {
+  if (machine === undefined) throw cannotReplay("it calls a machine that this build lacks");
   const { base, entries } = found;
   const state = new ReplicatedState(machine);
   if (stored !== undefined) {
     const restoration = state.restore(base);
     for (let index = 0; index < stored.count; index++) {
       const bytes = yield* stored.chunk(index);
-      if (catchUnlessBug(() => restoration.chunk(bytes)) !== undefined) return undefined;
+      replaying(() => restoration.chunk(bytes));
     }
-    if (catchUnlessBug(() => restoration.finish()) !== undefined) return undefined;
-  } else if (origin !== undefined) state.begin(origin);
-  else return undefined;
-  try {
+    replaying(() => restoration.finish());
+  } else if (origin !== undefined && canRun(machine.supported, origin)) replaying(() => state.begin(origin));
+  else {
+    const what = origin === undefined ? "unknown machines" : versionsText(origin);
+    throw cannotReplay(`it starts with ${what}, which this build does not include`);
+  }
+  return replaying(() => {
     for (const entry of entries) state.apply(entry, found.facts.machines?.outcomes);
     return chunksOf(state);
+  });
+}
+
+function replaying<Result>(work: () => Result): Result {
+  try {
+    return work();
   } catch (error) {
-    if (isBug(error)) throw error;
-    return undefined;
+    throw isBug(error) ? error : cannotReplay(messageOf(error), error);
   }
+}
+
+/** A node could execute the entries later only at their new indexes, where acknowledged writes fail their checks. */
+function cannotReplay(reason: string, cause?: unknown): ViewstampError {
+  return new ViewstampError(
+    "InvalidInput",
+    `nothing was changed, because the log cannot be replayed: ${reason}. Give each machine of your own with --machine FILE. ` +
+      "Or leave the replay to the node with --skip 0; the fencing tokens of lost writes can then be issued again",
+    { cause },
+  );
 }
 
 /** Durably writes one node's data into an open, empty storage. */
@@ -240,20 +242,11 @@ export function* writeNewData(storage: Storage, cluster: NewCluster, incarnation
   yield (done) => storage.write(records, done);
 }
 
-/**
- * Keeps only the upgrade outcomes of these entries, moved by `skip`. An outcome for any other index would apply to a
- * future entry.
- */
-function forEntries(
-  known: DurableMachines | undefined,
-  entries: readonly Entry[],
-  skip: number,
-): DurableMachines | undefined {
+/** Keeps only the upgrade outcomes of these entries. An outcome for any other index would apply to a future entry. */
+function forEntries(known: DurableMachines | undefined, entries: readonly Entry[]): DurableMachines | undefined {
   if (known === undefined) return undefined;
   const { outcomes: before = [], ...rest } = known;
-  const outcomes = before
-    .filter(({ seqno }) => entries.some((entry) => entry.seqno === seqno))
-    .map(({ seqno, isMigrated }) => ({ seqno: seqno + skip, isMigrated }));
+  const outcomes = before.filter(({ seqno }) => entries.some((entry) => entry.seqno === seqno));
   return outcomes.length > 0 ? { ...rest, outcomes } : rest;
 }
 
@@ -264,20 +257,6 @@ function movedSnapshot(at: Viewstamp, { count, chunk }: ChunkList): NewSnapshot 
     return index === 0 ? movedHeader(bytes, at) : bytes;
   }
   return { at, count, chunk: moved };
-}
-
-/** Data without a snapshot starts from the empty state, which only a build with its machines can create. */
-function emptyState(machine: ReplicatedMachine | undefined, origin: readonly MachineVersion[] | undefined): ChunkList {
-  if (machine === undefined || origin === undefined || !canRun(machine.supported, origin)) {
-    const what = origin === undefined ? "unknown machines" : versionsText(origin);
-    throw new ViewstampError(
-      "InvalidInput",
-      `the data has no snapshot, and its log starts with ${what}, which this build does not include. Use --skip 0, or give each machine of your own with --machine FILE`,
-    );
-  }
-  const state = new ReplicatedState(machine);
-  state.begin(origin);
-  return chunksOf(state);
 }
 
 function chunksOf(state: ReplicatedState): ChunkList {

@@ -123,10 +123,3 @@ export function catchError(work: () => void): Error | undefined {
     return error instanceof Error ? error : new Error(String(error));
   }
 }
-
-/** Like `catchError`, but a bug is still thrown. */
-export function catchUnlessBug(work: () => void): Error | undefined {
-  const error = catchError(work);
-  if (isBug(error)) throw error;
-  return error;
-}

@@ -44,18 +44,16 @@ const ENTRIES: readonly Entry[] = [
   call(3, 2, "compareAndSet", { key: "color", version: 2, value: "blue" }),
 ].map((one) => new LazyEntry(one));
 
-type Made = NewCluster & { readonly isRenumbered: boolean };
-
 function recovered(
   machines: readonly AnyMachine[],
   skip: number,
   entries: readonly Entry[] = ENTRIES,
   facts: Partial<Salvaged["facts"]> = { machines: { origin: [{ name: "kv", version: 1 }], promised: [] } },
-): { made: Made | undefined; error: Error | undefined } {
+): { made: NewCluster | undefined; error: Error | undefined } {
   const found = { facts, snapshot: undefined, base: ORIGIN, entries, corruption: undefined, highest: entries.length };
   const member = { id: "a", incarnation: "0123456789abcdef", url: "memory://a" };
   const machine = replicated(machines);
-  let result: { made: Made | undefined; error: Error | undefined } = { made: undefined, error: undefined };
+  let result: { made: NewCluster | undefined; error: Error | undefined } = { made: undefined, error: undefined };
   const options = { clusterId: "c1", found: found as unknown as Salvaged, member, skip, machine };
   run(clusterFromSalvage(options), (error, made) => {
     result = { made, error };
@@ -63,7 +61,7 @@ function recovered(
   return result;
 }
 
-function restoreInto(state: ReplicatedState, snapshot: Made["snapshot"]): void {
+function restoreInto(state: ReplicatedState, snapshot: NewCluster["snapshot"]): void {
   if (snapshot === undefined) return;
   const restoration = state.restore(snapshot.at);
   for (let index = 0; index < snapshot.count; index++)
@@ -72,7 +70,7 @@ function restoreInto(state: ReplicatedState, snapshot: Made["snapshot"]): void {
 }
 
 /** The state that a node of the new cluster comes to. */
-function stateOf({ snapshot, entries }: Made): ReplicatedState {
+function stateOf({ snapshot, entries }: NewCluster): ReplicatedState {
   const state = new ReplicatedState(replicated([kv]));
   state.begin([{ name: "kv", version: 1 }]);
   restoreInto(state, snapshot);
@@ -83,23 +81,19 @@ function stateOf({ snapshot, entries }: Made): ReplicatedState {
 for (const skip of [0, SKIP]) {
   test(`a write that was done because of a version is still there, ${skip} places later`, () => {
     const { made } = recovered([kv], skip);
-    assert.is(made?.isRenumbered, false);
-    const state = stateOf(made as Made);
+    const state = stateOf(made as NewCluster);
     assert.is(state.applied.seqno, 3 + skip);
     assert.equal(askState(state, "kv", "get", "color"), { value: "blue", version: 3 });
     assert.ok(state.sessions.get(SESSION), "a session has the id that it had");
   });
 }
 
-test("what a program executed before it met versions that it lacks is not executed twice", () => {
+test("a log that reaches versions that the program lacks is refused", () => {
   const [from, to] = [1, kv.version + 1].map((version) => [{ name: "kv", version }]);
   const body = encodeUpgrade({ from: from as MachineVersion[], to: to as MachineVersion[] });
-  const { made } = recovered([kv], SKIP, [...ENTRIES, entry(4, { kind: "upgrade", body })]);
-  assert.is(made?.isRenumbered, true);
-  assert.is(made?.entries.length, 4);
-  const begun = stateOf({ ...(made as Made), entries: [] });
-  assert.is(begun.sessions.size, 0);
-  assert.is(askState(begun, "kv", "get", "color"), undefined);
+  const { made, error } = recovered([kv], SKIP, [...ENTRIES, entry(4, { kind: "upgrade", body })]);
+  assert.is(made, undefined);
+  assert.match(error?.message ?? "", "--machine FILE");
 });
 
 test("an upgrade that had failed does so in the new cluster too, and none that is lost is said to have", () => {
@@ -108,7 +102,7 @@ test("an upgrade that had failed does so in the new cluster too, and none that i
   const outcomes = [1, 7].map((seqno) => ({ seqno, isMigrated: false }));
   const facts = { machines: { origin: from, promised: to, outcomes } };
   assert.equal(recovered([tester], 0, entries, facts).made?.machines?.outcomes, outcomes.slice(0, 1));
-  const { snapshot } = recovered([testerOf(2)], SKIP, entries, facts).made as Made;
+  const { snapshot } = recovered([testerOf(2)], SKIP, entries, facts).made as NewCluster;
   const state = new ReplicatedState(replicated([testerOf(2)]));
   restoreInto(state, snapshot);
   assert.equal(state.versions, from);
@@ -116,8 +110,8 @@ test("an upgrade that had failed does so in the new cluster too, and none that i
 
 test("a log whose beginning is corrupt is executed in the versions that its commands name", () => {
   const { made } = recovered([kv], SKIP, ENTRIES, {});
-  assert.equal([made?.isRenumbered, made?.machines?.origin], [false, [{ name: "kv", version: 1 }]]);
-  assert.equal(askState(stateOf(made as Made), "kv", "get", "color"), { value: "blue", version: 3 });
+  assert.equal(made?.machines?.origin, [{ name: "kv", version: 1 }]);
+  assert.equal(askState(stateOf(made as NewCluster), "kv", "get", "color"), { value: "blue", version: 3 });
 });
 
 test("a log is not left to whatever version a node has, if the version in which it begins is unknown", () => {
@@ -158,7 +152,7 @@ async function recoverWith(machine, hasSnapshot) {
   return runAsync(clusterFromSalvage({ clusterId: "c1", found, member, skip: SKIP, machine }));
 }
 
-test("a bug of ours fails a recovery, whereas a machine's failure only renumbers the entries", async () => {
+test("a bug of ours fails a recovery, whereas a machine's failure is a refusal", async () => {
   const plants = [
     (machine, fail) => (machine.restore = () => ({ chunk: fail, finish() {} })),
     (machine, fail) => (machine.restore = () => ({ chunk() {}, finish: fail })),
@@ -172,16 +166,17 @@ test("a bug of ours fails a recovery, whereas a machine's failure only renumbers
     });
     return machine;
   };
-  assert.is((await recoverWith(replicated([kv]), true)).isRenumbered, false);
+  assert.equal((await recoverWith(replicated([kv]), true)).entries, []);
   for (const plant of plants) {
     for (const bug of [new TypeError("a bug"), new ViewstampError("Internal", "broken invariant")])
       assert.is(await rejection(recoverWith(failingWith(plant, bug), true)), bug, String(plant));
     const failure = new ViewstampError("MachineFailed", "the hook failed", { cause: new TypeError("the user's bug") });
-    assert.is((await recoverWith(failingWith(plant, failure), true)).isRenumbered, true, String(plant));
+    const refusal = await rejection(recoverWith(failingWith(plant, failure), true));
+    assert.match(refusal.message, /nothing was changed.*the hook failed.*--machine FILE/, String(plant));
   }
 });
 
-test("a bug in saving the empty state fails a recovery, although the log could be executed", async () => {
+test("a bug in saving the state fails a recovery that has no snapshot", async () => {
   const machine = replicated([kv]);
   const bug = new TypeError("a bug");
   machine.snapshot = () => {

@@ -1,10 +1,9 @@
 // Copies of the state for operators: of one moment, confirmed like a read, bounded, and gone with their client.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { movedEntries, movedViewstamp } from "../../src/offline/relocation.ts";
-import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
+import { movedViewstamp } from "../../src/offline/relocation.ts";
 import type { CoreCluster } from "./core-cluster.ts";
-import { answer, answers, bytes, open, pathCount, request, start } from "./kit.ts";
+import { answer, answers, open, pathCount, request, start } from "./kit.ts";
 
 /** Asks for all chunks, one after the other. */
 function copyAll(
@@ -101,22 +100,8 @@ test("no export starts for a client that has disconnected", () => {
   assert.ok(copyAll(world, "a", 5).chunks.length > 0);
 });
 
-test("shifting entries renumbers the sessions that they open, but not those in the snapshot", () => {
+test("a moved state is never at the origin", () => {
   const skip = 2 ** 32;
-  const session = (seqno: number) => ({ vid: 2, seqno });
-  const entry = (seqno: number, whose: number) =>
-    makeEntry({
-      ...{ kind: "command", vid: 2, seqno, time: 5, session: session(whose), number: 1, acknowledgedThrough: 0 },
-      body: bytes("x"),
-    });
-  const moved = movedEntries([entry(11, 4), entry(12, 11)], { vid: 2, seqno: 10 }, skip);
-  assert.equal(
-    moved.map((one) => [one.seqno - skip, one.session.seqno]),
-    [
-      [11, 4],
-      [12, 11 + skip],
-    ],
-  );
   assert.equal(movedViewstamp({ vid: 0, seqno: 0 }, skip), { vid: 1, seqno: skip });
   assert.equal(movedViewstamp({ vid: 0, seqno: 0 }, 0), { vid: 1, seqno: 1 }, "no learner takes a snapshot of place 0");
 });

@@ -166,16 +166,4 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
-  {
-    name: "recovery by force: entries are stamped anew, and executed at other places",
-    rules: [7],
-    patches: [
-      {
-        file: "src/offline/new-cluster.ts",
-        find: "yield* executeAll(options, machines?.origin, stored);",
-        replace: "undefined;",
-      },
-    ],
-    why: "an entry that compares a version finds another one: what it wrote was acknowledged, and is gone",
-  },
 ];
