@@ -3,10 +3,12 @@
  * a single node is in docs/internals/catch-up.md.
  * @module
  */
+
 import { ViewstampError } from "../protocol/errors.ts";
 import { invalidOption } from "../protocol/option-checks.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import { findById, type Member, type View } from "../protocol/view.ts";
+import { shellWord } from "../util/shell-word.ts";
 import type { NodeSettings } from "./contract.ts";
 
 /** The address of a node without a port. */
@@ -39,7 +41,7 @@ function alone({ data, id: givenId, listen }: Given, stored: Stored): Placement 
     throw new ViewstampError(
       "StorageFailed",
       `the data in ${data} was quarantined (${setAside.reason}), and a single node has no other copy: ` +
-        `restore a backup, or see what is left with "viewstamp recover ${data}"`,
+        `restore a backup, or see what is left with "viewstamp recover ${shellWord(data)}"`,
     );
   const single = singleNodeOf(stored);
   // A crash during a first start can leave the node's own cluster id without a view.
@@ -50,7 +52,7 @@ function alone({ data, id: givenId, listen }: Given, stored: Stored): Placement 
       "cluster",
       `${data} belongs to a cluster (${nodes}), and alone it could lack acknowledged writes: ` +
         "pass cluster or set VIEWSTAMP_CLUSTER. To go back to one node, follow docs/operations/growing.md: " +
-        `"viewstamp members remove" until two are left, and then "viewstamp recover ${data}"`,
+        `"viewstamp members remove" until two are left, and then "viewstamp recover ${shellWord(data)}"`,
     );
   }
   const id = givenId ?? single?.id ?? SINGLE_ID;

@@ -24,6 +24,7 @@ import { listFiles } from "../storage/scan.ts";
 import type { StoredSnapshot } from "../storage/snapshot-reader.ts";
 import { catching, type Steps } from "../storage/steps.ts";
 import { isOfMember, type StoredState } from "../storage/stored-state.ts";
+import { rememberingBadRanges } from "./bad-ranges.ts";
 import { Fragment } from "./fragments.ts";
 import type { ViewstampOfState } from "./intact-snapshots.ts";
 import { readMentions } from "./mentions.ts";
@@ -58,7 +59,8 @@ export interface Other {
 }
 
 /** Throws `Corruption` if nothing is usable. `viewstampOf` is used for snapshots that no log record refers to. */
-export function* salvage(disk: DiskReader, viewstampOf: ViewstampOfState): Steps<Salvaged> {
+export function* salvage(given: DiskReader, viewstampOf: ViewstampOfState): Steps<Salvaged> {
+  const disk = rememberingBadRanges(given);
   const finding = yield* examine(disk, { keepsEntries: false });
   const sources = sourcesIn(disk, finding).map((source) => ({ ...source, viewstampOf }));
   if (sources.length === 0) throw new Corruption(`there is no data in ${disk.name}`);

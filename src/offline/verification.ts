@@ -25,6 +25,7 @@ import { infoOf } from "../storage/snapshot-reader.ts";
 import { ignoringFailure, type Steps } from "../storage/steps.ts";
 import { isOfMember } from "../storage/stored-state.ts";
 import { readWatermark } from "../storage/watermark.ts";
+import { rememberingBadRanges } from "./bad-ranges.ts";
 import { type Piece, type Surveyed, survey } from "./survey.ts";
 
 /** A byte range that holds no valid data. */
@@ -97,7 +98,8 @@ export interface Verification {
 export type PieceVisitor = (file: string, piece: Piece) => void;
 
 /** Reads every file and changes nothing. `visit` is called for each piece. */
-export function* verify(disk: DiskReader, visit: PieceVisitor): Steps<Verification> {
+export function* verify(given: DiskReader, visit: PieceVisitor): Steps<Verification> {
+  const disk = rememberingBadRanges(given);
   const finding = yield* examine(disk, { keepsEntries: false });
   const { inventory, verdict } = finding;
   const limits = yield* limitsOf(disk, inventory);

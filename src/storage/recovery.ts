@@ -19,6 +19,7 @@
 import { ViewstampError } from "../protocol/errors.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import type { Viewstamp } from "../protocol/view.ts";
+import { shellWord } from "../util/shell-word.ts";
 import { Batch } from "./batch.ts";
 import { blockOf } from "./blocks.ts";
 import type { Disk, DiskFile } from "./disk.ts";
@@ -81,7 +82,7 @@ function unreadable(directory: string, reason: string): ViewstampError {
     "StorageFailed",
     `the disk fails to read the data in ${directory} (${reason}). Nothing was changed, so try again. If the fault ` +
       "lasts, a member of a cluster should list its peers in cluster, so that it copies their data. A single node " +
-      `then needs "viewstamp recover ${directory}", which keeps what is readable`,
+      `then needs "viewstamp recover ${shellWord(directory)}", which keeps what is readable`,
   );
 }
 

@@ -1,4 +1,5 @@
 // `viewstamp recover` where corruption has taken more than the end of the log.
+import { execFileSync } from "node:child_process";
 import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { suite } from "uvu";
@@ -9,6 +10,7 @@ import { kv } from "../../src/kv/machine.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { DEFAULT_SKIP, firstView } from "../../src/offline/new-cluster.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
+import { encodeUpgrade } from "../../src/protocol/codec/upgrade-body.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
 import { SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
@@ -203,6 +205,29 @@ recover("replays the log at its own indexes with the machines of --machine", asy
   const args = ["--machine", commandFor(thisRuntime(), join(root, "test/compat/notes-machine.ts")).at(-1)!];
   assert.equal(await askRecovered(directory, args, "kv", "get", "key"), { value: "swapped", version: 3 });
   assert.equal(await askRecovered(await data("notes too"), args, "notes", "all", undefined), ["kept"]);
+});
+
+recover("refuses a log after a snapshot that needs other machines, and changes nothing", async () => {
+  const directory = await dataOf("needs notes", [OPENED, put(2, "key")], true);
+  const storage = fileStorage(directory);
+  await open(storage);
+  const body = encodeUpgrade({ from: KV, to: [...KV, { name: "notes", version: 1 }] });
+  await write(storage, { kind: "append", entries: [entry(1, 3, { kind: "upgrade", body })] });
+  await close(storage);
+  const before = readFileSync(join(directory, LOG));
+  const { code, err } = await viewstamp("recover", directory, "--force");
+  assert.is(code, 2);
+  assert.match(err, /nothing was changed, because the log cannot be replayed.*--machine FILE/);
+  assert.ok(before.equals(readFileSync(join(directory, LOG))));
+  assert.is((await viewstamp("recover", directory, "--force", "--skip", "0")).code, 0);
+});
+
+recover("is advised with a path that a shell reads as one word", async () => {
+  const directory = await dataOf("it's $HOME; *", [OPENED, put(2, "spoilt"), put(3, "later")]);
+  spoil(directory, "spoilt");
+  const { out, err } = await viewstamp("log", "verify", directory);
+  const [, word] = /viewstamp recover (.*) to see/.exec(out + err)!;
+  assert.is(execFileSync("sh", ["-c", `printf '%s|' ${word}`], { encoding: "utf8" }), `${directory}|`);
 });
 
 recover("explains why a machine of the same name does not match", async () => {

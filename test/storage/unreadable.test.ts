@@ -13,10 +13,10 @@ import { type Verification, verify } from "../../src/offline/verification.ts";
 import { OpenedStorage } from "../../src/replica/opened-storage.ts";
 import { viewstampOfState } from "../../src/rsm/state/state-chunks.ts";
 import { HEAD_BYTES } from "../../src/storage/blocks.ts";
-import { Unreadable } from "../../src/storage/errors.ts";
+import { Corruption, Unreadable } from "../../src/storage/errors.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { fileStorage } from "../../src/storage/file.ts";
-import { runAsync } from "../../src/storage/steps.ts";
+import { catching, runAsync } from "../../src/storage/steps.ts";
 import { LINUX, needing, PATCHABLE_FS } from "../harness/needs.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, codeOf, open, perform, setAside } from "./drive.ts";
@@ -65,6 +65,26 @@ unreadable("quarantines the data wherever it is, and the tools say where", async
         const [fault] = report?.faults ?? [];
         assert.ok(fault !== undefined && fault.offset <= place && fault.offset + fault.bytes > place, where);
         if (verdict === "damaged") assert.is(report?.state, "damaged", where);
+      }
+    }
+  }
+});
+
+unreadable("is not asked for again by a recovery or a verification", async () => {
+  const files = await filesOf(life.slice(0, 15), 400);
+  for (const [name, bytes] of files) {
+    for (let place = 0; place < bytes.length; place += 97) {
+      for (const tool of [(disk) => salvage(disk, viewstampOfState), (disk) => verify(disk, () => {})]) {
+        const disk = diskWithout(files, name, place);
+        const { read } = disk;
+        const failed: string[] = [];
+        disk.read = (file, offset, length, done) =>
+          read(file, offset, length, (error, piece) => {
+            if (error instanceof Unreadable) failed.push(`${offset}+${length}`);
+            done(error, piece);
+          });
+        await runAsync(catching(Corruption, tool(disk)));
+        assert.equal(failed, [...new Set(failed)], `${name} at ${place}`);
       }
     }
   }

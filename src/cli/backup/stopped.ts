@@ -17,6 +17,7 @@ import { fileDisk } from "../../storage/file/disk.ts";
 import { readResult } from "../../storage/result-file.ts";
 import { readChunk, type StoredSnapshot } from "../../storage/snapshot-reader.ts";
 import { callAsync, runAsync } from "../../storage/steps.ts";
+import { shellWord } from "../../util/shell-word.ts";
 import type { CopyState } from "./file.ts";
 
 /** @throws {ViewstampError} `StorageFailed`, `WrongMachine`, or `DataInUse` if a node has started meanwhile */
@@ -39,7 +40,7 @@ export async function stoppedState(
     const what = verdict.type === "corrupt" ? `is corrupt (${verdict.reason})` : "holds no state";
     throw new ViewstampError(
       "StorageFailed",
-      `${directory} ${what}; "viewstamp recover ${directory}" shows what is left`,
+      `${directory} ${what}; "viewstamp recover ${shellWord(directory)}" shows what is left`,
     );
   }
   const {

@@ -6,6 +6,7 @@
 import type { Piece } from "../../offline/survey.ts";
 import type { FileReport, Summary, Verification } from "../../offline/verification.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
+import { shellWord } from "../../util/shell-word.ts";
 import { columns } from "./table.ts";
 import type { Style } from "./terminal.ts";
 
@@ -56,14 +57,14 @@ function verdictLines(directory: string, verification: Verification, style: Styl
       return [
         `${directory}: ${style.red("damaged")}: ${reason}`,
         "A node that starts on this directory quarantines all of it, and gets a fresh copy from the other nodes.",
-        `If no node has healthy data, run viewstamp recover ${directory} to see what can be recovered.`,
+        `If no node has healthy data, run viewstamp recover ${shellWord(directory)} to see what can be recovered.`,
       ];
     case "aside":
       return [
         `${directory}: ${style.red("set aside")}: ${reason}`,
         "The data is quarantined, and the node is waiting for a fresh copy from another node.",
         "Quarantined files are never deleted. If the disk has no room for a fresh copy, move them to another disk.",
-        `If no node has healthy data, run viewstamp recover ${directory} to see what can be recovered.`,
+        `If no node has healthy data, run viewstamp recover ${shellWord(directory)} to see what can be recovered.`,
       ];
   }
 }

@@ -1,0 +1,12 @@
+/**
+ * Quotes an argument of a command that a message advises.
+ * @module
+ */
+
+/** A shell reads the result as one word, and expands nothing in it. */
+export function shellWord(text: string): string {
+  if (/^[\w@%+=:,./-]+$/.test(text)) return text;
+  // cmd.exe knows only double quotes, and a path of Windows cannot contain one.
+  if (/^([a-z]:|\\)\\[^"$`]*$/i.test(text)) return `"${text}"`;
+  return `'${text.replaceAll("'", "'\\''")}'`;
+}
