@@ -5,6 +5,7 @@
  */
 
 import type { Disk } from "./disk.ts";
+import { isGone } from "./errors.ts";
 import { isFull, unlessFull } from "./exhaustion.ts";
 import { originalOfPrevious, previousName, segmentName, snapshotName } from "./names.ts";
 import type { SnapshotRef } from "./records.ts";
@@ -45,6 +46,7 @@ export class PreviousFiles {
     yield* this.#removeAllBut(undefined);
   }
 
+  /** A file that is missing counts as removed, because the node no longer needs it. */
   *#retire(name: string, isNeeded: boolean): Steps {
     const disk = this.#disk;
     const isSingle = this.#stored.facts.view?.acceptors.length === 1;
@@ -54,10 +56,10 @@ export class PreviousFiles {
         // If a power loss undid this change but not a later one, the next start would remove the file as a leftover.
         return yield* unlessFull((done) => disk.syncDirectory(done));
       } catch (error) {
-        if (!isFull(error)) throw error;
+        if (!isFull(error) && !isGone(error)) throw error;
       }
     }
-    yield* unlessFull((done) => disk.remove(name, done));
+    yield* unlessFull((done) => disk.remove(name, (error) => done(isGone(error) ? undefined : error)));
   }
 
   /** Errors are ignored, because the node does not need these files, and the next snapshot tries again. */

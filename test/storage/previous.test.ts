@@ -1,10 +1,14 @@
 // The law: whichever byte of a single node's newest snapshot is corrupt, a salvage reaches the end of its log.
 
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { salvage } from "../../src/offline/salvage.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
 import { isCorruptSnapshot } from "../../src/storage/errors.ts";
+import { fileStorage } from "../../src/storage/file.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
 import { runAsync } from "../../src/storage/steps.ts";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
@@ -60,6 +64,28 @@ test("a salvage rebuilds a corrupt snapshot from the previous one, also after a 
     const { base, entries } = await runAsync(salvage(corrupt, () => undefined));
     assert.is(base.seqno, previous.seqno, `seed ${seed}`);
     assert.equal([entries.length, entries.at(-1)?.seqno], [end.seqno - base.seqno, end.seqno], `seed ${seed}`);
+  }
+});
+
+test("an old snapshot whose file is missing counts as removed, alone and in a cluster", async () => {
+  for (const nodes of [1, 2]) {
+    const { disk, end } = await history(randomOf(1), nodes);
+    const directory = mkdtempSync(join(tmpdir(), "viewstamp-previous-"));
+    try {
+      for (const [name, bytes] of disk.contents) writeFileSync(join(directory, name), bytes);
+      const storage = fileStorage(directory);
+      await open(storage);
+      rmSync(join(directory, named(disk, "snapshot-")[0]));
+      const next = { vid: 1, seqno: end.seqno + 2 };
+      await write(storage, { kind: "append", entries: entriesFrom(end, 1, 2, 40) });
+      await save(storage, next, 2);
+      await write(storage, { kind: "base", at: next });
+      await close(storage);
+      assert.equal((await open(storage)).snapshot?.at, next);
+      await close(storage);
+    } finally {
+      rmSync(directory, { recursive: true });
+    }
   }
 });
 
