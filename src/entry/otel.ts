@@ -195,7 +195,7 @@ function isInsideSpan(): boolean {
 
 function messaging(operation: "send" | "process", queue: string): Record<string, string> {
   return {
-    "messaging.system": "viewstamp",
+    "messaging.system.name": "viewstamp",
     "messaging.operation.name": operation,
     "messaging.operation.type": operation,
     "messaging.destination.name": queue,
