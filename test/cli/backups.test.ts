@@ -1,6 +1,6 @@
 // `snapshot save --stdout`, `snapshot verify`, and `snapshot schedule` into a directory.
 import { once } from "node:events";
-import { mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { basename, join } from "node:path";
@@ -149,6 +149,51 @@ test("a schedule carries on after SIGHUP, and after a failure that it reports", 
   mkdirSync(join(folder, "flaky"), { recursive: true });
   await next(child, "saved", child.facts.length);
   await stop(child);
+});
+
+test("a backup that cannot be deleted is reported, and older ones are pruned", async () => {
+  const nameOf = (day: number) => join(folder, "held", `viewstamp-${clusterId}-2001010${day}T000000.000Z-1.backup`);
+  mkdirSync(nameOf(2), { recursive: true });
+  for (const day of [1, 3]) writeFileSync(nameOf(day), "");
+  const child = scheduleIn("held", 3_600_000);
+  assert.match(`${(await next(child, "failed")).text}`, /1 of the old backups could not be deleted.*20010102/);
+  assert.equal([1, 2, 3].map(nameOf).map(existsSync), [false, true, true]);
+  await stop(child);
+});
+
+test("a leader whose token has expired hands the lead on", async () => {
+  let expire = (): void => {};
+  const expired = new Promise<void>((resolve) => (expire = resolve));
+  const recent = `viewstamp-${clusterId}-${new Date().toISOString().replace(/[-:]/g, "")}-1.backup`;
+  const bucket = createServer(async ({ headers }, response) => {
+    if (headers["x-amz-security-token"] !== "old")
+      return response.end(`<ListBucketResult><Key>${recent}</Key></ListBucketResult>`);
+    await expired;
+    return response.writeHead(400).end("<Error><Code>ExpiredToken</Code></Error>");
+  });
+  await once(bucket.listen(0, "127.0.0.1"), "listening");
+  const endpoint = `http://127.0.0.1:${(bucket.address() as AddressInfo).port}`;
+  const scheduleWith = (token: string): Child => {
+    const keys = { AWS_ACCESS_KEY_ID: "a", AWS_SECRET_ACCESS_KEY: "b", AWS_SESSION_TOKEN: token };
+    Object.assign(process.env, keys);
+    const flags = ["--every-ms", "3600000", "--keep", "2", "--cluster", url, "--json", "--s3-endpoint", endpoint];
+    const child = start("snapshot", "schedule", "s3://bucket", ...flags);
+    for (const name of Object.keys(keys)) delete process.env[name];
+    return child;
+  };
+  try {
+    const first = scheduleWith("old");
+    await next(first, "elected");
+    const second = scheduleWith("new");
+    await next(second, "standby");
+    expire();
+    assert.match(`${(await next(first, "failed")).text}`, "ExpiredToken");
+    await next(second, "elected");
+    await Promise.all([first, second].map(stop));
+  } finally {
+    bucket.closeAllConnections();
+    bucket.close();
+  }
 });
 
 test("wrong options are refused before anything is written", async () => {

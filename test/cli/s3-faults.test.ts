@@ -79,6 +79,12 @@ test("a complete upload is deleted only if it reads back differently", async () 
   }
 });
 
+test("a delete that the bucket refuses gives the refusal", async () => {
+  using s3 = await bucket([refuse(403, "AccessDenied"), refuse(503, "SlowDown")]);
+  assert.match((await s3.store.remove("x", signal))?.message ?? "", "AccessDenied");
+  assert.is(await s3.store.remove("x", signal), undefined);
+});
+
 test("a signal ends a stalled request, also after a garbage collection", async () => {
   const stop = new AbortController();
   const stall = () => {

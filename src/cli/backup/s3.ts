@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { AwsClient } from "aws4fetch";
 import { firstOf, sleep, unlessAborted } from "../../client/aborts.ts";
 import { retryDelayMs } from "../../client/retry.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { systemEnvironment } from "../../setup/environment.ts";
 import { FILE_MODE } from "../../storage/file/calls.ts";
 import type { Arguments } from "../arguments.ts";
@@ -140,8 +140,14 @@ export class S3Store implements BackupStore {
     throw this.#error(`${name} differs from the uploaded file`);
   }
 
-  async remove(name: string, signal: AbortSignal): Promise<void> {
-    await this.#send({ method: "DELETE", name }, signal);
+  async remove(name: string, signal: AbortSignal): Promise<Error | undefined> {
+    try {
+      await this.#send({ method: "DELETE", name }, signal);
+      return undefined;
+    } catch (error) {
+      if (hasCode(error, "StorageFailed") && error.data["isTransient"] === false) return error;
+      throw error;
+    }
   }
 
   download(name: string, file: string, signal: AbortSignal): Promise<void> {
@@ -199,7 +205,9 @@ export class S3Store implements BackupStore {
         if (isPost && retries > 0 && code === "NoSuchUpload") return response;
         const isTransient = status >= 500 || status === 408 || status === 429 || TRANSIENT_CODES.includes(code);
         if (!isTransient || retries === MAX_RETRIES)
-          throw this.#error(`${describe(request)} got HTTP ${status}${reasonIn(String(body))}`);
+          throw this.#error(`${describe(request)} got HTTP ${status}${reasonIn(String(body))}`, {
+            data: { isTransient },
+          });
       }
       await sleep(systemEnvironment, retryDelayMs(systemEnvironment, retries), signal);
     }
@@ -237,15 +245,15 @@ export class S3Store implements BackupStore {
     } catch (cause) {
       signal.throwIfAborted();
       if (limit.signal.aborted) throw this.#error(`${what} took longer than ${REQUEST_TIMEOUT_MS} ms`);
-      throw this.#error(`${what} did not reach ${this.#bucketUrl}`, cause);
+      throw this.#error(`${what} did not reach ${this.#bucketUrl}`, { cause });
     } finally {
       clearTimeout(timer);
       limit.release();
     }
   }
 
-  #error(text: string, cause?: unknown): ViewstampError {
-    return new ViewstampError("StorageFailed", `${this.location}: ${text}`, { cause });
+  #error(text: string, details?: ConstructorParameters<typeof ViewstampError>[2]): ViewstampError {
+    return new ViewstampError("StorageFailed", `${this.location}: ${text}`, details);
   }
 }
 

@@ -48,6 +48,7 @@ export class BackupSchedule {
   /** When the newest stored backup began, in Unix milliseconds; 0 if none is known. */
   lastSuccessAt = 0;
   failures = 0;
+  #failuresInARow = 0;
   readonly #options: ScheduleOptions;
   readonly #prefix: string;
 
@@ -56,23 +57,27 @@ export class BackupSchedule {
     this.#prefix = `viewstamp-${options.clusterId}-`;
   }
 
-  /** Runs until `signal` aborts. Rejects only if the cluster refuses the credential or has been replaced. */
-  async run(signal: AbortSignal): Promise<void> {
+  /**
+   * Takes backups until `signal` aborts or an attempt fails, and resolves to the time to wait before the next run.
+   * Rejects only if the cluster refuses the credential or has been replaced.
+   */
+  async run(signal: AbortSignal): Promise<number> {
     const { everyMs, observer } = this.#options;
-    for (let failuresInARow = 0; !signal.aborted; ) {
-      let waitMs: number;
-      try {
-        waitMs = await this.#saveIfDue(signal);
-        failuresInARow = 0;
-      } catch (error) {
-        if (signal.aborted) return;
-        const isReplaced = hasCode(error, "WrongCluster");
-        if (isReplaced || exitCodeOf(error) === exitCode.denied) throw error;
-        this.failures++;
-        waitMs = Math.min(everyMs, backoffMs(MIN_RETRY_MS, failuresInARow++, { maxMs: MAX_RETRY_MS }));
-        observer({ event: "failed", error, retryMs: waitMs });
+    try {
+      while (!signal.aborted) {
+        const waitMs = await this.#saveIfDue(signal);
+        this.#failuresInARow = 0;
+        await sleep(systemEnvironment, Math.min(waitMs, MAX_TIMEOUT_MS), signal);
       }
-      await sleep(systemEnvironment, Math.min(waitMs, MAX_TIMEOUT_MS), signal);
+      return 0;
+    } catch (error) {
+      if (signal.aborted) return 0;
+      const isReplaced = hasCode(error, "WrongCluster");
+      if (isReplaced || exitCodeOf(error) === exitCode.denied) throw error;
+      this.failures++;
+      const retryMs = Math.min(everyMs, backoffMs(MIN_RETRY_MS, this.#failuresInARow++, { maxMs: MAX_RETRY_MS }));
+      observer({ event: "failed", error, retryMs });
+      return retryMs;
     }
   }
 
@@ -88,7 +93,11 @@ export class BackupSchedule {
       this.lastSuccessAt = saved.savedAt;
       await this.#prune(stored, saved, signal);
     }
-    return Math.max(0, this.lastSuccessAt + everyMs - Date.now());
+    return this.#dueInMs;
+  }
+
+  get #dueInMs(): number {
+    return Math.max(0, this.lastSuccessAt + this.#options.everyMs - Date.now());
   }
 
   async #save(signal: AbortSignal): Promise<StoredBackup> {
@@ -123,10 +132,20 @@ export class BackupSchedule {
   async #prune(stored: readonly StoredBackup[], saved: StoredBackup, signal: AbortSignal): Promise<void> {
     const { store, keep, observer } = this.#options;
     const older = stored.filter((one) => newestFirst(saved, one) < 0).sort(newestFirst);
+    const refusals: Error[] = [];
     for (const { name } of older.slice(keep - 1)) {
       signal.throwIfAborted();
-      await store.remove(name, signal);
-      observer({ event: "pruned", file: `${store.location}/${name}` });
+      const refusal = await store.remove(name, signal);
+      if (refusal === undefined) observer({ event: "pruned", file: `${store.location}/${name}` });
+      else refusals.push(refusal);
+    }
+    if (refusals.length > 0) {
+      this.failures++;
+      const error = new ViewstampError(
+        "StorageFailed",
+        `${refusals.length} of the old backups could not be deleted: ${refusals[0]!.message}`,
+      );
+      observer({ event: "failed", error, retryMs: this.#dueInMs });
     }
   }
 

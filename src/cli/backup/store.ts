@@ -20,7 +20,8 @@ export interface BackupStore {
   list(prefix: string, signal: AbortSignal): Promise<string[]>;
   /** Stores a staged file durably, and may move it. `name` never refers to a partial backup. */
   add(name: string, file: string, signal: AbortSignal): Promise<void>;
-  remove(name: string, signal: AbortSignal): Promise<void>;
+  /** Resolves to the error if the store will not delete this backup, and rejects if the store is unavailable. */
+  remove(name: string, signal: AbortSignal): Promise<Error | undefined>;
 }
 
 export function directoryStore(directory: string): BackupStore {
@@ -34,6 +35,10 @@ export function directoryStore(directory: string): BackupStore {
       await callAsync((next) => disk.rename(basename(file), name, next));
       await syncBackupDirectory(disk);
     },
-    remove: (name) => rm(join(directory, name), { force: true }),
+    remove: (name) =>
+      rm(join(directory, name), { force: true }).then(
+        () => undefined,
+        (refusal: Error) => refusal,
+      ),
   };
 }

@@ -6,9 +6,11 @@ import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { hostname } from "node:os";
+import { sleep } from "../../client/aborts.ts";
 import { connectLocks } from "../../entry/locks.ts";
 import { type Family, PROMETHEUS_TYPE, prometheusText } from "../../http/prometheus.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { systemEnvironment } from "../../setup/environment.ts";
 import type { Arguments } from "../arguments.ts";
 import { newestView } from "../ask-cluster.ts";
 import type { BackupSource } from "../backup/file.ts";
@@ -59,7 +61,7 @@ export async function schedule(location: string, args: Arguments, terminal: Term
       await whileElected(source, store, stop.signal, log, (signal) => backups.run(signal));
     } else {
       log("warning", "the cluster has no lock machine to hold an election, so run only one such process");
-      await backups.run(stop.signal);
+      while (!stop.signal.aborted) await sleep(systemEnvironment, await backups.run(stop.signal), stop.signal);
     }
     return exitCode.ok;
   } finally {
@@ -69,24 +71,32 @@ export async function schedule(location: string, args: Arguments, terminal: Term
   }
 }
 
-/** Each store has its own election, so that one cluster can have several schedules. */
+/**
+ * Each store has its own election, so that one cluster can have several schedules. A leader that fails resigns for the
+ * time that `work` returns, because the fault may be its own, such as an expired token or a full disk.
+ */
 async function whileElected(
   source: BackupSource,
   { id, location }: BackupStore,
   stopped: AbortSignal,
   log: Log,
-  work: (signal: AbortSignal) => Promise<void>,
+  work: (signal: AbortSignal) => Promise<number>,
 ): Promise<void> {
   const onTrouble = (error: Error | undefined): void =>
     error === undefined ? log("connected", "connected again") : log("warning", `waiting: ${messageOf(error)}`);
   await using locks = await connectLocks({ ...source, owner: `${hostname()} ${process.pid}`, lazy: true, onTrouble });
-  await using election = locks.elect(`viewstamp/snapshot-schedule/${id}`, { signal: stopped });
-  log("standby", `standing for election to save to ${location}`);
-  for await (const { signal } of election) {
-    log("elected", "elected; this process takes the backups");
-    await work(signal);
-    if (!stopped.aborted) log("standby", "lost the election's lock; standing again");
-  }
+  const lead = async (): Promise<number> => {
+    await using election = locks.elect(`viewstamp/snapshot-schedule/${id}`, { signal: stopped });
+    log("standby", `standing for election to save to ${location}`);
+    for await (const { signal } of election) {
+      log("elected", "elected; this process takes the backups");
+      const waitMs = await work(signal);
+      if (!signal.aborted) return waitMs;
+      if (!stopped.aborted) log("standby", "lost the election's lock; standing again");
+    }
+    return 0;
+  };
+  while (!stopped.aborted) await sleep(systemEnvironment, await lead(), stopped);
 }
 
 function logEvent(event: ScheduleEvent, log: Log): void {
