@@ -209,7 +209,7 @@ function rowOf({ url, id, status, trouble }: NodeAnswer): string[] {
     String(commit),
     String(applied),
     String(status.sessions),
-    status.release ?? "<0.3.0",
+    status.release ?? "-",
     status.runtime,
     url,
   ];

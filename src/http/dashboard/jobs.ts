@@ -1,5 +1,5 @@
 /**
- * Reads and changes queues, jobs and schedules. Until every node is upgraded, the machine may be of version 1.
+ * Reads and changes queues, jobs and schedules.
  * @module
  */
 import { type MachineClient, typedClient } from "../../client/connect.ts";
@@ -65,9 +65,7 @@ export async function* allQueues(caller: Caller): AsyncGenerator<QueueInfo> {
 export async function readQueue(caller: Caller, queue: string): Promise<QueueDetail> {
   caller.require(queueRight("read", queue));
   const mayWrite = caller.may(queueRight("write", queue));
-  if ((await caller.versionOf(MACHINE)) > 1) return { mayWrite, info: await caller.query(MACHINE, "queue", queue, 2) };
-  for await (const info of allQueues(caller)) if (info.name === queue) return { mayWrite, info };
-  return { mayWrite };
+  return { mayWrite, info: await caller.query(MACHINE, "queue", queue, 2) };
 }
 
 export async function listSchedules(caller: Caller, after: string | undefined): Promise<Page<ScheduleRow, string>> {
@@ -76,23 +74,17 @@ export async function listSchedules(caller: Caller, after: string | undefined): 
   return { rows, next };
 }
 
-/** Version 1 lists only the oldest first, and cannot search, so its pages are filtered here. */
 export async function listJobs(
   caller: Caller,
   { queue, state, search, newestFirst, after }: JobSearch,
   wanted: number = PAGE_ROWS,
 ): Promise<Page<JobRow, string>> {
   caller.require(queueRight("read", queue));
-  const version = await caller.versionOf(MACHINE);
-  if (version === 1 && search !== "") {
-    const exact = await caller.query<JobInfo | undefined>(MACHINE, "get", { queue, id: search });
-    if (exact !== undefined) return { rows: [rowOf(exact)] };
-  }
-  const filter = { queue, state, ...(version > 1 && { newestFirst, search: search || undefined }) };
+  const filter = { queue, state, newestFirst, search: search || undefined };
   const rows: JobRow[] = [];
   for (let pages = 1, next = after; ; pages++) {
     const page = await caller.query<JobPage>(MACHINE, "list", { ...filter, after: next, limit: wanted - rows.length });
-    rows.push(...page.jobs.filter(({ id }) => id.includes(search)).map(rowOf));
+    rows.push(...page.jobs.map(rowOf));
     next = page.next;
     if (next === undefined || rows.length === wanted || pages === MAX_PAGES) return { rows, next };
   }

@@ -59,9 +59,7 @@ export async function listKeys(caller: Caller, search: KeySearch): Promise<Page<
 
 export async function readKey(caller: Caller, key: string): Promise<KeyDetail | null> {
   caller.require({ machine: "kv", mode: "read", name: key, isPrefix: false });
-  const found = await ((await caller.versionOf("kv")) >= 2
-    ? caller.query<KvExpiring | undefined>("kv", "getWithTtl", key, 2)
-    : caller.query<KvExpiring | undefined>("kv", "get", key));
+  const found = await caller.query<KvExpiring | undefined>("kv", "getWithTtl", key, 2);
   const mayWrite = caller.may({ machine: "kv", mode: "write", name: key, isPrefix: false });
   return found === undefined ? null : { ...rowOf(key, found, found.value.length), mayWrite };
 }
@@ -69,7 +67,6 @@ export async function readKey(caller: Caller, key: string): Promise<KeyDetail | 
 /** Returns `false`, and changes nothing, unless the key still has `version`. An edited key keeps its TTL and its owner. */
 export async function writeKey(caller: Caller, { key, version, value }: KeyWrite): Promise<boolean> {
   caller.require({ machine: "kv", mode: "write", name: key, isPrefix: false });
-  const hasTtls = (await caller.versionOf("kv")) >= 2;
   const core = await caller.connect(kv);
   const isDone = async (name: string, input: unknown): Promise<boolean> =>
     ((await core.execute("kv", name, input)) as KvTransacted).done;
@@ -80,7 +77,7 @@ export async function writeKey(caller: Caller, { key, version, value }: KeyWrite
     });
     if (kept !== undefined) return kept;
     // A cluster below feature level 6 lacks `keep`, and so does a machine that extends `kv`.
-    const found = hasTtls ? ((await core.ask("kv", "getWithTtl", key)) as KvExpiring | undefined) : undefined;
+    const found = (await core.ask("kv", "getWithTtl", key)) as KvExpiring | undefined;
     if (found?.expiresInMs === undefined) return await isDone("compareAndSet", { key, version, value });
     const ttlMs = Math.max(1, Math.ceil(found.expiresInMs));
     return await isDone("transact", { checks: [{ key, version }], writes: [{ key, value, ttlMs }] });

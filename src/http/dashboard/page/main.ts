@@ -60,7 +60,7 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
     {
       label: "Jobs",
       isOffered: runs("viewstampJobs"),
-      view: h(JobsTab, { hasControls: versionOf(overview, "viewstampJobs") > 1, query: parameters }),
+      view: h(JobsTab, { query: parameters }),
     },
     { label: "Machines", isOffered: true, view: h(MachinesTab, { query: parameters }) },
   ].filter(({ isOffered }) => isOffered);

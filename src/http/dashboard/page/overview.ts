@@ -36,7 +36,6 @@ export function versionOf(overview: Overview, machine: string): number {
 
 export function OverviewTab({ overview, wallMs, samples }: OverviewProps): View {
   const status = servingPrimary(overview)?.status ?? ownStatus(overview);
-  const jobsVersion = versionOf(overview, "viewstampJobs");
   const latencies = [
     { label: "mean", field: "meanMs" },
     { label: "p99", field: "p99Ms" },
@@ -45,7 +44,7 @@ export function OverviewTab({ overview, wallMs, samples }: OverviewProps): View 
     problems(overview),
     figures(overview, status),
     nodesPanel(overview),
-    jobsVersion > 0 && h(Problems, { hasControls: jobsVersion > 1 }),
+    versionOf(overview, "viewstampJobs") > 0 && h(Problems, {}),
     el(
       "div.pair",
       h(Chart, { title: "Commit rate", samples, lines: [{ label: "entries/s", field: "perSecond" }], format: count }),
@@ -104,7 +103,7 @@ function nodesPanel(overview: Overview): View {
         { label: "State", width: "8.5rem", cell: (row) => stateOf(overview, row) },
         { label: "Lag", style: ".number", width: "5.5rem", cell: lag },
         { label: "Applied", style: ".number", width: "8.5rem", cell: ({ status }) => number(status?.applied) },
-        { label: "Release", width: "6rem", cell: ({ status }) => (status ? (status.release ?? "< 0.3.0") : NONE) },
+        { label: "Release", width: "6rem", cell: ({ status }) => status?.release ?? NONE },
         { label: "Runtime", width: "9rem", cell: ({ status }) => status?.runtime ?? NONE },
         { label: "Address", style: ".mono", cell: addressOf },
       ],

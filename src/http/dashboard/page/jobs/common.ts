@@ -13,13 +13,6 @@ import { duration, plural } from "../format.ts";
 import { badge, button, el, elWith, NONE, notice, type Tone, userText, type View } from "../html.ts";
 import { encodedName } from "../key-links.ts";
 
-export interface JobsProps {
-  /**
-   * False while the cluster runs version 1 of the machine, which has no limits, pause, bulk changes or reverse order.
-   */
-  readonly hasControls: boolean;
-}
-
 const TONES: Readonly<Record<JobState, Tone>> = {
   running: "accent",
   waiting: "plain",

@@ -18,7 +18,6 @@ import {
   type Change,
   type Changes,
   facts,
-  type JobsProps,
   jobLink,
   noWorkerNotice,
   optionalText,
@@ -31,19 +30,17 @@ import {
 import { addJob, addJobs, addSchedule, editLimits } from "./forms.ts";
 import { attemptOf, timeOf } from "./job.ts";
 
-interface QueueProps extends JobsProps {
+interface QueueProps {
   readonly queue: string;
   readonly state: JobState | undefined;
 }
 
 export function QueuePage(props: QueueProps): View {
-  const { queue, hasControls } = props;
+  const { queue } = props;
   const changes = useChanges();
   const { data } = usePoll("listing", changes.count, () => call("queue", { queue }));
   const { info, mayWrite = false } = data ?? {};
-  const mayControl = mayWrite && hasControls;
   return [
-    !hasControls && notice("plain", "Limits, pause and bulk changes appear once every node is upgraded."),
     info && noWorkerNotice(info),
     !!info?.needNewerWorker && notice("warn", `A newer worker is needed for ${plural(info.needNewerWorker, "job")}.`),
     elWith(
@@ -53,19 +50,19 @@ export function QueuePage(props: QueueProps): View {
         "div.toolbar",
         breadcrumbs(queueLink(queue)),
         info?.isPaused && badge("warn", "paused"),
-        mayControl && [
+        mayWrite && [
           changes.offer(info?.isPaused ? "Resume queue…" : "Pause queue…", () => togglePause(queue, info)),
           changes.offer("Edit limits…", () => editLimits(queue, info?.limits ?? {})),
         ],
         mayWrite && changes.offer("Add job…", () => addJob(queue)),
-        mayControl && [
+        mayWrite && [
           changes.offer("Add many…", () => addJobs(queue)),
           changes.offer("Add schedule…", () => addSchedule(queue)),
         ],
       ),
-      info && el("div.pair", activityOf(info), hasControls && limitsOf(info)),
+      info && el("div.pair", activityOf(info), limitsOf(info)),
     ),
-    h(Jobs, { ...props, info, changes, mayControl }),
+    h(Jobs, { ...props, info, changes, mayWrite }),
     changes.dialog,
   ];
 }
@@ -139,14 +136,14 @@ function noteOf({ state, reason, progress, error }: JobRow): string | undefined 
 interface ListProps extends QueueProps {
   readonly info: QueueInfo | undefined;
   readonly changes: Changes;
-  readonly mayControl: boolean;
+  readonly mayWrite: boolean;
 }
 
-function Jobs({ queue, state, hasControls, info, changes, mayControl }: ListProps): View {
+function Jobs({ queue, state, info, changes, mayWrite }: ListProps): View {
   const [search, searchBox] = useSearchBox("Part of an id");
   const [newestFirst, setNewestFirst] = useState(true);
   const filter = { queue, state, search, newestFirst };
-  const paging = usePaging<string>([filter, hasControls]);
+  const paging = usePaging<string>(filter);
   const wanted = { ...filter, after: paging.cursor };
   const polled = usePoll("listing", [wanted, changes.count], () => call("jobs", wanted));
   const order = elWith("input", {
@@ -155,7 +152,7 @@ function Jobs({ queue, state, hasControls, info, changes, mayControl }: ListProp
     onChange: () => setNewestFirst(!newestFirst),
   });
   // During a search, "all" would seem to mean the matches.
-  const total = mayControl && search === "" && state !== undefined && state !== "done" ? (info?.counts[state] ?? 0) : 0;
+  const total = mayWrite && search === "" && state !== undefined && state !== "done" ? (info?.counts[state] ?? 0) : 0;
   const verb = BULK_STATES.retryAll.some((one) => one === state) ? "Retry" : "Cancel";
   const empty = polled.data?.next === undefined ? "No job matches." : "No match so far. Next continues the search.";
   return elWith(
@@ -165,7 +162,7 @@ function Jobs({ queue, state, hasControls, info, changes, mayControl }: ListProp
     el(
       "div.toolbar",
       searchBox,
-      hasControls && el("label", order, "Newest first"),
+      el("label", order, "Newest first"),
       total > 0 && changes.offer(`${verb} all…`, () => changeAll(verb, queue, state!, total)),
     ),
     listing(polled, paging, { noun: "job", empty }, (rows) => table(columnsOf(rows), rows, (job) => job.id)),

@@ -14,7 +14,6 @@ import { type Column, listing, table, usePaging } from "../table.ts";
 import {
   age,
   type Change,
-  type JobsProps,
   jobLink,
   noWorkerNotice,
   optionalText,
@@ -29,22 +28,22 @@ import { QueuePage } from "./queue.ts";
 /** A queue whose oldest due job has waited longer is highlighted. */
 const OVERDUE_MS = 60_000;
 
-export function JobsTab({ hasControls, query }: JobsProps & { readonly query: URLSearchParams }): View {
+export function JobsTab({ query }: { readonly query: URLSearchParams }): View {
   const [queue, id] = [nameIn(query, "queue"), nameIn(query, "id")];
-  if (queue === undefined) return [h(Queues, {}), h(Schedules, { hasControls })];
+  if (queue === undefined) return [h(Queues, {}), h(Schedules, {})];
   if (id !== undefined) return h(JobPage, { key: JSON.stringify([queue, id]), queue, id });
-  return h(QueuePage, { key: queue, queue, hasControls, state: STATES.find((one) => one === query.get("state")) });
+  return h(QueuePage, { key: queue, queue, state: STATES.find((one) => one === query.get("state")) });
 }
 
-export function Problems({ hasControls }: JobsProps): View {
+export function Problems(): View {
   const { data } = usePoll("listing", "", () => call("troubles", {}));
   if (data === undefined) return null;
   const { total, rows } = data.unattended;
   const more = total > rows.length && notice("warn", `${count(total)} queues lack a worker. The Jobs tab marks them.`);
-  return [total > 0 && el("div.problems", rows.map(noWorkerNotice), more), failedPanel(data, hasControls)];
+  return [total > 0 && el("div.problems", rows.map(noWorkerNotice), more), failedPanel(data)];
 }
 
-function failedPanel(data: JobProblems, hasControls: boolean): View {
+function failedPanel(data: JobProblems): View {
   if (data.rows.length === 0) return null;
   const columns: Column<JobRow>[] = [
     { label: "Job", style: ".mono", width: "18%", cell: jobLink },
@@ -55,7 +54,7 @@ function failedPanel(data: JobProblems, hasControls: boolean): View {
   ];
   return panel(
     "Failed jobs",
-    `${hasControls ? "the newest " : ""}${data.rows.length} of ${count(data.total)}`,
+    `the newest ${data.rows.length} of ${count(data.total)}`,
     table(columns, data.rows, ({ queue, id }) => JSON.stringify([queue, id])),
   );
 }
@@ -100,13 +99,13 @@ function oldestDue({ oldestDueMs }: QueueInfo): View {
   return oldestDueMs > OVERDUE_MS ? badge("warn", duration(oldestDueMs)) : age(oldestDueMs);
 }
 
-function Schedules({ hasControls }: JobsProps): View {
+function Schedules(): View {
   const paging = usePaging<string>("");
   const changes = useChanges();
   const wanted = { after: paging.cursor };
   const polled = usePoll("listing", [wanted, changes.count], () => call("schedules", wanted));
   const offer = (row: ScheduleRow, label: string, change: (row: ScheduleRow) => Change): View =>
-    hasControls && row.mayWrite && changes.offer(label, () => change(row), { class: "quiet" });
+    row.mayWrite && changes.offer(label, () => change(row), { class: "quiet" });
   const columns: Column<ScheduleRow>[] = [
     { label: "Schedule", style: ".mono", cell: ({ name }) => userText(name) },
     { label: "Queue", style: ".mono", cell: ({ queue }) => queueLink(queue) },
