@@ -46,7 +46,7 @@ export interface NodeSettings {
 
 /** How a node's port is protected. */
 export interface Guard {
-  /** Hashes of the secrets. Empty if they are not known, as of release 0.5.0. */
+  /** Hashes of the secrets. Empty if they are not known. */
   readonly secrets: readonly string[];
   readonly allowAnonymous: boolean;
 }

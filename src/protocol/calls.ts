@@ -39,7 +39,7 @@ const FAILED = 2;
 
 const failures: readonly CallFailure[] = ["MachineFailed", "UnknownCommand", "InvalidInput", "WrongMachine"];
 
-/** Older clients do not know `CalendarNotReady`. So it travels as `WrongMachine`, with this prefix before its text. */
+/** `CalendarNotReady` travels as `WrongMachine` with this prefix before its text. Stored results pin those bytes. */
 const CALENDAR_PREFIX = "CalendarNotReady: ";
 
 /**

@@ -5,7 +5,7 @@
 
 /**
  * After this many milliseconds of reading snapshots, the watch yields an empty one at the current version. A symbol,
- * because the clients of earlier releases refuse unknown names.
+ * so that it is no public option.
  */
 export const CATCH_UP_MS: unique symbol = Symbol.for("viewstamp catch-up limit");
 

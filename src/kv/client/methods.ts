@@ -23,7 +23,7 @@ export interface KvMethods {
    * ```
    *
    * @throws {ViewstampError} `InvalidOptions`, at once. The iteration can throw `Unauthorized`, `Forbidden`,
-   * `QuotaExceeded`, `Overloaded` or `Timeout`, and `WrongProtocol` or `WrongMachine` until all nodes are upgraded.
+   * `QuotaExceeded`, `Overloaded` or `Timeout`.
    */
   watch(options?: KvWatchOptions, callOptions?: CallOptions): AsyncGenerator<KvWatchBatch, void, undefined>;
   /**

@@ -1,6 +1,6 @@
 /**
  * The files that name a directory's owner: `lock-N`, which it renews, and `owner-N`, which it does not. The second
- * shows that a missing lock file was deleted and not released. Releases up to 0.5.0 know only the first.
+ * shows that a missing lock file was deleted and not released.
  * @module
  */
 import { lstatSync, readdirSync, readFileSync, statSync, unlinkSync } from "node:fs";

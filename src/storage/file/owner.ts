@@ -34,7 +34,7 @@ export interface Owner {
   readonly kernel?: string | undefined;
   /** What the owner wrote this record into. A copy keeps the record, but is another file in another directory. */
   readonly place?: Place | undefined;
-  /** Present if the process is `viewstamp serve`, which has no local socket. Releases up to 0.9.0 ignore it. */
+  /** Present if the process is `viewstamp serve`, which has no local socket. */
   readonly command?: "serve" | undefined;
 }
 
