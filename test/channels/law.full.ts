@@ -1,10 +1,10 @@
-// The law of channels on more seeds, through takeovers of a shared directory, and on nodes of 0.7.0.
+// The law of channels on more seeds, through takeovers of a shared directory, and on nodes of the last release.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { SeededRandom } from "../../src/util/random.ts";
-import { buildRelease, serve, serving } from "../compat/release.ts";
+import { buildRelease, LAST_RELEASE, serve, serving } from "../compat/release.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
 import { closeAll, newDirectory, opened } from "../host/support.ts";
@@ -54,7 +54,7 @@ test("through takeovers of a shared directory", async () => {
 });
 
 test("on nodes of 0.7.0, which are killed one by one and then together", async () => {
-  const { cli } = await buildRelease("0.7.0");
+  const { cli } = await buildRelease(LAST_RELEASE);
   const urls = Object.fromEntries((await freePorts(3)).map((port, index) => ["abc"[index], `ws://127.0.0.1:${port}`]));
   const folder = newDirectory();
   const nodes = {};

@@ -1,4 +1,4 @@
-// A machine is added to a cluster that has nodes of the first release.
+// A machine is added to a cluster that has nodes of the last release.
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,9 +13,9 @@ import { commandFor } from "../harness/program.ts";
 import { HANG_MS, PROCESS_START_MS, within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import notes from "./notes-machine.ts";
-import { buildRelease, listOf, serve, serving } from "./release.ts";
+import { buildRelease, LAST_RELEASE, listOf, serve, serving } from "./release.ts";
 
-const old = await buildRelease();
+const old = await buildRelease(LAST_RELEASE);
 const currentCli = join(root, "src/cli/main.ts");
 const notesFile = commandFor(getRuntime("node"), join(root, "test/compat/notes-machine.ts")).at(-1)!;
 const programs = {

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { SeededRandom } from "../../src/util/random.ts";
-import { buildCheckout, buildRelease } from "../compat/release.ts";
+import { buildCheckout, buildRelease, LAST_RELEASE } from "../compat/release.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import { root } from "../runtimes.ts";
@@ -17,7 +17,7 @@ import { clusterOf, newDirectory } from "./support.ts";
 /** Longer than the last moment that the law leaves out. */
 const PAUSE_MS = 1500;
 const current = await buildCheckout();
-const released = await buildRelease("0.6.0");
+const released = await buildRelease(LAST_RELEASE);
 const children = [];
 test.after.each(() => {
   for (const child of children.splice(0)) child.kill("SIGKILL");
@@ -112,7 +112,7 @@ for (let seed = 1; seed <= Number(process.env.VIEWSTAMP_SEEDS ?? 4); seed++) {
   test(`three nodes keep old rows or report, seed ${seed}`, () => history(["a", "b", "c"], seed));
 }
 
-test("0.6.0 and this build take turns on a directory, without a false report", async () => {
+test("the last release and this build take turns on a directory, without a false report", async () => {
   const data = newDirectory();
   const prices = [];
   let cents = 100;

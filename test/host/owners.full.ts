@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { LOCK_TIMES } from "../../src/storage/file/lease.ts";
-import { buildRelease } from "../compat/release.ts";
+import { buildRelease, LAST_RELEASE } from "../compat/release.ts";
 import { equipment, needing } from "../harness/needs.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
@@ -38,7 +38,7 @@ const KINDS = [
 
 const pick = (list) => list[Math.floor(Math.random() * list.length)];
 const isLiving = ({ child }) => child.exitCode === null && child.signalCode === null;
-const isCurrent = ({ kind }) => !kind.startsWith("0.5.0");
+const isCurrent = ({ kind }) => !kind.startsWith(LAST_RELEASE);
 const signal = ({ child }, name) => process.kill(-child.pid, name);
 const everyone = [];
 const killAll = () =>
@@ -196,18 +196,18 @@ function checkLocks(facts) {
 }
 
 needing(test, equipment("unshare, and the right to use it", hasContainers))(
-  `a directory is linearizable through ${FAULTS} faults, and through as many kills and closes beside 0.5.0`,
+  `a directory is linearizable through ${FAULTS} faults, and through as many kills and closes beside ${LAST_RELEASE}`,
   async () => {
     const project = new Project();
     project.installPackage();
     project.write({ "contender.mjs": readFileSync(join(root, "test/host/contender.mjs"), "utf8") });
     const current = KINDS.map((one) => ({ ...one, dist: join(project.folder, "node_modules/viewstamp/dist") }));
     const dist = join(project.folder, "node_modules/released/dist");
-    const built = join((await buildRelease("0.5.0")).cli, "../../..");
+    const built = join((await buildRelease(LAST_RELEASE)).cli, "../../..");
     for (const name of ["dist", "package.json"]) cpSync(join(built, name), join(dist, "..", name), { recursive: true });
-    const released = RELEASED_KINDS.map(({ kind, command }) => ({ kind: `0.5.0 on ${kind}`, command, dist }));
+    const released = RELEASED_KINDS.map(({ kind, command }) => ({ kind: `${LAST_RELEASE} on ${kind}`, command, dist }));
     const besideRelease = async (first) => {
-      // A node of this release may upgrade the data for good, so each round begins with a new directory of 0.5.0.
+      // A node of this release may upgrade the data for good, so each round begins with a directory of the last one.
       for (let round = first; round < FAULTS / 10; round += 2) {
         const run = new Run(join(project.folder, `mixed-${round}`), () => released);
         run.start();

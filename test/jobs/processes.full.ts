@@ -1,5 +1,5 @@
-// Workers that need real processes: beside release 0.3.0 through an upgrade, blocking, and crashing. It needs git
-// history.
+// Workers that need real processes: beside the last release through an upgrade, blocking, and crashing. It needs
+// git history.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -8,10 +8,9 @@ import { pathToFileURL } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connectJobs } from "../../src/entry/jobs.ts";
-import { buildRelease, serve, serving } from "../compat/release.ts";
+import { buildRelease, LAST_RELEASE, serve, serving } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
-import { rejection } from "../harness/rejection.ts";
 import { within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { IDS, startNodes } from "./processes.ts";
@@ -20,7 +19,7 @@ const story = (name: string, body: () => Promise<void>) => test(name, () => with
 const numbered = (length: number, options = {}) => Array.from({ length }, (_, data) => ({ data, ...options }));
 
 story("new and released workers share queues while the cluster upgrades beneath them", async () => {
-  const { cli } = await buildRelease("0.3.0");
+  const { cli } = await buildRelease(LAST_RELEASE);
   const released = await import(pathToFileURL(join(cli, "../jobs.js")).href);
   const folder = mkdtempSync(join(tmpdir(), "viewstamp-jobs-"));
   const ports = await freePorts(IDS.length);
@@ -51,7 +50,6 @@ story("new and released workers share queues while the cluster upgrades beneath 
     client.work("shared", handler, { concurrency: 2 });
   }
   jobs.work("idle", ({ step, data }) => step("text", () => data.toString()));
-  await rejection(jobs.pause("shared"), "WrongMachine");
 
   let [count, isUpgraded] = [0, false];
   const load = (async () => {
@@ -62,7 +60,7 @@ story("new and released workers share queues while the cluster upgrades beneath 
   for (const [index, id] of IDS.entries()) {
     nodes[index]!.signal("SIGTERM");
     await nodes[index]!.exited;
-    nodes[index] = serve(join(root, "src/cli/main.ts"), id, urls, folder);
+    nodes[index] = serve(join(root, "src/cli/main.ts"), id, urls, folder, ["--upgrade-after", "0"]);
     await serving(nodes[index]!);
   }
   await Promise.any(nodes.map((node) => node.waitFor(({ event }) => event === "upgraded")));
@@ -74,7 +72,7 @@ story("new and released workers share queues while the cluster upgrades beneath 
   const [limited] = await jobs.addMany("idle", [{ data: Buffer.from("woken"), timeLimitMs: 60_000 }]);
   assert.is(await jobs.result("idle", limited!.id), "woken");
   const workersOf = async (list) => [...new Set(await resultsOf(await jobs.addMany("shared", list)))].sort();
-  assert.equal(await workersOf(numbered(20, { timeLimitMs: 60_000 })), ["new"]);
+  assert.equal(await workersOf(numbered(20, { timeLimitMs: 60_000 })), ["new", "old"]);
   await jobs.configure("shared", { concurrency: 3 });
   most = 0;
   assert.equal([await workersOf(numbered(60)), most], [["new", "old"], 3]);

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import * as current from "../../src/entry/jobs.ts";
 
 const [cluster, folder, release] = process.argv.slice(2);
-const { connectJobs, PermanentError, RetryAfter } = release === undefined ? current : await import(release);
+const { connectJobs, PermanentError } = release === undefined ? current : await import(release);
 process.stdin.resume().on("end", () => process.exit());
 const jobs = await connectJobs({ cluster, sessionTtlMs: 4000, lazy: true, onTrouble() {} });
 
@@ -30,8 +30,6 @@ async function saga(job) {
   const reservation = await step("reserve");
   await job.sleep("cool off", 100);
   const approval = await job.waitFor("approved");
-  // The rest needs the journal, so a worker of 0.4.0 leaves it to the others.
-  if (release !== undefined) throw new RetryAfter(100);
   let values: unknown[];
   try {
     const charge = await step("charge", isDeclined);

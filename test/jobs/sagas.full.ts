@@ -1,4 +1,4 @@
-// 2,000 sagas with compensation and children run through an upgrade from 0.4.0, and through kills of workers and nodes.
+// 2,000 sagas with compensation and children run through an upgrade, and through kills of workers and nodes.
 import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -6,13 +6,13 @@ import { pathToFileURL } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
-import { buildRelease } from "../compat/release.ts";
+import { buildRelease, LAST_RELEASE } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
 import { until } from "../harness/until.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { CURRENT_CLI, IDS, PHASE_MS, retried, startNodes } from "./processes.ts";
 
-// The sagas run on the newest version, which would otherwise wait a day. Release 0.4.0 ignores the variable.
+// The sagas run on the newest version, which would otherwise wait a day.
 process.env["VIEWSTAMP_UPGRADE_AFTER"] = "0";
 
 const SAGAS = Array.from({ length: 2000 }, (_, number) => ({
@@ -36,7 +36,7 @@ function effectsIn(ledger: string) {
 }
 
 test("each saga is either completed or compensated, and never goes back to an earlier step", async () => {
-  const old = await buildRelease("0.4.0");
+  const old = await buildRelease(LAST_RELEASE);
   await using nodes = await startNodes(["node"], ["--suspect-ms", "1500", "--snapshot-every-bytes", "300000"], old.cli);
   mkdirSync(join(nodes.folder, "seen"));
   await using jobs = await connectJobs({ cluster: nodes.urls, onTrouble() {} });
@@ -74,7 +74,7 @@ test("each saga is either completed or compensated, and never goes back to an ea
     );
 
   try {
-    // Release 0.4.0 leaves the first batch asleep. Three more begin during the upgrade, on workers of both releases.
+    // The last release leaves the first batch asleep. Three more begin during the upgrade, on workers of both releases.
     for (const name of ["old", "old"] as const) startWorker(name);
     await add(0);
     await reaches("delayed", BATCH);

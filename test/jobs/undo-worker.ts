@@ -1,12 +1,11 @@
-// A worker for undo.full.ts, of this checkout or of release 0.5.0. It appends each effect to a ledger outside the
-// cluster.
+// A worker for undo.full.ts, of this checkout or of a release. It appends each effect to a ledger outside the cluster.
 import { appendFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as current from "../../src/entry/jobs.ts";
 
 const [cluster, folder, release] = process.argv.slice(2);
-const { connectJobs, PermanentError, RetryAfter } = release === undefined ? current : await import(release);
+const { connectJobs, PermanentError } = release === undefined ? current : await import(release);
 process.stdin.resume().on("end", () => process.exit());
 const jobs = await connectJobs({ cluster, sessionTtlMs: 4000, lazy: true, onTrouble() {} });
 
@@ -33,8 +32,6 @@ async function order(job) {
   const { step, undoable } = callsOf(job);
   await job.step("check", () => number);
   await job.waitFor("approved");
-  // The rest needs undos, so a worker of 0.5.0 leaves it to the others.
-  if (release !== undefined) throw new RetryAfter(100);
   await step("charge");
   await job.child("pack", "parcels", job.data, { ...undoable, attempts: 100, backoffMs: 20 });
   await job.sleep("cool off", 100);
@@ -49,13 +46,12 @@ async function order(job) {
 
 const options = { concurrency: 48, onError() {} };
 jobs.work("orders", order, options);
-if (release === undefined)
-  jobs.work(
-    "parcels",
-    (job) =>
-      callsOf(job)
-        .step("pack")
-        .then(() => job.sleep("dry", 50))
-        .then(() => "pack"),
-    options,
-  );
+jobs.work(
+  "parcels",
+  (job) =>
+    callsOf(job)
+      .step("pack")
+      .then(() => job.sleep("dry", 50))
+      .then(() => "pack"),
+  options,
+);

@@ -1,4 +1,4 @@
-// 2,000 sagas keep the law of undo through an upgrade from 0.5.0, cancels, time limits, and kills of workers and nodes.
+// 2,000 sagas keep the law of undo through an upgrade, cancels, time limits, and kills of workers and nodes.
 import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -6,13 +6,13 @@ import { pathToFileURL } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
-import { buildRelease } from "../compat/release.ts";
+import { buildRelease, LAST_RELEASE } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
 import { until } from "../harness/until.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { CURRENT_CLI, IDS, PHASE_MS, retried, startNodes } from "./processes.ts";
 
-// The sagas run on the newest version, which would otherwise wait a day. Release 0.5.0 ignores the variable.
+// The sagas run on the newest version, which would otherwise wait a day.
 process.env["VIEWSTAMP_UPGRADE_AFTER"] = "0";
 
 const ENDS = ["commits", "commits", "throws", "stepLimit", "jobLimit", "sleeps", "races"];
@@ -35,7 +35,7 @@ function effectsIn(ledger: string) {
 }
 
 test("each saga is done with nothing undone, or has undone each recorded step, newest first", async () => {
-  const old = await buildRelease("0.5.0");
+  const old = await buildRelease(LAST_RELEASE);
   await using nodes = await startNodes(["node"], ["--suspect-ms", "1500", "--snapshot-every-bytes", "300000"], old.cli);
   mkdirSync(join(nodes.folder, "seen"));
   await using jobs = await connectJobs({ cluster: nodes.urls, onTrouble() {} });
@@ -90,7 +90,7 @@ test("each saga is done with nothing undone, or has undone each recorded step, n
   };
 
   try {
-    // Release 0.5.0 leaves the first batch asleep. Three more begin during the upgrade, on workers of both releases.
+    // The last release leaves the first batch asleep. Three more begin during the upgrade, on workers of both releases.
     startWorker("old");
     await add(0);
     await reaches(BATCH, "delayed", "failed");
