@@ -152,6 +152,14 @@ test("a value out of range, and a user's machine that is named kv, get no exampl
   assert.match(await saidBy(() => client.put("k")), /received "k"$/);
 });
 
+test("a promise in place of options is refused, and the call does nothing", async () => {
+  await using app = await openTest();
+  const codeOf = (call) => call.then(assert.unreachable, ({ code }) => code);
+  assert.is(await codeOf(app.jobs.add("mail", {}, later({ delayMs: 1000 }) as never)), "InvalidOptions");
+  assert.is(await codeOf(app.locks.request("a", later({}) as never, assert.unreachable)), "InvalidOptions");
+  assert.is((await app.jobs.counts("mail")).waiting, 0);
+});
+
 test("the search for a promise calls no getter, and ends in a cycle", async () => {
   const key = Object.defineProperty({}, "id", { get: assert.unreachable });
   key.self = [key];
