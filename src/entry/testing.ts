@@ -108,7 +108,7 @@ export async function openTest<
   const called = { machines: calledMachines(machines), reservedSlots };
 
   const { maxBodyBytes } = CORE_DEFAULTS;
-  const checks = new MachineChecks(warn, Infinity);
+  const checks = new MachineChecks(warn);
   const all = checkMachines([locks, kv, viewstampJobs, ...machines]).map((one) => checks.of(one));
   const machine = new Combination(checkMachines(withSystem(all)), {
     maxReplyBytes: maxBodyBytes,
@@ -119,9 +119,7 @@ export async function openTest<
   });
   const real = systemEnvironment;
   const clock = new TestClock(real, date);
-  const engine = new TestEngine(machine, clock, maxBodyBytes, () => {
-    for (const one of machines) checks.checkState(one, machine.stateOf(one.name), "the test");
-  });
+  const engine = new TestEngine(machine, clock, maxBodyBytes);
   const coreOn = (environment: TestClock): PromiseClient =>
     new PromiseClient({ ...called, environment }, timeoutMs, (observer) => engine.observedBy(observer));
   // The lock cache yields to the event loop by the clock, which stands still here.

@@ -21,20 +21,17 @@ export async function awaitReplay(replica: ReplicaDriver, data: string): Promise
     if (divergence === undefined && applied >= through) return;
     if (divergence === undefined) continue;
     await replica.stop();
-    const impurity = replica.run.setup.impurity?.();
     const text =
       `the replay of the log in ${data} gives other replies than clients got, at or before log index ${divergence.seqno}. ` +
-      `No data was changed. ${causeOf(divergence, impurity)}${knownFault(machines)}. To accept the new results, which ` +
+      `No data was changed. ${causeOf(divergence)}${knownFault(machines)}. To accept the new results, which ` +
       `changes what clients were told, copy the directory and pass acceptResultsThrough: ${viewstamp.seqno} to open`;
     throw new ViewstampError("Diverged", text, { data: { ...divergence } });
   }
 }
 
-function causeOf({ runtime, expectedRuntime }: Divergence, impurity: string | undefined): string {
+function causeOf({ runtime, expectedRuntime }: Divergence): string {
   const remedy = "open and close the directory once with the old code, and the change applies only to later commands";
-  if (impurity !== undefined)
-    return `The likely cause is that ${impurity}, which no replay can repeat. If a handler was edited instead, ${remedy}`;
   if (expectedRuntime !== "" && expectedRuntime !== runtime)
     return `A handler was edited, or computes other results on ${runtime}. On ${expectedRuntime}, ${remedy}`;
-  return `No use of a clock or of randomness was seen, so a handler or init was probably edited without a new version: ${remedy}`;
+  return `A handler may use something outside its state, such as crypto. If a handler or init was edited without a new version instead, ${remedy}`;
 }

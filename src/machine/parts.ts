@@ -51,8 +51,6 @@ export interface MachineHooks {
 export interface Handler<Context> extends CommandDeclaration<unknown>, Hints<object> {
   (state: object, input: unknown, ctx: Context): unknown;
   readonly schema: Schema;
-  /** Parses the input of a command that is being checked; see `MachineChecks`. */
-  readonly checkParse?: <Parsed>(parse: (schema: Schema, input: unknown) => Parsed, input: unknown) => Parsed;
   /** See `amended`. */
   readonly before?: { readonly feature: Feature; readonly released: Handler<Context> };
   /** See `withOperations`. */
@@ -100,6 +98,8 @@ export interface Parts extends Omit<AnyMachine, Typed>, OwnParts {
   readonly migrate?: (state: object) => object;
   /** See `MachineChecks`. Never throws. */
   readonly checkFields?: (state: object, origin: "migrate" | "restore") => void;
+  /** Likewise. */
+  readonly checkState?: (state: object, origin: "init" | "migrate") => void;
 }
 
 /** Whether the value has a `then` method. If so, its rejection is suppressed, so that it cannot end the process. */

@@ -88,16 +88,17 @@ export class ReusableContext implements CommandContext, JobAdder, SessionEndCont
 }
 
 /** sfc32 by Chris Doty-Humphrey (PractRand), seeded as there with three words and 15 rounds. */
-class Sfc32 {
+export class Sfc32 {
   #a: number;
   #b: number;
   #c: number;
   #counter = 1;
 
-  constructor({ vid, seqno }: Viewstamp) {
+  /** Each `stream` gives other numbers for the same entry. */
+  constructor({ vid, seqno }: Viewstamp, stream = 0) {
     this.#a = vid | 0;
     this.#b = seqno | 0;
-    this.#c = (Math.floor(vid / 2 ** 32) << 11) ^ Math.floor(seqno / 2 ** 32);
+    this.#c = (Math.floor(vid / 2 ** 32) << 11) ^ Math.floor(seqno / 2 ** 32) ^ stream;
     for (let round = 0; round < 15; round++) this.#word();
   }
 

@@ -5,6 +5,7 @@
 import type { Call } from "../protocol/calls.ts";
 import type { Applied, EntryContext, Gauge, MachineWork, Notice, Stopwatch, Tick } from "../protocol/machine.ts";
 import type { SessionId } from "../protocol/session.ts";
+import type { Rules } from "./handler-run.ts";
 import type { QueryRequest } from "./interceptor.ts";
 import { MachineRunner } from "./runner.ts";
 
@@ -51,8 +52,8 @@ export class TimedRunner extends MachineRunner {
     return this.stopwatch.time(this.name, "sessionEnded", () => super.endSession(session, isLost, context));
   }
 
-  override migrated(version: number): object | undefined {
-    return this.stopwatch.time(this.name, "migrate", () => super.migrated(version));
+  override migrated(version: number, rules: Rules, context?: EntryContext): object | undefined {
+    return this.stopwatch.time(this.name, "migrate", () => super.migrated(version, rules, context));
   }
 
   override dryRun(): Generator<number, boolean> {

@@ -19,9 +19,10 @@ export function warnsOnce(record: string, warn: (text: string) => void): Done {
 
 /** Keeps a copy of the data first. */
 export function reportRows(storage: NodeStorage, tables: readonly string[], report: (text: string) => void): void {
+  const what = tables.length > 0 ? `rows to ${tables.join(", ")}` : "data to the state of a machine";
   const finding =
-    `the replay of the log wrote different rows to ${tables.join(", ")} than the first run did. A handler or init was ` +
-    "edited without a new version, or depends on something outside its state. The node continues with the new rows";
+    `the replay of the log wrote different ${what} than the first run did. A handler or init was ` +
+    "edited without a new version, or depends on something outside its state. The node continues with the new data";
   if (storage.keepCopy === undefined) return report(finding);
   storage.keepCopy((error, copy) => report(`${finding}. ${advice(error, copy)}`));
 }

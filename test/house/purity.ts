@@ -11,6 +11,8 @@ const core = [
 
 /** Code that may wait and read clocks. A path in neither list is an error, so that no new folder escapes the check. */
 const outsideCore = [
+  // These replace the host's globals while a user's handler runs, and compute nothing from them.
+  /^src\/machine\/(handler-globals|running-handler)\.ts$/,
   /^mod\.ts$/,
   /^transports\//,
   /^src\/kv\/client\//,
@@ -74,12 +76,14 @@ function isContract({ path }: Source, node: ts.Node): boolean {
   return path.startsWith("src/protocol/") && ts.isTypeReferenceNode(node.parent) && node.getText() === "Promise";
 }
 
-/** The codec, the end of an upgrade's wait, the type of a row, and the `at` of `ctx.addJob`. */
+/** The codec, the end of an upgrade's wait, the type of a row, copies of a state, and the `at` of `ctx.addJob`. */
 const carriesDates = [
   "src/protocol/codec/values.ts",
   "src/protocol/hold-text.ts",
   "src/machine/definition.ts",
   "src/machine/job-outbox.ts",
+  "src/machine/plain/data.ts",
+  "src/machine/plain/leaf-draft.ts",
   "src/machine/table.ts",
 ];
 

@@ -50,8 +50,6 @@ async function warningsOfTest(machine): Promise<string[]> {
 }
 
 test("a generated state has a flaw exactly if it does not survive the codec", () => {
-  const cycle = { members: new Set() };
-  cycle.members.add(cycle);
   const plain = [
     null,
     undefined,
@@ -65,7 +63,7 @@ test("a generated state has a flaw exactly if it does not survive the codec", ()
   ];
   const odd = [
     ...[withGetter(), { set a(_) {} }, Object.defineProperty({}, "a", { value: 1 }), { [Symbol("a")]: 1 }],
-    ...[() => {}, Symbol("a"), /a/, new (class extends Map {})(), new Float64Array(1), 1n << 70_000n, cycle],
+    ...[() => {}, Symbol("a"), /a/, new (class extends Map {})(), new Float64Array(1), 1n << 70_000n],
     ...[[new Table()], Object.create({ a: 1 }), nested(STATE_DEPTH - 2), nested(STATE_DEPTH - 3)],
     ...[Buffer.from("ab"), new (class Digest extends Uint8Array {})(2), new (class Stack extends Array {})()],
   ];
@@ -108,12 +106,10 @@ test("the work is bounded, and a large collection does not hide a field beside i
   assert.ok(looks <= MAX_EXAMINED_VALUES);
 });
 
-test("openTest warns once of a flaw from init, and when it closes of one from a command", async () => {
+test("openTest warns once of a flaw from init", async () => {
   for (const [machine, text] of [
     [hall(withGetter), /after init, .* machine "hall" .*state\.free is a getter.*checks: \{ state: false \}/],
     [hall(() => withGetter({ rows: new Table() })), /after init, .*state\.free is a getter/],
-    [hall(Object, (state) => void withGetter(state)), /after the test, .*state\.free is a getter/],
-    [hall(Object, (state) => void Object.assign(state, { a: /a/ })), /state\.a cannot be encoded: an instance/],
   ]) {
     const warnings = await warningsOfTest(machine);
     assert.is(warnings.length, 1);
@@ -127,15 +123,9 @@ test("a machine that has its own snapshot or turns the check off draws no warnin
     assert.equal(await warningsOfTest(hall(withGetter, undefined, more)), []);
 });
 
-test("a date that fake timers have made draws no warning after they are removed", async () => {
+test("a date that fake timers have made can be stored after they are removed", async () => {
   class FakeDate extends Date {}
   assert.equal(await warningsOfTest(hall(Object, (state) => void Object.assign(state, { at: new FakeDate(0) }))), []);
-});
-
-test("a value that throws when it is examined does not fail the close", async () => {
-  const { proxy, revoke } = Proxy.revocable({}, {});
-  revoke();
-  assert.equal(await warningsOfTest(hall(Object, (state) => void Object.assign(state, { proxy }))), []);
 });
 
 test("the dry run of migrate warns of a getter, and the upgrade goes ahead", () => {

@@ -1,5 +1,6 @@
 // What the tests of machines share: calling a replicated machine as the core does.
 import * as assert from "uvu/assert";
+import { withSystem } from "../../src/gateway/system.ts";
 import type { AnyMachine } from "../../src/machine/definition.ts";
 import type { MachineFault, MachineHooks } from "../../src/machine/parts.ts";
 import { replicated } from "../../src/machine/replicated.ts";
@@ -16,6 +17,9 @@ export class Host {
   readonly faults: MachineFault[] = [];
   now = 1000;
   seqno = 0;
+  calendarOffset: number | undefined;
+  /** The digests of what users' handlers have written. */
+  writes: number[] = [];
   notices: { session: SessionId; machine: string; value: unknown }[] = [];
 
   constructor(machines: AnyMachine | readonly AnyMachine[], hooks: MachineHooks = {}) {
@@ -23,7 +27,9 @@ export class Host {
   }
 
   context(): EntryContext {
-    return { now: this.now, viewstamp: { vid: 1, seqno: ++this.seqno } };
+    const { now, calendarOffset } = this;
+    const onWrite = (digest: number) => void this.writes.push(digest);
+    return { now, calendarOffset, viewstamp: { vid: 1, seqno: ++this.seqno }, onWrite };
   }
 
   run(machine: string, name: string, input?: unknown, session: SessionId = SESSION): CallReply {
@@ -42,7 +48,16 @@ export class Host {
   }
 
   query(machine: string, name: string, input?: unknown): CallReply {
-    return decodeReply(this.machine.query(encodeCall(machine, name, input), this.now));
+    return decodeReply(
+      this.machine.query(
+        encodeCall(machine, name, input),
+        this.now,
+        undefined,
+        undefined,
+        undefined,
+        this.calendarOffset,
+      ),
+    );
   }
 
   ask(machine: string, name: string, input?: unknown): unknown {
@@ -71,6 +86,11 @@ export class Host {
   took(notices: readonly Notice[]): void {
     for (const { session, body } of notices) this.notices.push({ session, ...decodeNotice(body) });
   }
+}
+
+/** A host whose cluster is at a feature level, by default the newest. A plain `Host` is at level 0. */
+export function hostAt(machine: AnyMachine, level?: number, hooks?: MachineHooks): Host {
+  return new Host(withSystem(machine, level), hooks);
 }
 
 export function okValue(reply: CallReply): unknown {

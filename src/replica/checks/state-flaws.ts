@@ -22,6 +22,7 @@ type Entry = readonly [key: unknown, value: unknown, flaw?: string];
 /** Yields a clause for each flaw. The search is breadth-first, so a large collection cannot hide a field beside it. */
 export function* flawsOf(state: unknown): Generator<string> {
   const queue: Place[] = [{ value: state }];
+  const seen = new Set([state]);
   let examined = 0;
   for (const place of queue) {
     const entries = entriesOf(place.value);
@@ -32,7 +33,9 @@ export function* flawsOf(state: unknown): Generator<string> {
       if (++examined > MAX_EXAMINED_VALUES) break;
       const isTable = place.parent === undefined && rowsOf(value) !== undefined;
       if (flaw !== undefined) yield `${pathOf({ value, key, parent: place })} ${flaw}`;
-      else if (!isTable && !isAlwaysEncodable(value)) queue.push({ value, key, parent: place });
+      else if (isTable || isAlwaysEncodable(value) || (typeof value === "object" && seen.has(value))) continue;
+      else queue.push({ value, key, parent: place });
+      seen.add(value);
     }
   }
 }
@@ -85,10 +88,8 @@ function propertyOf(object: object, key: PropertyKey): Entry {
 
 function nestingFlaw({ value, parent }: Place): string | undefined {
   if (typeof value !== "object") return undefined;
-  for (let outer = parent, depth = 1; outer !== undefined; outer = outer.parent, depth++) {
-    if (outer.value === value) return "cannot be encoded: a value that contains itself";
+  for (let outer = parent, depth = 1; outer !== undefined; outer = outer.parent, depth++)
     if (depth === STATE_DEPTH) return `cannot be encoded: more than ${STATE_DEPTH} levels`;
-  }
   return undefined;
 }
 

@@ -1,7 +1,7 @@
 /**
  * The primary polls the wall clocks of its view's acceptors, and derives corrections of the calendar from them
- * (docs/internals/calendar.md). It does nothing unless this build has a machine with `calendar: true`, or
- * keys count outages by the date.
+ * (docs/internals/calendar.md). It does nothing unless this build has a machine with `calendar: true` or one whose
+ * handlers may call `Date.now()`, or keys count outages by the date.
  * @module
  */
 import { FEATURE_LEVELS, hasFeature, SYSTEM_MACHINE, versionOf, versionsOf } from "../../protocol/machine-versions.ts";
@@ -103,7 +103,10 @@ export class ClockPoll {
     const { calendarOffset: offset } = state;
     const notes: string[] = [];
     if (!this.hasAgreement && now - this.#beganAt >= options.suspectMs) {
-      const effect = offset === undefined ? "machines with calendar: true must wait" : "the calendar is not corrected";
+      const effect =
+        offset === undefined
+          ? "the cluster has no date: machines with calendar: true must wait, and Date.now() in other handlers is wrong"
+          : "the calendar is not corrected";
       notes.push(
         `no majority of the nodes' wall clocks agrees to within ${AGREEMENT_MS / 1000} s, so ${effect}; synchronize the clocks`,
       );
@@ -118,7 +121,8 @@ export class ClockPoll {
   }
 
   get #hasCalendarMachine(): boolean {
-    const { calendarVersions, passive, versions } = this.#node.state.machine;
+    const { calendarVersions, passive, versions, hasUserMachines } = this.#node.state.machine;
+    if (hasUserMachines) return true;
     return calendarVersions.some(({ name }) => !passive.includes(name) || versionOf(versions, name) > 0);
   }
 

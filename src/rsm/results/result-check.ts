@@ -6,6 +6,7 @@ import type { Results } from "../../protocol/messages.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import { type Divergence, MAX_RUNTIME_LENGTH, type ServedResult } from "../../protocol/results.ts";
 import type { Output } from "../output.ts";
+import { haveSameReplies } from "../state/hash.ts";
 import { HashTrail } from "../state/hash-trail.ts";
 import type { ReplicatedState } from "../state/state.ts";
 import { acceptedText, divergedText, repairedText } from "./texts.ts";
@@ -44,6 +45,11 @@ export class ResultCheck {
   #servedOn = "";
   #divergence: Divergence | undefined;
   #hasAccepted = false;
+  /**
+   * Whether the replay gave this node's recorded replies, but wrote something else. Until it has seen an active
+   * primary, it then `excuses` the writes in other nodes' records too, which ran the same old code.
+   */
+  #rewrite: "none" | "excuses" | "past" = "none";
 
   constructor(setup: ResultCheckSetup) {
     const { state, recorded, runtime } = setup;
@@ -77,6 +83,10 @@ export class ResultCheck {
     return this.isTrusted && this.#ahead.every(({ isLive }) => isLive);
   }
 
+  get hasRewritten(): boolean {
+    return this.#rewrite !== "none";
+  }
+
   get divergence(): Divergence | undefined {
     return this.#divergence;
   }
@@ -92,11 +102,13 @@ export class ResultCheck {
   serve(vid: number): void {
     const { applied, hash } = this.#setup.state;
     if (this.#ahead.length > 0) this.#ahead = [];
-    if (this.#newest?.vid === vid && this.#newest.seqno === applied.seqno) return;
+    this.#endExcuse();
+    if (this.#newest?.vid === vid && this.#newest.seqno === applied.seqno && this.#newest.hash === hash) return;
     this.#newest = { vid, seqno: applied.seqno, hash, runtime: this.#runtime };
   }
 
   learn(result: ServedResult, isLive: boolean): void {
+    if (isLive) this.#endExcuse();
     if (result.runtime !== "") this.#servedOn = result.runtime;
     const order = this.#newest === undefined ? 1 : result.vid - this.#newest.vid || result.seqno - this.#newest.seqno;
     // A result from the active primary is compared even if it is already known, because `acceptResultsThrough` may have
@@ -129,6 +141,10 @@ export class ResultCheck {
     return this.#setup.state.applied.seqno;
   }
 
+  #endExcuse(): void {
+    if (this.#rewrite === "excuses") this.#rewrite = "past";
+  }
+
   #compareReached(): void {
     const applied = this.#applied;
     const ahead = this.#ahead;
@@ -138,9 +154,13 @@ export class ResultCheck {
   }
 
   #compare({ result, isLive }: Expected): void {
-    const { options, output } = this.#setup;
+    const { options, output, recorded } = this.#setup;
     const own = this.#trail.at(result.seqno);
     if (this.differs || own === undefined || own === result.hash) return;
+    if (!isLive && haveSameReplies(own, result.hash) && (result === recorded || this.#rewrite === "excuses")) {
+      this.#rewrite = "excuses";
+      return;
+    }
     if (!isLive && result.seqno <= (options.acceptResultsThrough ?? 0)) {
       if (!this.#hasAccepted) output.happened({ event: "warning", text: acceptedText(result.seqno) });
       this.#hasAccepted = true;

@@ -1,5 +1,6 @@
 /**
- * Records the digests of the tables, and compares a replay with the record of the last run (docs/internals/edits.md).
+ * Reports a replay that wrote something else than the last run (docs/internals/edits.md). It records the digests of the
+ * tables, so that the report can name them.
  * @module
  */
 import type { RecordedRows } from "../../protocol/rows.ts";
@@ -26,6 +27,7 @@ export class RowCheck {
   readonly #timing = new RecordTiming();
   #phase: Phase = { kind: "recording" };
   #writtenSeqno = 0;
+  #hasReported = false;
 
   /** A record of other data, or one that the snapshot covers, is ignored. */
   constructor(node: Dependencies, recorded: RecordedRows | undefined) {
@@ -51,6 +53,8 @@ export class RowCheck {
       const tables = changed.map(([name]) => name);
       this.#phase = tables.length === 0 ? { kind: "recording" } : { kind: "differs", tables };
     }
+    if (this.#phase.kind === "recording" && results.hasRewritten && !this.#hasReported)
+      this.#phase = { kind: "differs", tables: [] };
     if (this.#phase.kind !== "differs" || !results.isTrusted) return;
     output.push({ type: "reportRows", tables: this.#phase.tables });
     this.#phase = { kind: "copying" };
@@ -58,6 +62,7 @@ export class RowCheck {
 
   /** The difference is reported, or a peer's snapshot has replaced the state. */
   settle(): void {
+    this.#hasReported = true;
     this.#phase = { kind: "recording" };
   }
 

@@ -1,5 +1,5 @@
 /**
- * The running hash over viewstamps and replies, by which replicas notice that a machine is not deterministic.
+ * The running hash over viewstamps, replies and writes, by which replicas notice that a machine is not deterministic.
  * @module
  */
 import type { Viewstamp } from "../../protocol/view.ts";
@@ -22,4 +22,15 @@ export function extendHash(hash: number, at: Viewstamp, reply: Uint8Array): numb
   }
   low ^= low >>> 16;
   return (high & 0x1fffff) * 4294967296 + (low >>> 0);
+}
+
+/** Writes enter the high lane alone, so that the low one still tells whether the replies were the same. */
+export function withWrite(hash: number, digest: number): number {
+  const high = Math.floor(hash / 4294967296) + (Math.imul(digest, MIX) >>> 11);
+  return (high & 0x1fffff) * 4294967296 + (hash >>> 0);
+}
+
+/** Whether two hashes stand for the same replies, whatever was written. */
+export function haveSameReplies(a: number, b: number): boolean {
+  return a >>> 0 === b >>> 0;
 }

@@ -8,6 +8,7 @@ import { chainOf } from "../../machine/chain.ts";
 import { checkMachines } from "../../machine/combine.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import type { MachineFault, Parts } from "../../machine/parts.ts";
+import { valuesOf } from "../../machine/plain/aliases.ts";
 import { Combination } from "../../machine/replicated.ts";
 import { rowsOf } from "../../machine/table.ts";
 import { hasTables } from "../../machine/table-state.ts";
@@ -30,7 +31,7 @@ export class Instance {
     return this.#definitions.map((definition) => {
       const { name, snapshot } = this.#running(definition);
       const state = this.machine.stateOf(name) as object;
-      if (snapshot === undefined) return [hasTables(state) ? withMaps(state) : state];
+      if (snapshot === undefined) return hasTables(state) ? [withMaps(state)] : [...valuesOf(state)];
       const values: unknown[] = [];
       const slices = snapshot(state);
       for (let next = slices.next(); next.done !== true; next = slices.next()) values.push(next.value);

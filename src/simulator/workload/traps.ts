@@ -4,8 +4,9 @@
  * randomness, so a workload that uses them can still be replayed.
  * @module
  */
-import { globalSources, replace } from "../../replica/checks/sources.ts";
+
 import type { Random } from "../world/random.ts";
+import { globalSources, replace } from "./sources.ts";
 
 /** The simulated replacements for the clock and for randomness. */
 export interface Simulated {

@@ -30,7 +30,8 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
     const { now, viewstamp } = context;
     const take = (machine: ReplicatedMachine): StepResult => {
       const jobs: Uint8Array[] = [];
-      return { ...takeIn(machine, { ...context, onEffect: (job) => jobs.push(job) }), jobs };
+      const onWrite = (digest: number): void => void (machine === own && context.onWrite?.(digest));
+      return { ...takeIn(machine, { ...context, onEffect: (job) => jobs.push(job), onWrite }), jobs };
     };
     const applied = all.run(what, () => take(own));
     for (const job of applied.jobs ?? []) context.onEffect?.(job);
@@ -46,6 +47,7 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
     countsOutages: false,
     lastUserCommand: undefined,
     tableDigests: () => [],
+    stateDigest: () => undefined,
     timeWith: () => {},
     changedNames: () => undefined,
     freeInSession: () => undefined,
@@ -67,6 +69,7 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
 
     supported: own.supported,
     calendarVersions: own.calendarVersions,
+    hasUserMachines: own.hasUserMachines,
     get versions() {
       return own.versions;
     },
@@ -83,11 +86,11 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
       run("init", () => own.begin(versions));
     },
 
-    upgrade(to) {
+    upgrade(to, context) {
       const what = (): string => `migrate to ${versionsText(to)}`;
       let migrated = false;
       const take = (machine: ReplicatedMachine): Applied => {
-        const value = machine.upgrade(to);
+        const value = machine.upgrade(to, context);
         if (machine === own) migrated = value;
         return { reply: encodeReply({ type: "ok", value }), notices: [] };
       };

@@ -1,9 +1,9 @@
 /**
- * The digest of one row of a table. It detects accidents and is not cryptographic. Nodes store sums of these digests,
- * so a change here needs another name for that file (docs/internals/edits.md).
+ * The digests of a table's rows and of a command's writes. They detect accidents and are not cryptographic. Nodes store
+ * and compare sums of them, so a change here needs a new feature level, and another name for the file `row-digests`.
  * @module
  */
-import { crc32 } from "../util/crc32.ts";
+import { crc32 } from "./crc32.ts";
 
 const MIX = 0x9e3779b1;
 
@@ -29,7 +29,7 @@ function textDigest(text: string, before: number): number {
   return mixed(digest, at < text.length ? text.charCodeAt(at) : 0);
 }
 
-function mixed(digest: number, word: number): number {
+export function mixed(digest: number, word: number): number {
   const product = Math.imul(digest ^ word, MIX);
   return product ^ (product >>> 15);
 }

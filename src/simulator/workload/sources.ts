@@ -1,9 +1,9 @@
 /**
- * The global functions that read a clock or randomness. The checks of a node and the simulator's traps share this list.
+ * The global functions that read a clock or randomness.
  * @module
  */
 
-export type Impurity = "clock" | "randomness";
+type Impurity = "clock" | "randomness";
 
 export interface Source {
   readonly on: object;
@@ -16,7 +16,7 @@ export interface Source {
 const TEMPORAL_CLOCKS = ["instant", "zonedDateTimeISO", "plainDateISO", "plainTimeISO", "plainDateTimeISO"];
 
 /** `on` is `undefined` if the runtime lacks that object. */
-export function sourcesOn(on: object | undefined, of: string, keys: readonly string[], kind: Impurity): Source[] {
+function sourcesOn(on: object | undefined, of: string, keys: readonly string[], kind: Impurity): Source[] {
   return on === undefined ? [] : keys.map((key) => ({ on, key, name: `${of}.${key}()`, kind }));
 }
 
@@ -35,7 +35,7 @@ export function globalSources(): Source[] {
 }
 
 /** Returns a function that restores the property. One that cannot be replaced, or restored, is left alone. */
-export function redefine(on: object, key: string, descriptor: PropertyDescriptor): () => void {
+function redefine(on: object, key: string, descriptor: PropertyDescriptor): () => void {
   const own = Object.getOwnPropertyDescriptor(on, key);
   if (!Reflect.defineProperty(on, key, { ...descriptor, configurable: true })) return () => {};
   return () => void (own === undefined ? Reflect.deleteProperty(on, key) : Reflect.defineProperty(on, key, own));

@@ -1,0 +1,142 @@
+/**
+ * The entries of an object, a `Map` or a `Set` as a handler has changed them. The changes wait here until the commit,
+ * because a deleted entry cannot be put back in its old position without rebuilding its container.
+ * @module
+ */
+import { keyDigest, mixed } from "../../util/digests.ts";
+import { type Fields, setField } from "./data.ts";
+import type { Change, Draft } from "./draft.ts";
+
+/** Reads and writes one kind of container. */
+export interface Storage<Base> {
+  has(base: Base, key: unknown): boolean;
+  get(base: Base, key: unknown): unknown;
+  keys(base: Base): Iterator<unknown>;
+  set(base: Base, key: unknown, value: unknown): void;
+  delete(base: Base, key: unknown): void;
+  clear?(base: Base): void;
+}
+
+export const OBJECTS: Storage<Fields> = {
+  has: (base, key) => Object.hasOwn(base, key as string),
+  get: (base, key) => base[key as string],
+  keys: (base) => Object.keys(base).values(),
+  set: (base, key, value) => setField(base, key as string, value),
+  delete: (base, key) => delete base[key as string],
+};
+
+export const MAPS: Storage<Map<unknown, unknown>> = {
+  has: (base, key) => base.has(key),
+  get: (base, key) => base.get(key),
+  keys: (base) => base.keys(),
+  set: (base, key, value) => base.set(key, value),
+  delete: (base, key) => base.delete(key),
+  clear: (base) => base.clear(),
+};
+
+export const SETS: Storage<Set<unknown>> = {
+  has: (base, key) => base.has(key),
+  get: () => undefined,
+  keys: (base) => base.keys(),
+  set: (base, key) => base.add(key),
+  delete: (base, key) => base.delete(key),
+  clear: (base) => base.clear(),
+};
+
+const DELETED = /* @__PURE__ */ Symbol("deleted");
+
+/** Keys and values are unwrapped. */
+export class Entries<Base extends object> {
+  readonly #draft: Draft<Base>;
+  readonly #storage: Storage<Base>;
+  /** The new values of the base's keys, or `DELETED`. */
+  #replaced: Map<unknown, unknown> | undefined;
+  /** The entries that follow those of the base. */
+  #appended: Map<unknown, unknown> | undefined;
+  #deletions = 0;
+  #isCleared = false;
+  /** The base's keys as far as a loop has read them. Those before `first` are deleted, so no loop passes them again. */
+  #order: { readonly keys: unknown[]; readonly rest: Iterator<unknown>; first: number } | undefined;
+
+  constructor(draft: Draft<Base>, storage: Storage<Base>) {
+    this.#draft = draft;
+    this.#storage = storage;
+  }
+
+  sizeWith(baseSize: number): number {
+    return (this.#isCleared ? 0 : baseSize - this.#deletions) + (this.#appended?.size ?? 0);
+  }
+
+  has(key: unknown): boolean {
+    return this.#isInBase(key) || this.#appended?.has(key) === true;
+  }
+
+  get(key: unknown): unknown {
+    if (!this.#isInBase(key)) return this.#appended?.get(key);
+    return this.#replaced?.has(key) ? this.#replaced.get(key) : this.#storage.get(this.#draft.base, key);
+  }
+
+  set(key: unknown, value: unknown): void {
+    this.#draft.owner.changing(this.#draft);
+    (this.#isInBase(key) ? (this.#replaced ??= new Map()) : (this.#appended ??= new Map())).set(key, value);
+  }
+
+  delete(key: unknown): boolean {
+    this.#draft.owner.changing(this.#draft);
+    if (!this.#isInBase(key)) return this.#appended?.delete(key) === true;
+    (this.#replaced ??= new Map()).set(key, DELETED);
+    this.#deletions++;
+    return true;
+  }
+
+  clear(): void {
+    this.#draft.owner.changing(this.#draft);
+    this.#isCleared = true;
+    this.#replaced = undefined;
+    this.#appended?.clear();
+  }
+
+  /** Like the iterator of a `Map`, this sees the changes that its loop makes. */
+  *keys(): Generator<unknown, undefined> {
+    const order = (this.#order ??= { keys: [], rest: this.#storage.keys(this.#draft.base), first: 0 });
+    for (let at = order.first; !this.#isCleared; at++) {
+      if (at === order.keys.length) {
+        const { done, value } = order.rest.next();
+        if (done === true) break;
+        order.keys.push(value);
+      }
+      const key = order.keys[at];
+      if (this.#replaced?.get(key) !== DELETED) yield key;
+      else if (at === order.first) order.first++;
+    }
+    if (this.#appended !== undefined) yield* this.#appended.keys();
+  }
+
+  #isInBase(key: unknown): boolean {
+    return !this.#isCleared && this.#storage.has(this.#draft.base, key) && this.#replaced?.get(key) !== DELETED;
+  }
+
+  /** The digest depends on the order of the appended entries, as the container does, and on no other order. */
+  prepare(): Change | undefined {
+    const { base, owner } = this.#draft;
+    const storage = this.#storage;
+    const writes: [key: unknown, value: unknown][] = [];
+    let digest = Number(this.#isCleared);
+    const write = (key: unknown, value: unknown): number => {
+      writes.push([owner.adopt(key), value === DELETED ? value : owner.adopt(value)]);
+      return owner.takeDigest();
+    };
+    for (const [key, value] of this.#replaced ?? [])
+      if (!Object.is(value, storage.get(base, key))) digest = (digest + write(key, value)) | 0;
+    for (const [key, value] of this.#appended ?? []) digest = mixed(digest, write(key, value));
+    if (writes.length === 0 && !this.#isCleared) return undefined;
+    const apply = (): void => {
+      if (this.#isCleared) storage.clear?.(base);
+      for (const [key, value] of writes) {
+        if (value === DELETED) storage.delete(base, key);
+        else storage.set(base, key, value);
+      }
+    };
+    return { digest: keyDigest(writes.length, digest), apply };
+  }
+}

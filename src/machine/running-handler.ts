@@ -1,0 +1,28 @@
+/**
+ * What a `Table` must know about the handler that is running. Handlers are synchronous, so at most one runs at a time.
+ * @module
+ */
+import type { Key, Packed } from "./table-rows.ts";
+
+/** Learns which copies of rows a handler gets, and which it stores. A missing or deleted row is `undefined`. */
+export interface RowObserver {
+  read(table: object, key: Key, row: unknown, stored: Packed | undefined): void;
+  wrote(table: object, key: Key, row: unknown, stored: Packed | undefined): void;
+  cleared(table: object): void;
+}
+
+export interface RunningHandler {
+  rows: RowObserver | undefined;
+  /** The handler runs under the rules from before feature level 6. */
+  isLenient: boolean;
+}
+
+const KEY = /* @__PURE__ */ Symbol.for("viewstamp.runningHandler");
+
+let shared: RunningHandler | undefined;
+
+/** One object for the whole realm, because a machine and its node may have loaded different copies of this package. */
+export function runningHandler(): RunningHandler {
+  shared ??= (globalThis as { [KEY]?: RunningHandler })[KEY] ??= { rows: undefined, isLenient: false };
+  return shared;
+}
