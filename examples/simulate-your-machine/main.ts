@@ -21,7 +21,7 @@ const right = defineMachine({ name: "seats", version: 1, init: empty, commands: 
 
 /** A bug: each replica executes the command at a different time, so each reads a different clock value. */
 const sitByClock = command(guest, (theatre: Theatre, { guest }) =>
-  take(theatre, guest, ++theatre.lastTicket, Date.now()),
+  take(theatre, guest, ++theatre.lastTicket, performance.now()),
 );
 const byClock = defineMachine({
   name: "seats",
@@ -65,7 +65,7 @@ function show(title: string, { text, failure }: SimulationReport): void {
 }
 
 const clock = await test(byClock);
-show("A machine that reads the wall clock", clock);
+show("A machine that reads its host's timer", clock);
 
 const variable = await test(byVariable);
 show("A machine that keeps a counter outside its state", variable);

@@ -136,18 +136,18 @@ test("a corrupt record of the rows means an unchecked replay", async () => {
 test("open rejects after a replay with other replies, and leaves the data to the old code", async () => {
   const data = await withReplay(original, (calls) => calls.book(1).then(() => calls.quote()));
   for (const shared of [false, true])
-    assert.match((await rejection(shop(data, edited, { shared }), "Diverged")).message, "probably edited");
+    assert.match((await rejection(shop(data, edited, { shared }), "Diverged")).message, "edited without a new version");
   const old = await shop(data, original);
   await old.close();
   assert.equal([reportsOf(old), existsSync(join(data, "before-edit"))], [[], false]);
   assert.equal(await (await shop(data, edited)).machines.shop.prices(), [25]);
 });
 
-test("open names randomness as the cause, and an option that accepts the replay", async () => {
-  const random = priced(() => Math.random());
+test("open names crypto as a possible cause, and an option that accepts the replay", async () => {
+  const random = priced(() => crypto.getRandomValues(new Uint32Array(1))[0]);
   const data = await withReplay(random, (calls) => calls.quote());
   const { message } = await rejection(shop(data, random), "Diverged");
-  assert.match(message, /likely cause .*quote.*Math\.random/);
+  assert.match(message, /outside its state, such as crypto/);
   const acceptResultsThrough = Number(/acceptResultsThrough: (\d+)/.exec(message)[1]);
   assert.type(await (await shop(data, random, { acceptResultsThrough })).machines.shop.quote(), "number");
 });

@@ -51,7 +51,6 @@ const CLAIMS = {
     says`at most ${kv("MAX_VALUE_BYTES") / 2} characters of JSON, or ${kv("MAX_VALUE_BYTES")} of bytes`,
   ],
   "reference/machine-checks": [
-    says`checks the first ${src("replica/checks/machine-checks")("CHECKED_RUNS")} runs`,
     says`at most ${src("replica/checks/state-flaws")("MAX_EXAMINED_VALUES")} values`,
   ],
   "reference/open": [
@@ -64,8 +63,6 @@ const CLAIMS = {
     says`It waits ${src("host/leaving")("SKEW_MS")} for`,
   ],
   "internals/edits": [
-    says`after ${src("replica/checks/spies")("MAX_DATE_USES")} uses`,
-    says`beyond the first ${src("replica/checks/lost-changes")("MAX_OBSERVED_ROWS")} reads`,
     says`is due ${src("rsm/snapshots/pause-saves")("PAUSE_MS")} after`,
     says`takes at most ${src("rsm/snapshots/pause-saves")("MAX_STATE_BYTES")}.`,
     says`It holds ${src("rsm/snapshots/pause-saves")("BURST_BYTES")} and`,

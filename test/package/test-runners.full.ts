@@ -77,11 +77,13 @@ const program = ({ head, fake, load = "import" }, timers) => `${head}
     const commands = { stamp: command(input, () => +new Date()), copy: command(input, (_, ms) => +new Date(ms)) };
     const own = await openTest({ machines: [defineMachine({ name: "box", version: 1, init: () => ({}), commands })] });
     const [warnings, globals] = [[], [Date, Date.now, Math.random]];
-    console.error = (text) => warnings.push(text.split(" (at")[0]);
-    await own.machines.box.copy(5);
-    await own.machines.box.stamp();
+    console.error = (text) => warnings.push(text);
+    assert.equal(await own.machines.box.copy(5), 5);
+    const before = await own.machines.box.stamp();
+    await own.advance(1000);
+    assert.equal(await own.machines.box.stamp(), before + 1000);
     await own.close();
-    assert.deepEqual(warnings, ['viewstamp: command "stamp" of machine "box" called new Date()']);
+    assert.deepEqual(warnings, []);
     assert.deepEqual([Date, Date.now, Math.random], globals);
     console.log("state:", state, "end");
   });`;

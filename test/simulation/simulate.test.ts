@@ -152,7 +152,7 @@ good("is told about the globals again afterwards", async () => {
   ];
   const before = globals();
   await simulate({ machine: counter, seeds: 1, faults: [], workload: ({ client }) => client.add(1) });
-  await foundIn(doing(() => Date.now()));
+  await foundIn(doing(() => Date.now() + performance.now()));
   const after = globals();
   assert.ok(before.every((one, index) => one === after[index]));
   assert.is(new Date(0).constructor, Date);
@@ -163,14 +163,11 @@ good.run();
 const bad = suite("a bad machine");
 
 const reads: Readonly<Record<string, () => unknown>> = {
-  "Date.now()": () => Date.now(),
-  "new Date()": () => new Date().toISOString(),
-  "Date()": () => Date().length,
+  "Date.prototype.toString()": () => Date().length,
   "performance.now()": () => performance.now(),
   "process.hrtime()": () => process.hrtime(),
   "process.hrtime.bigint()": () => process.hrtime.bigint(),
   "process.uptime()": () => process.uptime(),
-  "Math.random()": () => Math.random(),
   "crypto.randomUUID()": () => crypto.randomUUID(),
   "crypto.getRandomValues()": () => crypto.getRandomValues(new Uint8Array(4)),
   "setTimeout()": () => void setTimeout(() => {}, 0),
@@ -198,6 +195,22 @@ for (const [what, read] of Object.entries(reads)) {
   });
 }
 
+const replicated: Readonly<Record<string, () => unknown>> = {
+  "Date.now()": () => Date.now(),
+  "new Date()": () => new Date().toISOString(),
+  "Math.random()": () => Math.random(),
+};
+
+for (const [what, read] of Object.entries(replicated)) {
+  bad(`may store ${what}, unless it has turned that check off`, async () => {
+    const store = (state: { list: unknown[] }) => state.list.push(read());
+    const report = await simulate({ machine: doing(store), workload: act, seeds: 3 });
+    assert.ok(report.ok, report.text);
+    const { text } = await foundIn(doing(store, { checks: { clock: false, randomness: false } }));
+    assert.ok(text.startsWith(`command act() of machine "odd" calls ${what}, and `), text);
+  });
+}
+
 bad("may make dates of moments, and be asked what kind they are", async () => {
   const machine = doing((state) => {
     const date = new Date(state.list.length);
@@ -220,20 +233,20 @@ bad("whose schema, query, init or snapshot reads the clock is found too", async 
   const stamped = command(
     v.pipe(
       v.undefined(),
-      v.check(() => Date.now() > 0),
+      v.check(() => performance.now() > 0),
     ),
     () => 1,
   );
   const bySchema = defineMachine({ name: "odd", version: 1, init: () => ({}), commands: { act: stamped } });
-  assert.match((await foundIn(bySchema)).text, /act.* calls Date\.now/);
-  const byQuery = doing(() => 1, { queries: { look: query(v.undefined(), () => Date.now()) } });
+  assert.match((await foundIn(bySchema)).text, /act.* calls performance\.now/);
+  const byQuery = doing(() => 1, { queries: { look: query(v.undefined(), () => performance.now()) } });
   const look = ({ client }: { client: unknown }) => (client as { look(): Promise<unknown> }).look();
   assert.match(
     (await failureOf(simulate({ machine: byQuery, workload: look }))).text,
-    /query look\(\).* calls Date\.now/,
+    /query look\(\).* calls performance\.now/,
   );
-  const byInit = doing(() => 1, { init: () => ({ list: [Date.now()] }) });
-  assert.match((await foundIn(byInit)).text, /^init calls Date\.now/);
+  const byInit = doing(() => 1, { init: () => ({ list: [performance.now()] }) });
+  assert.match((await foundIn(byInit)).text, /^init calls performance\.now/);
 });
 
 /** A queue whose snapshot is an object: its keys are numbers, so their order is lost. */
@@ -298,14 +311,25 @@ bad("that keeps something outside of its state is found", async () => {
   assert.match(text, /returned \d+ on node \w, but \d+ in a replay of the whole log: .* keep nothing outside/);
 });
 
+/** The state of a machine that saves it itself is neither copied nor rolled back. */
+const ownSnapshot = {
+  snapshot: (state: object) => [structuredClone(state)].values(),
+  restore: () => {
+    let state: unknown;
+    return { chunk: (value: unknown) => void (state = value), finish: () => state };
+  },
+};
+
 bad("whose empty state is shared is found", async () => {
   const shared = { list: [] };
-  const { text } = await foundIn(doing((state) => void state.list.splice(0, 9, 1), { init: () => shared }));
+  const machine = doing((state) => void state.list.splice(0, 9, 1), { ...ownSnapshot, init: () => shared });
+  const { text } = await foundIn(machine);
   assert.match(text, "returned the same object twice");
 });
 
 bad("whose query changes the state is found, and the query named", async () => {
   const machine = doing(() => 1, {
+    ...ownSnapshot,
     queries: { look: query(v.undefined(), (state: { list: unknown[] }) => void state.list.push(1)) },
   });
   const look = ({ client }: { client: unknown }) => (client as { look(): Promise<unknown> }).look();

@@ -4,7 +4,6 @@
  * randomness, so a workload that uses them can still be replayed.
  * @module
  */
-
 import type { Random } from "../world/random.ts";
 import { globalSources, replace } from "./sources.ts";
 

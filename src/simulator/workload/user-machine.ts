@@ -57,7 +57,7 @@ const AT_ONCE = "one restored from a snapshot taken in a single step";
 const HINTS = {
   replica: "a machine may depend only on its state, its input and ctx; keep nothing outside them",
   external:
-    "keep all data in the state (no module variables, no objects shared between calls of init), change nothing after a command returns, and do not store one object in two places; for time and randomness, use ctx.now and ctx.random()",
+    "keep all data in the state (no module variables); for time and randomness, use ctx.now and ctx.random()",
   restored:
     "snapshot and restore must preserve everything that commands and queries depend on, including order; for time and randomness, use ctx.now and ctx.random()",
   overtaken:
