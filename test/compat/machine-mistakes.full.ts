@@ -1,0 +1,180 @@
+// A directory that 0.13.0 wrote with a mistake that is now prevented opens with the state that it had. The new rules
+// hold from the switch on.
+import { deepStrictEqual } from "node:assert";
+import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import * as current from "../../mod.ts";
+import { rejection } from "../harness/rejection.ts";
+import { buildRelease } from "./release.ts";
+
+const released = await buildRelease("0.13.0");
+const folder = mkdtempSync(join(tmpdir(), "viewstamp-mistakes-"));
+test.after(() => rmSync(folder, { recursive: true }));
+
+/** `act` is a command, and `look` a query. */
+function definitionOf({ command, query, Table }, { init, act = () => {}, look = () => {} }) {
+  const shown = (value) => (value instanceof Table ? [...value] : value);
+  return {
+    name: "m",
+    version: 1,
+    init: () => init(Table),
+    commands: { act: command(v.undefined(), (state) => act(state)) },
+    queries: {
+      look: query(v.undefined(), (state) => look(state)),
+      dump: query(v.undefined(), (state) =>
+        Object.fromEntries(Object.entries(state).map(([k, one]) => [k, shown(one)])),
+      ),
+    },
+  };
+}
+
+const start = (release, data: string, machine, more = {}) =>
+  release.open({ data, machines: [machine], observer() {}, ...more });
+
+async function stateIn(data: string, machine, more = {}) {
+  await using app = await start(current, data, machine, more);
+  return await app.machines.m.dump();
+}
+
+/** `isRepeatable` says that a replay of the log gives the same state. `strictly` checks one more call after the switch. */
+const MISTAKES = {
+  "half a command": {
+    isRepeatable: true,
+    init: () => ({ from: 100, to: 0 }),
+    act(state) {
+      state.from -= 10;
+      throw new Error("no such account");
+    },
+    left: (state) => state.from === 90,
+    async strictly(calls, before) {
+      await rejection(calls.act(), "MachineFailed");
+      deepStrictEqual(await calls.dump(), before);
+    },
+  },
+  "a query that sorts": {
+    init: () => ({ list: [] }),
+    act: ({ list }) => list.push(3, 1, 2),
+    look: ({ list }) => list.sort(),
+    left: ({ list }) => list.join() === "1,2,3",
+    async strictly(calls) {
+      await calls.act();
+      await calls.look();
+      assert.equal((await calls.dump()).list, [1, 2, 3, 3, 1, 2]);
+    },
+  },
+  "a row that is changed in place": {
+    isRepeatable: true,
+    init: (Table) => ({ shows: new Table([["a", { seats: 2 }]]), sold: 0 }),
+    act(state) {
+      state.shows.get("a").seats--;
+      state.sold++;
+    },
+    left: ({ shows, sold }) => shows[0][1].seats === 2 && sold === 1,
+    async strictly(calls, before) {
+      assert.match((await rejection(calls.act(), "MachineFailed")).cause.message, "shows.set(");
+      deepStrictEqual(await calls.dump(), before);
+    },
+  },
+  "the clock and randomness": {
+    init: () => ({ stamps: [] }),
+    act: ({ stamps }) => stamps.push([Date.now(), new Date(), Math.random()]),
+    left: ({ stamps }) => stamps.length === 1,
+    async strictly(calls, { stamps: [[first]] }) {
+      await calls.act();
+      const [now, date] = (await calls.dump()).stamps[1];
+      assert.ok(now === date.getTime() && Math.abs(now - first) < 600_000, `${first}, then ${now}`);
+    },
+  },
+  "rows from outside the state": {
+    init: (Table) => ({ ids: new Table() }),
+    act: ({ ids }) => void ids.set(ids.size, crypto.randomUUID()),
+    left: ({ ids }) => ids.length === 1,
+  },
+  "reversed with a prefix": {
+    isRepeatable: true,
+    init: (Table) => ({
+      posts: new Table([
+        [["a", 1], "of a"],
+        [["b", 1], "of b"],
+      ]),
+      found: [],
+    }),
+    act: ({ posts, found }) => found.push(posts.reversed(["b"]).next().value[1]),
+    left: ({ found }) => found.join() === "of a",
+    async strictly(calls) {
+      await calls.act();
+      assert.equal((await calls.dump()).found, ["of a", "of b"]);
+    },
+  },
+};
+
+for (const [name, mistake] of Object.entries(MISTAKES))
+  test(name, async () => {
+    const [data, killed] = [join(folder, name), join(folder, `${name}, killed`)];
+    const old = await start(released, data, released.defineMachine(definitionOf(released, mistake)));
+    await old.machines.m.act().catch((error) => assert.is(error.code, "MachineFailed"));
+    cpSync(data, killed, { recursive: true, filter: (path) => !/[/\\](mutex|(lock|owner|local)-[^/\\]*)$/.test(path) });
+    await old.machines.m.look();
+    const before = await old.machines.m.dump();
+    await old.close();
+    assert.ok(mistake.left(before), "0.13.0 makes the mistake");
+
+    const machine = current.defineMachine(definitionOf(current, mistake));
+    for (const place of mistake.isRepeatable ? [data, killed] : [data]) {
+      deepStrictEqual(await stateIn(place, machine), before);
+      const app = await start(current, place, machine, { upgradeAfterMs: 0 });
+      deepStrictEqual(await app.machines.m.dump(), before);
+      await mistake.strictly?.(app.machines.m, before);
+      const after = await app.machines.m.dump();
+      await app.close();
+      deepStrictEqual(await stateIn(place, machine), after);
+    }
+  });
+
+const till = { init: () => ({ sum: 0 }), act: (state) => (state.sum += 5) };
+
+/** Each `later` builds on version 1, as it was deployed or as the error says to mend it. */
+const REFUSED = {
+  "a version that lacks tick": {
+    first: { deadline: () => undefined, tick() {} },
+    advice: /write tick: undefined/,
+    later: (release, first, isMended) =>
+      release.defineMachine({
+        ...definitionOf(release, till),
+        version: 2,
+        previous: first,
+        migrate: (state) => ({ ...state, note: "" }),
+        ...(isMended && { tick: undefined }),
+      }),
+    state: { sum: 10, note: "" },
+  },
+  "a spread that skips a migrate": {
+    advice: /Set previous to the version before/,
+    later(release, first, isMended) {
+      const toCents = ({ sum }) => ({ sum: sum * 100 });
+      const second = release.defineMachine({ ...first, version: 2, previous: first, migrate: toCents });
+      const migrate = (state) => ({ ...state, note: "" });
+      return release.defineMachine({ ...second, version: 3, migrate, ...(isMended && { previous: second }) });
+    },
+    state: { sum: 10, note: "" },
+  },
+};
+
+for (const [name, { first, advice, later, state }] of Object.entries(REFUSED))
+  test(name, async () => {
+    const data = join(folder, name);
+    const firstOf = (release) => release.defineMachine({ ...definitionOf(release, till), ...first });
+    for (const machine of [firstOf(released), later(released, firstOf(released), false)]) {
+      await using app = await start(released, data, machine);
+      await app.machines.m.act();
+    }
+    assert.throws(() => later(current, firstOf(current), false), advice);
+    for (const more of [{}, { upgradeAfterMs: 0 }, {}])
+      deepStrictEqual(await stateIn(data, later(current, firstOf(current), true), more), state);
+  });
+
+test.run();
