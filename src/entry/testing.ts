@@ -52,7 +52,7 @@ export interface TestOptions<Machines extends readonly AnyMachine[] = readonly A
   readonly timeoutMs?: number | undefined;
 }
 
-/** The handle of `open`, with control over time. Its `close` gives running jobs and lock callbacks no grace by default. */
+/** The handle of `open`, with control over time. By default, `close` gives jobs and lock callbacks no grace. */
 export interface TestApp<
   Queues extends object = UntypedQueues,
   Returns extends object = Record<never, never>,

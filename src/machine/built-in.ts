@@ -10,6 +10,7 @@ import type { UptimeReading } from "../protocol/uptime.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine } from "./definition.ts";
 import type { OwnParts, Parts } from "./parts.ts";
+import { LINEAGE } from "./spread.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -88,7 +89,9 @@ export function withInheritedParts(definition: Fields, define: (resolved: Fields
     }
     return resolved;
   };
-  const resolved = { ...resolveAll(definition) };
+  const resolved: Record<string | symbol, unknown> = { ...resolveAll(definition) };
+  // Such a `previous` was written out, even if it resolves to the one that a spread would have inherited.
+  if (resolved["previous"] !== definition["previous"]) delete resolved[LINEAGE];
   for (const kind of ["commands", "queries"]) {
     const calls = resolved[kind];
     if (typeof calls === "object" && calls !== null && !Array.isArray(calls))

@@ -50,9 +50,7 @@ const CLAIMS = {
     says`${src("channels/outbox")("MAX_WAITING_BYTES")} of messages already wait`,
     says`at most ${kv("MAX_VALUE_BYTES") / 2} characters of JSON, or ${kv("MAX_VALUE_BYTES")} of bytes`,
   ],
-  "reference/machine-checks": [
-    says`at most ${src("replica/checks/state-flaws")("MAX_EXAMINED_VALUES")} values`,
-  ],
+  "reference/machine-checks": [says`at most ${src("replica/checks/state-flaws")("MAX_EXAMINED_VALUES")} values`],
   "reference/open": [
     says`| dataWaitMs | ${src("host/settings")("DATA_WAIT_MS")} |`,
     says`| graceMs | ${src("client/shutdown")("DEFAULT_GRACE_MS")} |`,

@@ -77,7 +77,11 @@ for (const program of programs.filter((one) => !simulates(one)))
 
 test("a program that draws a warning is noticed", async () => {
   const program = allPrograms.find(({ code }) => code.includes("ctx.now + ms"));
-  assert.match((await run({ ...program, code: program.code.replace("ctx.now", "Date.now()") })).stderr, CHECK_WARNING);
+  assert.match(
+    (await run({ ...program, code: program.code.replace("version: 1,", "version: 1, checks: { clok: false },") }))
+      .stderr,
+    CHECK_WARNING,
+  );
 });
 
 test("a changed, missing or extra line is noticed", () => {

@@ -18,6 +18,7 @@ const HOUR = 3_600_000;
 const plain = defineMachine({
   name: "alarm",
   version: 1,
+  checks: { clock: false },
   init: () => ({ due: undefined as number | undefined, rang: [] as number[] }),
   commands: { time: command(v.undefined(), (_state, _input, { now, date }) => ({ now, date })) },
 });
@@ -247,6 +248,19 @@ test("a cluster without such a machine, or with an older release, polls no clock
     if (setup.level === 1) assert.equal([run("time"), status().notes?.length], ["CalendarNotReady", 1]);
     else assert.is(run("time").date, undefined);
   }
+});
+
+test("without calendar: true, Date.now() gives the date in a new cluster's first command, and after an outage", () => {
+  const commands = { stamp: command(v.undefined(), () => Date.now()) };
+  const machine = defineMachine({ name: "alarm", version: 1, init: () => ({}), commands });
+  const { world, run, serves } = cluster({ machine, level: 6 });
+  const isRight = () => Math.abs(run("stamp") - EPOCH - world.now) < 200;
+  assert.ok(isRight());
+  for (const id of "abc") world.kill(id);
+  world.run(60_000);
+  for (const id of "abc") world.restart(id);
+  serves();
+  assert.ok(isRight());
 });
 
 test("a running machine is upgraded to a calendar version only once the date is known", () => {

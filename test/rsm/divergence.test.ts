@@ -27,6 +27,8 @@ function stock(build: Build) {
   return defineMachine({
     name: "stock",
     version: 1,
+    // Without a calendar, the log has only the entries that the tests count.
+    checks: { clock: false },
     init: () => ({ n: 0, notes: [] as number[] }),
     commands: {
       add: command(v.number(), (state, by) => {

@@ -233,7 +233,7 @@ bad("whose schema, query, init or snapshot reads the clock is found too", async 
   const stamped = command(
     v.pipe(
       v.undefined(),
-      v.check(() => performance.now() > 0),
+      v.check(() => performance.now() >= 0),
     ),
     () => 1,
   );

@@ -105,7 +105,7 @@ export class ClockPoll {
     if (!this.hasAgreement && now - this.#beganAt >= options.suspectMs) {
       const effect =
         offset === undefined
-          ? "the cluster has no date: machines with calendar: true must wait, and Date.now() in other handlers is wrong"
+          ? "Date.now() in handlers counts from 0, and machines with calendar: true must wait"
           : "the calendar is not corrected";
       notes.push(
         `no majority of the nodes' wall clocks agrees to within ${AGREEMENT_MS / 1000} s, so ${effect}; synchronize the clocks`,
@@ -121,8 +121,8 @@ export class ClockPoll {
   }
 
   get #hasCalendarMachine(): boolean {
-    const { calendarVersions, passive, versions, hasUserMachines } = this.#node.state.machine;
-    if (hasUserMachines) return true;
+    const { calendarVersions, passive, versions, replacesClock } = this.#node.state.machine;
+    if (replacesClock) return true;
     return calendarVersions.some(({ name }) => !passive.includes(name) || versionOf(versions, name) > 0);
   }
 

@@ -56,8 +56,7 @@ const AT_ONCE = "one restored from a snapshot taken in a single step";
 /** Advice that is appended to a failure. */
 const HINTS = {
   replica: "a machine may depend only on its state, its input and ctx; keep nothing outside them",
-  external:
-    "keep all data in the state (no module variables); for time and randomness, use ctx.now and ctx.random()",
+  external: "keep all data in the state (no module variables); for time and randomness, use ctx.now and ctx.random()",
   restored:
     "snapshot and restore must preserve everything that commands and queries depend on, including order; for time and randomness, use ctx.now and ctx.random()",
   overtaken:

@@ -69,7 +69,7 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
 
     supported: own.supported,
     calendarVersions: own.calendarVersions,
-    hasUserMachines: own.hasUserMachines,
+    replacesClock: own.replacesClock,
     get versions() {
       return own.versions;
     },

@@ -130,8 +130,8 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/machine/runner.ts",
-        find: "state = migratedState(next, state);",
-        replace: "migratedState(next, state);",
+        find: "state = migratedState(next, state, how);",
+        replace: "migratedState(next, state, how);",
       },
     ],
   },
