@@ -1,6 +1,6 @@
-// The law of `setSchedules`: a call leaves its queue with exactly the given schedules and returns the names that it
-// deleted, or is refused and changes nothing. No other queue's schedule changes. Of overlapping calls, one keeps all
-// its names.
+// The law of `setSchedules`: a call leaves its queue with the given schedules and those that `schedule` made, and returns
+// the names that it deleted, or is refused and changes nothing. No other queue's schedule changes. Of overlapping calls,
+// one keeps all its names.
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -9,6 +9,7 @@ import { open } from "../../src/entry/app.ts";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { setSchedules } from "../../src/jobs/client/declaring.ts";
+import { scheduleInputOf } from "../../src/jobs/client/timings.ts";
 import { MAX_SCHEDULES } from "../../src/jobs/machine/limits.ts";
 import { rejection } from "../harness/rejection.ts";
 import { start, story } from "./cluster.ts";
@@ -39,12 +40,17 @@ test("generated calls leave the schedules of a plain reference", async () => {
   const call = fc.record({
     queue: fc.constantFrom("a", "b"),
     entries: fc.array(fc.tuple(name, entry), { maxLength: 3 }),
+    single: fc.option(fc.constantFrom("a", "b", "c", "d"), { freq: 2 }),
   });
-  const seen = { refused: 0, deleted: 0 };
+  const seen = { refused: 0, deleted: 0, kept: 0 };
   const law = async (calls) => {
     await using app = await openTest();
     const reference = new Map();
-    for (const { queue, entries } of calls) {
+    for (const { queue, entries, single } of calls) {
+      if (single !== null) {
+        await app.jobs.schedule(single, { ...HOURLY, queue });
+        reference.set(single, { ...HOURLY, queue, isSingle: true });
+      }
       const wanted = new Map(entries);
       const isBad = ([name, entry]) =>
         !/^\w+$/.test(name) || !VALID.includes(entry) || (reference.get(name)?.queue ?? queue) !== queue;
@@ -56,7 +62,9 @@ test("generated calls leave the schedules of a plain reference", async () => {
         assert.match(message, `schedule ${JSON.stringify(data.name)}`);
         seen.refused++;
       } else {
-        const stale = [...reference.keys()].filter((name) => reference.get(name).queue === queue && !wanted.has(name));
+        const others = [...reference.keys()].filter((name) => reference.get(name).queue === queue && !wanted.has(name));
+        const stale = others.filter((name) => !reference.get(name).isSingle);
+        seen.kept += others.length - stale.length;
         assert.equal(await setting, stale.sort());
         for (const name of stale) reference.delete(name);
         for (const [name, entry] of wanted) reference.set(name, { ...entry, queue });
@@ -67,7 +75,7 @@ test("generated calls leave the schedules of a plain reference", async () => {
     }
   };
   await fc.assert(fc.asyncProperty(fc.array(call, { minLength: 4 }), law), { numRuns: 200 });
-  assert.ok(seen.refused > 0 && seen.deleted > 0);
+  assert.ok(seen.refused > 0 && seen.deleted > 0 && seen.kept > 0);
 });
 
 /** Runs a call for each set on the queue "q", one request at a time. `turns` chooses the call that sends the next. */
@@ -137,6 +145,44 @@ test("a renamed schedule fires once, and an unchanged one keeps a slot that it h
   app.jobs.work("q", ({ id }) => void ids.push(id));
   await app.advance(HOUR);
   assert.equal(ids.sort(), [`after@${2 * HOUR}`, `kept@${HOUR}`, `kept@${2 * HOUR}`]);
+});
+
+story("a schedule that version 5 stored is adopted if the call names it, and otherwise kept and reported", async () => {
+  await using world = await start();
+  const jobs = await world.connect();
+  const { urls: cluster, transport } = world.cluster;
+  await using client = await connect({ cluster, transport, machine: viewstampJobs });
+  for (const name of ["named", "customer"]) await client.schedule({ ...HOURLY, name, queue: "stored" });
+  const [warnings, { warn }] = [[] as string[], console];
+  console.warn = (text) => warnings.push(text);
+  try {
+    assert.equal(await jobs.setSchedules("stored", { named: HOURLY }), []);
+    assert.equal(await jobs.setSchedules("stored", {}), ["named"]);
+  } finally {
+    console.warn = warn;
+  }
+  assert.equal(await namesOf(jobs), ["stored/customer"]);
+  assert.is(warnings.length, 1);
+  assert.match(warnings[0], '"customer"');
+});
+
+test("version 5 gets no field that it lacks, and is given a due slot as the first of the new cron", () => {
+  const spec = { name: "s", queue: "q", cron: "0 10 * * *", timeZone: "UTC", madeBy: "schedule" };
+  const { madeBy, ...plain } = spec;
+  const found = { date: 9.5 * HOUR, schedule: { ...plain, cron: "0 9 * * *", nextAt: 9 * HOUR } };
+  assert.equal(scheduleInputOf(spec, found), { ...plain, nextAt: 9 * HOUR, replaces: "q" });
+});
+
+test("the entries are read when the call is made", async () => {
+  await using app = await openTest();
+  const entry = { ...HOURLY, data: { n: 1 } };
+  const setting = app.jobs.setSchedules("q", { s: entry });
+  Object.assign(entry, { everyMs: 2 * HOUR }).data.n = 2;
+  await setting;
+  assert.equal(
+    (await app.jobs.schedules()).map(({ everyMs, data }) => [everyMs, data]),
+    [[HOUR, { n: 1 }]],
+  );
 });
 
 test("what only looks like an empty object deletes nothing", async () => {

@@ -14,13 +14,12 @@ import type {
   QueueInfo,
   ScheduleInfo,
   ScheduleInput,
-  ScheduleSpec,
 } from "../../jobs/machine/calls.ts";
 import type { StepRef } from "../../jobs/machine/journal/timeline.ts";
 import { type JobsMachine, viewstampJobs } from "../../jobs/machine/machine.ts";
 import { checkInput } from "../../machine/input.ts";
 import type { Need } from "../../protocol/access.ts";
-import { firstSlotOf, withDate } from "../api/jobs.ts";
+import { parsedSchedule, withDate } from "../api/jobs.ts";
 import { inputOf } from "../api/request.ts";
 import { invalidInput } from "../errors.ts";
 import {
@@ -180,18 +179,12 @@ async function perform(input: JobAction, client: MachineClient<JobsMachine>, job
       return answers.some(({ added }, index) => added || "debounce" in list[index]);
     }
     case "schedule": {
-      const spec: ScheduleSpec = { ...input.options, queue, data: parsed(input.json) };
-      const inputWith = (nextAt?: number): ScheduleInput => ({
-        ...spec,
-        name: input.name,
-        nextAt,
-        replaces: undefined,
-      });
+      const spec: ScheduleInput = { ...input.options, name: input.name, queue, data: parsed(input.json) };
       // Parsing takes the node's time, so the expression's length is checked first.
-      checkInput(viewstampJobs, "command", "schedule", inputWith(spec.cron === undefined ? undefined : 0));
-      const { date, schedule: old } = await client.getSchedule(input.name);
-      if (old !== undefined) return false;
-      await client.schedule(inputWith(spec.cron === undefined ? undefined : firstSlotOf(spec, date)));
+      checkInput(viewstampJobs, "command", "schedule", { ...spec, nextAt: spec.cron === undefined ? undefined : 0 });
+      const found = await client.getSchedule(input.name);
+      if (found.schedule !== undefined) return false;
+      await client.schedule(parsedSchedule({ ...spec, madeBy: "schedule" }, found));
       return true;
     }
     case "unschedule":

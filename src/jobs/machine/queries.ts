@@ -23,6 +23,7 @@ import { projectedIdBytes } from "./kept-ids.ts";
 import { JOB_STATES, MAX_NAME_LENGTH, MAX_QUEUES, MAX_REPLY_BYTES, MAX_SCHEDULES, SHOWN_STEPS } from "./limits.ts";
 import { isHeldBack } from "./quota/thresholds.ts";
 import type { Rules } from "./rules.ts";
+import { dueSlotsOf } from "./schedules.ts";
 import { decode } from "./state/encoded.ts";
 import { firstOf } from "./state/indexes.ts";
 import { type JobQueue, positionOf } from "./state/queue.ts";
@@ -49,8 +50,12 @@ export function infoOf(job: Job): JobInfo {
   };
 }
 
-export function countsOf(queue: JobQueue | undefined): JobCounts {
-  return byState((state) => queue?.jobs[state].size ?? 0);
+/** A due slot counts as waiting, or a worker that stops at an empty queue would never see its job. */
+export function countsOf(tables: Tables, name: string, date: number): JobCounts {
+  const counts = byState((state) => tables.queues.get(name)?.jobs[state].size ?? 0);
+  return tables.rules.tracksSchedules
+    ? { ...counts, waiting: counts.waiting + dueSlotsOf(tables, name, date) }
+    : counts;
 }
 
 /** A cursor is `STATE:AT:ORDER` of the first job of the next page, with the state's index in `JOB_STATES`. */
@@ -89,7 +94,7 @@ export function listQueues(
   return pageOf(tables.queues, input?.after, (queue, name) => {
     if (ctx.mayRead?.(name) === false) return undefined;
     return !rules.describesQueues
-      ? [summaryOf(queue, name, date), QUEUE_BYTES]
+      ? [summaryOf(tables, queue, name, date), QUEUE_BYTES]
       : [findQueue(tables, name, ctx)!, 1.5 * QUEUE_BYTES];
   });
 }
@@ -100,7 +105,7 @@ export function findQueue(tables: Tables, name: string, ctx: QueryContext): Queu
   const date = wholeDateOf(ctx);
   const ageOf = (job: Job | undefined): number => Math.max(0, date - (job?.at ?? date));
   return {
-    ...summaryOf(queue, name, date),
+    ...summaryOf(tables, queue, name, date),
     oldestRunningMs: ageOf(queue.jobs.running.firstJob()),
     oldestBlockedMs: ageOf(queue.jobs.blocked.firstJob()),
     failedAttempts: tables.failedAttempts.get(name) ?? 0,
@@ -113,9 +118,9 @@ export function findQueue(tables: Tables, name: string, ctx: QueryContext): Queu
   };
 }
 
-function summaryOf(queue: JobQueue, name: string, date: number): QueueInfo {
+function summaryOf(tables: Tables, queue: JobQueue, name: string, date: number): QueueInfo {
   const oldestDueMs = Math.max(0, date - oldestDueAt(queue));
-  return { name, counts: countsOf(queue), workers: workersOf(queue), oldestDueMs };
+  return { name, counts: countsOf(tables, name, date), workers: workersOf(queue), oldestDueMs };
 }
 
 function workersOf({ workers }: JobQueue): number {
@@ -140,7 +145,11 @@ export function listSchedules(
 export function findSchedule(tables: Tables, name: string, ctx: QueryContext): FoundSchedule {
   const row = tables.schedules.get(name);
   const isVisible = row !== undefined && ctx.mayRead?.(row.queue) !== false;
-  return { date: wholeDateOf(ctx), schedule: isVisible ? scheduleInfoOf(row) : undefined };
+  return {
+    date: wholeDateOf(ctx),
+    schedule: isVisible ? scheduleInfoOf(row) : undefined,
+    ...(tables.rules.tracksSchedules && { tracksSchedules: true }),
+  };
 }
 
 export function gaugesOf(tables: Tables, date: number | undefined, rules: Rules): Gauge[] {
@@ -171,7 +180,16 @@ function oldestDueAt({ jobs, dueSchedules, offeredSchedules }: JobQueue): number
   return Math.min(jobs.waiting.firstJob()?.at ?? Infinity, ...slots);
 }
 
-function scheduleInfoOf({ dataBytes, order, isDue, isOffered, remindAt, lastJob, ...info }: Schedule): ScheduleInfo {
+function scheduleInfoOf({
+  dataBytes,
+  order,
+  isDue,
+  isOffered,
+  remindAt,
+  lastJob,
+  resumeAt,
+  ...info
+}: Schedule): ScheduleInfo {
   return { ...info, data: decode(info.data) };
 }
 

@@ -20,6 +20,7 @@ type Refusal =
   | { readonly code: "QueueFull"; readonly queue: string; readonly max: number }
   | { readonly code: "TooManySteps" | "TooManyMessages"; readonly max: number; readonly maxBytes: number }
   | { readonly code: "NoRoomForChild"; readonly queue: string }
+  | { readonly code: "DateInSeconds"; readonly at: number }
   | { readonly code: "StepRecorded"; readonly name: string }
   | ({ readonly code: "Fenced" | "JobNotFound" | "DataDropped" | "JobOutOfRoom" } & JobRef);
 
@@ -40,6 +41,15 @@ export function checkResult(result: unknown): void {
   checkData(result, MAX_RESULT_BYTES);
 }
 
+/**
+ * Read as seconds, these numbers are the years 2001 to 2286; read as milliseconds, they are in 1970. Only a test's
+ * clock can be so early that they mean what they say.
+ */
+export function checkDate({ rules }: Tables, at: number | undefined, date: number = Infinity): void {
+  if (rules.refusesSeconds && at !== undefined && at >= 1e9 && at < 1e10 && date >= 1e11)
+    throw refusal({ code: "DateInSeconds", at });
+}
+
 /** `planned` is the number of other queues that the entry will create. */
 export function checkQueueLimit({ queues }: Tables, queue: string, planned: number = 0): void {
   if (queues.size + planned >= MAX_QUEUES && !queues.has(queue))
@@ -58,6 +68,11 @@ export function errorOf({ code, data }: MachineError): Error | undefined {
       );
     case "DataTooDeep":
       return error("InvalidInput", `the data of a job is nested more than ${refused.max} levels deep; flatten it`);
+    case "DateInSeconds":
+      return error(
+        "InvalidInput",
+        `at counts milliseconds, so ${refused.at} is a date in 1970; multiply seconds by 1000, or pass a Date`,
+      );
     case "TooManyQueues":
       return error(
         "QuotaExceeded",

@@ -37,16 +37,36 @@ export function schedule(execution: Execution, input: ScheduleInput): number {
 
   const keepsSlot = old !== undefined && isSameTiming(old, input);
   const firstSlot = everyMs === undefined ? (input.nextAt as number) : multipleUpTo(date, everyMs) + everyMs;
-  const nextAt = keepsSlot ? old.nextAt : firstSlot;
+  const carriesSlot = !keepsSlot && execution.rules.tracksSchedules && old !== undefined && isOwed(old, missed, date);
+  const nextAt = keepsSlot || carriesSlot ? old.nextAt : firstSlot;
+  const resumeAt = keepsSlot ? old.resumeAt : carriesSlot ? firstSlot : undefined;
+  // A call that does not say what made it changes nothing about that.
+  const madeBy = input.madeBy ?? (old?.queue === queue ? old.madeBy : undefined);
   tables.writeSchedule(name, {
     ...{ name, queue, data, dataBytes, cron, timeZone, everyMs, missed, key, attempts, backoffMs, nextAt },
     lastSlot: old?.lastSlot,
     order: keepsSlot ? old.order : tables.nextOrder(),
     // An offered slot comes again by its timer, which wakes a worker.
     isDue: !execution.rules.offersSlots && keepsSlot && old.isDue && old.queue === queue,
-    ...defined({ priority, group, timeLimitMs, overlap, buffers, lastJob: old?.lastJob }),
+    ...defined({ priority, group, timeLimitMs, overlap, buffers, lastJob: old?.lastJob, resumeAt, madeBy }),
   });
   return nextAt;
+}
+
+/** A slot that is skipped anyway would make the next one count as missed too. */
+function isOwed({ isDue, nextAt }: Schedule, missed: Schedule["missed"], date: number): boolean {
+  return (isDue || nextAt <= date) && (missed !== "skip" || date - nextAt <= MISSED_AFTER_MS);
+}
+
+/** The slots that have come and have no job yet. */
+export function dueSlotsOf(tables: Tables, name: string, date: number): number {
+  const queue = tables.queues.get(name);
+  if (queue === undefined) return 0;
+  // After a start, a query can come before the tick that marks the slots.
+  if ((tables.deadline ?? Infinity) > date) return queue.dueSchedules.size + queue.offeredSchedules.size;
+  let due = 0;
+  for (const [, row] of tables.schedules) if (row.queue === name && (row.isDue || row.nextAt <= date)) due++;
+  return due;
 }
 
 export function unschedule({ tables }: Execution, { name, queue }: ScheduleRef): boolean {
@@ -123,10 +143,15 @@ export function fire(execution: Execution, { name, queue, revision, slots }: Fir
   const dueAt = row.nextAt;
   // The date may have stepped back since the slot came.
   const date = Math.max(execution.date, dueAt);
+  const { resumeAt = 0, ...fired } = row;
   const { everyMs } = row;
-  const slot = everyMs === undefined ? slots.findLast((one) => one <= date) : multipleUpTo(date, everyMs);
+  // A slot that has survived an edit need not be a multiple.
+  const slot =
+    everyMs === undefined ? slots.findLast((one) => one <= date) : Math.max(dueAt, multipleUpTo(date, everyMs));
   if (slot === undefined || slot < dueAt) return false;
-  const next = everyMs === undefined ? slots.find((one) => one > date) : slot + everyMs;
+  const following = everyMs === undefined ? slots.find((one) => one > date) : multipleUpTo(date, everyMs) + everyMs;
+  // The worker may take the new timing's first slot for the surviving one, as other time zone data would place it.
+  const next = resumeAt > date ? resumeAt : following;
   if (next === undefined) return false;
 
   const isAfterGap = slot > dueAt || date - dueAt > MISSED_AFTER_MS;
@@ -135,7 +160,7 @@ export function fire(execution: Execution, { name, queue, revision, slots }: Fir
   const id = `${name}@${slot}`;
   if (givesJob) insert(execution, row, { id, data: row.data, at: execution.date, slot });
   const last = givesJob && { lastSlot: slot, ...(execution.rules.recordsLastJob && { lastJob: id }) };
-  tables.writeSchedule(row.name, { ...row, ...last, nextAt: next, order: tables.nextOrder(), isDue: false });
+  tables.writeSchedule(row.name, { ...fired, ...last, nextAt: next, order: tables.nextOrder(), isDue: false });
   wakeForJobs(execution, queue);
   return true;
 }

@@ -98,10 +98,16 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     "declaring a schedule again passes over a due slot",
     [29],
     SCHEDULES,
-    "const nextAt = keepsSlot ? old.nextAt : firstSlot;",
+    "const nextAt = keepsSlot || carriesSlot ? old.nextAt : firstSlot;",
     "const nextAt = firstSlot;",
   ),
-  mutant("every second slot is missed", [29], SCHEDULES, ": slot + everyMs;", ": slot + 2 * everyMs;"),
+  mutant(
+    "every second slot is missed",
+    [29],
+    SCHEDULES,
+    "(date, everyMs) + everyMs;\n  //",
+    "(date, everyMs) + 2 * everyMs;\n  //",
+  ),
   mutant(
     "each worker that is woken fires a slot",
     [29],

@@ -287,8 +287,15 @@ export class JobModel {
         this.#add({ queue, attempts }, { id, added: true });
       }
     } else if (nextAt !== known.nextAt) this.#violated(29, `${name} moves to ${nextAt} without being fired`);
-    const jobs = Object.values(this.#ask("counts", queue) as JobCounts).reduce((sum, count) => sum + count);
+    const counted = Object.values(this.#ask("counts", queue) as JobCounts).reduce((sum, count) => sum + count);
+    // A slot that is still due counts as waiting. It stays due if the date steps back.
+    const jobs = !isFired && counted === this.slots + 1 && this.#isDue(queue) ? this.slots : counted;
     if (jobs !== this.slots) this.#violated(29, `${this.slots} slots of ${name} have given ${jobs} jobs`);
+  }
+
+  #isDue(queue: string): boolean {
+    const { waiting } = this.#ask("counts", queue) as JobCounts;
+    return waiting > (this.#ask("list", { queue, state: "waiting", limit: 1000 }) as JobPage).jobs.length;
   }
 
   #compare(model: ModelJob): void {

@@ -239,6 +239,7 @@ export function jobCalls(g: Generator) {
       ...runOptions(),
       missed: maybe("once", "skip"),
       overlap: maybe("allow", "skip"),
+      ...(g.versions[JOBS] >= 6 && maybe({ madeBy: pick("schedule", "setSchedules") })),
       fits: maybe(true, false),
     };
     run("schedule", { ...input, replaces: seldom("q") ?? ask("getSchedule", input.name)?.schedule?.queue });
