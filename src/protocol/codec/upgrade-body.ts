@@ -15,10 +15,7 @@ export interface UpgradeBody {
   readonly to: readonly MachineVersion[];
 }
 
-/**
- * Marks a machine that the entry adds. It is not 0, because release 0.1.0 accepts only positive numbers here. That
- * release must be able to decode the entry, so that it reports the missing machine instead of a corrupt log.
- */
+/** Marks a machine that the entry adds. Stored logs hold this number, so it cannot change. */
 const ABSENT = Number.MAX_SAFE_INTEGER;
 
 const schema: Schema<[string, number, number][]> = v.array(v.strictTuple([name, positive, positive]));
