@@ -28,17 +28,6 @@ function renderFolds(markdown) {
   });
 }
 
-/** The only other HTML is the empty `a` that keeps the old anchor of a renamed heading. */
-function renderFormerAnchors(markdown) {
-  markdown.inline.ruler.push("former_anchor", (state, isSilent) => {
-    const [anchor] = state.src.slice(state.pos).match(/^<a id="[\w-]+"><\/a>/) ?? [];
-    if (anchor === undefined) return false;
-    if (!isSilent) state.push("html_inline", "", 0).content = anchor;
-    state.pos += anchor.length;
-    return true;
-  });
-}
-
 export default {
   title: "viewstamp",
   description,
@@ -54,7 +43,7 @@ export default {
     html: false,
     attrs: { disable: true },
     anchor: { slugify },
-    config: (markdown) => markdown.use(renderCode).use(renderFolds).use(renderFormerAnchors),
+    config: (markdown) => markdown.use(renderCode).use(renderFolds),
   },
   // Mermaid is large, and only pages with a diagram load it.
   shouldPreload: (link) => /\/(framework|theme)\.|\.md\./.test(link),
