@@ -49,19 +49,28 @@ export const SIGNALS_PASSED: string =
 export const signalDetails: readonly string[] = [
   SIGNALS_PASSED,
   "On Windows, stopping the command terminates it and its child processes at once.",
-  "If viewstamp itself gets SIGKILL or SIGSTOP, the command keeps running, and only the fencing token protects your data.",
+  "If viewstamp itself is killed, a watchdog stops the command and its descendants before the lock passes on. After " +
+    "SIGSTOP, and on Windows, they keep running, and only the fencing token protects your data.",
 ];
 
 /** How long the holder's command may run, and how long it may take to exit after SIGTERM. */
 export interface CommandTimes {
   readonly maxHoldMs: number | undefined;
   readonly graceMs: number;
+  /** The grace period if `viewstamp` itself is killed. It ends before the lock can pass on. */
+  readonly orphanGraceMs?: number | undefined;
 }
 
+const DEFAULT_TTL_MS = "10000";
+
 export function timesOf(args: Arguments): CommandTimes {
+  const graceMs = args.number("grace-ms", 5000, 0, MAX_TIMEOUT_MS);
+  // The last keep-alive may be a third of the TTL old. `ttlOf` refuses a TTL that is no number.
+  const heldMs = Number(args.text("ttl-ms", DEFAULT_TTL_MS)) / 2 + lockDelayOf(args, { graceMs });
   return {
     maxHoldMs: args.has("max-hold-ms") ? waitOf(args, "max-hold-ms") : undefined,
-    graceMs: args.number("grace-ms", 5000, 0, MAX_TIMEOUT_MS),
+    graceMs,
+    orphanGraceMs: Math.min(graceMs, heldMs),
   };
 }
 
@@ -76,7 +85,7 @@ export function clientLimitOf({ maxHoldMs, graceMs }: CommandTimes): { readonly 
  * A command that has lost its lock may run on for its grace period, so by default the next holder waits that long.
  * Windows has no grace period, and a shared lock cannot have a delay.
  */
-export function lockDelayOf(args: Arguments, { graceMs }: CommandTimes): number {
+export function lockDelayOf(args: Arguments, { graceMs }: Pick<CommandTimes, "graceMs">): number {
   const defaultMs = process.platform === "win32" || args.has("shared") ? 0 : Math.min(graceMs, MAX_LOCK_DELAY_MS);
   return args.number("lock-delay-ms", defaultMs, 0, MAX_LOCK_DELAY_MS);
 }
@@ -157,7 +166,7 @@ export async function closing(locks: ClusterLocks, work: () => Promise<number>):
  * refuses to send.
  */
 async function ttlOf(args: Arguments, access: ClusterAccess): Promise<number> {
-  const text = args.text("ttl-ms", "10000");
+  const text = args.text("ttl-ms", DEFAULT_TTL_MS);
   const ttlMs = Number(text);
   const [min, max] = CORE_OPTIONS.minSessionTtlMs.range;
   if (ttlMs >= min && ttlMs <= max) return ttlMs;

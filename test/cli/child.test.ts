@@ -1,4 +1,5 @@
 // The command of `lock` and `elect`: it ends with the lock, and whatever it has started with it.
+import { spawn } from "node:child_process";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
@@ -8,9 +9,11 @@ import { WindowsSupervisor } from "../../src/cli/child/windows.ts";
 import { runHolding } from "../../src/cli/commands/lock.ts";
 import { catchableSignals } from "../../src/cli/signals.ts";
 import { ClusterLocks } from "../../src/locks/cluster-locks.ts";
+import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import { FakeCore, FakeLockService } from "../locks/fake-lock-service.ts";
 import { inTime, watch } from "../locks/support.ts";
+import { root } from "../runtimes.ts";
 import { at, folder, isAlive, print, printed, run, sleep, written } from "./child-support.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
 
@@ -35,6 +38,32 @@ for (const terminal of ["stdout", undefined] as const) {
     }
   });
 }
+
+for (const terminal of ["stdout", undefined] as const)
+  test(`a killed holder's command ends with all its descendants, with a terminal on ${terminal}`, async () => {
+    const file = join(folder, `orphans ${terminal}`);
+    // An orphan, a child in a session of its own, and a child without the marker. Only the command heeds SIGTERM.
+    const deaf = (name) => `sh -c 'trap "" TERM; echo $$ > "$0"; exec sleep 60' "$FILE.${name}"`;
+    const script = `trap 'echo told > "$FILE.told"; exit' TERM; (${deaf("orphan")} &); setsid ${deaf("apart")} &
+      env -i PATH="$PATH" ${deaf("bare")} & echo $$ > "$FILE.command"; wait`;
+    const program = `import { runChild } from "./src/cli/child/run.ts"; process.stdout.isTTY = ${terminal !== undefined};
+      void runChild(["sh", "-c", process.env.SCRIPT], { env: {}, graceMs: 300, orphanGraceMs: 300, print: console.error });
+      console.log("watched");`;
+    const env = { ...process.env, FILE: file, SCRIPT: script };
+    const holder = spawn("node", ["--import", "tsx", "--input-type=module", "-e", program], { env, cwd: root });
+    const names = ["command", "orphan", "apart", "bare"];
+    const pids = (
+      await within(60_000, "the processes", Promise.all(names.map((name) => written(`${file}.${name}`))))
+    ).map(Number);
+    try {
+      await within(60_000, "the watchdog", new Promise((resolve) => holder.stdout.once("data", resolve)));
+      holder.kill("SIGKILL");
+      await until("all of them have ended", () => !pids.some(isAlive), 20_000);
+      assert.is(await written(`${file}.told`), "told");
+    } finally {
+      for (const pid of pids.filter(isAlive)) process.kill(pid, "SIGKILL");
+    }
+  });
 
 test("a stopped command is over only when its descendants have exited", async () => {
   const file = join(folder, "last words");

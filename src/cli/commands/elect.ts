@@ -79,7 +79,7 @@ async function firstTermOf(election: Election): Promise<Leadership | undefined> 
 async function lead(
   stand: () => Candidacy,
   command: readonly string[],
-  { maxHoldMs, graceMs }: CommandTimes,
+  { maxHoldMs, ...graces }: CommandTimes,
   terminal: Terminal,
 ): Promise<number> {
   let { election, elected } = stand();
@@ -104,7 +104,7 @@ async function lead(
       terminal.message(`viewstamp: elected as the leader of "${election.name}", term ${term}`);
       const env = { VIEWSTAMP_ELECTION: election.name, VIEWSTAMP_TERM: String(term) };
       stop = stopOf(signal, maxHoldMs);
-      const outcome = await runChild(command, { env, signal: stop.signal, graceMs, print: terminal.message });
+      const outcome = await runChild(command, { env, signal: stop.signal, ...graces, print: terminal.message });
       stop.release();
       isRunning = false;
       if (outcome.startError !== "") terminal.message(`viewstamp: cannot run ${command[0]}: ${outcome.startError}`);

@@ -132,7 +132,7 @@ export async function runHolding(
   locks: ClusterLocks,
   held: AcquiredLocks,
   command: readonly string[],
-  { maxHoldMs, graceMs }: CommandTimes,
+  { maxHoldMs, ...graces }: CommandTimes,
   terminal: Terminal,
 ): Promise<number> {
   const { signal } = held;
@@ -140,7 +140,7 @@ export async function runHolding(
   skipDelayAtLimit(held);
   const stop = stopOf(signal, maxHoldMs);
   const env = environmentOf(held);
-  const outcome = await runChild(command, { env, signal: stop.signal, graceMs, print: terminal.message });
+  const outcome = await runChild(command, { env, signal: stop.signal, ...graces, print: terminal.message });
   stop.release();
   if (outcome.startError !== "") terminal.message(`viewstamp: cannot run ${command[0]}: ${outcome.startError}`);
   if (signal.aborted) {

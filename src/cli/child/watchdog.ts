@@ -1,0 +1,74 @@
+/**
+ * Stops a command whose `viewstamp` was killed. SIGKILL cannot be caught, so a shell waits for this process's end of a
+ * pipe to close. A shell needs little memory, and still works when a lack of memory caused the kill.
+ * @module
+ */
+import { spawn } from "node:child_process";
+import type { SupervisedProcess } from "./posix.ts";
+
+/**
+ * Finds the processes as `treeOf` does. `tree` lists the live ones, and forgets an id before the system can reuse it.
+ * `ps` shows no environment, so only /proc reveals the orphans at a terminal.
+ */
+const SCRIPT = `
+command=$1 group=$2 marker=$3 seconds=$4 tree=$1
+read -r stat </proc/$PPID/stat && set -- \${stat##*) } && session=$4
+read -r _
+
+processes() {
+  [ -n "$session" ] || { ps -A -o pid= -o ppid= -o pgid= -o state=; return; }
+  for folder in /proc/[0-9]*; do
+    read -r stat <"$folder/stat" || continue
+    set -- \${stat##*) }
+    parent=$2
+    [ "$4" = "$session" ] && grep -qF "$marker" "$folder/environ" && parent=marked
+    echo "\${folder#/proc/} $parent $3 $1"
+  done
+}
+
+find_tree() {
+  table=$(processes) before=
+  until [ "$tree" = "$before" ]; do
+    before=$tree
+    tree=$(echo "$table" | while read -r id parent its_group state; do
+      case $state in [ZX]*) continue ;; esac
+      case " $before marked group$group " in *" $id "* | *" $parent "* | *" group$its_group "*) printf '%s ' "$id" ;; esac
+    done)
+  done
+}
+
+find_tree
+if [ "$group" = "$command" ]; then kill -s TERM -- "-$group"; else kill -s TERM $tree; fi
+sleep "$seconds" &
+timer=$!
+while [ -n "$tree" ] && kill -0 $timer; do sleep 0.1; find_tree; done
+kill $timer
+[ -z "$tree" ] && exit
+[ "$group" = "$command" ] && kill -s KILL -- "-$group"
+kill -s KILL $tree
+`;
+
+/** Returns the function that dismisses the watchdog. `failed` is called if it cannot start. */
+export function startWatchdog(
+  { pid, detached, marker, graceMs }: Omit<SupervisedProcess, "refused">,
+  failed: (error: Error) => void,
+): () => void {
+  const args = [
+    "-c",
+    SCRIPT,
+    "viewstamp-watchdog",
+    `${pid}`,
+    detached ? `${pid}` : "none",
+    marker,
+    `${graceMs / 1000}`,
+  ];
+  try {
+    // In a session of its own, the watchdog survives a kill of this process's whole group.
+    const shell = spawn("/bin/sh", args, { stdio: ["pipe", "ignore", "ignore"], detached: true });
+    shell.on("error", failed).unref();
+    return () => void shell.kill("SIGKILL");
+  } catch (error) {
+    failed(error as Error);
+    return () => {};
+  }
+}
