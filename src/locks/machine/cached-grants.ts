@@ -39,7 +39,7 @@ export function settle(table: LockTable, session: SessionId, settlement: Settlem
   );
   for (const grant of grants) table.enter(grant, name);
   table.leave(session, name);
-  const holders = lock.holders.flatMap((holder) => (holder === cached ? grants : [holder]));
+  const holders = lock.holders.without(cached).plus(grants);
   table.put(name, { ...lock, holders });
   grantWaiters(table, [name], at);
   return true;
@@ -69,7 +69,7 @@ function checkUses(lock: Lock, cached: Grant, { name, xid, uses }: Settlement, a
 /** The numbers of the session's requests at this lock. A set, because thousands of uses may be checked against it. */
 function numbersIn({ holders, queue, stolen, declined }: Lock, session: SessionId): ReadonlySet<number> {
   const numbers = new Set<number>();
-  for (const all of [holders, queue, stolen, declined])
+  for (const all of [holders.ofSession(session), queue, stolen.ofSession(session), declined])
     for (const one of all) if (one.session === session) numbers.add(one.xid);
   return numbers;
 }
@@ -86,10 +86,9 @@ export function survey(table: LockTable, grants: readonly CachedGrantId[], at: L
   let asked = 0;
   for (const { name, session, xid } of grants) {
     const lock = table.get(name);
-    const cached = lock.holders.find((one) => one.session === session && one.xid === xid && one.keep > 0 && !one.asked);
-    if (cached === undefined) continue;
-    const holders = lock.holders.flatMap((one) => (one === cached ? revoke(name, [cached], "query", at) : [one]));
-    table.put(name, { ...lock, holders });
+    const cached = lock.holders.get(session, xid);
+    if (cached === undefined || cached.keep === 0 || cached.asked) continue;
+    table.put(name, { ...lock, holders: revoke(name, lock.holders, "query", at) });
     asked++;
   }
   return asked;
@@ -100,12 +99,8 @@ export function outstandingNotices(table: LockTable, session: SessionId): LockNo
   const notices: LockNotice[] = [];
   for (const name of table.eachNameOf(session)) {
     const lock = table.get(name);
-    for (const grant of lock.holders) {
-      if (grant.session === session) notices.push(...noticesAbout(name, grant, lock));
-    }
-    for (const { session: holder, xid, token } of lock.stolen) {
-      if (holder === session) notices.push({ type: "stolen", name, xid, token });
-    }
+    for (const grant of lock.holders.ofSession(session)) notices.push(...noticesAbout(name, grant, lock));
+    for (const { xid, token } of lock.stolen.ofSession(session)) notices.push({ type: "stolen", name, xid, token });
     for (const { session: requester, xid } of lock.declined) {
       if (requester === session) notices.push({ type: "declined", name, xid });
     }
@@ -121,5 +116,6 @@ function* noticesAbout(name: string, grant: Grant, { queue }: Lock): Generator<L
 }
 
 function cachedGrant({ holders }: Lock, session: SessionId, { xid, token }: GrantId): Grant | undefined {
-  return holders.find((one) => one.session === session && one.xid === xid && one.token === token && one.keep > 0);
+  const grant = holders.get(session, xid);
+  return grant?.token === token && grant.keep > 0 ? grant : undefined;
 }

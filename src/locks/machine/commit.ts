@@ -12,8 +12,8 @@ import type { Grant, LockStep, LockTable } from "./state.ts";
  * because it is the only holder and `refill` leaves no record.
  */
 export function grantHeld(table: LockTable, { name, session, token }: Holding): Grant | undefined {
-  const { holders } = table.get(name);
-  return holders.find((one) => one.session === session && (one.keep > 0 ? one.token <= token : one.token === token));
+  const own = table.get(name).holders.ofSession(session);
+  return own.find((one) => (one.keep > 0 ? one.token <= token : one.token === token));
 }
 
 /** The queues advance once, at the end. Tokens derive from the log index, so a second round would repeat them. */

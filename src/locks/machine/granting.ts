@@ -3,6 +3,7 @@
  * @module
  */
 
+import { Grants } from "./grants.ts";
 import type { TokenBlock } from "./messages.ts";
 import { NameMap, NameSet } from "./name-map.ts";
 import {
@@ -126,11 +127,12 @@ function preempt(table: LockTable, name: string, search: DependencySearch, grant
   const steal = firstSteal(lock);
   if (steal === undefined || (mayBeUnused(table, name, steal, search) && stealDeadline(lock)! > at.now)) return false;
   const justGranted = granted.byLock.get(name) ?? [];
-  const known = lock.holders.slice(0, lock.holders.length - justGranted.length + countPreempted(justGranted));
+  const holders = [...lock.holders];
+  const known = holders.slice(0, holders.length - justGranted.length + countPreempted(justGranted));
   notifyStolen(name, known, at);
   const queue = lock.queue.without((one) => one === steal).plusAt(0, steal);
-  const stolen = [...lock.stolen, ...lock.holders];
-  table.put(name, { ...lock, holders: [], queue, stolen, barred: undefined });
+  const stolen = lock.stolen.plus(holders);
+  table.put(name, { ...lock, holders: Grants.EMPTY, queue, stolen, barred: undefined });
   grantHead(table, name, 1, granted, at);
   return true;
 }
@@ -189,13 +191,13 @@ function grantHead(table: LockTable, name: string, count: number, granted: Grant
   else for (const waiter of waiters) before.push(waiter);
   const used = at.hasFeature?.("consecutiveTokens") ? tokensUsed(lock, at) : undefined;
   const grants = waiters.map((waiter, index) => grantOf(waiter, at, true, used === undefined ? 0 : used + index));
-  table.put(name, { ...lock, holders: [...lock.holders, ...grants], queue });
+  table.put(name, { ...lock, holders: lock.holders.plus(grants), queue });
 }
 
 /** An entry that ends several leases advances a queue once for each. Both lists have their newest grant last. */
 function tokensUsed({ holders, stolen }: Lock, at: LockStep): number {
   const through = (grant: Grant | undefined): number => (grant ? Number(grant.token - firstToken(at)) + 1 : 0);
-  return Math.max(0, through(holders.at(-1)), through(stolen.at(-1)));
+  return Math.max(0, through(holders.last(1)[0]), through(stolen.last(1)[0]));
 }
 
 /** Notifies in grant order, so that a whole group arrives before later grants. Then notifies preempted holders. */
@@ -224,14 +226,14 @@ function notifyAll(table: LockTable, { byLock, batches }: Granted, at: LockStep)
  */
 function shareTokens(table: LockTable, name: string, granted: readonly Waiter[], at: LockStep): readonly Grant[] {
   const lock = table.get(name);
-  if (granted.length === 1) return lock.holders.slice(-1);
+  if (granted.length === 1) return lock.holders.last(1);
   const preempted = countPreempted(granted);
   if (at.hasFeature?.("consecutiveTokens"))
-    return [...lock.stolen.slice(lock.stolen.length - preempted), ...lock.holders.slice(preempted - granted.length)];
+    return [...lock.stolen.last(preempted), ...lock.holders.last(granted.length - preempted)];
   const part = Math.floor(TOKENS_PER_ENTRY / granted.length);
   const grants = granted.map((waiter, index) => grantOf(waiter, at, true, index * part, part));
-  const holders = [...lock.holders.slice(0, preempted - granted.length), ...grants.slice(preempted)];
-  const stolen = [...lock.stolen.slice(0, lock.stolen.length - preempted), ...grants.slice(0, preempted)];
+  const holders = Grants.of([...lock.holders].slice(0, preempted - granted.length)).plus(grants.slice(preempted));
+  const stolen = Grants.of([...lock.stolen].slice(0, lock.stolen.length - preempted)).plus(grants.slice(0, preempted));
   table.put(name, { ...lock, holders, stolen });
   return grants;
 }
@@ -240,7 +242,7 @@ function notifyGranted(name: string, grants: readonly Grant[], at: LockStep): vo
   for (const { session, xid, token, keep } of grants) at.notify(session, { type: "granted", name, xid, token, keep });
 }
 
-export function notifyStolen(name: string, preempted: readonly Grant[], at: LockStep): void {
+export function notifyStolen(name: string, preempted: Iterable<Grant>, at: LockStep): void {
   for (const { session, xid, token } of preempted) at.notify(session, { type: "stolen", name, xid, token });
 }
 

@@ -33,7 +33,7 @@ export function listPage(table: LockTable, from: ListCursor, ctx: QueryContext):
 }
 
 export function exclusiveHolder(table: LockTable, name: string): ExclusiveHolder | undefined {
-  const [holder] = table.get(name).holders;
+  const holder = table.get(name).holders.first;
   if (holder?.mode !== "exclusive") return undefined;
   const { session, owner, token, keep, xid } = holder;
   return { session, owner, token, ...(keep > 0 && { kept: xid }) };

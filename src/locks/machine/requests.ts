@@ -6,6 +6,7 @@
 import { MachineError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { grantOf, grantWaiters, notifyStolen } from "./granting.ts";
+import { Grants } from "./grants.ts";
 import type {
   AcquireAllReply,
   AcquireReply,
@@ -74,7 +75,7 @@ export function acquire(table: LockTable, session: SessionId, wanted: Acquisitio
 export function willQueue(table: LockTable, input: unknown): boolean {
   const { name, how } = (input ?? {}) as Partial<Record<keyof Acquisition, unknown>>;
   if (how !== "wait" || typeof name !== "string") return false;
-  const holder = table.get(name).holders[0];
+  const holder = table.get(name).holders.first;
   return holder?.mode === "exclusive" && isUncached(holder);
 }
 
@@ -140,7 +141,7 @@ function grantNow(table: LockTable, name: string, waiter: Waiter, at: LockStep):
   const grant = grantOf(waiter.keeps && lock.holders.length > 0 ? { ...waiter, keeps: false } : waiter, at, false);
   table.waits.add(at.now - waiter.since);
   table.enter(waiter, name);
-  table.put(name, { ...lock, holders: lock.holders.length === 0 ? [grant] : [...lock.holders, grant] });
+  table.put(name, { ...lock, holders: lock.holders.plus([grant]) });
   return granted(grant);
 }
 
@@ -201,8 +202,8 @@ function stealLock(table: LockTable, name: string, waiter: Waiter, at: LockStep)
   const grant = grantOf({ ...waiter, keeps: waiter.keeps && lock.queue.length === 0 }, at, false);
   table.enter(waiter, name);
   table.waits.add(at.now - waiter.since);
-  const stolen = [...lock.stolen, ...lock.holders];
-  table.put(name, { ...lock, holders: [grant], stolen, barred: undefined });
+  const stolen = lock.stolen.plus([...lock.holders]);
+  table.put(name, { ...lock, holders: Grants.of([grant]), stolen, barred: undefined });
   grantWaiters(table, [name], at);
   notifyStolen(name, lock.holders, at);
   return granted(grant);
@@ -212,14 +213,18 @@ function stealLock(table: LockTable, name: string, waiter: Waiter, at: LockStep)
 export function release(table: LockTable, session: SessionId, grant: GrantId, at: LockStep): ReleaseReply {
   if (!table.mayHave(session, grant.name, grant.xid)) return "none";
   const lock = table.get(grant.name);
-  const matches = (one: Grant): boolean =>
-    one.session === session && one.xid === grant.xid && one.token === grant.token;
-  const holders = except(lock.holders, matches);
-  const stolen = except(lock.stolen, matches);
-  if (holders === lock.holders && stolen === lock.stolen) return "none";
-  recordHold(table, lock.holders.find(matches), at);
-  removeRequest(table, grant.name, session, { ...lock, holders, stolen }, at);
-  return stolen === lock.stolen ? "held" : "stolen";
+  const held = lock.holders.get(session, grant.xid);
+  const own = held ?? lock.stolen.get(session, grant.xid);
+  if (own?.token !== grant.token) return "none";
+  recordHold(table, held, at);
+  removeRequest(
+    table,
+    grant.name,
+    session,
+    { ...lock, holders: lock.holders.without(own), stolen: lock.stolen.without(own) },
+    at,
+  );
+  return held === undefined ? "stolen" : "held";
 }
 
 /** Removes a holder. The caller advances the queue. */
@@ -227,7 +232,7 @@ export function removeGrant(table: LockTable, name: string, grant: Grant, at: Lo
   const lock = table.get(name);
   recordHold(table, grant, at);
   table.leave(grant.session, name);
-  table.put(name, { ...lock, holders: except(lock.holders, (one) => one === grant) });
+  table.put(name, { ...lock, holders: lock.holders.without(grant) });
 }
 
 /** The cluster cannot tell how long a cached lock was in use. */
@@ -249,11 +254,14 @@ export function cancel(table: LockTable, session: SessionId, { name, xid }: Requ
     grantWaiters(table, leaveGroup(table, session, waiter.group), at);
     return "waiting";
   }
-  const rest = waiter === undefined ? without(lock, matches) : { ...lock, queue: lock.queue.withoutAt(index) };
+  const rest =
+    waiter === undefined
+      ? without(lock, matches, (grants) => grants.without({ session, xid }))
+      : { ...lock, queue: lock.queue.withoutAt(index) };
   if (rest === undefined) return "none";
   removeRequest(table, name, session, rest, at);
   if (waiter !== undefined) return "waiting";
-  return lock.holders.some(matches) ? "held" : "none";
+  return lock.holders.get(session, xid) === undefined ? "none" : "held";
 }
 
 /** Removes a group from all of its queues, and returns the names of its locks. */
@@ -286,10 +294,11 @@ export function endSession(table: LockTable, session: SessionId, isLost: boolean
   const names: string[] = [];
   for (const name of table.eachNameOf(session)) {
     const lock = table.get(name);
-    const rest = without(lock, isOwn);
+    const rest = without(lock, isOwn, (grants) => grants.withoutSession(session));
     if ((rest ?? lock).queue.length > 0) names.push(name);
-    for (const holder of lock.holders) if (isOwn(holder)) recordHold(table, holder, at);
-    const delay = isLost ? delayAfter(lock.holders.find(isOwn), at) : undefined;
+    const held = lock.holders.ofSession(session);
+    for (const holder of held) recordHold(table, holder, at);
+    const delay = isLost ? delayAfter(held[0], at) : undefined;
     if (rest !== undefined) table.put(name, { ...rest, barred: delay ?? rest.barred });
   }
   for (const group of table.groups.of(session)) table.groups.delete(session, group);
@@ -318,7 +327,7 @@ function granted({ token, keep }: Grant): AcquireReply {
 /** The current state of a known request, which makes `acquire` idempotent. */
 export function statusOf(lock: Lock, session: SessionId, xid: number): AcquireReply | undefined {
   const matches = (one: Named): boolean => one.session === session && one.xid === xid;
-  const grant = lock.holders.find(matches) ?? lock.stolen.find(matches);
+  const grant = lock.holders.get(session, xid) ?? lock.stolen.get(session, xid);
   if (grant !== undefined) return granted(grant);
   if (lock.declined.some(matches)) return { status: "unavailable" };
   // `isOpen: true` is always safe: a client that needs the exact answer sends `inquire`.
@@ -338,12 +347,12 @@ function blockOf(reply: AcquireReply | undefined): { readonly token: bigint; rea
   return reply?.status === "granted" ? { token: reply.token, keep: reply.keep } : null;
 }
 
-/** The lock without these requests, or `undefined` if there were none. */
-function without(lock: Lock, matches: (one: Named) => boolean): Lock | undefined {
+/** The lock without these requests, or `undefined` if there were none. `others` removes them from a list of grants. */
+function without(lock: Lock, matches: (one: Named) => boolean, others: (grants: Grants) => Grants): Lock | undefined {
   const rest: Lock = {
-    holders: except(lock.holders, matches),
+    holders: others(lock.holders),
     queue: lock.queue.without(matches),
-    stolen: except(lock.stolen, matches),
+    stolen: others(lock.stolen),
     declined: except(lock.declined, matches),
     barred: lock.barred,
   };

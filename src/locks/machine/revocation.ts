@@ -7,11 +7,11 @@
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
+import { Grants } from "./grants.ts";
 import type { Request } from "./messages.ts";
 import { NameMap, NameSet } from "./name-map.ts";
 import { WaitQueue } from "./queue.ts";
 import {
-  type Grant,
   isCachedByOther,
   isSteal,
   isUncached,
@@ -188,8 +188,9 @@ export function requestUsage(
     for (const other of waitsAt === undefined ? from.keys() : [name]) {
       asked.add(other);
       const lock = table.get(other);
-      if (lock.holders.some((one) => !isUncached(one) && !one.asked))
-        table.put(other, { ...lock, holders: revokeUnasked(other, lock.holders, at) });
+      const { first } = lock.holders;
+      if (first !== undefined && !isUncached(first) && !first.asked)
+        table.put(other, { ...lock, holders: revoke(other, lock.holders, "urgent", at) });
     }
   }
 }
@@ -253,19 +254,13 @@ export function locksOf(table: LockTable, name: string, { session, group }: Wait
  */
 type RevokeReason = "waiter" | "urgent" | "query";
 
-/** Sends `revoke` for each cached grant, and returns the updated holders. */
-export function revoke(name: string, holders: readonly Grant[], reason: RevokeReason, at: LockStep): readonly Grant[] {
-  return holders.map((holder) => {
-    if (isUncached(holder)) return holder;
-    const { session, xid, token } = holder;
-    const asked = holder.asked || reason !== "waiter";
-    const watched = holder.asked ? holder.watched : reason === "query";
-    at.notify(session, { type: "revoke", name, xid, token, answer: asked, isWanted: !watched });
-    return { ...holder, asked, watched };
-  });
-}
-
-/** Revokes the cached grants whose clients have not been asked for their uses yet, and returns the updated holders. */
-function revokeUnasked(name: string, holders: readonly Grant[], at: LockStep): readonly Grant[] {
-  return holders.flatMap((holder) => (holder.asked ? [holder] : revoke(name, [holder], "urgent", at)));
+/** Sends `revoke` if the lock is cached, and returns the updated holders. A cached grant is the only holder. */
+export function revoke(name: string, holders: Grants, reason: RevokeReason, at: LockStep): Grants {
+  const holder = holders.first;
+  if (holder === undefined || isUncached(holder)) return holders;
+  const { session, xid, token } = holder;
+  const asked = holder.asked || reason !== "waiter";
+  const watched = holder.asked ? holder.watched : reason === "query";
+  at.notify(session, { type: "revoke", name, xid, token, answer: asked, isWanted: !watched });
+  return Grants.of([{ ...holder, asked, watched }]);
 }

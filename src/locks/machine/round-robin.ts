@@ -28,7 +28,7 @@ export function queuePosition(table: LockTable, name: string, waiter: Waiter): n
   const open = queue.slice(0, countOpen(table, name));
   // A shared grant or permit does not count as one of its client's requests. Other clients come and go while it lasts,
   // and would overtake that client's next request forever.
-  const exclusiveHolder = lock.holders[0]?.mode === "exclusive" ? lock.holders[0].session : undefined;
+  const exclusiveHolder = lock.holders.first?.mode === "exclusive" ? lock.holders.first.session : undefined;
   const waiting = countWaiting(table, name, lock, waiter.session);
   // Without caching, an open shared request would hold the lock and an `ifAvailable` one would be decided, so neither
   // counts.
@@ -44,7 +44,7 @@ export function queuePosition(table: LockTable, name: string, waiter: Waiter): n
     const round = rounds.get(one.session) ?? 0;
     if (index >= open.length || !isSharing(one)) rounds.set(one.session, round + 1);
     // A grant from a `steal` does not push back the requests that its client made earlier.
-    const held = one.session === exclusiveHolder && one.xid > lock.holders[0]!.xid ? 1 : 0;
+    const held = one.session === exclusiveHolder && one.xid > lock.holders.first!.xid ? 1 : 0;
     return index >= from && round + held > own;
   };
   const index = queue.findIndex(isOvertaken);
@@ -60,7 +60,7 @@ function hasLaterRound(table: LockTable, name: string, lock: Lock, own: number):
   // With so many requests outside the queue, scanning the queue is cheaper than the count below.
   if (lock.holders.length + lock.stolen.length + lock.declined.length > lock.queue.length) return true;
   const notQueued = new Map<SessionId, number>();
-  for (const all of [lock.holders[0]?.mode === "exclusive" ? [] : lock.holders, lock.stolen, lock.declined])
+  for (const all of [lock.holders.first?.mode === "exclusive" ? [] : lock.holders, lock.stolen, lock.declined])
     for (const { session } of all) notQueued.set(session, (notQueued.get(session) ?? 0) + 1);
   for (const [session, more] of notQueued) {
     const requests = table.partsOf(session, name);
@@ -74,9 +74,8 @@ function isFixed(waiter: Waiter): boolean {
 }
 
 function countWaiting(table: LockTable, name: string, lock: Lock, session: SessionId): number {
-  let count = table.partsOf(session, name);
-  if (count > 0)
-    for (const all of [lock.holders, lock.stolen, lock.declined])
-      for (const one of all) if (one.session === session) count--;
-  return count;
+  const count = table.partsOf(session, name);
+  if (count === 0) return 0;
+  const declined = lock.declined.filter((one) => one.session === session).length;
+  return count - lock.holders.countOf(session) - lock.stolen.countOf(session) - declined;
 }

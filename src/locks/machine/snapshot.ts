@@ -115,7 +115,9 @@ function* allParts(locks: Iterable<[string, Lock]>): Generator<Part> {
   for (const [name, lock] of locks) yield* partsOf(name, lock);
 }
 
-function* partsOf(name: string, { holders, queue, stolen, declined, barred }: Lock): Generator<Part> {
+function* partsOf(name: string, lock: Lock): Generator<Part> {
+  const { queue, declined, barred } = lock;
+  const [holders, stolen] = [lock.holders.last(Infinity), lock.stolen.last(Infinity)];
   const longest = Math.max(holders.length, queue.length, stolen.length, declined.length, barred === undefined ? 0 : 1);
   const delay = barred === undefined ? null : delayToRow(barred);
   for (let from = 0; from < longest; from += REQUESTS_PER_PART) {
@@ -138,9 +140,9 @@ function addPart(table: LockTable, [name, holderRows, queueRows, stolenRows, dec
   const { holders, queue, stolen, declined, barred } = table.get(name);
   const waiters = queueRows.map(waiterFromRow);
   table.put(name, {
-    holders: joined(holders, holderRows.map(grantFromRow)),
+    holders: holders.plus(holderRows.map(grantFromRow)),
     queue: waiters.reduce((longer, waiter) => longer.plus(waiter), queue),
-    stolen: joined(stolen, stolenRows.map(grantFromRow)),
+    stolen: stolen.plus(stolenRows.map(grantFromRow)),
     declined: joined(
       declined,
       declinedRows.map(([session, xid]) => ({ session, xid })),

@@ -7,6 +7,7 @@ import type { SessionId } from "../../protocol/session.ts";
 import { VersionedMap } from "../../util/versioned-map.ts";
 import { Durations } from "./durations.ts";
 import { FlightTable } from "./flights.ts";
+import { Grants } from "./grants.ts";
 import { GroupTable } from "./groups.ts";
 import type { LockMode, LockNotice } from "./messages.ts";
 import { OnceTable } from "./once.ts";
@@ -75,11 +76,11 @@ export interface LockDelay {
  */
 export interface Lock {
   /** The holders. */
-  readonly holders: readonly Grant[];
+  readonly holders: Grants;
   /** The wait queue. */
   readonly queue: WaitQueue;
   /** Stolen grants. Their clients are notified until they release them. */
-  readonly stolen: readonly Grant[];
+  readonly stolen: Grants;
   /** Declined `ifAvailable` requests. Their clients are notified until they cancel them. */
   readonly declined: readonly Named[];
   /** The running lock delay, if any. */
@@ -87,7 +88,13 @@ export interface Lock {
 }
 
 export const NONE: readonly never[] = [];
-const EMPTY_LOCK: Lock = { holders: NONE, queue: WaitQueue.EMPTY, stolen: NONE, declined: NONE, barred: undefined };
+const EMPTY_LOCK: Lock = {
+  holders: Grants.EMPTY,
+  queue: WaitQueue.EMPTY,
+  stolen: Grants.EMPTY,
+  declined: NONE,
+  barred: undefined,
+};
 
 /** The number of a session's requests, by lock name and in total. No request has a higher number than `newest`. */
 interface SessionRequests {
@@ -275,7 +282,7 @@ export function conflicts(one: { readonly mode: LockMode }, other: { readonly mo
 
 /** Whether a request can be granted while the current holders keep the lock. */
 export function isCompatible({ holders, barred }: Lock, { mode, permits }: Pick<Waiter, "mode" | "permits">): boolean {
-  const [first] = holders;
+  const { first } = holders;
   if (barred !== undefined) return false;
   if (permits > 0) return holders.length < permits;
   return first === undefined || (isUncached(first) && mode === "shared" && first.mode === "shared");
@@ -289,11 +296,13 @@ export function isCompatible({ holders, barred }: Lock, { mode, permits }: Pick<
 export function isUsedAgainst(lock: Lock, waiter: Pick<Waiter, "session" | "mode" | "permits">): boolean {
   if (isCompatible(lock, waiter)) return false;
   if (waiter.permits > 0 || lock.barred !== undefined) return true;
-  return lock.holders.some((one) => (isUncached(one) || one.session === waiter.session) && conflicts(one, waiter));
+  // All holders have the same mode, and a cached grant is the only holder.
+  const { first } = lock.holders;
+  return first !== undefined && (isUncached(first) || first.session === waiter.session) && conflicts(first, waiter);
 }
 
 /** Whether another client has the lock cached, and so may not be using it. */
-export function isCachedByOther({ holders: [first] }: Lock, { session }: Pick<Waiter, "session">): boolean {
+export function isCachedByOther({ holders: { first } }: Lock, { session }: Pick<Waiter, "session">): boolean {
   return first !== undefined && !isUncached(first) && first.session !== session;
 }
 
@@ -320,7 +329,7 @@ export function isUncached({ keep }: Grant): boolean {
 
 /** The number of permits of a semaphore, 0 for a lock, or `undefined` if it has no holder or waiter. */
 export function permitsOf({ holders, queue }: Lock): number | undefined {
-  return (holders[0] ?? queue.first)?.permits;
+  return (holders.first ?? queue.first)?.permits;
 }
 
 function isHeldUp({ queue }: Lock): boolean {

@@ -29,8 +29,8 @@ export const COMMIT_MUTANTS: readonly Mutant[] = [
   mutant(
     "a stolen lock counts as held",
     [33, 12],
-    "const { holders } = table.get(name);",
-    "const holders = [...table.get(name).holders, ...table.get(name).stolen];",
+    "const own = table.get(name).holders.ofSession(session);",
+    "const own = [...table.get(name).holders.ofSession(session), ...table.get(name).stolen.ofSession(session)];",
     "src/locks/machine/commit.ts",
   ),
   mutant("the job stays running after its effects", [34, 27], "complete?.(ctx);", "void complete;"),
