@@ -53,6 +53,11 @@ export function withDowntime<Machine extends AnyMachine>(
   return withOwnParts(machine, { countDowntime: count as NonNullable<OwnParts["countDowntime"]> });
 }
 
+/** A command that is unknown until the cluster has the feature, as it is to the nodes of earlier releases. */
+export function introduced<Call extends (...args: never[]) => unknown>(since: Feature, call: Call): Call {
+  return Object.freeze(Object.assign(call.bind(undefined), call, { since })) as Call;
+}
+
 /** Registers the exported version of a built-in machine. No later release may raise `inheritedVersion`. */
 export function builtIn<Machine extends AnyMachine>(machine: Machine, inheritedVersion: number): Machine {
   const inherited = newestUpTo(chainOf(machine), inheritedVersion)!;

@@ -53,6 +53,8 @@ export interface Handler<Context> extends CommandDeclaration<unknown>, Hints<obj
   readonly schema: Schema;
   /** See `amended`. */
   readonly before?: { readonly feature: Feature; readonly released: Handler<Context> };
+  /** See `introduced`. */
+  readonly since?: Feature;
   /** See `withOperations`. */
   readonly operations?: (state: object) => unknown;
 }

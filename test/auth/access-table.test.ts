@@ -100,6 +100,7 @@ const calls: readonly Row[] = [
   ),
   command("locks.acquire with steal, under its own prefix", () => acquisition("shipping/a", { how: "steal" }), "admin"),
   command("locks.acquireAll", () => ({ ...group, names: ["shipping/a", LOCK] }), WRITE_LOCK),
+  command("locks.endGrants", ({ grant }) => ({ name: LOCK, tokens: [grant.token], isLast: true }), "admin"),
   command("locks.release", ({ grant }) => grant),
   command("locks.cancel", () => ({ name: LOCK, xid: 1 })),
   command("locks.settle", ({ grant }) => ({

@@ -115,6 +115,20 @@ program("lists holders and waiters, and steals", async () => {
   await Promise.all([ann!.close(), bob!.close()]);
 });
 
+program("steals with --token only from the holder that has it", async () => {
+  const [url] = await serve("--memory");
+  const steal = (token) => viewstamp("steal", "door", "--token", `${token}`, "--cluster", url);
+  await using ann = await connectLocks({ cluster: [url], owner: "ann" });
+  const [first, second] = await Promise.all([1, 2].map(() => ann.acquire("door", { mode: "shared" })));
+  assert.match((await steal(first.token)).out, new RegExp(`^door shared \\S+ ann \\S+ ${first.token}$`));
+  saysOnly(await steal(first.token), 5, /is not held with token \d+, so nothing was stolen/);
+  assert.is((await steal("1e3")).code, 2);
+  assert.equal(
+    (await ann.query()).held.map(({ token }) => token),
+    [second.token],
+  );
+});
+
 program("steals a lock, and does not mistake a semaphore of the same name for it", async () => {
   const [url] = await serve("--memory");
   const ann = await connectLocks({ cluster: [url], owner: "ann" });

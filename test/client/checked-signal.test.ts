@@ -56,6 +56,32 @@ test("a request is granted if its signal is a stub or a proxy", async () => {
   for (const signal of [stub, proxy]) assert.is(await app.locks.request("a", { signal }, () => "held"), "held");
 });
 
+test("listeners that read each other's signals each run once, to their end", () => {
+  const loss = new Error("lost");
+  let isLost = false;
+  const controllers = Array.from({ length: 3000 }, (_, n) =>
+    checkedController(() => isLost && controllers[n].abort(loss)),
+  );
+  const seen = controllers.map(() => []);
+  for (const [n, { signal }] of controllers.entries()) {
+    const next = controllers[(n + 1) % controllers.length].signal;
+    signal.addEventListener("abort", () => {
+      const read = [next.aborted, next.reason === loss];
+      assert.throws(
+        () => next.throwIfAborted(),
+        (error) => error === loss,
+      );
+      seen[n].push(read);
+    });
+  }
+  isLost = true;
+  assert.ok(controllers[0].signal.aborted);
+  assert.equal(
+    seen,
+    controllers.map(() => [[true, true]]),
+  );
+});
+
 needing(test, NODE)("the signal of a finished flight does not retain its callback", async () => {
   await using app = await openTest();
   const signals = [];

@@ -26,12 +26,16 @@ const linesOf = (kind: string, calls = {}) =>
 
 /** By machine and version, a line for each call, with the fields of its input. */
 export function callsOf({ builtInMachines, withSystem, gatewaySchemas, commitSchema }): Record<string, string[]> {
-  const versions = builtInMachines
-    .flatMap(chainOf)
-    .map(({ name, version, commands, queries }) => [
-      `${name} ${version}`,
-      [...linesOf("command", commands), ...linesOf("query", queries)].sort(),
-    ]);
+  const versions = builtInMachines.flatMap(chainOf).flatMap(({ name, version, commands, queries }) => {
+    // A command that is unknown until the cluster has a feature belongs to that feature, not to the version.
+    const of = (feature) =>
+      linesOf("command", Object.fromEntries(Object.entries(commands).filter(([, { since }]) => since === feature)));
+    const features = new Set(Object.values(commands).flatMap(({ since }) => since ?? []));
+    return [
+      [`${name} ${version}`, [...of(undefined), ...linesOf("query", queries)].sort()],
+      ...[...features].map((feature) => [`${name} ${version} with ${feature}`, of(feature).sort()]),
+    ];
+  });
   // The system machine's versions share these schemas, so they describe its newest version only.
   const { name, version } = withSystem(builtInMachines).at(-1);
   const system = linesOf("command", { ...gatewaySchemas(), commit: commitSchema }).sort();

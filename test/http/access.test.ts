@@ -47,6 +47,7 @@ const rows: readonly Row[] = [
   ["watchKeys", "GET /v1/watch?prefix=billing/&after=0", {}, "kv:read:billing/*"],
   ["acquireLock", "POST /v1/locks/billing/lock", {}, "locks:write:billing/lock"],
   ["acquireLock", "POST /v1/locks/shipping/lock", { body: { steal: true } }, "admin"],
+  ["stealLock", "DELETE /v1/locks/shipping/lock?token=1", {}, "admin"],
   ["listLocks", "GET /v1/locks", {}],
   ["listLocks", "GET /v1/locks?prefix=billing/", {}],
   ["listLocks", "GET /v1/locks?after=0:billing/lock", {}, "locks:read:billing/lock"],

@@ -80,6 +80,25 @@ test("a lease expires, a wait longer than the TTL does not expire the waiter, an
   assert.is(await api.outcome(`PUT /v1/leases/${thief.lease}`), "404 LockLost");
 });
 
+test("a steal by token ends that lease or that use of a cached lock, and no other", async () => {
+  const { cluster, api } = await start();
+  const steal = (token, init = {}) => api.ok(`DELETE /v1/locks/jobs/1?token=${token}`, init);
+  const share = () => api.ok(LOCK, { body: patient("reader", { mode: "shared" }) });
+  const [first, second] = [await share(), await share()];
+  assert.equal([await steal(first.token), await steal(first.token)], [{ stolen: true }, { stolen: false }]);
+  assert.is(await api.outcome(`PUT /v1/leases/${first.lease}`), "404 LockLost");
+  await api.ok(`DELETE /v1/leases/${second.lease}`);
+  for (const query of ["", "?token=", "?token=-1", "?token=1.5"])
+    assert.is(await api.outcome(`DELETE /v1/locks/jobs/1${query}`), "400 InvalidInput");
+
+  const locks = await connectLocks({ cluster: cluster.urls, cache: { minReuses: 0 } });
+  afterwards(() => locks.close());
+  await locks.request("jobs/1", () => {});
+  const { token } = await locks.acquire("jobs/1");
+  const init = { headers: { "Idempotency-Key": "steal" } };
+  assert.equal([await steal(token, init), await steal(token, init)], [{ stolen: true }, { stolen: true }]);
+});
+
 test("a waiter that disconnects leaves the queue, and its key can be used again", async () => {
   const { api } = await start();
   const { lease } = await api.ok(LOCK, { body: patient("holder") });

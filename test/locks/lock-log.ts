@@ -2,6 +2,7 @@
  * The real lock machine behind a log of one replica: what a cluster would do, without the cluster.
  * @module
  */
+import { withSystem } from "../../src/gateway/system.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import type { LockNotice } from "../../src/locks/machine/messages.ts";
 import { sliceTable } from "../../src/locks/machine/snapshot.ts";
@@ -20,8 +21,15 @@ export class LockLog {
   /** What the last entry told sessions. */
   told: Told[] = [];
   now = 0;
-  #machine: ReplicatedMachine = replicated(locks);
+  readonly level: number;
+  readonly #machine: ReplicatedMachine;
   #seqno = 0;
+
+  /** `level` is the feature level. */
+  constructor(level = 0) {
+    this.level = level;
+    this.#machine = replicated(level === 0 ? locks : withSystem(locks, level));
+  }
 
   /** Executes a command; throws what the client would throw. */
   apply(session: SessionId, command: string, input: unknown): unknown {
@@ -66,7 +74,7 @@ export class LockLog {
 
   /** Another replica, restored from these chunks and at the same place. */
   restored(chunks: readonly Uint8Array[]): LockLog {
-    const other = new LockLog();
+    const other = new LockLog(this.level);
     const restoration = other.#machine.restore();
     for (const chunk of chunks) restoration.chunk(chunk);
     restoration.finish();

@@ -161,6 +161,10 @@ export const RECIPES: Record<string, (d: Driver) => unknown> = {
   "locks.settle": (d) => settlement(d, 1),
   "locks.settle: shared": (d) => d.newSession() && settlement(d, 4000),
   "locks.refill": (d) => held(d, { keep: true }),
+  "locks.endGrants": (d) => {
+    const { name, token } = held(d);
+    return { name, tokens: [token], isLast: true };
+  },
   "locks.survey": (d) => {
     const { name, xid } = held(d, { keep: true });
     return [{ name, xid, session: d.session }];

@@ -20,6 +20,7 @@ const CONTENTS: Record<string, (value: Loose, row: (handle: number) => unknown) 
   VersionedMap: (map) => [map.size, ...map],
   SideTable: (table) => [table.size, table.bytes, ...table],
   SortedNames: (names) => [...names],
+  Grants: (grants) => [grants.length, grants.first, ...grants],
   WaitQueue: (queue) => [queue.$count, ...queue],
   // `newest` is only an upper bound.
   LockTable: (table) => ({

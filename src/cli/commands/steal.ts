@@ -3,9 +3,12 @@
  * @module
  */
 import { connectLocks } from "../../entry/locks.ts";
+import type { LockClient } from "../../locks/client/client.ts";
+import type { LockInfo } from "../../locks/client/types.ts";
+import { hasCode } from "../../protocol/errors.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
-import { exitCode } from "../exit-codes.ts";
+import { exitCode, UsageError } from "../exit-codes.ts";
 import { clientText, holderText, plain, unheldNotes } from "../output/locks-report.ts";
 
 export const steal: Command = {
@@ -13,16 +16,21 @@ export const steal: Command = {
   summary: "Take a lock from its holder, so that the next waiter gets it",
   positionals: ["NAME"],
   options: clientOptions({
+    token: { type: "string", value: "TOKEN", help: "take it only from the holder that has this fencing token" },
     "timeout-ms": timeoutOption,
     json: { type: "boolean", help: "print one JSON object, with tokens as strings" },
   }),
   details: [
     "Prints a line for each previous holder: name, mode, session, owner, age and token. A holder is notified but may " +
-      "keep working for a moment; only fencing tokens stop it. The exit code is 5 if the lock is not held.",
+      "keep working for a moment; only fencing tokens stop it. The exit code is 5 if the lock is not held, or has " +
+      "passed to another holder meanwhile.",
   ],
   run: async (args, terminal) => {
     const [name = ""] = args.positionals;
     const timeoutMs = timeoutOf(args);
+    const text = args.text("token", "0");
+    if (!/^\d{1,19}$/.test(text)) throw new UsageError("--token must be a fencing token, as viewstamp locks shows it");
+    const token = args.has("token") ? BigInt(text) : undefined;
     await using locks = await connectLocks({ ...accessOf(args), owner: "viewstamp steal", timeoutMs });
     const { held: named, pending } = await locks.query({ names: [name], timeoutMs });
     const held = named.filter(({ permits }) => permits === undefined);
@@ -32,14 +40,38 @@ export const steal: Command = {
       terminal.message(`viewstamp: ${note ?? `nobody holds ${JSON.stringify(name)}${hint}`}`);
       return exitCode.notFound;
     }
-    const lock = await locks.acquire(name, { steal: true, timeoutMs });
-    await lock.release();
-    const from = held.length === 1 ? clientText(held[0]!) : `${held.length} holders`;
-    if (args.has("json")) terminal.data(JSON.stringify({ name, robbed: held.map(plain) }));
+    const robbed = await stealFrom(locks, name, held, token, timeoutMs);
+    if (robbed.length === 0) {
+      const why = token === undefined ? "was released meanwhile" : `is not held with token ${token}`;
+      terminal.message(`viewstamp: ${JSON.stringify(name)} ${why}, so nothing was stolen; see viewstamp locks`);
+      return exitCode.notFound;
+    }
+    const from = robbed.length === 1 ? clientText(robbed[0]!) : `${robbed.length} holders`;
+    if (args.has("json")) terminal.data(JSON.stringify({ name, robbed: robbed.map(plain) }));
     else {
       terminal.message(`viewstamp: stole ${JSON.stringify(name)} from ${from}, and released it`);
-      for (const one of held) terminal.data(holderText(one));
+      for (const one of robbed) terminal.data(holderText(one));
     }
     return exitCode.ok;
   },
 };
+
+/** Returns the listed holders that have lost the lock. */
+async function stealFrom(
+  locks: LockClient,
+  name: string,
+  held: readonly LockInfo[],
+  token: bigint | undefined,
+  timeoutMs: number,
+): Promise<readonly LockInfo[]> {
+  const tokens = held.map((one) => one.token!).filter((one) => token === undefined || one === token);
+  try {
+    const ended = new Set(await locks.steal(name, tokens));
+    return held.filter((one) => ended.has(one.token!));
+  } catch (error) {
+    // An operator must be able to free a lock during the upgrade to feature level 6 too.
+    if (token !== undefined || !hasCode(error, "WrongMachine")) throw error;
+    await locks.request(name, { steal: true, timeoutMs }, () => {});
+    return held;
+  }
+}

@@ -164,6 +164,13 @@ function lockPaths(): Json {
         requestBody: json({ type: "object", properties: options, additionalProperties: false }),
         ok: { ...json(object({ lease: TEXT, token: TOKEN })), headers: DRIFT },
       }),
+      delete: operation("stealLock", "Take a lock from the holder that has this token", WRITE_ERRORS, {
+        parameters: [
+          { ...parameter("query", "token", TOKEN, "The holder's fencing token."), required: true },
+          ...retryParameters(),
+        ],
+        ok: json(object({ stolen: FLAG })),
+      }),
     },
     "/v1/leases": {
       post: operation("createLease", "Create a lease without a lock", [...WRITE_ERRORS, 413, 507], {

@@ -71,6 +71,8 @@ export interface LockRow {
   /** The first few of `holderCount`. */
   readonly holders: readonly LockRequest[];
   readonly holderCount: number;
+  /** The highest token of all holders, or "0" if there is none. */
+  readonly newestToken: string;
   /** The first few of `waiterCount`. */
   readonly waiters: readonly LockRequest[];
   readonly waiterCount: number;
@@ -145,8 +147,8 @@ export interface MachineRow {
 
 export interface Steal {
   readonly name: string;
-  /** The session of the holder that the operator saw. */
-  readonly session: string;
+  /** The `newestToken` of the row that the operator saw. Every later grant has a higher token. */
+  readonly newestToken: string;
 }
 
 export interface JobSearch {

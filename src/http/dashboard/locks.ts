@@ -90,6 +90,7 @@ function rowOf(requests: readonly Listed[], origins: ReadonlyMap<string, ClientO
     permits,
     holders: named(holders),
     holderCount: holders.length,
+    newestToken: `${holders.reduce((newest, { token }) => (token! > newest ? token! : newest), 0n)}`,
     waiters: named(waiters),
     waiterCount: waiters.length,
   };

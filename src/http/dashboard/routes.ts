@@ -105,9 +105,13 @@ export function dashboardRoutes(node: HttpNode): Hono {
   ]);
   call("act", action, actOnJobs);
   const lockName = v.pipe(name, v.regex(/^(?!-)/));
-  call("steal", v.object({ name: lockName, session: v.string() }), async (caller, steal) => ({
-    isStolen: await stealLock(caller, steal),
-  }));
+  call(
+    "steal",
+    v.object({ name: lockName, newestToken: v.pipe(v.string(), v.regex(/^\d{1,19}$/)) }),
+    async (caller, steal) => ({
+      isStolen: await stealLock(caller, steal),
+    }),
+  );
   return app;
 }
 

@@ -4,7 +4,7 @@
  */
 
 import * as v from "valibot";
-import { builtIn, withDowntime } from "../../machine/built-in.ts";
+import { builtIn, introduced, withDowntime } from "../../machine/built-in.ts";
 import { command, defineMachine, query } from "../../machine/define.ts";
 import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../machine/definition.ts";
 import { withHints } from "../../machine/hints.ts";
@@ -12,6 +12,7 @@ import { withShortcut } from "../../machine/input.ts";
 import { type Operations, withOperations } from "../../machine/participants.ts";
 import { freeAfterSettling, outstandingNotices, refill, settle, survey } from "./cached-grants.ts";
 import { grantHeld, releaseAll } from "./commit.ts";
+import { endGrants } from "./end-grants.ts";
 import { isGrantId, isPlainAcquisition } from "./fast-validation.ts";
 import type { FlightFinish, FlightJoin, FlightLeave, FlightLookup, FlightStatus } from "./flight-messages.ts";
 import { finishSchema, joinSchema, leaveSchema, lookupSchema } from "./flight-schemas.ts";
@@ -25,10 +26,13 @@ import {
   type CachedGrantId,
   type CancelReply,
   cursorSchema,
+  type EndGrantsReply,
   type ExclusiveHolder,
   type GrantId,
+  type GrantsToEnd,
   type GroupAcquisition,
   grantIdSchema,
+  grantsToEndSchema,
   groupAcquisitionSchema,
   type ListCursor,
   type ListPage,
@@ -81,7 +85,7 @@ export type LockQueries = {
   readonly list: Query<LockTable, ListCursor, ListPage>;
 };
 
-/** The commands that version 2 adds, for `singleFlight`. Each is idempotent. */
+/** The commands that version 2 adds. Each is idempotent. */
 export type LockCommands2 = {
   /** Joins the flight of a key, or begins one. */
   readonly joinFlight: Command<LockTable, FlightJoin, FlightStatus>;
@@ -89,6 +93,8 @@ export type LockCommands2 = {
   readonly finishFlight: Command<LockTable, FlightFinish, boolean>;
   /** Leaves a flight. If the runner leaves without a result, the next caller runs. */
   readonly leaveFlight: Command<LockTable, FlightLeave, void>;
+  /** Takes a lock from the holders with these tokens, and from no other. Needs feature level 6. */
+  readonly endGrants: Command<LockTable, GrantsToEnd, EndGrantsReply>;
 };
 
 /** The queries that version 2 adds. */
@@ -159,6 +165,13 @@ function defineVersion2(): LockMachine {
         { reserve: "lockData" },
       ),
       leaveFlight: command(leaveSchema, (table, leave, ctx) => table.flights.leave(leave, ctx), RELEASES),
+      endGrants: introduced(
+        "stealByToken",
+        command(grantsToEndSchema, (table: LockTable, named, ctx) => endGrants(table, named, at(ctx)), {
+          names: () => [{ admin: true }],
+          grows: false,
+        }),
+      ),
     },
     queries: {
       ...previous.queries,

@@ -14,6 +14,7 @@ const ADDED_IN_VERSION_2: readonly string[] = [
   "flightResult",
   "leader",
   "revision",
+  "endGrants",
 ];
 
 /** What clients need to know of the lock machine, without importing it. */
@@ -125,6 +126,19 @@ export interface CachedGrantId extends Request {
   /** The session that made the request. */
   readonly session: SessionId;
 }
+
+/** The input of `endGrants`. */
+export interface GrantsToEnd {
+  /** The name of the lock. */
+  readonly name: string;
+  /** The fencing tokens of the grants. */
+  readonly tokens: readonly bigint[];
+  /** Whether a caching client has had its time to answer. Its grant then ends if a listing shows it with such a token. */
+  readonly isLast: boolean;
+}
+
+/** The tokens of the grants that have ended, or `asked` while a caching client has yet to report its uses. */
+export type EndGrantsReply = readonly bigint[] | "asked";
 
 /**
  * A notification about one of a session's requests. Duplicates are harmless, because `xid` and `token` identify the
@@ -279,6 +293,15 @@ export const settlementSchema: v.GenericSchema<Settlement> = v.strictObject({
     v.check((uses) => uses.length === 1 || uses.every(({ mode }) => mode === "shared"), "an exclusive use is alone"),
     v.check((uses) => new Set(uses.map(({ xid }) => xid)).size === uses.length, "each use has an xid of its own"),
   ),
+});
+
+/** The limit on the tokens in one `endGrants`. */
+export const MAX_ENDED = 256;
+
+export const grantsToEndSchema: v.GenericSchema<GrantsToEnd> = v.strictObject({
+  name: nameSchema,
+  tokens: v.pipe(v.array(tokenSchema), v.maxLength(MAX_ENDED)),
+  isLast: v.boolean(),
 });
 
 /** The limit on the grants in one `survey`. */

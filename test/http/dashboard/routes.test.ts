@@ -247,7 +247,7 @@ test("a credential sees only what it may read, and only an admin sees sessions o
     (await user("keys", { prefix: "" })).rows.map(({ key }) => key),
     ["mine/1"],
   );
-  const steal = { name: "mine/1", session: visible.rows[0].holders[0].session };
+  const steal = { name: "mine/1", newestToken: visible.rows[0].newestToken };
   for (const refused of [
     user("key", { key: "secret" }),
     user("write", { key: "secret", version: 1 }),
@@ -256,11 +256,31 @@ test("a credential sees only what it may read, and only an admin sees sessions o
   ])
     assert.is((await refused).code, "Forbidden");
 
-  assert.is((await admin("steal", { ...steal, session: "9.9" })).isStolen, false);
+  assert.is((await admin("steal", { ...steal, newestToken: `${mine!.token - 1n}` })).isStolen, false);
   assert.is(mine!.signal.aborted, false);
   assert.is((await admin("steal", steal)).isStolen, true);
   await until("the holder is notified", async () => mine!.signal.aborted, 30_000);
   assert.equal((await locks.query({ names: ["mine/1"] })).held, []);
+});
+
+test("a steal spares the same client's next grant, and a shared holder that has joined since", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  const [call, locks] = [callerOf(cluster, "a"), await locksOf(cluster, "holder")];
+  const shown = async () => ({ name: "a", newestToken: (await call("locks", ALL)).rows[0].newestToken });
+  const share = () => locks.acquire("a", { mode: "shared" });
+  const first = await locks.acquire("a");
+  const [waiting, outdated] = [Promise.all(Array.from({ length: 300 }, share)), await shown()];
+  await first.release();
+  const readers = await waiting;
+  assert.is((await call("steal", outdated)).isStolen, false);
+  const current = await shown();
+  const late = await share();
+  assert.is((await call("steal", current)).isStolen, true);
+  await until("the readers are notified", async () => readers.every(({ signal }) => signal.aborted), 30_000);
+  assert.equal(
+    (await locks.query()).held.map(({ token }) => token),
+    [late.token],
+  );
 });
 
 test("a lease's lock is listed without the lease's id, and can be stolen on a node that chose its own port", async () => {
@@ -276,7 +296,7 @@ test("a lease's lock is listed without the lease's id, and can be stolen on a no
   assert.is(holder.token, token);
   const calls = { overview: {}, locks: ALL, sessions: { from: 0 }, keys: { prefix: "" } };
   for (const [name, input] of Object.entries(calls)) assert.not.match(JSON.stringify(await call(name, input)), lease);
-  assert.is((await call("steal", { name: "report", session: holder.session })).isStolen, true);
+  assert.is((await call("steal", { name: "report", newestToken: token })).isStolen, true);
   assert.is((await (await fetch(`${api}/leases/${lease}`, { method: "PUT" })).json()).code, "LockLost");
 });
 
@@ -296,11 +316,11 @@ test("invalid requests are refused", async () => {
     call("locks", { ...ALL, limit: 101 }),
     call("keys", { prefix: 1 }),
     call("steal", null),
-    call("steal", { name: "-a", session: "1.1" }),
-    call("steal", { name: "a", session: "1.1" }, { "Content-Type": "text/plain" }),
+    call("steal", { name: "-a", newestToken: "1" }),
+    call("steal", { name: "a", newestToken: "1" }, { "Content-Type": "text/plain" }),
   ])
     assert.is((await refused).code, "InvalidInput");
-  assert.is((await call("steal", { name: "a", session: "1.1" }, { Origin: "https://other.example" })).status, 403);
+  assert.is((await call("steal", { name: "a", newestToken: "1" }, { Origin: "https://other.example" })).status, 403);
 });
 
 test("jobs are shown with the right to read their queue, and cancelled with the right to write it", async () => {

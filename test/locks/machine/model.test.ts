@@ -85,6 +85,18 @@ class Model {
     return { status: "queued", events: this.#ask(name) };
   }
 
+  /** A steal by token ends the named grants and no other. A caching client is asked first. */
+  endGrants(name: string, isNamed: (one: Request) => boolean, mayAsk: boolean): [Request[] | "asked", Event[]] {
+    const lock = this.locks.get(name)!;
+    if (mayAsk && this.#kept(name).length > 0) return ["asked", this.#ask(name)];
+    const ended = lock.holders.filter(isNamed);
+    lock.holders = lock.holders.filter((one) => !isNamed(one));
+    return [
+      ended,
+      ended.length === 0 ? [] : [...ended.map((one): Event => `stolen ${idOf(one)}`), ...this.advance(name)],
+    ];
+  }
+
   /** Each is asked once. */
   #ask(name: string): Event[] {
     const lock = this.locks.get(name)!;
@@ -210,6 +222,7 @@ type Step =
   | { readonly do: "acquire"; name: string; session: string; mode: "exclusive" | "shared"; how: string; keeps: boolean }
   | { readonly do: "release" | "cancel"; which: number }
   | { readonly do: "settle"; which: number; uses: number }
+  | { readonly do: "endGrants"; which: number[]; isLast: boolean }
   | { readonly do: "end"; session: string }
   | { readonly do: "time"; ms: number }
   | { readonly do: "restore" };
@@ -239,6 +252,14 @@ const steps = fc.array(
         uses: fc.integer({ min: 1, max: 3 }),
       }),
     },
+    {
+      weight: 2,
+      arbitrary: fc.record({
+        do: fc.constant("endGrants" as const),
+        which: fc.array(fc.nat(50), { minLength: 1, maxLength: 4 }),
+        isLast: fc.boolean(),
+      }),
+    },
     { weight: 1, arbitrary: fc.record({ do: fc.constant("end" as const), session: fc.constantFrom(...sessions) }) },
     { weight: 2, arbitrary: fc.record({ do: fc.constant("time" as const), ms: fc.constantFrom(400, 1000) }) },
     { weight: 1, arbitrary: fc.record({ do: fc.constant("restore" as const) }) },
@@ -263,11 +284,15 @@ const preemptsItself: Step[] = [
 
 /** Runs steps on the machine and the model, and compares after each. */
 class Run {
-  log = new LockLog();
+  log: LockLog;
   readonly model = new Model();
   /** Every request ever made, with its token once known. */
   readonly made: { name: string; request: Request; token: bigint | undefined }[] = [];
   readonly #tokens: Map<string, bigint[]> = new Map(names.map((name) => [name, []]));
+
+  constructor(level: number) {
+    this.log = new LockLog(level);
+  }
 
   take(step: Step): void {
     const expected = this.#expect(step);
@@ -289,6 +314,8 @@ class Run {
         return this.#letGo(step.do, step.which);
       case "settle":
         return this.#settle(step.which, step.uses);
+      case "endGrants":
+        return this.#endGrants(step);
       case "end": {
         this.log.end(step.session);
         return names.flatMap((name) => this.model.remove(name, (one) => one.session === step.session));
@@ -328,6 +355,24 @@ class Run {
     this.log.apply(request.session, command, input);
     const isNothing = command === "release" && token === undefined;
     return isNothing ? [] : this.model.remove(name, isIt, command === "release" ? () => false : isIt);
+  }
+
+  /** Names grants that last, grants that have ended, and grants of other locks. */
+  #endGrants({ which, isLast }: Step & { do: "endGrants" }): string[] {
+    const granted = this.made.filter(({ token }) => token !== undefined).reverse();
+    const named = which.flatMap((at) => granted[at % granted.length] ?? []);
+    const input = { name: named[0]?.name ?? "a", tokens: named.map(({ token }) => token!), isLast };
+    const send = () => this.log.apply("3.1", "endGrants", input);
+    if (this.log.level < 6) {
+      assert.throws(send, 'version 2 of machine "locks" has no command "endGrants"');
+      return [];
+    }
+    const tokenOf = ({ xid }: Request): bigint => this.made[xid - 1]!.token!;
+    const { holders } = this.model.locks.get(input.name)!;
+    const mayAsk = !isLast && holders.some((one) => input.tokens.some((token) => token >= tokenOf(one)));
+    const [ended, events] = this.model.endGrants(input.name, (one) => input.tokens.includes(tokenOf(one)), mayAsk);
+    assert.equal(send(), ended === "asked" ? ended : ended.map(tokenOf));
+    return events;
   }
 
   /** Only of what is kept, and with uses that can be. */
@@ -413,14 +458,18 @@ function idOf({ session, xid }: Request): string {
   return `${session}#${xid}`;
 }
 
-test("any sequence of commands matches a simple model of the locks", () => {
-  fc.assert(
-    fc.property(steps, (sequence) => {
-      const run = new Run();
-      for (const step of sequence) run.take(step);
-    }),
-    { numRuns: Number(process.env["VIEWSTAMP_MODEL_RUNS"] ?? 50), examples: [[preemptedFromItsOwn], [preemptsItself]] },
-  );
-});
+for (const level of [0, 5, 6])
+  test(`any sequence of commands matches a simple model of the locks, at feature level ${level}`, () => {
+    fc.assert(
+      fc.property(steps, (sequence) => {
+        const run = new Run(level);
+        for (const step of sequence) run.take(step);
+      }),
+      {
+        numRuns: Number(process.env["VIEWSTAMP_MODEL_RUNS"] ?? 50),
+        examples: [[preemptedFromItsOwn], [preemptsItself]],
+      },
+    );
+  });
 
 test.run();

@@ -1,6 +1,7 @@
 // Rules 12 to 14: mutual exclusion, fencing tokens and wake-ups.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
+import { Grants } from "../../../src/locks/machine/grants.ts";
 import { WaitQueue } from "../../../src/locks/machine/queue.ts";
 import { LockTable } from "../../../src/locks/machine/state.ts";
 import { encodeNotice } from "../../../src/protocol/calls.ts";
@@ -149,29 +150,38 @@ twelve("a replica's own table is looked at", () => {
     inquires: false,
   };
   const two = { ...one, session: "1.2" };
-  const lock = { holders: [one], queue: WaitQueue.EMPTY, stolen: [], declined: [], barred: undefined };
+  const lock = {
+    holders: Grants.of([one]),
+    queue: WaitQueue.EMPTY,
+    stolen: Grants.of([]),
+    declined: [],
+    barred: undefined,
+  };
   const table = new LockTable();
   assert.is(faultOfHolders("x", lock), undefined);
-  assert.type(faultOfHolders("x", { ...lock, holders: [one, two] }), "string");
+  assert.type(faultOfHolders("x", { ...lock, holders: Grants.of([one, two]) }), "string");
   assert.is(faultOfEnded("1.2", "x", lock), undefined);
   assert.type(faultOfEnded("1.1", "x", lock), "string");
   assert.is(faultOfQueue(table, "x", { ...lock, queue: WaitQueue.of([two]) }), undefined);
-  assert.type(faultOfQueue(table, "x", { ...lock, holders: [], queue: WaitQueue.of([two]) }), "string");
+  assert.type(faultOfQueue(table, "x", { ...lock, holders: Grants.of([]), queue: WaitQueue.of([two]) }), "string");
   assert.type(faultOfQueue(table, "x", { ...lock, queue: WaitQueue.of([{ ...two, probes: true }]) }), "string");
   assert.is(
     faultOfQueue(table, "x", {
       ...lock,
-      holders: [{ ...one, keep: 1 }],
+      holders: Grants.of([{ ...one, keep: 1 }]),
       queue: WaitQueue.of([{ ...two, probes: true }]),
     }),
     undefined,
   );
   const [permit, other] = [one, two].map((asked) => ({ ...asked, mode: "shared" as const, permits: 1 }));
-  assert.is(faultOfHolders("x", { ...lock, holders: [permit!] }), undefined);
-  assert.type(faultOfHolders("x", { ...lock, holders: [permit!, other!] }), "string");
+  assert.is(faultOfHolders("x", { ...lock, holders: Grants.of([permit!]) }), undefined);
+  assert.type(faultOfHolders("x", { ...lock, holders: Grants.of([permit!, other!]) }), "string");
   const barred = { session: "1.3", owner: "", since: 0, token: 0n, until: 5 };
   assert.type(faultOfHolders("x", { ...lock, barred }), "string");
-  assert.is(faultOfQueue(table, "x", { ...lock, barred, holders: [], queue: WaitQueue.of([two]) }), undefined);
+  assert.is(
+    faultOfQueue(table, "x", { ...lock, barred, holders: Grants.of([]), queue: WaitQueue.of([two]) }),
+    undefined,
+  );
 });
 
 twelve.run();

@@ -54,7 +54,8 @@ function faultOfGrant({ lock, grant, beside, tooEarlyMs }: GrantEvent): string |
 }
 
 /** Checks the holders in a replica's lock table. */
-export function faultOfHolders(name: string, { holders, barred }: Lock): string | undefined {
+export function faultOfHolders(name: string, { barred, ...lock }: Lock): string | undefined {
+  const holders = [...lock.holders];
   const [first] = holders;
   if (first === undefined) return undefined;
   if (barred !== undefined) return `${name} is held by ${nameOf(first)} and barred until ${barred.until}`;

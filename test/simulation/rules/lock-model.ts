@@ -6,6 +6,7 @@
 
 import type { CommitInput } from "../../../src/commit/calls.ts";
 import { isCommit } from "../../../src/commit/executor.ts";
+import type { EndGrantsReply, GrantsToEnd } from "../../../src/locks/machine/messages.ts";
 import { type Call, decodeCall, decodeNotice, decodeReply } from "../../../src/protocol/calls.ts";
 import { decodeValue } from "../../../src/protocol/codec/values.ts";
 import type { Entry } from "../../../src/protocol/entry.ts";
@@ -165,6 +166,10 @@ export class LockModel {
       this.#acquireAll(session, call.input as GroupInput, reply.value as GroupAnswer);
       return this.#finish(result, undefined);
     }
+    if (call.name === "endGrants") {
+      this.#endGrants(call.input as GrantsToEnd, reply.value as EndGrantsReply);
+      return this.#finish(result, undefined);
+    }
     const input = call.input as LockInput;
     const lock = this.#lock(input.name);
     const matches = (one: LockRequest): boolean => one.session === session && one.xid === input.xid;
@@ -247,6 +252,21 @@ export class LockModel {
     lock.preempted.push(...lock.holders);
     lock.holders = [];
     lock.delayedUntil = undefined;
+  }
+
+  /** Exactly the named grants end, and a cached one only after its client has had time to answer. */
+  #endGrants({ name, tokens, isLast }: GrantsToEnd, reply: EndGrantsReply): void {
+    const lock = this.#lock(name);
+    const mayWait = !isLast && lock.holders.some(({ isKept }) => isKept);
+    const named = mayWait ? [] : lock.holders.filter(({ token }) => tokens.includes(token));
+    const isRight = reply === "asked" ? mayWait : `${reply}` === `${named.map(({ token }) => token)}`;
+    if (!isRight) this.#fault = `a steal of ${name} by the tokens ${tokens} is answered ${reply}`;
+    if (named.length === 0) return;
+    this.count("stolen by token");
+    for (const grant of named) grant.state = "stolen";
+    lock.preempted.push(...named);
+    lock.holders = lock.holders.filter((one) => !named.includes(one));
+    this.#touched.add(lock);
   }
 
   /**

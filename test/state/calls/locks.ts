@@ -67,6 +67,14 @@ export function lockCalls(g: Generator) {
     const isSettled = run("settle", { ...grantId(grant), uses });
     requests.push(...(isSettled ? uses.map((one) => ({ ...grant, ...one, keep: 0 })) : [{ ...grant, keep: 0 }]));
   };
+  const endGrants = () => {
+    const { name, token } = oneOf(requests, isGranted);
+    run("endGrants", {
+      name,
+      tokens: [token, ...some(2, () => oneOf(requests, isGranted).token)],
+      isLast: chance(0.5),
+    });
+  };
   const surveyed = () => ({ ...requestId(oneOf(requests, isCached)), session: g.session });
   const joinFlight = () => {
     const caller = { name: name(), xid: newXid() };
@@ -92,6 +100,7 @@ export function lockCalls(g: Generator) {
     acquire: [8, () => acquire({})],
     repeat: [1, () => acquire(requestId(oneOf(requests)))],
     steal: [2, () => acquire({ how: "steal", mode: "exclusive" })],
+    endGrants: [2, endGrants],
     permit: [
       2,
       () => acquire({ name: seldom(name()) ?? "-semaphore/s", mode: "shared", keep: false, permits: seldom(3) ?? 2 }),

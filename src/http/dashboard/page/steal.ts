@@ -20,7 +20,7 @@ export function holderText({ owner, session }: LockRequest): View {
 }
 
 export function StealDialog({ lock, onClose }: StealProps): View {
-  const { name, holders, holderCount, waiterCount } = lock;
+  const { name, holders, holderCount, waiterCount, newestToken } = lock;
   const holder = holders[0]!;
   return h(Confirm, {
     title: "Steal this lock?",
@@ -39,8 +39,8 @@ export function StealDialog({ lock, onClose }: StealProps): View {
       el("p.dim", "The holder is notified, but may keep working for a moment. Only fencing tokens stop its writes."),
     ],
     action: "Steal lock",
-    change: async () => (await call("steal", { name, session: holder.session }, CHANGE_TIMEOUT_MS)).isStolen,
-    outdatedText: "This client no longer holds the lock, so nothing was stolen.",
+    change: async () => (await call("steal", { name, newestToken }, CHANGE_TIMEOUT_MS)).isStolen,
+    outdatedText: "This client no longer holds the lock with that token, so nothing was stolen.",
     onClose,
   });
 }

@@ -29,7 +29,7 @@ function watchedVersion(machine: LockMachine, violated: Violated): AnyMachine {
       checkAll(table, violated);
       return reply;
     }, given);
-  const { acquire, acquireAll, release, cancel, settle, refill, inquire } = machine.commands;
+  const { acquire, acquireAll, release, cancel, settle, refill, inquire, endGrants } = machine.commands;
   const commands: LockCommands = {
     ...machine.commands,
     acquire: watched(acquire),
@@ -39,6 +39,7 @@ function watchedVersion(machine: LockMachine, violated: Violated): AnyMachine {
     settle: watched(settle),
     refill: watched(refill),
     inquire: watched(inquire),
+    ...(machine.version > 1 && { endGrants: watched(endGrants) }),
   };
   const sessionEnded = (table: LockTable, session: string, ctx: SessionEndContext): void => {
     const names = table.namesOf(session);

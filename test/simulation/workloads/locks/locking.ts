@@ -7,6 +7,7 @@
 import type { LockMode } from "../../../../src/locks/client/types.ts";
 import { ClusterLocks } from "../../../../src/locks/cluster-locks.ts";
 import type { LockNotice } from "../../../../src/locks/machine/messages.ts";
+import { hasCode } from "../../../../src/protocol/errors.ts";
 import type { ClientProcess, Violated } from "../../../../src/simulator/workload/contract.ts";
 import type { Random } from "../../../../src/simulator/world/random.ts";
 import type { Inside } from "../../rules/client-beliefs.ts";
@@ -93,10 +94,13 @@ export class Locking {
     const { proc, locks } = tester;
     const generator = new RequestGenerator(this.options.mix, random.fork("wishes"), locks, proc.core.environment);
     const refills = random.fork("refills");
+    const steals = random.fork("steals by token");
     while (this.#left > 0) {
       this.#left--;
       if (refills.chance(REFILL_CHANCE)) await this.#refill(proc).catch((error: unknown) => this.#expected(error));
       if (random.chance(0.03)) await this.#query(locks).catch((error: unknown) => this.#expected(error));
+      if (this.options.steals && steals.chance(0.02))
+        await this.#steal(locks, steals).catch((error: unknown) => this.#expected(error));
       await this.#round(tester, random, generator);
       await proc.sleep(random.between(0, this.options.holdMs));
     }
@@ -117,6 +121,17 @@ export class Locking {
     if (both !== undefined) this.#violated(12, both);
     const late = faultOfDelays(snapshot, this.options.mix.lockDelayMs);
     if (late !== undefined) this.#violated(8, late);
+  }
+
+  async #steal(locks: ClusterLocks, random: Random): Promise<void> {
+    const name = random.pick(this.#names);
+    const { held } = await locks.query({ ...SOON, names: [name], showsKept: random.chance(0.5) });
+    const tokens = held.filter(() => random.chance(0.8)).map(({ token }) => token!);
+    this.#holds.markStolen(name);
+    await locks.steal(name, tokens, SOON).catch((error: unknown) => {
+      // The cluster may still run an earlier feature level.
+      if (!hasCode(error, "WrongMachine")) throw error;
+    });
   }
 
   /**

@@ -1,0 +1,39 @@
+/**
+ * Steals by token, for the lock client and the HTTP API.
+ * @module
+ */
+import { sleep } from "../../client/aborts.ts";
+import type { Environment } from "../../protocol/environment.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
+import { type EndGrantsReply, type GrantsToEnd, MAX_ENDED } from "../machine/messages.ts";
+
+/** A caching client gets a second to answer. The attempts are counted, so that a retry over HTTP repeats them exactly. */
+const PAUSES_MS = [10, 30, 60, 150, 250, 500];
+
+/** `send` executes `endGrants`. Resolves with the tokens of the grants that have ended. */
+export async function stealGrants(
+  name: string,
+  tokens: readonly bigint[],
+  send: (input: GrantsToEnd) => Promise<unknown>,
+  environment: Environment,
+): Promise<bigint[]> {
+  const ended: bigint[] = [];
+  for (let from = 0, attempts = 0; from < tokens.length; ) {
+    const pauseMs = PAUSES_MS[attempts];
+    const input = { name, tokens: tokens.slice(from, from + MAX_ENDED), isLast: pauseMs === undefined };
+    const reply = (await send(input).catch(explainLevel)) as EndGrantsReply;
+    if (reply === "asked") await sleep(environment, PAUSES_MS[attempts++]!);
+    else {
+      ended.push(...reply);
+      from += MAX_ENDED;
+    }
+  }
+  return ended;
+}
+
+function explainLevel(cause: unknown): never {
+  if (!hasCode(cause, "UnknownCommand")) throw cause;
+  const text =
+    "a steal by token needs feature level 6: finish the cluster's upgrade, or run viewstamp steal without a token";
+  throw new ViewstampError("WrongMachine", text, { cause });
+}
