@@ -12,8 +12,8 @@ const locks = await connectLocks({ cluster, transport: webSocket(), owner }).cat
   process.exit(1);
 });
 
-// `drainLocks` aborts `lock.signal`, and gives the callback time to end before its lock is released.
-const close = () => locks.close({ drainLocks: true });
+// `close` keeps the lock until the callback has ended.
+const close = () => locks.close();
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, close);
 
 try {
