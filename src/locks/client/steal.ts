@@ -7,7 +7,7 @@ import type { Environment } from "../../protocol/environment.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { type EndGrantsReply, type GrantsToEnd, MAX_ENDED } from "../machine/messages.ts";
 
-/** A caching client gets a second to answer. The attempts are counted, so that a retry over HTTP repeats them exactly. */
+/** A caching client gets a second to answer. Attempts are counted, so a retry over HTTP repeats them exactly. */
 const PAUSES_MS = [10, 30, 60, 150, 250, 500];
 
 /** `send` executes `endGrants`. Resolves with the tokens of the grants that have ended. */

@@ -5,7 +5,29 @@
  */
 import type { SessionId } from "../../protocol/session.ts";
 import { firstEntry, forkOf, VersionedMap } from "../../util/versioned-map.ts";
-import type { Grant, Named } from "./state.ts";
+import type { Waiter } from "./queue.ts";
+
+/** A granted request. `since` is the time of the grant. */
+export interface Grant extends Omit<Waiter, "keeps" | "probes" | "robsAt" | "inquires" | "group"> {
+  /** The fencing token. For a cached grant it is the first of a range. */
+  readonly token: bigint;
+  /** Whether the grant came from the queue, so that the client learns of it by a notification. */
+  readonly waited: boolean;
+  /** The number of tokens for taking the lock from the cache. 0 means that the lock is not cached, and so is in use. */
+  readonly keep: number;
+  /** Whether the client was asked to report its uses of the cached lock. */
+  readonly asked: boolean;
+  /** Whether that question came from a query rather than a request. */
+  readonly watched: boolean;
+}
+
+/** Identifies a request. */
+export interface Named {
+  /** The session that made the request. */
+  readonly session: SessionId;
+  /** The request number. */
+  readonly xid: number;
+}
 
 /** A shorter list is an array that each change copies. That is as fast, and takes less memory. */
 const MIN_INDEXED = 32;

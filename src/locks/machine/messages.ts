@@ -133,7 +133,7 @@ export interface GrantsToEnd {
   readonly name: string;
   /** The fencing tokens of the grants. */
   readonly tokens: readonly bigint[];
-  /** Whether a caching client has had its time to answer. Its grant then ends if a listing shows it with such a token. */
+  /** Whether a caching client has had its time to answer. Its grant then ends if its listed token is named. */
   readonly isLast: boolean;
 }
 

@@ -7,14 +7,14 @@ import type { SessionId } from "../../protocol/session.ts";
 import { VersionedMap } from "../../util/versioned-map.ts";
 import { Durations } from "./durations.ts";
 import { FlightTable } from "./flights.ts";
-import { Grants } from "./grants.ts";
+import { type Grant, Grants, type Named } from "./grants.ts";
 import { GroupTable } from "./groups.ts";
 import type { LockMode, LockNotice } from "./messages.ts";
 import { OnceTable } from "./once.ts";
 import { type Waiter, WaitQueue } from "./queue.ts";
 import { compareNameKeys, keyOfName, type NameKey, nameOfKey, SortedNames } from "./sorted-names.ts";
 
-export type { LockMode, Waiter };
+export type { Grant, LockMode, Named, Waiter };
 
 /** What the lock machine needs to know about the log entry that it executes. */
 export interface LockStep {
@@ -23,28 +23,6 @@ export interface LockStep {
   /** Absent in a context that a user has made. */
   readonly hasFeature?: ((feature: Feature) => boolean) | undefined;
   readonly notify: (session: SessionId, notice: LockNotice) => void;
-}
-
-/** A granted request. `since` is the time of the grant. */
-export interface Grant extends Omit<Waiter, "keeps" | "probes" | "robsAt" | "inquires" | "group"> {
-  /** The fencing token. For a cached grant it is the first of a range. */
-  readonly token: bigint;
-  /** Whether the grant came from the queue, so that the client learns of it by a notification. */
-  readonly waited: boolean;
-  /** The number of tokens for taking the lock from the cache. 0 means that the lock is not cached, and so is in use. */
-  readonly keep: number;
-  /** Whether the client was asked to report its uses of the cached lock. */
-  readonly asked: boolean;
-  /** Whether that question came from a query rather than a request. */
-  readonly watched: boolean;
-}
-
-/** Identifies a request. */
-export interface Named {
-  /** The session that made the request. */
-  readonly session: SessionId;
-  /** The request number. */
-  readonly xid: number;
 }
 
 /** A lock delay: the lock is unavailable for a while because its holder's session expired. */

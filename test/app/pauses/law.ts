@@ -1,6 +1,6 @@
 // Wherever a pause ends the session, every call still settles, and a holder that checks its lock never finds it held
-// after it has moved on. `close` lets no lock move on while its callback runs. A generated script runs on two handles and a real node, once for each reading of the first
-// one's clock.
+// after it has moved on. `close` lets no lock move on while its callback runs. A generated script runs on two handles
+// and a real node, once for each reading of the first one's clock.
 import assert from "node:assert/strict";
 import { appOn, calledMachines, reservedSlots } from "../../../src/app/app.ts";
 import { startCore } from "../../../src/client/core.ts";

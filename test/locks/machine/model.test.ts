@@ -364,7 +364,7 @@ class Run {
     const input = { name: named[0]?.name ?? "a", tokens: named.map(({ token }) => token!), isLast };
     const send = () => this.log.apply("3.1", "endGrants", input);
     if (this.log.level < 6) {
-      assert.throws(send, 'version 2 of machine "locks" has no command "endGrants"');
+      assert.throws(send, /^version 2 of machine "locks" has no command "endGrants"$/);
       return [];
     }
     const tokenOf = ({ xid }: Request): bigint => this.made[xid - 1]!.token!;
