@@ -181,6 +181,8 @@ export class LocalListener {
     await new Promise<void>((resolve, reject) => {
       // Without `exclusive`, a worker of `node:cluster` would have its primary listen.
       server.on("error", reject).listen({ path: shortened(path, server), exclusive: true }, resolve);
+      // The callback comes through `nextTick`, which fake timers may hold up.
+      if (server.listening) resolve();
     }).catch((error: NodeJS.ErrnoException) => {
       const who = which === "outer" ? "other processes" : "other containers";
       const why = `it cannot open a local socket (${error.code ?? error.message})`;

@@ -2,7 +2,9 @@
  * Runs the node of `open` beside the application, where no thread can or none is wanted.
  * @module
  */
+
 import { invalidOption } from "../protocol/option-checks.ts";
+import { nextIteration } from "../time/iteration.ts";
 import { Channel } from "./channel.ts";
 import type { NodeSettings, RunningNode } from "./contract.ts";
 import { isNamedIn, machinesIn } from "./machines.ts";
@@ -24,5 +26,5 @@ export async function startInMainThread(
   const near: Channel = new Channel((message) => void Promise.resolve().then(() => far.receive(message)));
   const far: Channel = new Channel((message) => void Promise.resolve().then(() => near.receive(message)), node.accept);
   void node.stopped.then((error) => near.close(error));
-  return { ...node, dial: (handler) => near.dial(handler) };
+  return { ...node, status: () => node.status().finally(nextIteration), dial: (handler) => near.dial(handler) };
 }

@@ -4,6 +4,7 @@
  */
 
 import type { Transport } from "../protocol/transport.ts";
+import { hidesClosedSockets } from "../setup/environment.ts";
 import type { OpenOptions } from "../setup/open-options.ts";
 import { printable } from "../util/printable.ts";
 import { announceMainThread } from "./advice.ts";
@@ -21,7 +22,8 @@ export async function startInSomeThread(
 ): Promise<RunningNode | undefined> {
   const { tls, machines = [] } = options;
   const observer = reporterOf(options.observer);
-  const isChosen = options.thread === false && namesOneNode(settings);
+  // Under a fake `nextTick`, no port opens in this thread, and no other process gets an answer from it.
+  const isChosen = options.thread === false && namesOneNode(settings) && !hidesClosedSockets();
   const inMainThread = async (reason: string, current: NodeSettings): Promise<RunningNode | undefined> => {
     const { startInMainThread } = await import("./main-thread.ts").catch((cause: Error) => {
       const text = `the node's code could not be loaded (${cause.message}). If the package was replaced, restart this process`;

@@ -3,19 +3,7 @@
  * @module
  */
 import type { Environment, Timer } from "../protocol/environment.ts";
-
-type TimeGlobal = "setTimeout" | "clearTimeout" | "setImmediate" | "performance" | "Date";
-
-/**
- * A cluster runs on real time, whatever a test does to the clock of its own process. The globals are read once, which
- * ignores fake timers that are installed later. If the fake timers of Jest, Vitest or Sinon are installed already,
- * their `clock` holds the originals.
- */
-export function real<Name extends TimeGlobal>(name: Name): (typeof globalThis)[Name] {
-  const current = globalThis[name];
-  const fakes = (current as { readonly clock?: Readonly<Record<string, unknown>> } | undefined)?.clock;
-  return (fakes?.[`_${name}`] as typeof current | undefined) ?? current;
-}
+import { real } from "../time/real.ts";
 
 const startTimer = real("setTimeout");
 const stopTimer = real("clearTimeout");

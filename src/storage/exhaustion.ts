@@ -1,5 +1,8 @@
+import { real } from "../time/real.ts";
 import { codeIn } from "./errors.ts";
 import type { Call, Steps } from "./steps.ts";
+
+const startTimer = real("setTimeout");
 
 /** Between two attempts. */
 export const RETRY_MS = 100;
@@ -28,6 +31,6 @@ export async function retrying<T>(isTransient: (error: unknown) => boolean, atte
     } catch (error) {
       if (left === 0 || !isTransient(error)) throw error;
     }
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    await new Promise((resolve) => startTimer(resolve, RETRY_MS));
   }
 }

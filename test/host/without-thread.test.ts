@@ -1,10 +1,12 @@
 // `thread: false`. without-thread.full.ts runs the other suites of `open` with it.
+
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { needing, PATCHABLE_FS } from "../harness/needs.ts";
 import { rejection } from "../harness/rejection.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { counter } from "./counter.ts";
 import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support.ts";
 
@@ -67,6 +69,33 @@ needing(test, PATCHABLE_FS)("only a node that was asked to syncs in the applicat
   } finally {
     delete process.env.VIEWSTAMP_NO_INLINE_SYNC;
   }
+});
+
+test("a loop that polls status lets a write finish", async () => {
+  const app = await opened({ data: newDirectory(), thread: false });
+  let isWritten = false;
+  const written = app.kv.put({ key: "k", value: "v" }).finally(() => (isWritten = true));
+  // A million polls without a turn of the event loop take seconds, and with turns the write ends long before.
+  for (let polls = 0; !isWritten && polls < 1_000_000; polls++) await app.node.status();
+  assert.ok(isWritten);
+  await written;
+});
+
+test("the node opens, writes and closes while the global timers stand still", async () => {
+  // Loading modules is not under test, and the loader may need the timers.
+  await (await opened({ data: newDirectory(), thread: false })).close();
+  const saved = { setTimeout, setInterval, setImmediate, queueMicrotask };
+  const use = async () => {
+    const app = await opened({ data: newDirectory(), thread: false });
+    const { value } = await app.kv.increment({ key: "k" });
+    const thread = await threadOf(app);
+    await app.close();
+    return [value, thread];
+  };
+  // `use` begins once `within` has set its own timer.
+  const used = within(HANG_MS, "the node is used", Promise.resolve().then(use));
+  for (const name of Object.keys(saved)) globalThis[name] = () => ({ ref() {}, unref() {} });
+  assert.equal(await used.finally(() => Object.assign(globalThis, saved)), [1, CHOSEN]);
 });
 
 test("thread must be a boolean", async () => {

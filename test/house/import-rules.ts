@@ -9,7 +9,8 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
   quota: ["protocol"],
   rsm: ["protocol", "paxos", "config", "quota"],
   machine: ["protocol"],
-  storage: ["protocol"],
+  time: [],
+  storage: ["protocol", "time"],
   transports: ["protocol"],
   conformance: ["protocol"],
   // A client's types come from the machine it talks to.

@@ -151,6 +151,25 @@ test("close does not wait for its socket under Sinon's default fakes", async () 
   assert.match(project.node("sinon.mjs"), "held: 0");
 });
 
+test("a node in the caller's thread works under Sinon's default fakes, whenever they are installed", () => {
+  project.write({
+    "no-thread.mjs": `import timers from "@sinonjs/fake-timers";
+      import * as v from "valibot";
+      const [when, why] = process.argv.slice(2);
+      if (when === "first") timers.install();
+      const { command, defineMachine, open } = await import("viewstamp");
+      const own = defineMachine({ name: "own", version: 1, init: () => ({}), commands: { run: command(v.any(), () => 1) } });
+      if (when === "before") timers.install();
+      const app = await open({ data: \`./\${when}-\${why}\`, ...(why === "chosen" ? { thread: false } : { machines: [own] }) });
+      if (when === "after") timers.install();
+      const { value } = await app.kv.increment({ key: "k" });
+      await app.close();
+      (await import("node:fs")).writeSync(1, \`counted \${value}\`);`,
+  });
+  for (const when of ["first", "before", "after"])
+    for (const why of ["chosen", "machines"]) assert.match(project.node("no-thread.mjs", when, why), "counted 1");
+});
+
 test("the README's sample of open runs, and runs again on its data", () => {
   const [, sample] = /```ts\n(import \{ open \}.*?)```/s.exec(readFileSync(join(root, "README.md"), "utf8"));
   project.write({ "app.mjs": sample });

@@ -2,12 +2,14 @@
  * Wrappers around `node:fs` that retry and complete partial operations.
  * @module
  */
+
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import process from "node:process";
 import type { Callback } from "../disk.ts";
 import { codeIn, isGone } from "../errors.ts";
 import { isOutOfDescriptors, retrying } from "../exhaustion.ts";
+import { queueMicrotask } from "./timers.ts";
 
 /** Non-blocking, so that opening a named pipe fails at once instead of waiting for a writer. */
 export const READ: number = fs.constants.O_RDONLY | (fs.constants.O_NONBLOCK ?? 0);

@@ -8,6 +8,7 @@ import { dirname, join, resolve } from "node:path";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { KeptCopy } from "../../protocol/rows.ts";
 import type { Done } from "../../protocol/storage.ts";
+import { afterIteration } from "../../time/iteration.ts";
 import type { Callback, Disk, DiskFile, FileInfo } from "../disk.ts";
 import { codeIn, isBug, messageOf, Unreadable } from "../errors.ts";
 import { examine } from "../examination.ts";
@@ -33,6 +34,7 @@ import type { LockTimes } from "./lease.ts";
 import { type DirectoryLock, lockDirectory } from "./lock.ts";
 import { isLockName } from "./lock-files.ts";
 import { copyAside, removePrevious, SPARE_RESERVE_BYTES } from "./spare-files.ts";
+import { queueMicrotask, setTimeout, wallClock } from "./timers.ts";
 import { giveNewDirectories, giveToUser, ownUid } from "./user.ts";
 
 /** `times` overrides the timing of the directory lock. `call` makes small syncs. */
@@ -96,7 +98,7 @@ class FileDisk implements Disk {
   unlock(done: Done): void {
     const lock = this.#lock;
     this.#lock = undefined;
-    setImmediate(() => (lock === undefined ? done(undefined) : lock.release(done)));
+    afterIteration(() => (lock === undefined ? done(undefined) : lock.release(done)));
   }
 
   get isSeized(): boolean {
@@ -184,7 +186,7 @@ class FileDisk implements Disk {
       fs.rename(this.#path(from), target, (error) => {
         if (!isOpenElsewhere(error) || !isDispensable(to)) return ended(error);
         // Windows never replaces an open file, but can usually move it out of the next attempt's way.
-        const old = temporaryName(target, Date.now());
+        const old = temporaryName(target, wallClock.now());
         fs.rename(target, old, () => fs.unlink(old, () => ended(error)));
       }),
     );

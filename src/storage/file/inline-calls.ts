@@ -7,6 +7,7 @@
 import { pbkdf2 } from "node:crypto";
 import type { Callback } from "../disk.ts";
 import type { FsCallback } from "./calls.ts";
+import { monotonicClock, queueMicrotask } from "./timers.ts";
 
 /** A call that takes longer than this shows that the disk is slow. */
 const SLOW_MS = 10;
@@ -39,7 +40,7 @@ export function afterPoolTrips(trips: number, done: () => void): void {
 }
 
 /** Calls on the thread pool are timed too, so a disk that stays slow never blocks the loop again. */
-export function inlineWhileFast(now: () => number = () => performance.now()): CallDisk {
+export function inlineWhileFast(now: () => number = () => monotonicClock.now()): CallDisk {
   let inlineFrom = Number.NEGATIVE_INFINITY;
   const ended = (began: number): void => {
     const ms = now() - began;

@@ -10,7 +10,6 @@
 
 import { readdir, readdirSync, readFile, readFileSync, unlink, writeFile, writeFileSync } from "node:fs";
 import { basename, dirname } from "node:path";
-import { clearInterval, setInterval, setTimeout } from "node:timers";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
 import { isGone } from "../errors.ts";
@@ -19,6 +18,7 @@ import { callAsync } from "../steps.ts";
 import { callBack, type FsCallback, fsCall, isOpenElsewhere, unlessGone } from "./calls.ts";
 import { afterPoolTrips, type CallDisk, onEventLoop } from "./inline-calls.ts";
 import type { Owner } from "./owner.ts";
+import { clearInterval, monotonicClock, setInterval, setTimeout, wallClock } from "./timers.ts";
 
 export interface LockTimes {
   /** How often the lock file is rewritten. */
@@ -239,5 +239,5 @@ function isWithin(ms: number, [monotonic, wall]: Moment): boolean {
 }
 
 export function clocks(): Moment {
-  return [performance.now(), Date.now()];
+  return [monotonicClock.now(), wallClock.now()];
 }

@@ -7,9 +7,9 @@
  * process has done so. So two processes that find the same dead owner cannot both win.
  * @module
  */
+
 import { realpathSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout } from "node:timers";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
 import { asStorageError, codeIn } from "../errors.ts";
@@ -21,6 +21,7 @@ import { createMutex, type KernelLock, tryKernelLock } from "./kernel-lock.ts";
 import { clocks, Lease, LOCK_TIMES, type LockTimes, lockText } from "./lease.ts";
 import { isAmong, isLockAbove, type LockFile, locksIn, remove } from "./lock-files.ts";
 import { nameOf, type Owner, ownerIn, placeOf, thisProcess, type Verdict, verdictOn } from "./owner.ts";
+import { monotonicClock, setTimeout, wallClock } from "./timers.ts";
 import { createSmallFile } from "./user.ts";
 
 const ATTEMPTS = 100;
@@ -137,12 +138,12 @@ async function awaitKernelLock(directory: string, { watchMs }: LockTimes): Promi
   let tryAt = isRenewed ? seen.livedAt + watchMs / 4 : -Infinity;
   for (let waitedMs = 0, tries = 0, before = files; ; ) {
     const living = files.find((file) => verdictIn(file) === "alive" || !isAmong(before, file));
-    const now = performance.now();
+    const now = monotonicClock.now();
     if (living !== undefined) throw refusedBy(directory, living, verdictIn(living) === "alive" ? undefined : now);
     if (now >= tryAt || files.length < before.length || waitedMs >= watchMs) {
       const kernel = tryKernelLock(directory);
       if (kernel !== "busy") return kernel;
-      tryAt = now + (performance.now() - now) * Math.min(4 ** tries++, MAX_PAUSE_FACTOR);
+      tryAt = now + (monotonicClock.now() - now) * Math.min(4 ** tries++, MAX_PAUSE_FACTOR);
     }
     if (waitedMs >= watchMs) break;
     const ms = Math.min(FIRST_POLL_MS + waitedMs / 2, watchMs / POLLS_PER_WATCH);
@@ -221,7 +222,7 @@ async function judge({ directory, kernel, times }: Omit<Contender, "call">): Pro
   const found = locksIn(directory);
   for (let files = found, polls = 0; ; ) {
     const living = files.find((file) => !isAmong(found, file) || verdictIn(file) === "alive");
-    if (living !== undefined) throw refusedBy(directory, living, performance.now());
+    if (living !== undefined) throw refusedBy(directory, living, monotonicClock.now());
     // A process that was in the middle of dying may have ended by now.
     const doubtful = found.filter((file) => verdictIn(file, kernel) !== "dead");
     if (doubtful.length === 0 || polls === POLLS_PER_WATCH) return { files, doubtful };
@@ -241,7 +242,7 @@ function take(
   const began = clocks();
   const real = realpathSync(directory);
   // A name is never reused, even if no lock is left, because a paused former owner may be about to write to its own.
-  const number = Math.max((files.at(-1)?.number ?? 0) + 1, Date.now());
+  const number = Math.max((files.at(-1)?.number ?? 0) + 1, wallClock.now());
   const [path, ownerPath] = [join(directory, `lock-${number}`), join(directory, `owner-${number}`)];
   const id = crypto.randomUUID();
   const self = { ...thisProcess(), kernel: kernel.scope };
