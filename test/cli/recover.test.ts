@@ -212,7 +212,10 @@ recover("refuses a log after a snapshot that needs other machines, and changes n
   const storage = fileStorage(directory);
   await open(storage);
   const body = encodeUpgrade({ from: KV, to: [...KV, { name: "notes", version: 1 }] });
-  await write(storage, { kind: "append", entries: [entry(1, 3, { kind: "upgrade", body })] });
+  await write(storage, {
+    kind: "append",
+    entries: [entry(1, 3, { kind: "upgrade", body, session: ORIGIN, number: 0 })],
+  });
   await close(storage);
   const before = readFileSync(join(directory, LOG));
   const { code, err } = await viewstamp("recover", directory, "--force");
@@ -223,7 +226,7 @@ recover("refuses a log after a snapshot that needs other machines, and changes n
 });
 
 recover("is advised with a path that a shell reads as one word", async () => {
-  const directory = await dataOf("it's $HOME; *", [OPENED, put(2, "spoilt"), put(3, "later")]);
+  const directory = await dataOf("it's `a`; *", [OPENED, put(2, "spoilt"), put(3, "later")]);
   spoil(directory, "spoilt");
   const { out, err } = await viewstamp("log", "verify", directory);
   const [, word] = /viewstamp recover (.*) to see/.exec(out + err)!;
