@@ -2,6 +2,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
+import { register } from "../../src/kv/client/register.ts";
+import { ViewstampError } from "../../src/protocol/errors.ts";
+import { systemEnvironment } from "../../src/setup/environment.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
@@ -97,6 +100,28 @@ test("bad input is refused before anything is written", async () => {
   assert.is(await codeOf({ key: "k", value: 1 }), "InvalidInput");
   assert.is(await codeOf({ ...entry, ttlMs: 5 }), "InvalidOptions");
   assert.is(client.session, undefined);
+});
+
+test("a key that cannot be written again is logged once by default", async () => {
+  const [logged, { error }] = [[] as string[], console];
+  let puts = 0;
+  // Without a current session, the registration writes again at once.
+  const core = {
+    environment: { ...systemEnvironment, setTimer: (_, run) => systemEnvironment.setTimer(1, run) },
+    openSession: async () => ({ id: "1.1" }),
+    async execute() {
+      if (++puts > 1) throw new ViewstampError("QuotaExceeded", "the store is full");
+      return { version: 1 };
+    },
+  };
+  console.error = (text) => void logged.push(text);
+  try {
+    await using _ = await register(core as never, { key: "k", value: "v" });
+    await until("three retries", () => puts > 4);
+  } finally {
+    console.error = error;
+  }
+  assert.equal(logged, ['viewstamp: "k" is not registered: the store is full']);
 });
 
 test.run();

@@ -12,6 +12,7 @@ import { checkCallOptions } from "../../client/options.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { checkOption } from "../../protocol/option-checks.ts";
 import type { SessionId } from "../../protocol/session.ts";
+import { printable } from "../../util/printable.ts";
 import { isPlainPut, type KvValue, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../values.ts";
 import { keepRunning } from "./keep-running.ts";
 
@@ -21,7 +22,10 @@ export interface KvRegisterOptions {
   readonly key: string;
   /** Its value. */
   readonly value: KvValue;
-  /** Called when the cluster refuses to write the key again, for example with `QuotaExceeded`. The write is retried. */
+  /**
+   * Called when the cluster refuses to write the key again, for example with `QuotaExceeded`. The write is retried.
+   * Default: logs the error.
+   */
   readonly onError?: ((error: ViewstampError) => void) | undefined;
 }
 
@@ -57,7 +61,7 @@ export async function register(
 ): Promise<KvRegistration> {
   checkFields(options, ["key", "value", "onError"], "register");
   checkCallOptions(callOptions);
-  const { key, value: given, onError = () => {} } = options;
+  const { key, value: given, onError = logger(key) } = options;
   checkOption(typeof onError === "function", "onError", "a function", onError);
   let value = checkedCopy(key, given);
   const errorHandlers = new Handlers<[ViewstampError]>(core.environment);
@@ -128,6 +132,15 @@ export async function register(
     await sleep(core.environment, CLOSE_MS, done.signal);
   };
   return { update, close, [Symbol.asyncDispose]: close };
+}
+
+/** Retries repeat their error, so only one with another code is logged again. */
+function logger(key: string): (error: ViewstampError) => void {
+  let lastCode: string | undefined;
+  return ({ code, message }) => {
+    if (code !== lastCode) console.error(printable(`viewstamp: ${JSON.stringify(key)} is not registered: ${message}`));
+    lastCode = code;
+  };
 }
 
 function checkedCopy(key: string, value: KvValue): KvValue {
