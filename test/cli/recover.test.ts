@@ -211,7 +211,8 @@ recover("refuses a log after a snapshot that needs other machines, and changes n
   const directory = await dataOf("needs notes", [OPENED, put(2, "key")], true);
   const storage = fileStorage(directory);
   await open(storage);
-  const body = encodeUpgrade({ from: KV, to: [...KV, { name: "notes", version: 1 }] });
+  const from = new ReplicatedState(replicated([kv])).versions;
+  const body = encodeUpgrade({ from, to: [...from, { name: "notes", version: 1 }] });
   await write(storage, {
     kind: "append",
     entries: [entry(1, 3, { kind: "upgrade", body, session: ORIGIN, number: 0 })],
@@ -219,7 +220,7 @@ recover("refuses a log after a snapshot that needs other machines, and changes n
   await close(storage);
   const before = readFileSync(join(directory, LOG));
   const { code, err } = await viewstamp("recover", directory, "--force");
-  assert.is(code, 2);
+  assert.is(code, 2, err);
   assert.match(err, /nothing was changed, because the log cannot be replayed.*--machine FILE/);
   assert.ok(before.equals(readFileSync(join(directory, LOG))));
   assert.is((await viewstamp("recover", directory, "--force", "--skip", "0")).code, 0);
