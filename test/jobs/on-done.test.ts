@@ -16,7 +16,7 @@ const ENDINGS = {
   commits: (job) => job.commit({ result: job.id }),
   commitsAndThrows: (job) => job.commit({ result: job.id }).then(fail),
   commitsWithoutAwait: (job) => job.commit({ result: job.id }).catch(() => {}) && job.id,
-  failsCheck: (job) => job.commit({ checks: [{ key: "k", version: 7 }], result: "no" }).then(() => job.id),
+  failsCheck: (job) => job.commit({ checks: [{ key: "k", version: 7 }], result: "no" }).catch(() => job.id),
 };
 
 for (let seed = 1; seed <= 12; seed++)

@@ -1,6 +1,6 @@
 /**
- * Reads, copies and refills the objects that plain data is made of. Nothing here checks a value: an instance of a class is
- * passed on as it is, for the codec to refuse.
+ * Reads, copies and refills the objects that plain data is made of. Nothing here checks a value: an instance of a
+ * class is passed on as it is, for the codec to refuse.
  * @module
  */
 import { MAX_VALUE_DEPTH } from "../machine/limits.ts";

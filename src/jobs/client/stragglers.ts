@@ -1,6 +1,6 @@
 /**
- * The handler and the steps of one attempt that have timed out, but still run. JavaScript cannot stop them, so what must
- * not overlap them waits instead. Each counts for a bounded time, because it may never end.
+ * The handler and the steps of one attempt that have timed out, but still run. JavaScript cannot stop them, so what
+ * must not overlap them waits instead. Each counts for a bounded time, because it may never end.
  * @module
  */
 import type { Environment, Timer } from "../../protocol/environment.ts";

@@ -1,4 +1,4 @@
-// The law: a handler sees the same values and errors, and has the same effects, wherever its job moves to another worker.
+// The law: a handler sees the same values and errors, and has the same effects, wherever its job changes its worker.
 import { PermanentError, RetryAfter } from "../../../src/jobs/client/failures.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import { Random } from "../../../src/simulator/world/random.ts";

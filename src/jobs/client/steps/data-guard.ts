@@ -37,8 +37,8 @@ export class DataGuard {
   }
 
   /**
-   * The handler may put a step's result into the data while other steps run. None of those can act in the microtasks that
-   * follow, unless the handler begins one.
+   * The handler may put a step's result into the data while other steps run. None of those can act in the microtasks
+   * that follow, unless the handler begins one.
    */
   async acceptReaction(): Promise<void> {
     if (this.#contents.size === 0) return;
@@ -53,8 +53,8 @@ export class DataGuard {
   }
 
   /**
-   * Whether the data changed during a try that has ended. The last such try puts the data back, so a handler that catches
-   * its failure sees what a replay will.
+   * Whether the data changed during a try that has ended. The last such try puts the data back, so a handler that
+   * catches its failure sees what a replay will.
    */
   ended(one: object): boolean {
     if (!this.#suspects?.delete(one)) return false;
