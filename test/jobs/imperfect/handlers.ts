@@ -146,7 +146,7 @@ export function generate(seed: number) {
  * holds.
  */
 export async function runOn(
-  { openTest, PermanentError, RetryAfter }: Loose,
+  { openTest, PermanentError, RetryAfter, throwsCopies }: Loose,
   plan: ReturnType<typeof generate>,
   countHeld?: (errors: WeakRef<object>[]) => Promise<number>,
 ) {
@@ -155,10 +155,10 @@ export async function runOn(
   const reports: string[] = [];
   /** The attempt that first got to each part. */
   const reachedIn: number[] = [];
-  const shared = plan.sharesError ? new HttpError("not found") : undefined;
-  // A worker may hold a clone of an error, but that has the same request.
+  const shared = plan.sharesError && !throwsCopies ? new HttpError("not found") : undefined;
   const requests: WeakRef<object>[] = [];
   const newError = () => {
+    if (throwsCopies) return Object.assign(new Error("not found"), { status: 404 });
     const error = new HttpError("not found");
     requests.push(new WeakRef(error.request));
     return error;
