@@ -4,7 +4,7 @@
  */
 import { clusterStatus, type StatusAnswer } from "../client/admin/admin.ts";
 import { type ClusterReport, nodeAnswer, reportOf } from "../client/admin/cluster-report.ts";
-import { newestStatus } from "../client/admin/newest-status.ts";
+import { newestStatus, ownStatuses, reportedStatuses } from "../client/admin/newest-status.ts";
 import { NodeRequester } from "../client/admin/node-requester.ts";
 import { type GivenAddress, leavesTls } from "../client/connection/cluster-list.ts";
 import { credentialOnce } from "../client/connection/credential.ts";
@@ -29,9 +29,11 @@ export async function askCluster(
     urls.length === 0 ? [] : await clusterStatus(urls, systemEnvironment, transport, timeoutMs, credential);
   const ids = new Map(listed.map(({ id, url }) => [url, id]));
   const first = await ask([...ids.keys()]);
-  const known = first.flatMap(({ status }) =>
-    status === undefined ? [] : [...status.acceptors, ...status.members, ...status.invited],
-  );
+  const known = reportedStatuses(first).flatMap(({ acceptors, members, invited }) => [
+    ...acceptors,
+    ...members,
+    ...invited,
+  ]);
   const given = [...ids.keys()];
   const others = [...new Set(known.map(({ url }) => url))].filter((url) => !ids.has(url));
   const more = [
@@ -84,7 +86,7 @@ function codeOf(answers: readonly StatusAnswer[]): number {
 export async function newestView(access: ClusterAccess, timeoutMs: number): Promise<NodeStatus | ViewstampError> {
   const { cluster, transport, credential } = access;
   const answers = await clusterStatus(cluster, systemEnvironment, transport, timeoutMs, credential);
-  const newest = newestStatus(answers.flatMap(({ status }) => status ?? []));
+  const newest = newestStatus(ownStatuses(answers));
   if (newest !== undefined && newest.vid > 0) return newest;
   if (newest !== undefined) return new ViewstampError("Busy", "the cluster has not formed yet; see viewstamp status");
   const errors = answers.flatMap(({ error }) => error ?? []);

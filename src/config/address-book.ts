@@ -50,6 +50,18 @@ export class AddressBook {
     return known === undefined ? "unknown" : "yes";
   }
 
+  /**
+   * The address of a running node that has the id of `peer`, but other data and another address. A node whose list was
+   * copied from this cluster looks like that node's replacement, and would push it out.
+   */
+  rivalOf(peer: Member, { liveness }: Suspicions, now: number): string | undefined {
+    const holder = findById(this.#newest.view?.acceptors ?? [], peer.id);
+    if (holder === undefined || sameIdentity(holder, peer)) return undefined;
+    const url = this.#urls.get(peer.id) ?? holder.url;
+    // Backups exchange no heartbeats, so only the connection shows that the holder runs.
+    return url !== peer.url && liveness.isReached(peer.id, now) && !liveness.isGone(holder) ? url : undefined;
+  }
+
   /** The nodes that this node should keep a link to, each with its newest known address. */
   peers(): Invitation[] {
     const { view, self } = this.#newest;

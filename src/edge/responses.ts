@@ -19,8 +19,9 @@ export interface Answered {
 /** An attempt that ended without the call's outcome. It says nothing about the other attempts. */
 export type Failure = { readonly reason: string; readonly mayHaveRun: boolean } & (
   | { readonly type: "retry" }
+  | { readonly type: "misdirected"; readonly clusterId: string }
   | { readonly type: "untrusted"; readonly cause: unknown }
-  | { readonly type: "unauthorized" | "error"; readonly code: ErrorCode }
+  | { readonly type: "unauthorized" | "error"; readonly code: ErrorCode; readonly cause?: unknown }
 );
 
 /** An answer or a refusal is stored under the idempotency key, so it also settles the other attempts. */
@@ -66,6 +67,8 @@ export function classifyResponse({ status, headers }: Pick<Response, "status" | 
   if (code === "LockUnavailable" || code === "LockLost") return answer(undefined, code);
   if (code === "Fenced")
     return { type: "refusal", error: new ViewstampError(code, reason, { data: withTokens(data) }) };
+  if (code === "Misdirected")
+    return { type: "misdirected", clusterId: headers.get("viewstamp-cluster") ?? "", reason, mayHaveRun: false };
   const mayHaveRun = body.outcomeUnknown === true || code === "Internal";
   if (status === 503 || status === 408) return { type: "retry", reason, mayHaveRun };
   const type = status === 401 ? "unauthorized" : "error";
@@ -85,6 +88,9 @@ export function classifyFetchError(error: unknown, target: string, url: string):
   const { cause = error } = Object(error);
   const reason = shortened(String(cause?.code ?? cause).replaceAll(target, url));
   if (lacksPermission(reason)) return { type: "error", code: "InvalidOptions", reason, mayHaveRun: false };
+  // A Cloudflare Worker that has reached its limit can send nothing more.
+  if (/too many subrequests/i.test(reason))
+    return { type: "error", code: "InvalidOptions", reason, cause: error, mayHaveRun: false };
   if (isCertificateError(reason)) return { type: "untrusted", reason, cause: error, mayHaveRun: false };
   return { type: "retry", reason, mayHaveRun: !/ECONNREFUSED|Connection ?refused/i.test(reason) };
 }

@@ -15,6 +15,7 @@ import { addressesOf, normalizeAddress } from "../client/connection/cluster-list
 import { PendingAcks } from "../edge/acks.ts";
 import { kvCalls, machineCalls } from "../edge/calls.ts";
 import { checkOptions } from "../edge/checks.ts";
+import { ClusterChoice } from "../edge/cluster-choice.ts";
 import { commit } from "../edge/commit.ts";
 import { jobCalls } from "../edge/jobs.ts";
 import { type LockCallback, requestLock } from "../edge/locks.ts";
@@ -50,6 +51,7 @@ export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeC
     fetch,
     environment: systemClock,
     acks: new PendingAcks(),
+    cluster: new ClusterChoice(urls),
   };
   const request = (name: string, second: EdgeLockOptions | LockCallback, third: LockCallback): Promise<unknown> =>
     typeof second === "function"

@@ -10,7 +10,7 @@ import { addressesOf, type ClusterAddresses } from "../connection/cluster-list.t
 import { credentialOnce } from "../connection/credential.ts";
 import { startCore } from "../core.ts";
 import { type ClientCredential, checkCredential } from "../options.ts";
-import { newestStatus } from "./newest-status.ts";
+import { newestStatus, ownStatuses } from "./newest-status.ts";
 import { NodeRequester } from "./node-requester.ts";
 
 /** What one address answered: a status, or why there is none. */
@@ -90,7 +90,7 @@ export async function movePrimary(
 }
 
 function bestBackup(answers: readonly StatusAnswer[]): string {
-  const statuses = answers.flatMap(({ status }) => status ?? []);
+  const statuses = ownStatuses(answers);
   const view = newestStatus(statuses);
   if (view === undefined)
     throw answers.find(({ error }) => error)?.error ?? new ViewstampError("Busy", "the cluster has not formed yet");

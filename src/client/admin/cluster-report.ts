@@ -11,7 +11,7 @@ import { heldBackText, ID_ADVICE, largestUseText, sizeText, THRESHOLDS } from ".
 import type { Divergence } from "../../protocol/results.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { StatusAnswer } from "./admin.ts";
-import { newestStatus } from "./newest-status.ts";
+import { newestStatus, reportedStatuses } from "./newest-status.ts";
 
 /** The `trouble` of a node that refused the credential. */
 export const ACCESS_DENIED = "access denied";
@@ -65,7 +65,7 @@ export interface ClusterReport {
 /** `relayed` is the status of a primary that did not answer at its own address, but did through another node. */
 export function reportOf(nodes: readonly NodeAnswer[], relayed?: NodeStatus): ClusterReport {
   const statuses = [...nodes.map(({ status }) => status), relayed].flatMap((status) => status ?? []);
-  const newest = newestStatus(statuses);
+  const newest = newestStatus([...reportedStatuses(nodes), ...(relayed === undefined ? [] : [relayed])]);
   const ids = (list: readonly { readonly id: NodeId }[] = []): NodeId[] => list.map(({ id }) => id);
   const findings: Findings = {
     serving: statuses.some(
@@ -171,7 +171,7 @@ export function clusters({ nodes }: Findings): string[] {
 /** Reports a lost majority. An acceptor that has returned without its data cannot vote on the next view. */
 export function lostMajority({ serving, nodes }: Findings): string[] {
   const all = nodes.flatMap(({ status }) => status ?? []);
-  const { acceptors = [], clusterId } = newestStatus(all) ?? {};
+  const { acceptors = [], clusterId } = newestStatus(reportedStatuses(nodes)) ?? {};
   // A node with the data of another cluster has not lost this cluster's data.
   const statuses = all.filter((status) => status.clusterId === "" || status.clusterId === clusterId);
   const lost = acceptors.filter(({ id, incarnation }) =>

@@ -16,6 +16,7 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import { readableStatus } from "../../protocol/memory-uses.ts";
 import type { HttpNode, Inspection } from "../../replica/monitor.ts";
 import type { ClientOrigin } from "../../replica/net/clients.ts";
+import { NO_CLUSTER } from "../api/upstream.ts";
 import { authenticate } from "../authentication.ts";
 
 /** The time limit of each call that the node makes as a client. */
@@ -58,9 +59,18 @@ export class Caller {
   async connect(machine: CalledMachine): Promise<ClientCore> {
     const { node, credential } = this;
     const { transport, environment } = node;
-    const { acceptors } = (await this.inspect()).status;
+    const { acceptors, clusterId } = (await this.inspect()).status;
+    if (clusterId === "") throw new ViewstampError("NoQuorum", NO_CLUSTER);
     const cluster = [...new Set([node.advertised(), ...acceptors.map(({ url }) => url)])];
-    return startCore({ cluster, credential, transport, environment, machines: [machine], timeoutMs: CALL_TIMEOUT_MS });
+    return startCore({
+      cluster,
+      clusterId,
+      credential,
+      transport,
+      environment,
+      machines: [machine],
+      timeoutMs: CALL_TIMEOUT_MS,
+    });
   }
 
   async inspect(): Promise<Inspection> {

@@ -1,0 +1,76 @@
+/**
+ * Keeps a client in one cluster: the one that its addresses name, and from its first served request on, that one.
+ * @module
+ */
+import type { ClusterInfo } from "../../protocol/client-messages.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import type { ClusterId } from "../../protocol/view.ts";
+import type { ClientLink, LinkEnd } from "./link.ts";
+import { coversMost, isForming, namedCluster, type Sightings, severalClusters } from "./named-cluster.ts";
+import { Survey, type SurveyOptions } from "./survey.ts";
+
+/** `isFinal`: the list names no cluster, so no other address will do either. */
+export type Refusal = LinkEnd & { readonly isFinal: boolean };
+
+export class OwnCluster {
+  /**
+   * The cluster that has served this client. An id from a handshake alone does not count: a node that bootstraps a
+   * cluster and then loses its disk bootstraps another.
+   */
+  id: ClusterId | undefined;
+  readonly #given: readonly string[];
+  /** The cluster that the list named when it was last checked. */
+  #named: string | undefined;
+  #survey: Survey | undefined;
+
+  constructor(given: readonly string[], id: ClusterId | undefined) {
+    this.#given = given;
+    this.id = id;
+  }
+
+  get isSurveying(): boolean {
+    return this.#survey !== undefined;
+  }
+
+  /** Why the client does not use a node of this cluster, if another one has served it. */
+  refusal({ url }: ClientLink, clusterId: ClusterId | undefined): LinkEnd | undefined {
+    if (clusterId === undefined || this.id === undefined || clusterId === this.id) return undefined;
+    const reason = `${url} belongs to cluster ${clusterId}, but this client first connected to cluster ${this.id}; correct the addresses, or connect a new client`;
+    return { kind: "rejected", reason, rejection: new ViewstampError("WrongCluster", reason, { data: { url } }) };
+  }
+
+  /** Whether the client may act on this info without asking the other addresses. A node without a view serves none. */
+  admits({ url }: ClientLink, { clusterId, urls }: ClusterInfo): boolean {
+    if (this.id !== undefined || clusterId === this.#named || urls.length === 0) return true;
+    const isOnlyAddress = this.#given.every((given) => given === url);
+    if (!isOnlyAddress && !coversMost(urls, this.#given)) return false;
+    this.#named = clusterId;
+    return true;
+  }
+
+  /** Asks the other addresses, and then tells whether the client may use the cluster of `info`. */
+  survey({ url }: ClientLink, info: ClusterInfo, options: SurveyOptions, done: (refusal?: Refusal) => void): void {
+    const known = new Map(this.#given.map((given) => [given, given === url ? info : undefined]));
+    this.#survey = new Survey(known, options, (sightings) => {
+      this.#survey = undefined;
+      this.#named = namedCluster(sightings) || undefined;
+      done(this.#named === info.clusterId ? undefined : this.#refusalOf(url, info, sightings));
+    });
+  }
+
+  close(): void {
+    this.#survey?.close();
+    this.#survey = undefined;
+  }
+
+  #refusalOf(url: string, { clusterId }: ClusterInfo, sightings: Sightings): Refusal {
+    const reason = `belongs to cluster ${clusterId}, unlike most of this client's addresses`;
+    const isSilent = [...sightings.values()].every((seen) => seen === undefined);
+    if (this.#named !== undefined) {
+      const rejection = new ViewstampError("WrongCluster", `${url} ${reason}`, { data: { url } });
+      return { kind: "rejected", reason, rejection, isFinal: false };
+    }
+    const rejection = isSilent || isForming(sightings) ? undefined : severalClusters(sightings);
+    return { kind: "rejected", reason, rejection, isFinal: rejection !== undefined };
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * Keeps an edge client in one cluster: the one that its addresses name. Each request says which cluster it is meant
+ * for, and a node of another one refuses it.
+ * @module
+ */
+import {
+  isDecided,
+  isForming,
+  namedCluster,
+  type Sighting,
+  type Sightings,
+  severalClusters,
+} from "../client/connection/named-cluster.ts";
+import { acceptCluster, acceptNodes } from "../client/http/wanted-cluster.ts";
+import type { NodeStatus } from "../protocol/client-messages.ts";
+import type { Environment } from "../protocol/environment.ts";
+import type { ViewstampError } from "../protocol/errors.ts";
+
+/** The settings that a survey needs. */
+export interface Network {
+  readonly silenceMs: number;
+  readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
+  readonly environment: Omit<Environment, "afterIteration">;
+}
+
+/** How many times `silenceMs` a survey waits for silent addresses that could outnumber those that have answered. */
+const MAJORITY_SILENCES = 4;
+
+/**
+ * The result of the last survey. A Worker may create a client for each request, and behind proxies each would need a
+ * survey of its own.
+ */
+let lastSurvey: { readonly list: string; readonly clusterId: string } | undefined;
+
+export class ClusterChoice {
+  readonly #urls: readonly string[];
+  #id: string | undefined;
+
+  constructor(urls: readonly string[]) {
+    this.#urls = urls;
+  }
+
+  get isChosen(): boolean {
+    return this.#id !== undefined;
+  }
+
+  /** The `Accept` header of the next request. */
+  get accept(): string {
+    const urls = this.#urls;
+    const id = this.#id ?? (lastSurvey?.list === urls.join() ? lastSurvey.clusterId : undefined);
+    if (id !== undefined) return acceptCluster(id);
+    return urls.length === 1 ? "application/json" : acceptNodes(urls);
+  }
+
+  /** A node has accepted a request. */
+  served(headers: Headers): void {
+    this.#id ??= headers.get("viewstamp-cluster") ?? undefined;
+  }
+
+  /**
+   * Asks the addresses for their clusters, after the one at `url` has named its own. Resolves to an error if they lead
+   * to several, and name none of them.
+   */
+  async survey(url: string, itsId: string, network: Network, init: RequestInit): Promise<ViewstampError | undefined> {
+    // The refusal counts in case a proxy does not pass `/status` on.
+    const known = new Map(this.#urls.map((one) => [one, one === url ? { clusterId: itsId, urls: [] } : undefined]));
+    const sightings = await completed(known, network, init);
+    if (init.signal?.aborted) return undefined;
+    const clusterId = namedCluster(sightings);
+    if (clusterId) {
+      this.#id ??= clusterId;
+      lastSurvey = { list: this.#urls.join(), clusterId };
+    }
+    return clusterId || isForming(sightings) ? undefined : severalClusters(sightings);
+  }
+}
+
+function completed(
+  known: Sightings,
+  { fetch, environment, silenceMs }: Network,
+  init: RequestInit,
+): Promise<Sightings> {
+  const sightings = new Map<string, Sighting | undefined>(known);
+  const urls = [...known.keys()];
+  const ask = async (url: string): Promise<void> => {
+    const { clusterId, acceptors } = (await (await fetch(`${url}/status`, init)).json()) as NodeStatus;
+    sightings.set(url, { clusterId, urls: acceptors.map((node) => node.url.replace("ws", "http")) });
+  };
+  return new Promise((resolve) => {
+    let open = urls.length;
+    let mayStayOpen = (): number => 0;
+    const end = (): void => {
+      for (const timer of timers) timer.cancel();
+      resolve(new Map(sightings));
+    };
+    const endIfSettled = (): void => void ((open <= mayStayOpen() || isDecided(sightings)) && end());
+    const timers = [
+      environment.setTimer(silenceMs, () => {
+        mayStayOpen = () => [...sightings.values()].filter((seen) => seen !== undefined).length;
+        endIfSettled();
+      }),
+      environment.setTimer(MAJORITY_SILENCES * silenceMs, end),
+    ];
+    const ended = (): void => {
+      open--;
+      endIfSettled();
+    };
+    for (const url of urls) ask(url).then(ended, ended);
+  });
+}
