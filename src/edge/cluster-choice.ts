@@ -33,8 +33,11 @@ const MAJORITY_SILENCES = 4;
 let lastSurvey: { readonly list: string; readonly clusterId: string } | undefined;
 
 export class ClusterChoice {
+  /** The index of the address that last answered as the primary. Any other node would forward a call to that one. */
+  primary: number | undefined;
   readonly #urls: readonly string[];
   #id: string | undefined;
+  #acceptList: string | undefined;
 
   constructor(urls: readonly string[]) {
     this.#urls = urls;
@@ -49,12 +52,20 @@ export class ClusterChoice {
     const urls = this.#urls;
     const id = this.#id ?? (lastSurvey?.list === urls.join() ? lastSurvey.clusterId : undefined);
     if (id !== undefined) return acceptCluster(id);
-    return urls.length === 1 ? "application/json" : acceptNodes(urls);
+    this.#acceptList ??= urls.length === 1 ? "application/json" : acceptNodes(urls);
+    return this.#acceptList;
   }
 
   /** A node has accepted a request. */
-  served(headers: Headers): void {
+  served(node: number, headers: Headers): void {
     this.#id ??= headers.get("viewstamp-cluster") ?? undefined;
+    if (headers.has("viewstamp-primary")) this.primary = node;
+    else this.avoid(node);
+  }
+
+  /** The node has failed, is silent, or is no longer the primary. Later calls must not all wait for it. */
+  avoid(node: number): void {
+    if (this.primary === node) this.primary = undefined;
   }
 
   /**

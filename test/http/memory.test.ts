@@ -2,9 +2,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { EventMemory } from "../../src/http/api/event-memory.ts";
-import { httpRoutes } from "../../src/http/app.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { startDriver } from "../../src/replica/start.ts";
+import { httpRoutes } from "../../src/setup/http-routes.ts";
 import { resolveSetup } from "../../src/setup/replica-setup.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { until } from "../harness/until.ts";
@@ -29,7 +29,7 @@ async function nodeWithHeap(mebibytes: number, options = {}): Promise<Api> {
   const replica = await startDriver({ ...setup, limits, http: httpRoutes });
   afterwards(() => replica.stop());
   const api = new Api(replica.url);
-  api.fetch = async (url, init) => replica.fetch!(new Request(url, init));
+  api.fetch = async (url, init) => replica.http!.fetch(new Request(url, init));
   return api;
 }
 

@@ -4,7 +4,6 @@
  */
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
-import { httpRoutes } from "../../http/app.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import type { TuningOptions } from "../../protocol/options.ts";
@@ -12,6 +11,7 @@ import type { NodeId } from "../../protocol/view.ts";
 import type { ReplicaDriver } from "../../replica/replica.ts";
 import { startDriver } from "../../replica/start.ts";
 import { CORE_NAMES } from "../../setup/core-options.ts";
+import { httpRoutes } from "../../setup/http-routes.ts";
 import { resolveSetup } from "../../setup/replica-setup.ts";
 import { readSettings } from "../../setup/settings.ts";
 import { loadUptime } from "../../setup/uptime.ts";

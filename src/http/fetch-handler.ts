@@ -1,0 +1,35 @@
+/**
+ * A node's routes as a standard `fetch` handler, for users' servers and transports.
+ * @module
+ */
+import type { HttpHandler, HttpReply, HttpRequest } from "../protocol/http.ts";
+
+export function fetchHandler(respond: HttpHandler): (request: Request) => Promise<Response> {
+  return async (request) => responseOf(await respond(plainRequest(request)));
+}
+
+export function responseOf({ status, headers, body }: HttpReply): Response {
+  return new Response(body as ConstructorParameters<typeof Response>[0], { status, headers });
+}
+
+function plainRequest(request: Request): HttpRequest {
+  const { method, url, headers } = request;
+  let reader: Pick<ReadableStreamDefaultReader<Uint8Array>, "read"> | undefined;
+  return {
+    method,
+    url,
+    headers,
+    headerBytes: [...headers.values()].reduce((sum, value) => sum + value.length, 0),
+    get isAborted() {
+      return request.signal.aborted;
+    },
+    get signal() {
+      return request.signal;
+    },
+    async read() {
+      reader ??= request.body?.getReader();
+      return (await reader?.read())?.value;
+    },
+    toWeb: () => request,
+  };
+}

@@ -1,0 +1,13 @@
+/**
+ * A node's HTTP routes, with the runtime's hash function. Only nodes with a port load this module.
+ * @module
+ */
+import { builtin } from "../../transports/builtin.ts";
+import { nodeRoutes } from "../http/app.ts";
+import type { HttpRoutes } from "../replica/monitor.ts";
+
+export const httpRoutes: HttpRoutes = (node) =>
+  nodeRoutes(node, async () => {
+    const { createHash } = await builtin("crypto");
+    return (bytes) => createHash("sha256").update(bytes).digest("base64");
+  });
