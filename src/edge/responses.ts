@@ -67,9 +67,9 @@ export function classifyResponse({ status, headers }: Pick<Response, "status" | 
   if (code === "LockUnavailable" || code === "LockLost") return answer(undefined, code);
   if (code === "Fenced")
     return { type: "refusal", error: new ViewstampError(code, reason, { data: withTokens(data) }) };
-  if (code === "Misdirected")
-    return { type: "misdirected", clusterId: headers.get("viewstamp-cluster") ?? "", reason, mayHaveRun: false };
   const mayHaveRun = body.outcomeUnknown === true || code === "Internal";
+  if (code === "Misdirected")
+    return { type: "misdirected", clusterId: headers.get("viewstamp-cluster") ?? "", reason, mayHaveRun };
   if (status === 503 || status === 408) return { type: "retry", reason, mayHaveRun };
   const type = status === 401 ? "unauthorized" : "error";
   return { type, code: CODES[code] ?? (code as ErrorCode), reason, mayHaveRun };

@@ -176,9 +176,16 @@ reports("describes the serving cluster, even if a forgotten node has a later vie
   const forgotten = answer("c", { clusterId: "f01", vid: 9, active: false });
   const serving = answer("b", { role: "primary" });
   assert.equal([reportOf([forgotten, serving]).vid, reportOf([forgotten, serving]).serving], [4, true]);
-  const renewed = (id: string): NodeAnswer => answer(id, { role: "backup", active: false, incarnation: "new" });
+  // With three clusters the list names none, so the report describes the latest view.
+  const renewed = (id: string): NodeAnswer => answer(id, { clusterId: `f0${id}`, active: false, incarnation: "new" });
   const lines = reportLines(reportOf([renewed("a"), renewed("b"), forgotten]), plain).join("\n");
   assert.not.match(lines, "is gone", "no node has lost anything of the other cluster");
+});
+
+reports("describes the cluster of most addresses, even if another one serves in a later view", () => {
+  const stray = answer("c", { clusterId: "f01", vid: 9, role: "primary" });
+  const { vid, serving } = reportOf([answer("a", { active: false }), answer("b", { active: false }), stray]);
+  assert.equal([vid, serving], [4, false]);
 });
 
 reports("reports each gauge at its limit as a problem, and lists unauthenticated connections", () => {

@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PendingAcks } from "../../src/edge/acks.ts";
+import { ClusterChoice } from "../../src/edge/cluster-choice.ts";
 import { requestLock } from "../../src/edge/locks.ts";
 import { type EdgeLock, edgeClient } from "../../src/entry/edge.ts";
 import { systemClock } from "../../src/setup/clock.ts";
@@ -29,6 +30,7 @@ function requestWithClocks(cluster: Cluster, clocks: object, ttlMs: number, call
     fetch: send,
     environment,
     acks: new PendingAcks(),
+    cluster: new ClusterChoice(urls),
   };
   return requestLock(settings, "a", { ttlMs }, callback);
 }

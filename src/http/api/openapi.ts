@@ -55,7 +55,8 @@ export function openApi(): Json {
     info: {
       title: "viewstamp",
       version: "1",
-      description: "Keys, locks, jobs and machine calls. Any node serves any request. With Accept: */*;cluster=ID, a node of another cluster answers 409 Misdirected.",
+      description:
+        "Keys, locks, jobs and machine calls. Any node serves any request. With Accept: */*;cluster=ID, a node of another cluster answers 409 Misdirected.",
     },
     // Relative to this document, so it also holds under the path of a node's address.
     servers: [{ url: ".." }],
