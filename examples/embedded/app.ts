@@ -1,12 +1,12 @@
 /**
  * A web app that is also a node of its own cluster. Its pages, the replica and the HTTP API share one port.
  *
- *     node --import tsx app.ts ID CLUSTER DATA_DIRECTORY
+ *     SECRET=… node --import tsx app.ts ID CLUSTER DATA_DIRECTORY
  *
  * @module
  */
 import { createServer } from "node:http";
-import { connect, startReplica } from "viewstamp";
+import { connect, issueCredential, startReplica } from "viewstamp";
 import { kv } from "viewstamp/kv";
 import { locks } from "viewstamp/locks";
 import { fileStorage } from "viewstamp/storage/file";
@@ -16,7 +16,10 @@ const [id = "", list = "", data = ""] = process.argv.slice(2);
 const cluster: Record<string, string> = Object.fromEntries(list.split(",").map((node) => node.split("=")));
 const { hostname, port } = new URL(cluster[id] ?? "");
 
-const client = await connect({ cluster, machine: kv, lazy: true });
+// Whoever can reach the app can reach the replica, so it needs a secret.
+const secret = process.env["SECRET"] ?? "";
+const credential = await issueCredential({ secret, subject: "web app", rights: ["kv:write:visits"] });
+const client = await connect({ cluster, credential, machine: kv, lazy: true });
 const server = createServer(async (request, response) => {
   if (request.url !== "/") return void response.writeHead(404).end("This app has no such page.\n");
   try {
@@ -31,6 +34,7 @@ const server = createServer(async (request, response) => {
 const replica = await startReplica({
   id,
   cluster,
+  secret,
   machines: [kv, locks],
   storage: fileStorage(data),
   transport: webSocket({ server }),

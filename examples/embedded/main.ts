@@ -10,6 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import { generateSecret, issueCredential } from "viewstamp";
 
 const START_MS = 60_000;
 const ids = ["a", "b", "c"];
@@ -18,7 +19,11 @@ const hostOf = (id: string): string => `127.0.0.1:${ports[ids.indexOf(id)]}`;
 const cluster = ids.map((id) => `${id}=ws://${hostOf(id)}/viewstamp`).join(",");
 const data = mkdtempSync(join(tmpdir(), "viewstamp-embedded-"));
 const program = fileURLToPath(new URL("app.ts", import.meta.url));
-const copies = new Map(ids.map((id) => [id, fork(program, [id, cluster, join(data, id)])]));
+const secret = generateSecret();
+const credential = await issueCredential({ secret, subject: "operator", rights: ["admin"] });
+const headers = { authorization: `Bearer ${credential}` };
+const env = { ...process.env, SECRET: secret };
+const copies = new Map(ids.map((id) => [id, fork(program, [id, cluster, join(data, id)], { env })]));
 const exits = [...copies.values()].map((copy) => once(copy, "exit"));
 
 async function freePort(): Promise<number> {
@@ -36,7 +41,7 @@ async function isReady(id: string): Promise<boolean> {
 
 async function show(id: string, path: string): Promise<string> {
   const url = `http://${hostOf(id)}${path}`;
-  const text = (await (await fetch(url)).text()).trim();
+  const text = (await (await fetch(url, { headers })).text()).trim();
   console.log(`GET ${url}: ${text}`);
   return text;
 }
@@ -51,10 +56,12 @@ try {
   }
   for (const id of ids) await show(id, "/");
   if (process.argv.includes("--keep")) {
-    console.log(`The dashboard is at http://${hostOf("a")}/viewstamp/ui. Press Ctrl-C to stop.`);
+    console.log(`The dashboard is at http://${hostOf("a")}/viewstamp/ui, and asks for this credential:`);
+    console.log(`${credential}\nPress Ctrl-C to stop.`);
     await once(process, "SIGINT");
   } else {
-    const { primary } = (await (await fetch(`http://${hostOf("a")}/viewstamp/status`)).json()) as { primary: string };
+    const status = await fetch(`http://${hostOf("a")}/viewstamp/status`, { headers });
+    const { primary } = (await status.json()) as { primary: string };
     console.log(`Killing ${primary}, the primary.`);
     copies.get(primary)?.kill("SIGKILL");
     const survivors = ids.filter((id) => id !== primary);

@@ -44,16 +44,7 @@ export interface NodeSettings {
   };
 }
 
-/** How a node's port is protected. */
-export interface Guard {
-  /** Hashes of the secrets. Empty if they are not known. */
-  readonly secrets: readonly string[];
-  readonly allowAnonymous: boolean;
-}
-
 export interface Takeover {
-  /** The last that this process has seen on the node. */
-  readonly guard: Guard | undefined;
   /** The node admitted anyone when this process joined, so its `allowAnonymous` is no request to open a secured one. */
   readonly predatesGuard?: boolean;
 }

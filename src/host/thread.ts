@@ -33,7 +33,7 @@ export interface ThreadOptions {
 
 /** No thread can run the node, so the main thread must. The message says why. */
 export class NoThread extends Error {
-  /** As they were after the directory was claimed, so that a takeover stays one. */
+  /** As they were after the directory was claimed, with the rest of `dataWaitMs`. */
   readonly settings: NodeSettings;
 
   constructor(reason: string, settings: NodeSettings) {

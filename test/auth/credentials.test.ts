@@ -1,17 +1,14 @@
 // Secrets, rights and credentials, and the options of a replica that concern them.
 import { createHmac } from "node:crypto";
-import { createServer } from "node:http";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential, memoryStorage, startReplica } from "../../mod.ts";
 import { verifyCredential } from "../../src/auth/credentials.ts";
-import { exposureWarning } from "../../src/auth/exposure.ts";
 import { forbiddenText, formatRight, missingRight, parseRight } from "../../src/auth/rights.ts";
 import { parseSecrets } from "../../src/auth/secrets.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { loadSecurity } from "../../src/setup/platform.ts";
 import { memory } from "../../transports/memory.ts";
-import { type Transport, webSocket } from "../../transports/websocket.ts";
 import { OTHER_SECRET, SECRET } from "./kit.ts";
 
 const NOW = 1_800_000_000_000;
@@ -74,39 +71,12 @@ for (const [what, given, text] of [
   });
 }
 
-test("allowAnonymous needs a secret, and is warned about", async () => {
+test("allowAnonymous beside a secret is warned about", async () => {
   const warnings: string[] = [];
   const options = { id: "a", cluster: { a: "memory://a" }, machine: kv, storage: memoryStorage(), transport: memory() };
-  assert.match(
-    await failure(() => startReplica({ ...options, allowAnonymous: true })),
-    "allowAnonymous needs a secret",
-  );
   const observer = (event: { event: string; text?: string }) => event.event === "warning" && warnings.push(event.text!);
   await (await startReplica({ ...options, secret: SECRET, allowAnonymous: true, observer })).stop();
   assert.match(warnings.join(), "still admits peers and clients without proof");
-});
-
-test("a node without a secret warns unless it listens on loopback", async () => {
-  for (const host of ["0.0.0.0", "[::]", "192.0.2.1", "node.example", "127.0.0.1.example"])
-    assert.match(exposureWarning(`ws://${host}:7001`, undefined) ?? "", "without a secret");
-  assert.match(exposureWarning("tcp://0.0.0.0:7001", undefined) ?? "", "without a secret");
-  for (const url of [
-    "tcp://127.0.0.1:1",
-    "memory://a:1",
-    "ws://127.0.0.1:1",
-    "wss://localhost",
-    "ws://[::1]:1",
-    "ws://127.8.8.8:1",
-    "memory://a",
-  ])
-    assert.is(exposureWarning(url, undefined), undefined, url);
-  assert.is(exposureWarning("ws://0.0.0.0:7001", await loadSecurity([SECRET], false)), undefined);
-});
-
-test("a node without a secret on the application's server warns even at a loopback address", () => {
-  const warningOf = ({ sharesServer }: Transport) => exposureWarning("ws://localhost:3000/v", undefined, sharesServer);
-  assert.match(warningOf(webSocket({ server: createServer() })) ?? "", "on your own server, without a secret");
-  assert.is(warningOf(webSocket()), undefined);
 });
 
 for (const [right, need, isAllowed] of [

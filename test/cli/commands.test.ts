@@ -36,7 +36,7 @@ program("refuses invalid options before it changes anything", async () => {
   saysOnly(await viewstamp(...serve), 2, /either --data DIR or --memory/);
   saysOnly(await viewstamp(...serve, "--memory", "--data", "x"), 2, /--memory and --data cannot be used together/);
   saysOnly(await viewstamp(...serve, "--memory", "--suspect-ms", "50"), 2, /--suspect-ms.*\b50\b/);
-  saysOnly(await viewstamp(...serve, "--memory", "--listen", "7001"), 2, /an address looks like/);
+  saysOnly(await viewstamp(...serve, "--memory", "--listen", ":7001"), 2, /an address looks like/);
   saysOnly(await viewstamp(...serve, "--memory", "--origins", "https://a.example, b"), 2, /"b".*origin|origins .*"b"/);
   saysOnly(
     await viewstamp("members", "ban", "b", "--cluster", "ws://h:1"),
@@ -45,7 +45,7 @@ program("refuses invalid options before it changes anything", async () => {
   );
   saysOnly(await viewstamp("members", "add", "b", "--cluster", "ws://h:1"), 2, /needs the URL/);
   for (const id of ["b c", ""])
-    saysOnly(await viewstamp("members", "add", id, "ws://h:2", "--cluster", "ws://h:1"), 2, /an id is 1 to 64 letters/);
+    saysOnly(await viewstamp("members", "add", id, "ws://h:2", "--cluster", "ws://h:1"), 2, /must be letters, digits/);
   for (const [name, ...wrong] of [
     ["lock", "--max-hold-ms", "0"],
     ["lock", "--max-hold-ms", "1e10"],

@@ -349,7 +349,7 @@ places("recover refuses an invalid node id", async () => {
   const directory = await lived();
   const { code, err } = await viewstamp("recover", directory, "--force", "--id", "z w", "--url", "ws://a:1");
   assert.is(code, 2, err);
-  assert.match(err, /--id is .*, but an id is 1 to 64 letters/);
+  assert.match(err, /--id must be letters, digits.*"z w"/);
   assert.not(existsSync(`${directory}.before-recovery`));
 });
 

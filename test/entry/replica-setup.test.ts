@@ -58,6 +58,7 @@ test("addresses in a record, listen and advertise may be spelled as for clients"
     transport: undefined,
     cluster: { a: "h:1", b: "http://h:2/", c: "https://h" },
     listen: "0.0.0.0:1",
+    allowAnonymous: true,
     advertise: "http://h:1",
   });
   assert.equal(

@@ -1,49 +1,58 @@
-// A node that last ran with a secret says so when it opens its port without one.
+// Data that last required a secret gets no port without one, until allowAnonymous says so.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { startReplica } from "../../mod.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
+import { fileStorage } from "../../src/storage/file.ts";
+import { rejection } from "../harness/rejection.ts";
 import { closeAll, clusterOf, newDirectory, opened } from "./support.ts";
 
 const secret = "5c".repeat(32);
-const listen = 0;
+const [none, secured, anyone] = [{}, { secret }, { allowAnonymous: true }];
 
-/** Starts a node once with each set of options, and returns the warnings about a secret from the last start. */
-async function warningsAfter(...starts) {
-  const data = newDirectory();
-  let events = [];
-  for (const options of starts) {
-    ({ events } = await opened({ data, ...options }));
-    await closeAll();
-  }
-  return events.filter(({ event, text }) => event === "warning" && /secret/.test(text)).map(({ text }) => text);
-}
+const byOpen = (options) =>
+  opened({ ...options, thread: false, cluster: undefined, listen: options.cluster.a }).then(closeAll);
+const byReplica = async ({ data, ...options }) =>
+  (await startReplica({ ...options, machines: builtInMachines, storage: fileStorage(data) })).stop();
 
 for (const [what, ...starts] of [
-  ["never had a secret", { listen }, { listen }],
-  ["replaces its secret", { listen, secret }, { listen, secret: "6d".repeat(32) }],
-  ["admitted anyone before", { listen, secret }, { listen, secret, allowAnonymous: true }, { listen }],
-  ["has no port, as in a script", { listen, secret }, {}],
-  ["has been warned before", { listen, secret }, { listen }, { listen }],
+  ["never had a secret", none, none],
+  ["replaces its secret", secured, { secret: "6d".repeat(32) }],
+  ["admitted anyone before", secured, { ...secured, ...anyone }, none],
+  ["has removed its secret", secured, anyone, none],
 ])
-  test(`a node that ${what} draws no warning`, async () => assert.equal(await warningsAfter(...starts), []));
+  test(`a node that ${what} starts`, async () => {
+    for (const start of [byOpen, byReplica]) {
+      const node = { id: "a", cluster: await clusterOf("a"), data: newDirectory() };
+      for (const access of starts) assert.is(await start({ ...node, ...access }), undefined);
+    }
+  });
 
-test("a node that has lost its secret warns once, whether listen or cluster gives its port", async () => {
-  for (const port of [{ listen }, { id: "a", cluster: await clusterOf("a") }]) {
-    const warnings = await warningsAfter({ ...port, secret }, port);
-    assert.is(warnings.length, 1);
-    assert.match(warnings[0], /last ran with a secret.*admits anyone/);
+test("a node that has lost its secret is refused until it is back, however either start was made", async () => {
+  for (const first of [byOpen, byReplica]) {
+    const node = { id: "a", cluster: await clusterOf("a"), data: newDirectory() };
+    await first({ ...node, secret });
+    for (const start of [byOpen, byReplica, opened, first])
+      assert.match((await rejection(start(node), "InvalidOptions")).message, "last ran with a secret");
+    await first({ ...node, secret });
   }
 });
 
-test("a former member that is now a client draws no warning", async () => {
+test("a script without a port needs no secret, and leaves the data secured", async () => {
+  const node = { id: "a", cluster: await clusterOf("a"), data: newDirectory() };
+  await byOpen({ ...node, secret });
+  await opened({ data: node.data, thread: false }).then(closeAll);
+  await rejection(byOpen(node), "InvalidOptions");
+});
+
+test("a former member that is now a client needs no secret", async () => {
   const { a, b } = await clusterOf("a", "b");
   const data = newDirectory();
   // The member is secured, but stores no view before its peer has started.
   await opened({ data, secret, id: "b", cluster: { a, b } });
   await closeAll();
-  const { role, events } = await opened({ data, id: "b", cluster: { a } });
+  assert.is((await opened({ data, id: "b", cluster: { a } })).role, "client");
   await closeAll();
-  assert.is(role, "client");
-  assert.not.match(JSON.stringify(events), "last ran with a secret");
 });
 
 test.run();

@@ -128,7 +128,7 @@ test("machines without a module, and a shared server, run in the main thread, an
   const server = createServer((_, response) => response.end()).listen(0, "127.0.0.1");
   await once(server.unref(), "listening");
   const listen = `ws://127.0.0.1:${server.address().port}/viewstamp`;
-  const shared = await opened({ data: newDirectory(), server, listen });
+  const shared = await opened({ data: newDirectory(), server, listen, allowAnonymous: true });
   await (await opened({ cluster: listen })).kv.put({ key: "k", value: "v" });
   assert.match((await shared.node.status()).thread, /^main thread: .*server/);
 });

@@ -18,6 +18,7 @@ test("a certificate is a note before it expires, a problem after that, and neith
   const logged: string[] = [];
   const replica = await startReplica({
     ...{ id: "a", cluster: "a=wss://127.0.0.1:0", machine: kv, storage: memoryStorage() },
+    allowAnonymous: true,
     transport: webSocket({ tls: () => tls }),
     observer: (event) => void (event.event === "warning" && logged.push(event.text)),
   });

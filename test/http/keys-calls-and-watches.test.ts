@@ -324,7 +324,7 @@ test("a request that offers an upgrade to HTTP/2 is served as a plain one", asyn
 });
 
 test("replica.fetch answers at the root and under the address's path, and says when the node has stopped", async () => {
-  const cluster = await Cluster.ready(["a"], {}, "/inner");
+  const cluster = await Cluster.ready(["a"], { allowAnonymous: true }, "/inner");
   const { fetch: handle, stop } = cluster.replicas.get("a")!;
   await handle(new Request("http://localhost/inner/v1/kv/k", { method: "PUT", body: "v" }));
   assert.is(await (await handle(new Request("http://localhost/v1/kv/k"))).text(), "v");

@@ -68,7 +68,7 @@ test("a node that allows anonymous callers still refuses a forged credential", a
 });
 
 test("the probes answer every method that a balancer uses", async () => {
-  const cluster = await Cluster.ready(["a"]);
+  const cluster = await Cluster.ready(["a"], { allowAnonymous: true });
   for (const method of ["GET", "HEAD", "OPTIONS"]) {
     for (const path of ["/livez", "/readyz", "/health"]) {
       const response = await cluster.replicas.get("a")!.fetch(new Request(`http://localhost${path}`, { method }));
@@ -78,7 +78,7 @@ test("the probes answer every method that a balancer uses", async () => {
 });
 
 test("a server that passes dot segments on unresolved gets them refused", async () => {
-  const cluster = await Cluster.ready(["a"]);
+  const cluster = await Cluster.ready(["a"], { allowAnonymous: true });
   // Deno.serve makes such requests.
   const request = new Request("http://localhost/v1/kv/admin", { method: "PUT" });
   Object.defineProperty(request, "url", { value: "http://localhost/v1/kv/users/42/../../admin" });
@@ -193,7 +193,7 @@ test("a node that waits for its own name says so, and its start can be cancelled
   mockDns(() => "ENOTFOUND");
   const start = new AbortController();
   const warnings: string[] = [];
-  const options = { id: "a", cluster: { a: "ws://a.test:0" }, machine: kv, signal: start.signal };
+  const options = { id: "a", cluster: { a: "ws://a.test:0" }, allowAnonymous: true, machine: kv, signal: start.signal };
   const starting = startReplica({
     ...options,
     storage: memoryStorage(),

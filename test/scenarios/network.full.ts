@@ -88,6 +88,7 @@ function fault(name: string, inject: (scene: Scene) => (status: NodeStatus) => b
     const folder = mkdtempSync(join(tmpdir(), "viewstamp-network-"));
     const nodes = IDS.map((id) => {
       const serve = ["serve", "--id", id, "--cluster", cluster, "--data", join(folder, id), "--with-parent"];
+      serve.push("--allow-anonymous");
       const command = [...commandFor(getRuntime("node"), join(root, "src/cli/main.ts")), ...serve];
       return spawn("ip", ["netns", "exec", space(id), ...command], { cwd: root, stdio: ["pipe", "ignore", "ignore"] });
     });

@@ -31,7 +31,7 @@ async function app() {
   });
   const start = async (path: string, options = {}) => {
     const own = { cluster: `a=ws://127.0.0.1:0${path}`, transport: webSocket({ server }), storage: memoryStorage() };
-    const replica = await startReplica({ id: "a", machine: kv, ...own, ...options });
+    const replica = await startReplica({ id: "a", machine: kv, allowAnonymous: true, ...own, ...options });
     afterwards(() => replica.stop());
     return replica;
   };
@@ -144,7 +144,7 @@ test("without a path, an abandoned or refused dial of viewstamp draws no warning
   server.on("upgrade", () => {});
   const warnings: string[] = [];
   const observer = ({ event, text }) => event === "warning" && /at the root/.test(text) && warnings.push(text);
-  const { url } = await start("", { observer, secret: "ab".repeat(32) });
+  const { url } = await start("", { observer, secret: "ab".repeat(32), allowAnonymous: false });
   const abandoned = new WebSocket(url);
   await once(abandoned, "open");
   abandoned.close();

@@ -19,7 +19,7 @@ const STALL_MS = 2000;
 
 async function start(transport = webSocket()) {
   const own = { cluster: "a=ws://127.0.0.1:0/vs", machines: [kv, locks], storage: memoryStorage(), transport };
-  const replica = await startReplica({ id: "a", ...own });
+  const replica = await startReplica({ id: "a", allowAnonymous: true, ...own });
   afterwards(() => replica.stop());
   const untilClients = (count: number) =>
     until(

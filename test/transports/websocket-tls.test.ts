@@ -130,10 +130,10 @@ test("a plain listener works behind a proxy that terminates TLS", async () => {
   await dialer.has(1);
 });
 
-test("a certificate that a ws:// listener does not use causes a warning", async () => {
-  const warnings: string[] = [];
-  await listen(webSocket({ tls: own }), "ws://127.0.0.1:0", echo, { warn: (text) => warnings.push(text) });
-  assert.match(warnings.join(), /not encrypted: use wss/);
+test("a ws:// listener refuses a certificate, which it would not use", async () => {
+  const error = await listen(webSocket({ tls: own }), "ws://127.0.0.1:0", echo).catch((error) => error);
+  assert.is(error.code, "InvalidOptions");
+  assert.match(error.message, /not encrypted.*write wss/);
 });
 
 test("an intermediate authority alone is trusted, or the reason says that the root is missing", async () => {

@@ -12,6 +12,7 @@ import type { ReplicaDriver } from "../../replica/replica.ts";
 import { startDriver } from "../../replica/start.ts";
 import { CORE_NAMES } from "../../setup/core-options.ts";
 import { httpRoutes } from "../../setup/http-routes.ts";
+import { refuseLostSecret } from "../../setup/lost-secret.ts";
 import { resolveSetup } from "../../setup/replica-setup.ts";
 import { readSettings } from "../../setup/settings.ts";
 import { loadUptime } from "../../setup/uptime.ts";
@@ -124,6 +125,7 @@ async function startOne(
     observer,
     ...(readSettings(sourceOf(args), CORE_NAMES) as Partial<TuningOptions>),
   };
+  refuseLostSecret(options);
   return startDriver({ ...resolveSetup(options, { uptime: await loadUptime() }), http: httpRoutes });
 }
 

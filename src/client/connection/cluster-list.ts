@@ -36,6 +36,7 @@ const WEB_SCHEMES: ReadonlyMap<string, string> = new Map([
  * @throws {ViewstampError} `InvalidOptions`
  */
 export function parseClusterList(text: string, option = "cluster"): GivenAddress[] {
+  refusePassword(text, option);
   return checkedList(entriesOf(text, option), option);
 }
 
@@ -56,6 +57,7 @@ export function parseNamedCluster(text: string, option = "cluster"): Record<stri
  * @throws {ViewstampError} `InvalidOptions`
  */
 export function addressesOf(cluster: ClusterAddresses, transport?: Transport): GivenAddress[] {
+  refusePassword(cluster, "cluster");
   const entries = typeof cluster === "string" ? entriesOf(cluster, "cluster") : entriesOfObject(cluster, transport);
   for (const { url } of entries) {
     const refusal = transport?.refusal?.(url);
@@ -69,19 +71,27 @@ export function addressesOf(cluster: ClusterAddresses, transport?: Transport): G
  * @throws {ViewstampError} `InvalidOptions`
  */
 export function normalizeAddress(text: string, option = "cluster"): string {
+  refusePassword(text, option);
   const given = unquoted(text.trim());
   const scheme = SCHEME.exec(given)?.[1];
   const rest = scheme === undefined ? given : given.slice(scheme.length + "://".length);
   const webScheme = WEB_SCHEMES.get(scheme?.toLowerCase() ?? "ws");
-  // The address is not repeated here, because it contains a password.
-  if (webScheme !== undefined && /^[^/]*@/.test(rest))
-    throw invalid(`${option} has an address with a user name or password; remove it and pass a credential instead`);
   const url = webScheme === undefined ? given : `${webScheme}://${rest.replace(/\/$/, "")}`;
   const problem = problemOf(rest, scheme !== undefined, url);
   if (problem === undefined) return url;
   throw invalid(`${option} has ${JSON.stringify(given)}, which ${problem}; an address looks like ${EXAMPLE}`, {
     url: given,
   });
+}
+
+/**
+ * Comes before any parsing, because a password may hold the separators, and errors quote the pieces between them.
+ * @throws {ViewstampError} `InvalidOptions`
+ */
+export function refusePassword(addresses: unknown, option: string): void {
+  const texts = [addresses, ...(typeof addresses === "object" ? Object.values(addresses ?? {}) : [])].flat();
+  if (texts.some((text) => (typeof text === "string" || text instanceof URL) && `${text}`.includes("@")))
+    throw invalid(`${option} has an address with a user name or password; remove it and pass a credential instead`);
 }
 
 /** The spelling by which addresses are compared, or `undefined` if the value is not an address. */

@@ -1,0 +1,51 @@
+/**
+ * The file `secured`, by which a data directory remembers that its node had a secret.
+ * @module
+ */
+import { lstatSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { unlessThrown } from "../../util/unless-thrown.ts";
+import { asStorageError, isGone } from "../errors.ts";
+import { temporaryName } from "../names.ts";
+import { createSmallFile } from "./user.ts";
+
+const NAME = "secured";
+
+/** How a node's port is protected. */
+export interface Guard {
+  /** Hashes of the secrets, by which the processes that share a directory compare theirs. */
+  readonly secrets: readonly string[];
+  readonly allowAnonymous: boolean;
+}
+
+/** The record of one directory, for code that must not import the file system. */
+export interface GuardRecord {
+  read(): Guard | undefined;
+  write(guard: Guard | undefined): void;
+}
+
+/** Requires the directory's lock. The file is not synced: a torn one counts as secured, and each start renews it. */
+export function recordGuard(directory: string, guard: Guard | undefined): void {
+  const text = JSON.stringify(guard);
+  if (text === JSON.stringify(recordedGuard(directory))) return;
+  const path = join(directory, NAME);
+  try {
+    if (guard === undefined) return rmSync(path, { force: true });
+    rmSync(temporaryName(path), { force: true });
+    createSmallFile(temporaryName(path), () => text);
+    renameSync(temporaryName(path), path);
+  } catch (error) {
+    throw asStorageError(error, directory);
+  }
+}
+
+export function recordedGuard(directory: string): Guard | undefined {
+  const path = join(directory, NAME);
+  try {
+    const { secrets, allowAnonymous } = JSON.parse(readFileSync(path, "utf8"));
+    return { secrets: [...secrets], allowAnonymous: allowAnonymous === true };
+  } catch (error) {
+    // If the directory itself cannot be read, the storage says why.
+    return isGone(error) || !unlessThrown(() => lstatSync(path)) ? undefined : { secrets: [], allowAnonymous: false };
+  }
+}
