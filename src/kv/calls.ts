@@ -26,11 +26,11 @@ export interface KvPut {
  * the call rejects with `InvalidInput`.
  */
 export interface KvWrite extends Omit<KvPut, "ttlMs"> {
-  /** The key expires after this many milliseconds. With `null` it has no TTL, and is ephemeral only if the write says so. */
+  /** The TTL in milliseconds. With `null` the key has none, and is ephemeral only if the write says so. */
   readonly ttlMs?: number | null | undefined;
   /** Whether the key keeps its expiry and its owner, except where the write gives new ones. Default: `false`. */
   readonly keep?: boolean | undefined;
-  /** With `ttlMs`: the TTL ignores the date, so it may end late after an outage, but never early. For keys that are locks. */
+  /** For keys that are locks: `ttlMs` ignores the date, so it may end late after an outage, but never early. */
   readonly neverEarly?: boolean | undefined;
 }
 

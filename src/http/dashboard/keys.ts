@@ -64,7 +64,7 @@ export async function readKey(caller: Caller, key: string): Promise<KeyDetail | 
   return found === undefined ? null : { ...rowOf(key, found, found.value.length), mayWrite };
 }
 
-/** Returns `false`, and changes nothing, unless the key still has `version`. An edited key keeps its TTL and its owner. */
+/** Returns `false`, and changes nothing, unless the key still has `version`. An edited key keeps its TTL and owner. */
 export async function writeKey(caller: Caller, { key, version, value }: KeyWrite): Promise<boolean> {
   caller.require({ machine: "kv", mode: "write", name: key, isPrefix: false });
   const core = await caller.connect(kv);
