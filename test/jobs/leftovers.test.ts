@@ -251,16 +251,17 @@ saga("a new job gets the new version after the retry of its child", async ({ app
   assert.is(await app.jobs.result("q", "j"), 2);
 });
 
-saga("an old job that has collected an error keeps the old version", async ({ run }) => {
-  const verify = flaky(1);
-  const { result } = await run(async (job) => {
-    const error = await job.step("verify", verify).then(nothing, (error) => error);
-    if (job.attempt > 1) return job.version("v", 2);
-    await plain(job, "old branch");
-    throw new AggregateError([error]);
+for (const [how, onError] of Object.entries({ "does so too": (error) => error, "does not": fail }))
+  saga(`an old job that has collected an error keeps the old version, if the new code ${how}`, async ({ run }) => {
+    const verify = flaky(1);
+    const { result } = await run(async (job) => {
+      const error = await job.step("verify", verify).then(nothing, job.attempt > 1 ? onError : (error) => error);
+      if (job.attempt > 1) return job.version("v", 2);
+      await plain(job, "old branch");
+      throw new AggregateError([error]);
+    });
+    assert.is(result, 1);
   });
-  assert.is(result, 1);
-});
 
 for (const [how, wrap] of Object.entries({ bare: (error) => error, wrapped: (error) => new AggregateError([error]) }))
   for (const failures of [1, 2])

@@ -114,16 +114,16 @@ export function interpret(node: Loose, job: Loose, world: Loose, suffix = ""): P
   };
   if (op === "then") return run(parts[0]).then((value) => ({ value }));
   if (op in ops) return ops[op]();
-  const joined = Promise[op](parts.map((part) => run(part)));
-  // Only the reference looks at the promise, because that would count as a use.
+  const promises = parts.map((part) => run(part));
+  // Only the reference looks at the promises, because that would count as a use.
   world.noteLosers?.(
-    joined,
-    parts.map((part) => directName(part) + suffix),
+    op,
+    parts.flatMap((part, index) => (directName(part) ? { name: directName(part) + suffix, end: promises[index] } : [])),
   );
-  return joined;
+  return Promise[op](promises);
 }
 
-/** A combinator gets the promise of a call itself, unless an `async` function is in between. */
-function directName(node: Loose): string {
+/** A combinator gets the promise of a call itself, unless an `async` function or another combinator is in between. */
+function directName(node: Loose): string | undefined {
   return node.op === "then" ? directName(node.parts[0]) : node.name;
 }

@@ -106,9 +106,10 @@ export async function runStraight(program) {
     return sleep.call(world, ms);
   };
   const losers = new Set<string>();
-  world.noteLosers = (joined, names) => {
-    const note = () => names.forEach((name) => void losers.add(name));
-    joined.then(note, note);
+  /** A worker sees that a combinator is decided only by the end of one of its own calls. */
+  world.noteLosers = (op, calls) => {
+    const noteIn = (ops: string[]) => () => ops.includes(op) && calls.forEach(({ name }) => void losers.add(name));
+    for (const { end } of calls) end.then(noteIn(["race", "any"]), noteIn(["race", "all"]));
   };
   /** A job ends when its steps have. One that has lost a race gets no further try. */
   const steps: Loose[] = [];
