@@ -161,7 +161,7 @@ test("an added machine survives recover, and a backup from before it gets it aga
     await event(cluster.nodes.get("a"), "upgraded", '"notes"');
     assert.is(await (await cluster.notes()).add("first"), 1);
 
-    await startOver(() => viewstamp("recover", data, "--force"));
+    await startOver(() => viewstamp("recover", data, "--force", "--machine", notesFile));
     assert.equal(await (await cluster.notes()).all(), ["first"]);
     assert.is((await (await cluster.store()).get("k"))?.value, "v");
   } finally {
