@@ -30,6 +30,7 @@ import { systemEnvironment } from "../setup/environment.ts";
 import { retrying } from "../storage/exhaustion.ts";
 import { isOpenElsewhere } from "../storage/file/calls.ts";
 import { MUTEX_NAME } from "../storage/file/kernel-lock.ts";
+import { recordedGuard, recordGuard } from "../storage/file/secured.ts";
 import { userOf } from "../storage/file/user.ts";
 import { fileStorage } from "../storage/file.ts";
 import { firstBeside, newBeside } from "../storage/names.ts";
@@ -173,12 +174,13 @@ async function putBack(directory: string, oldDirectory: string, temporary: strin
   await discard([temporary]);
 }
 
-/** The new directory gets the owner, the mode and the `.gitignore` of the old one. */
+/** The new directory gets the owner, the mode, the `.gitignore` and the need for a secret of the old one. */
 async function inherit(directory: string, old: string): Promise<void> {
   const { uid, gid, mode } = await stat(old);
   // A link is not followed, because this may run as root on another user's directory.
   const ignore = await lstat(join(old, GIT_IGNORE)).catch(() => undefined);
   if (ignore?.isFile()) await copyFile(join(old, GIT_IGNORE), join(directory, GIT_IGNORE));
+  recordGuard(directory, recordedGuard(old));
   await chmod(directory, mode & 0o777);
   // Only root can give files away.
   if (process.getuid?.() !== 0) return;

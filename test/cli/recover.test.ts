@@ -17,6 +17,7 @@ import { SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
 import type { DurableState } from "../../src/protocol/storage.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
 import { ReplicatedState } from "../../src/rsm/state/state.ts";
+import { recordGuard } from "../../src/storage/file/secured.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { writeSnapshot } from "../bench/prepared.ts";
 import notes from "../compat/notes-machine.ts";
@@ -239,6 +240,16 @@ recover("explains why a machine of the same name does not match", async () => {
   const { code, err } = await viewstamp("recover", await dataOf("namesake", [OPENED, unknown]), "--force");
   assert.is(code, 2);
   assert.match(err, "the log calls no command of the built-in kv");
+});
+
+recover("data that required a secret still requires one afterwards", async () => {
+  const directory = await dataOf("secured", [OPENED, put(2, "k")]);
+  recordGuard(directory, { secrets: [], allowAnonymous: false });
+  const url = await freeUrl();
+  assert.is((await viewstamp("recover", directory, "--force", "--id", "a", "--url", url)).code, 0);
+  const { code, err } = await viewstamp("serve", "--id", "a", "--cluster", `a=${url}`, "--data", directory);
+  assert.is(code, 2);
+  assert.match(err, "last ran with a secret");
 });
 
 recover.after(cleanUp);
