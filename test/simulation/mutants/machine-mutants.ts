@@ -55,8 +55,8 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/locks/machine/cached-grants.ts",
-        find: "if (holder === session) notices.push",
-        replace: "if (holder === session && xid < 0) notices.push",
+        find: "of lock.stolen.ofSession(session)) notices.push",
+        replace: "of lock.stolen.ofSession(session)) if (xid < 0) notices.push",
       },
     ],
     why: "few steal, and fewer lose the answer",
