@@ -17,6 +17,7 @@ import { admitsOrigin } from "./websocket-address.ts";
 import { WebSocketDialer } from "./websocket-dialer.ts";
 import { type Settings, settingsOf, type WebSocketOptions } from "./websocket-options.ts";
 
+export type { HttpHandler, HttpReply, HttpRequest } from "../src/protocol/http.ts";
 export type {
   CertificateStatus,
   Closed,

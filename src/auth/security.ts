@@ -5,6 +5,7 @@
 import { type Principal, verifyCredential } from "./credentials.ts";
 import { nodePrincipal } from "./node-credential.ts";
 import { MAX_SECRETS, type Secrets } from "./secrets.ts";
+import { VerifiedCredentials } from "./verified-credentials.ts";
 
 /** Each purpose has its own derived key, so a signature made for one is useless for another. */
 export type Purpose = "dialer" | "listener" | "session" | "node";
@@ -42,11 +43,13 @@ export function makeSecurity(secrets: Secrets, allowAnonymous: boolean, cryptogr
   // The signed part of a JSON Web Token never contains a NUL, so no credential's signature equals a derived key.
   const macs = (purpose: Purpose, data: Uint8Array): Uint8Array[] =>
     secrets.map((secret) => hmac(hmac(secret, `viewstamp\0${purpose}`), data));
+  const verified = new VerifiedCredentials();
   const security: Security = {
     allowAnonymous,
     verify: async (credential, wallNow) =>
+      verified.get(credential, wallNow) ??
       nodePrincipal((data, signature) => security.isSigned("node", data, signature), credential, wallNow) ??
-      verifyCredential(secrets, credential, wallNow),
+      verified.add(credential, wallNow, await verifyCredential(secrets, credential, wallNow)),
     sign: (purpose, data) => Uint8Array.from(macs(purpose, data).flatMap((mac) => [...mac])),
     isSigned(purpose, data, signature) {
       if (signature.length % MAC_BYTES !== 0 || signature.length > MAX_SIGNATURE_BYTES) return false;

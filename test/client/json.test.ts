@@ -1,7 +1,7 @@
 // A number in a user's JSON arrives as it was written, or is refused. Whatever JavaScript writes is accepted.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseJson } from "../../src/client/http/json.ts";
+import { parseJson, toJson } from "../../src/client/http/json.ts";
 
 function isRefused(text: string): boolean {
   try {
@@ -38,6 +38,15 @@ test("digits in a string or a name are text, whatever is escaped before them", (
     assert.ok(isRefused(`[${JSON.stringify(before)},${id}]`));
   }
   assert.is(parseJson(`{"$bigint":"${id}"}`), BigInt(id));
+});
+
+test("__proto__ is a name like any other, and a property that is left out does not hide a tag", () => {
+  const text = '{"__proto__":{"a":{"$bytes":"AP8="}}}';
+  const value = parseJson(text) as object;
+  assert.is(Object.getPrototypeOf(value), Object.prototype);
+  assert.equal(Object.values(value), [{ a: new Uint8Array([0, 255]) }]);
+  assert.is(JSON.stringify(toJson(value)), text);
+  assert.equal(parseJson(JSON.stringify(toJson({ $bigint: "1", other: undefined }))), { $bigint: "1" });
 });
 
 test.run();

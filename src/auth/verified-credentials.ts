@@ -1,0 +1,33 @@
+/**
+ * The credentials that a node has verified lately. An HTTP caller sends its own with every request, and checking the
+ * signature costs more than the rest of the request. A node's secrets never change while it runs.
+ * @module
+ */
+import { expiredText, type Principal } from "./credentials.ts";
+
+/** The total length of the credentials, each of which has about a hundred characters or more. */
+const MAX_LENGTH = 128 * 1024;
+
+export class VerifiedCredentials {
+  /** Oldest first. */
+  readonly #known: Map<string, { readonly principal: Principal; readonly since: number }> = new Map();
+  #length = 0;
+
+  /** A credential may not have been valid before it was verified, which matters if the clock is set back. */
+  get(credential: string, wallNow: number): Principal | undefined {
+    const known = this.#known.get(credential);
+    if (known === undefined || wallNow < known.since) return undefined;
+    return expiredText(known.principal, wallNow) === undefined ? known.principal : undefined;
+  }
+
+  add(credential: string, wallNow: number, principal: Principal): Principal {
+    if (!this.#known.has(credential)) this.#length += credential.length;
+    this.#known.set(credential, { principal, since: wallNow });
+    for (const oldest of this.#known.keys()) {
+      if (this.#length <= MAX_LENGTH) break;
+      this.#known.delete(oldest);
+      this.#length -= oldest.length;
+    }
+    return principal;
+  }
+}
