@@ -4,7 +4,7 @@
  */
 import * as v from "valibot";
 import { keepsIds } from "../jobs/machine/quota/claims.ts";
-import { addSchema2, completionSchema2 } from "../jobs/machine/schemas.ts";
+import { addSchema2, addSchema6, completionSchema2 } from "../jobs/machine/schemas.ts";
 import { statedTransactionFields, transactionFields } from "../kv/schemas.ts";
 import { transactionGrows } from "../kv/state.ts";
 import { shownName } from "../locks/machine/names.ts";
@@ -31,23 +31,25 @@ const holdingSchema = v.strictObject({
   token: v.bigint(),
   release: v.boolean(),
 });
-const commitSchema = schemaWith(statedTransactionFields);
-/** For clusters without `statedLifetimes`. */
-const earlierSchema = schemaWith(transactionFields);
+const commitSchema = schemaWith(statedTransactionFields, addSchema6);
+/** For clusters without `statedLifetimes` and `backoffInCommit`. */
+const earlierSchema = schemaWith(transactionFields, addSchema2);
 
-function schemaWith(fields: typeof transactionFields): v.GenericSchema<CommitInput> {
+function schemaWith(fields: typeof transactionFields, job: typeof addSchema2): v.GenericSchema<CommitInput> {
   return v.strictObject({
     holding: v.optional(v.pipe(v.array(holdingSchema), v.maxLength(MAX_COMMIT_ITEMS))),
     ...fields,
-    jobs: v.optional(v.pipe(v.array(addSchema2), v.maxLength(MAX_COMMIT_ITEMS))),
+    jobs: v.optional(v.pipe(v.array(job), v.maxLength(MAX_COMMIT_ITEMS))),
     outcome: v.optional(completionSchema2),
   });
 }
 
+const COMMIT_VERSIONS: readonly number[] = [FEATURE_LEVELS.commit, FEATURE_LEVELS.backoffInCommit];
+
 const NOT_DONE = encodeReply({ type: "ok", value: { done: false, version: 0, jobs: [] } });
 
 export function isCommit(call: Call | undefined): call is Call & { readonly name: typeof COMMIT_CALL } {
-  return call?.machine === SYSTEM_MACHINE && call.name === COMMIT_CALL && call.version === FEATURE_LEVELS.commit;
+  return call?.machine === SYSTEM_MACHINE && call.name === COMMIT_CALL && COMMIT_VERSIONS.includes(call.version);
 }
 
 /** Stands in front of all machines, and passes on everything but commits. */

@@ -1,34 +1,73 @@
 /**
- * Adding jobs, reading them and sending them messages over HTTP.
+ * Adding, reading and managing jobs over HTTP.
  * @module
  */
-import type { AddOptions } from "../jobs/client/types.ts";
-import type { JobsMachine } from "../jobs/machine/machine.ts";
+import type { CallOptions } from "../client/contract.ts";
+import {
+  allPages,
+  changeAll,
+  FILTER_FIELDS,
+  LIST_FIELDS,
+  listJobs,
+  type Send,
+  setPaused,
+} from "../jobs/client/managing.ts";
+import type { JobFilter, JobState, NamePage } from "../jobs/machine/calls.ts";
 import { JOB_OPTIONS } from "../jobs/machine/options.ts";
 import { lowestVersion } from "../jobs/machine/versions.ts";
-import { machineCalls } from "./calls.ts";
+import { methodOf } from "./calls.ts";
 import { checkOptions } from "./checks.ts";
 import type { Settings } from "./send.ts";
-import type { EdgeApp, EdgeCalls } from "./types.ts";
+import type { EdgeApp } from "./types.ts";
 
-const ADD_OPTIONS = [...JOB_OPTIONS, "signal", "timeoutMs"];
+const QUERIES = ["get", "list", "counts", "workers", "pausedGroups"];
 
 export function jobCalls(settings: Settings): EdgeApp["jobs"] {
-  const machine = machineCalls(settings, "viewstampJobs", { queries: ["get"] }) as EdgeCalls<JobsMachine>;
-  const version2 = machineCalls(settings, "viewstampJobs", { version: 2 }) as EdgeCalls<JobsMachine>;
-  const add = async (queue: string, data: unknown, options: AddOptions = {}) => {
-    checkOptions(options, ADD_OPTIONS, "add");
-    const { signal, timeoutMs, at, ...job } = options;
-    const input = { ...job, queue, data, at: at instanceof Date ? at.getTime() : at };
-    const lowest = lowestVersion("add", input);
-    return (lowest.version === 1 ? machine : version2).add(
-      lowest.input as typeof input,
-      { signal, timeoutMs } as AddOptions,
-    );
+  /** Separates the fields of a call's input from the options with which it is sent. */
+  const split = <Given extends CallOptions>(what: string, fields: readonly string[], given: Given = {} as Given) => {
+    checkOptions(given, [...fields, "signal", "timeoutMs"], what);
+    const { signal, timeoutMs, ...input } = given;
+    const send: Send = (name, any) => {
+      const { version, input } = lowestVersion(name, any);
+      const about = { queries: QUERIES, ...(version > 1 && { version }) };
+      return methodOf(settings, "viewstampJobs", name, about)(input, { signal, timeoutMs } as CallOptions);
+    };
+    return [send, input] as const;
   };
+  const call = async (name: string, input: object, options?: CallOptions, fields: readonly string[] = []) => {
+    const [send, more] = split(name, fields, options);
+    const { at } = Object(more);
+    return send(name, { ...more, ...input, ...(at instanceof Date && { at: at.getTime() }) }) as Promise<never>;
+  };
+  const pages = <Item>(name: string, queue: string, options?: CallOptions): Promise<Item[]> =>
+    allPages((page): Promise<NamePage<Item>> => call(name, { queue, ...page }, options));
+  const pausing = (name: "pause" | "resume") => async (queue: string, options?: JobFilter & CallOptions) => {
+    const [send, { group }] = split(name, ["group"], options);
+    return setPaused(send, name, queue, group);
+  };
+  const changing =
+    (name: "retryAll" | "cancelAll") => async (queue: string, state: JobState, options?: JobFilter & CallOptions) => {
+      const [send, filter] = split(name, FILTER_FIELDS, options);
+      return changeAll(send, name, { ...filter, queue, state });
+    };
   return {
-    add,
-    get: (queue, id, options) => machine.get({ queue, id }, options),
-    send: (queue, id, name, value, options) => version2.send({ queue, id, name, value }, options),
+    add: (queue, data, options) => call("add", { queue, data }, options, JOB_OPTIONS),
+    get: (queue, id, options) => call("get", { queue, id }, options),
+    send: (queue, id, name, value, options) => call("send", { queue, id, name, value }, options),
+    async list(queue, options) {
+      const [send, input] = split("list", LIST_FIELDS, options);
+      return listJobs(send, { ...input, queue }) as never;
+    },
+    configure: (queue, limits, options) => call("configure", { ...limits, queue }, options),
+    pause: pausing("pause"),
+    resume: pausing("resume"),
+    pausedGroups: async (queue, options) =>
+      (await pages<{ readonly name: string }>("pausedGroups", queue, options)).map(({ name }) => name),
+    workers: (queue, options) => pages("workers", queue, options),
+    retry: (queue, id, options) => call("retry", { queue, id }, options, ["failedSteps"]),
+    remove: (queue, id, options) => call("remove", { queue, id }, options),
+    retryAll: changing("retryAll"),
+    cancelAll: changing("cancelAll"),
+    reschedule: (queue, id, options) => call("reschedule", { queue, id }, options, ["at", "delayMs"]),
   };
 }

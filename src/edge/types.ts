@@ -8,8 +8,18 @@ import type { ClusterAddresses } from "../client/connection/cluster-list.ts";
 import type { CallOptions } from "../client/contract.ts";
 import type { ClientCredential } from "../client/options.ts";
 import type { Commit, Committed } from "../jobs/client/commit-types.ts";
-import type { AddOptions, QueueName, UntypedQueues } from "../jobs/client/types.ts";
-import type { Added, JobInfo } from "../jobs/machine/calls.ts";
+import type { AddOptions, PauseOptions, QueueName, UntypedQueues } from "../jobs/client/types.ts";
+import type {
+  Added,
+  FinishedState,
+  JobFilter,
+  JobInfo,
+  JobPage,
+  JobState,
+  ListOptions,
+  QueueLimits,
+  WorkerInfo,
+} from "../jobs/machine/calls.ts";
 import type { KvCommands, KvQueries } from "../kv/calls.ts";
 import type { Lock, LockOptions } from "../locks/client/types.ts";
 import type { AnyCommand, AnyMachine, AnyQuery, InputOf, OutputOf } from "../machine/definition.ts";
@@ -96,6 +106,47 @@ export interface EdgeJobs<Queues extends object = UntypedQueues> {
   ): Promise<JobInfo<Queues[Queue]> | undefined>;
 }
 
+/** Manages queues and their jobs. Each call does what that of `connectJobs` does. */
+export interface EdgeJobControl<Queues extends object = UntypedQueues> {
+  /** A page of a queue's jobs. */
+  list<Queue extends QueueName<Queues>>(
+    queue: Queue,
+    options?: ListOptions & CallOptions,
+  ): Promise<JobPage<Queues[Queue]>>;
+  /** Changes a queue's limits and retry policy, and returns them all. */
+  configure(queue: QueueName<Queues>, limits: QueueLimits, options?: CallOptions): Promise<QueueLimits>;
+  /** Starts no further attempts in a queue, or in one `group` of it. */
+  pause(queue: QueueName<Queues>, options?: PauseOptions): Promise<boolean>;
+  /** Undoes `pause`. */
+  resume(queue: QueueName<Queues>, options?: PauseOptions): Promise<boolean>;
+  /** The names of a queue's paused groups. */
+  pausedGroups(queue: QueueName<Queues>, options?: CallOptions): Promise<string[]>;
+  /** The workers of a queue. */
+  workers(queue: QueueName<Queues>, options?: CallOptions): Promise<WorkerInfo[]>;
+  /** Gives a failed or cancelled job a new set of attempts. */
+  retry(
+    queue: QueueName<Queues>,
+    id: string,
+    options?: CallOptions & { readonly failedSteps?: boolean | undefined },
+  ): Promise<boolean>;
+  /** Deletes a finished job. */
+  remove(queue: QueueName<Queues>, id: string, options?: CallOptions): Promise<boolean>;
+  /** Retries the jobs of one state, and returns how many. */
+  retryAll(queue: QueueName<Queues>, state: "failed" | "cancelled", options?: JobFilter & CallOptions): Promise<number>;
+  /** Cancels the jobs of one state, and returns how many. */
+  cancelAll(
+    queue: QueueName<Queues>,
+    state: Exclude<JobState, FinishedState>,
+    options?: JobFilter & CallOptions,
+  ): Promise<number>;
+  /** Moves the next run of a job, or the next try of its steps. */
+  reschedule(
+    queue: QueueName<Queues>,
+    id: string,
+    options: Pick<AddOptions, "at" | "delayMs" | keyof CallOptions>,
+  ): Promise<boolean>;
+}
+
 /** What the client cannot know about a machine of which it has only the type. */
 export interface EdgeMachineOptions<Of extends AnyMachine> {
   /** Calls reject with `WrongMachine` while the cluster runs an older version. Default: any version will do. */
@@ -126,10 +177,17 @@ export interface EdgeClient<Queues extends object = UntypedQueues> {
 /** What `edgeClient` returns. Programs implement {@link EdgeClient} in their fakes, so that type gains no calls. */
 export interface EdgeApp<Queues extends object = UntypedQueues> extends EdgeClient<Queues> {
   /** The job queues. */
-  readonly jobs: EdgeJobs<Queues> & {
-    /** Sends a message to a job's `waitFor`, as `send` of `connectJobs` does. */
-    send(queue: QueueName<Queues>, id: string, name: string, value?: unknown, options?: CallOptions): Promise<boolean>;
-  };
+  readonly jobs: EdgeJobs<Queues> &
+    EdgeJobControl<Queues> & {
+      /** Sends a message to a job's `waitFor`, as `send` of `connectJobs` does. */
+      send(
+        queue: QueueName<Queues>,
+        id: string,
+        name: string,
+        value?: unknown,
+        options?: CallOptions,
+      ): Promise<boolean>;
+    };
   /**
    * Writes keys, adds jobs and releases locks, all or nothing.
    * @throws {ViewstampError} `Fenced` if a lock in `holding` is no longer held

@@ -78,7 +78,17 @@ export type { CallOptions } from "../client/contract.ts";
 export type { ClientCredential } from "../client/options.ts";
 export type * from "../edge/types.ts";
 export type { Commit, Committed } from "../jobs/client/commit-types.ts";
-export type { AddOptions, QueueName, UntypedQueues } from "../jobs/client/types.ts";
-export type { Added, JobInfo, JobState } from "../jobs/machine/calls.ts";
+export type { AddOptions, PauseOptions, QueueName, UntypedQueues } from "../jobs/client/types.ts";
+export type {
+  Added,
+  HeldBy,
+  JobFilter,
+  JobInfo,
+  JobPage,
+  JobState,
+  ListOptions,
+  QueueLimits,
+  WorkerInfo,
+} from "../jobs/machine/calls.ts";
 export type { Lock, LockMode, LockOptions } from "../locks/client/types.ts";
 export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../protocol/errors.ts";

@@ -55,7 +55,7 @@ export async function connectJobs<Queues extends object = UntypedQueues, Returns
   return new JobClient(core, commit, { ...options, host: processName() });
 }
 
-export type { CallOptions, QueryOptions } from "../client/contract.ts";
+export type { CallOptions, LiveOptions, QueryOptions } from "../client/contract.ts";
 export type { ClientCredential, ClientTuning, ClusterAddresses } from "../client/options.ts";
 export type { JobClient } from "../jobs/client/client.ts";
 export { PermanentError, RetryAfter } from "../jobs/client/failures.ts";

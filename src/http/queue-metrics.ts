@@ -3,6 +3,7 @@
  * @module
  */
 import type { QueueInfo } from "../jobs/machine/calls.ts";
+import { BULK_STATES } from "../jobs/machine/controls.ts";
 import { JOB_STATES } from "../jobs/machine/limits.ts";
 import type { Family, Sample } from "./prometheus.ts";
 
@@ -58,6 +59,14 @@ const METRICS: readonly Metric[] = [
     combine: Math.max,
   },
   { name: "failed_attempts_total", help: "Attempts that failed or were lost.", read: (queue) => queue.failedAttempts },
+  ...BULK_STATES.prune.map(
+    (state): Metric => ({
+      name: "finished_total",
+      help: "Jobs that have ended, by state.",
+      labels: { state },
+      read: ({ finished }) => finished?.[state],
+    }),
+  ),
 ];
 
 /** The first readable queues get a label each. The others share the empty label, so that alerts still cover them. */

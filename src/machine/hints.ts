@@ -7,7 +7,7 @@
 import type { Reserve } from "../protocol/access.ts";
 import type { Claim } from "../protocol/machine-memory.ts";
 import type { SessionId } from "../protocol/session.ts";
-import type { Command, CommandContext } from "./definition.ts";
+import type { Command, CommandContext, Query, QueryContext } from "./definition.ts";
 
 /** The functions receive input that no schema has checked yet. */
 export interface Hints<State> {
@@ -27,6 +27,8 @@ export interface Hints<State> {
   readonly addsJobs?: true | ((input: unknown) => readonly string[] | undefined);
   /** See `CallAccess.keepsIds`. The input is valid. */
   readonly keepsIds?: (input: unknown) => boolean;
+  /** For a query. See `CallAccess.reads`. The input is valid. */
+  readonly reads?: (input: unknown) => readonly string[];
 }
 
 export function withHints<State, Input, Output, Parsed>(
@@ -35,4 +37,12 @@ export function withHints<State, Input, Output, Parsed>(
 ): Command<State, Input, Output, Parsed> {
   const run = (state: State, input: Parsed, ctx: CommandContext): Output => command(state, input, ctx);
   return Object.freeze(Object.assign(run, command, hints));
+}
+
+export function withReads<State, Input, Output, Parsed>(
+  query: Query<State, Input, Output, Parsed>,
+  reads: (input: Parsed) => readonly string[],
+): Query<State, Input, Output, Parsed> {
+  const run = (state: State, input: Parsed, ctx: QueryContext): Output => query(state, input, ctx);
+  return Object.freeze(Object.assign(run, query, { reads }));
 }

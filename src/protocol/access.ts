@@ -35,6 +35,8 @@ export interface CallAccess {
   readonly addsFrom?: string | undefined;
   /** Whether one of those jobs has a caller's id, which stays taken after the job has finished. */
   readonly keepsIds?: boolean | undefined;
+  /** For a query whose machine's `changedNames` are not the names in `needs`: those that it reads. Empty if any. */
+  readonly reads?: readonly string[] | undefined;
   /**
    * Set if the schema refuses the input. The names that the call touches are then unknown, so `needs` is the whole
    * machine. The text comes from the schema library, so it must never enter the replicated state.

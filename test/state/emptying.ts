@@ -1,9 +1,10 @@
 // Deletes everything through the machines' own commands. Whatever is then left has leaked.
+import { QUEUE_LIMITS } from "../../src/jobs/machine/controls.ts";
 import { advance, DAY_MS, endSession } from "./calls/primary.ts";
 import type { Generator } from "./generator.ts";
 import { JOBS, type Replica, same } from "./replica.ts";
 
-const NO_LIMITS = { concurrency: null, groupConcurrency: null, rate: null, maxWaiting: null, retention: null };
+const NO_LIMITS = Object.fromEntries(QUEUE_LIMITS.map(([name]) => [name, null]));
 
 export function checkEmptying(g: Generator, replica: Replica): void {
   const [jobs, kv] = [g.callsOf(JOBS), g.callsOf("kv")];
@@ -31,17 +32,34 @@ export function checkEmptying(g: Generator, replica: Replica): void {
   for (const queue of queues) {
     jobs.run("resume", queue);
     jobs.run("configure", { queue, ...NO_LIMITS });
+    for (const [group] of [...(stateOf(JOBS).queues.get(queue)?.pausedGroups ?? [])])
+      jobs.run("resumeGroup", { queue, group });
   }
   for (let page = kv.ask("scan", { prefix: "" }); page.entries.length > 0; page = kv.ask("scan", { prefix: "" }))
     kv.run("transact", { writes: page.entries.map(({ key }) => ({ key, delete: true })) });
   advance(g, 101 * 366 * DAY_MS);
 
-  const { records, queues: left, turns, failedAttempts, follows, bytes } = stateOf(JOBS);
+  const {
+    records,
+    queues: left,
+    turns,
+    failedAttempts,
+    finished,
+    groups,
+    pausedGroupBytes,
+    follows,
+    bytes,
+  } = stateOf(JOBS);
   const locks = stateOf("locks");
   const kept = {
     jobs: [left.size, bytes, records.$live, turns.size, failedAttempts.size, follows],
+    tenants: [finished.size, groups.size, pausedGroupBytes],
     locks: [[...locks.snapshot()].length, locks.once.size, locks.flights.size, locks.flights.callers],
     attributes: replica.build.storeOf(stateOf("kv")).attributes.size,
   };
-  same(kept, { jobs: [0, 0, 0, 0, 0, 0], locks: [0, 0, 0, 0], attributes: 0 }, () => "the emptied state");
+  same(
+    kept,
+    { jobs: [0, 0, 0, 0, 0, 0], tenants: [0, 0, 0], locks: [0, 0, 0, 0], attributes: 0 },
+    () => "the emptied state",
+  );
 }

@@ -1,7 +1,7 @@
 // What the actions in calls/ have at hand: a seeded choice, the clock, the sessions, and a way to call the machines.
 // They learn the state only from replies and notices, so they run against any release.
 import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
-import { FEATURE_LEVELS } from "../../src/protocol/machine-versions.ts";
+import { levelOfCommit } from "../../src/protocol/machine-versions.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import type { Loose } from "../jobs/support.ts";
 import { type Entry, type Replica, SYSTEM } from "./replica.ts";
@@ -112,7 +112,7 @@ export class Generator {
 
   #versionOf(machine: string, name: string, input: unknown): number {
     if (machine !== SYSTEM) return this.versions[machine] ?? 1;
-    if (name === "commit") return FEATURE_LEVELS.commit;
+    if (name === "commit") return levelOfCommit(input);
     return this.#build.GATEWAY_MACHINE.client.lowestVersion(name, input).version;
   }
 }

@@ -9,10 +9,11 @@ const LOCAL: Record<string, string[]> = {
   Store: ["history", "pins"],
   // Metrics of this process. The revision is in the snapshot from version 2 on.
   LockTable: ["waits", "holds", "revision"],
-  // A cache, which is compared as the deadline after each entry; and the mark that asks the migration for a rebuild.
-  Tables: ["$deadline", "hasCorruptIndexes"],
+  // A cache, which is compared as the deadline after each entry; the mark that asks the migration for a rebuild;
+  // and the history for watches.
+  Tables: ["$deadline", "hasCorruptIndexes", "changes"],
   // A lower bound that only shortens a search.
-  JobQueue: ["$payloadsFrom", "$droppableFrom", "$cancelledFrom"],
+  JobQueue: ["$payloadsFrom", "$droppableFrom", "$cancelledFrom", "$failedFrom"],
 };
 
 /** By class: the content, where the layout depends on the order of writes. `row` reads the record of a handle. */

@@ -24,8 +24,10 @@ const flag = (value: string, help: string): OptionSpecs[string] => ({ type: "str
 
 const RUN_FLAGS: OptionSpecs = {
   key: flag("KEY", "add, schedule: run the job after the others of this key"),
-  attempts: flag("N", "add, schedule: fail the job after N attempts (default 3)"),
-  "backoff-ms": flag("MS", "add, schedule: the first delay between attempts (default 1000)"),
+  attempts: flag("N", "add, schedule, configure: fail a job after N attempts (default 3)"),
+  "backoff-ms": flag("MS", "add, schedule, configure: the first delay between attempts (default 1000)"),
+  "max-backoff-ms": flag("MS", "add, schedule, configure: the longest delay between attempts (default an hour)"),
+  jitter: flag("PART", "add, schedule, configure: shorten each delay by up to this fraction"),
   priority: flag("N", "add, schedule: higher runs first (default 0; a negative one is --priority=-1)"),
   group: flag("NAME", "add, schedule: the job's group; groups take turns"),
   "time-limit-ms": flag("MS", "add, schedule: fail an attempt after MS"),
@@ -56,7 +58,10 @@ export const SCHEDULE_FLAGS: OptionSpecs = {
 
 const LIMIT_KINDS: Record<LimitKind, { value: string; none: string; read(args: Arguments, name: string): unknown }> = {
   count: { value: "N", none: "none", read: (args, name) => args.integer(name) },
-  rate: { value: "N/MS", none: "none", read: (args, name) => rateOf(args.text(name)) },
+  rate: { value: "N/MS", none: "none", read: (args, name) => rateOf(args.text(name), args.label(name)) },
+  number: { value: "N", none: "none for the default", read: (args, name) => wholeOf(args, name, 0) },
+  fraction: { value: "PART", none: "none", read: fractionOf },
+  switch: { value: "BOOL", none: "none", read: (args, name) => choiceOf(args, name, ["true", "false"]) === "true" },
   retention: {
     value: "JSON",
     none: "none for the default",
@@ -69,7 +74,7 @@ const LIMITS = QUEUE_LIMITS.map(([limit, [kind, , help]]) => {
 });
 
 export const LIMIT_FLAGS: OptionSpecs = Object.fromEntries(
-  LIMITS.map(({ name, value, help, none }) => [name, flag(value, `configure: ${help}, or ${none}`)]),
+  LIMITS.map(({ name, value, help, none }) => [name, RUN_FLAGS[name] ?? flag(value, `configure: ${help}, or ${none}`)]),
 );
 
 export function addOptionsOf(args: Arguments): Required<Pick<AddOptions, JobOption>> {
@@ -135,6 +140,8 @@ function runOptionsOf(args: Arguments): Required<RunOptions> {
     key: textOf(args, "key"),
     attempts: wholeOf(args, "attempts", 1, MAX_ATTEMPTS),
     backoffMs: wholeOf(args, "backoff-ms", 0),
+    maxBackoffMs: wholeOf(args, "max-backoff-ms", 0),
+    jitter: fractionOf(args, "jitter"),
     priority: wholeOf(args, "priority", -MAX_PRIORITY, MAX_PRIORITY),
     group: textOf(args, "group"),
     timeLimitMs: wholeOf(args, "time-limit-ms", 1, MAX_TIME_LIMIT_MS),
@@ -146,10 +153,16 @@ function debounceOf(args: Arguments): Debounce | undefined {
   return { id: args.text("debounce-id"), ms: args.integer("debounce-ms"), maxMs: wholeOf(args, "debounce-max-ms", 0) };
 }
 
-function rateOf(text: string): QueueLimits["rate"] {
+function rateOf(text: string, what: string): QueueLimits["rate"] {
   const match = /^(\d+)\/(\d+)$/.exec(text);
-  if (match === null) throw new UsageError("--rate must be attempts and milliseconds, such as 100/1000, or none");
+  if (match === null) throw new UsageError(`${what} must be attempts and milliseconds, such as 100/1000, or none`);
   return { limit: Number(match[1]), perMs: Number(match[2]) };
+}
+
+function fractionOf(args: Arguments, name: string): number | undefined {
+  if (!args.has(name)) return undefined;
+  if (/^(0?\.\d+|0|1(\.0+)?)$/.test(args.text(name))) return Number(args.text(name));
+  throw new UsageError(`${args.label(name)} must be a number from 0 to 1, such as 0.2`);
 }
 
 function wholeOf(args: Arguments, name: string, min: number, max: number = MAX_DELAY_MS): number | undefined {

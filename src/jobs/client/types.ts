@@ -38,3 +38,9 @@ export type ScheduleOptions<Queues = UntypedQueues> = {
       ? { readonly data?: Queues[Queue] }
       : { readonly data: Queues[Queue] });
 }[QueueName<Queues>];
+
+/** Options of `pause` and `resume`. */
+export interface PauseOptions extends CallOptions {
+  /** Only this group of the queue. */
+  readonly group?: string | undefined;
+}

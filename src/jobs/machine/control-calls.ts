@@ -2,7 +2,16 @@
  * The inputs of the calls that control queues, record steps and deliver messages. All need version 2 of the machine.
  * @module
  */
-import type { AddInput, JobRef, JobState, QueueLimits } from "./calls.ts";
+import type {
+  AddInput,
+  JobFilter,
+  JobInfo,
+  JobOutcome,
+  JobRef,
+  JobState,
+  NamePageInput,
+  QueueLimits,
+} from "./calls.ts";
 
 /** Input of `addMany`. */
 export interface AddManyInput {
@@ -21,6 +30,38 @@ export interface BulkInput {
   readonly state: JobState;
   /** The most jobs to change, up to 1024, which is the default. */
   readonly limit?: number | undefined;
+}
+
+/** Input of `retryMatching` and `cancelMatching`, from version 6. */
+export interface MatchingInput extends JobFilter {
+  readonly queue: string;
+  readonly state: JobState;
+  /** The `next` of the previous call. */
+  readonly after?: string | undefined;
+}
+
+/** What one such call has done. */
+export interface MatchingReply {
+  readonly changed: number;
+  /** The matching jobs that it has had to leave as they are. */
+  readonly skipped: number;
+  /** `undefined` once every job has been looked at. */
+  readonly next: string | undefined;
+}
+
+/** Input of `pauseGroup` and `resumeGroup`, from version 6. */
+export interface GroupRef {
+  readonly queue: string;
+  readonly group: string;
+}
+
+/** Input of `workers` and `pausedGroups`, from version 6. */
+export type QueuePageInput = NamePageInput & { readonly queue: string };
+
+/** The result of `watch`, from version 6. A job that retention has just deleted still has its outcome. */
+export interface Watched {
+  readonly job?: JobInfo | undefined;
+  readonly outcome?: JobOutcome | undefined;
 }
 
 /** Input of `cancel`. `undo` needs version 4. */

@@ -37,6 +37,7 @@ export function execute<Result>(
     wakeParentQueues(execution);
     // A refusal at the quota has failed its job, so we run the wake-ups even if the change throws.
     runWakeUps(execution);
+    tables.changes.stamp(execution.seqno);
   }
 }
 

@@ -87,6 +87,13 @@ export const MAX_WORKERS_PER_SESSION = 256;
 export const MAX_CONCURRENCY = 1024;
 /** The most outcomes or ids in one command, rows in one page, and timers in one tick. */
 export const MAX_BATCH = 1024;
+/** The most groups, and the most held keys, that one entry adapts to a queue's new limits. */
+export const SETTLED_PER_ENTRY = 256;
+export const DEFAULT_PAGE_JOBS = 100;
+/** The most jobs that one call looks at, when it searches by id, group or key. */
+export const MAX_SEARCHED_JOBS = 10_000;
+/** The most jobs that one entry retries or cancels by their group or key. */
+export const MAX_MATCHED_JOBS = 256;
 /** The work after which an entry leaves the rest to later ones. Touching a record of a journal costs 1. */
 export const ENTRY_BUDGET = 16_384;
 export const JOB_WRITE_COST: number = ENTRY_BUDGET / MAX_BATCH;
@@ -101,7 +108,7 @@ export const MAX_FOLLOWS = 250_000;
 export const DEFAULT_ATTEMPTS = 3;
 export const MAX_ATTEMPTS = 1_000_000;
 export const DEFAULT_BACKOFF_MS = 1000;
-/** The backoff doubles until it reaches this. */
+/** By default the backoff doubles until it reaches this. */
 export const MAX_DOUBLED_BACKOFF_MS: number = HOUR_MS;
 /** The last millisecond of the year 9999. */
 export const MAX_DATE = 253_402_300_799_999;
@@ -128,9 +135,17 @@ export const RETAINED_MS: Readonly<Record<FinishedState, number>> = {
   failed: 14 * 24 * HOUR_MS,
 };
 
-export function backoffOf({ backoffMs, attempt }: { readonly backoffMs: number; readonly attempt: number }): number {
-  const doubled = backoffMs * (1 << Math.min(attempt - 1, 30));
-  return Math.max(backoffMs, Math.min(doubled, MAX_DOUBLED_BACKOFF_MS));
+export interface Backoff {
+  readonly backoffMs: number;
+  readonly maxBackoffMs?: number | undefined;
+  readonly jitter?: number | undefined;
+}
+
+/** The delay after a failed attempt. `chance` is at least 0 and below 1. */
+export function backoffOf(backoff: Backoff & { readonly attempt: number }, chance: number = 0): number {
+  const { backoffMs, maxBackoffMs = Math.max(backoffMs, MAX_DOUBLED_BACKOFF_MS), jitter = 0, attempt } = backoff;
+  const ms = Math.min(backoffMs * (1 << Math.min(attempt - 1, 30)), maxBackoffMs);
+  return ms - Math.floor(ms * jitter * chance);
 }
 
 /** In the order in which `list` shows them. */

@@ -13,13 +13,13 @@ import { maxBacklogOfTicks } from "./quota/thresholds.ts";
 import { checkResult } from "./refusals.ts";
 import type { Rules } from "./rules.ts";
 import type { Completion } from "./schemas.ts";
-import { addSchema2 } from "./schemas.ts";
+import { addSchema2, addSchema6 } from "./schemas.ts";
 import type { Tables } from "./state/tables.ts";
 import { completeAttempt, heldJob } from "./workers/attempts.ts";
 
 export function operationsOf(tables: Tables, rules: Rules): Operations["viewstampJobs"] {
   return {
-    parse,
+    parse: (job) => parse(job, rules),
     pending() {
       const additions = new Additions(tables);
       return {
@@ -37,8 +37,8 @@ export function operationsOf(tables: Tables, rules: Rules): Operations["viewstam
   };
 }
 
-function parse(job: unknown): unknown {
-  const parsed = parseInput(addSchema2, job);
+function parse(job: unknown, { servesTenants }: Rules): unknown {
+  const parsed = parseInput(servesTenants ? addSchema6 : addSchema2, job);
   if ("issue" in parsed) throw new ViewstampError("InvalidInput", issueText("addJob", parsed.issue));
   return parsed.value;
 }

@@ -26,6 +26,8 @@ const OPTIONS: {
   priority: { since: 2, inSchedules: true },
   group: { since: 2, inSchedules: true },
   timeLimitMs: { since: 2, inSchedules: true },
+  maxBackoffMs: { since: 6, inSchedules: true },
+  jitter: { since: 6, inSchedules: true },
 };
 
 export const JOB_OPTIONS: readonly string[] = Object.keys(OPTIONS);

@@ -11,17 +11,33 @@ import type {
   JobCounts,
   JobInfo,
   JobPage,
+  JobRef,
   ListInput,
   NamePage,
   NamePageInput,
   QueueInfo,
   ScheduleInfo,
+  WorkerInfo,
 } from "./calls.ts";
+import type { QueuePageInput, Watched } from "./control-calls.ts";
 import { wholeDateOf } from "./execution.ts";
-import { journalInfoOf } from "./journal/timeline.ts";
+import { explanationOf } from "./explaining.ts";
+import { journalInfoOf, withTimeline } from "./journal/timeline.ts";
 import { projectedIdBytes } from "./kept-ids.ts";
-import { JOB_STATES, MAX_NAME_LENGTH, MAX_QUEUES, MAX_REPLY_BYTES, MAX_SCHEDULES, SHOWN_STEPS } from "./limits.ts";
+import { NONE_FINISHED } from "./lifecycle.ts";
+import {
+  DEFAULT_PAGE_JOBS,
+  JOB_STATES,
+  MAX_NAME_LENGTH,
+  MAX_QUEUES,
+  MAX_REPLY_BYTES,
+  MAX_SCHEDULES,
+  MAX_SEARCHED_JOBS,
+  SHOWN_STEPS,
+} from "./limits.ts";
+import { matches, searchCostOf } from "./matching.ts";
 import { isHeldBack } from "./quota/thresholds.ts";
+import { attemptsOf } from "./retry-policy.ts";
 import type { Rules } from "./rules.ts";
 import { dueSlotsOf } from "./schedules.ts";
 import { decode } from "./state/encoded.ts";
@@ -31,14 +47,34 @@ import { finishedRecently } from "./state/recent.ts";
 import { byState, defined, type Job, type Schedule, sizeOf } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
 
-const DEFAULT_PAGE_JOBS = 100;
-const MAX_SEARCHED_JOBS = 10_000;
 /** An upper bound on the encoded size of a queue, or of a schedule without its data. */
 const QUEUE_BYTES = 3 * MAX_NAME_LENGTH + 200;
+/** What a paused group takes in a reply, without its name. It also keeps the page short. */
+const NAME_BYTES = 64;
 const SCHEDULE_BYTES = 5 * QUEUE_BYTES;
 
-export function infoOf(job: Job): JobInfo {
-  const { queue, id, state, key, attempt, attempts, addedAt, at, slot, error, extras } = job;
+export function findJob(
+  tables: Tables,
+  { queue, id }: JobRef,
+  { maxReplyBytes = Infinity }: QueryContext,
+): JobInfo | undefined {
+  const job = tables.job(queue, id);
+  if (job === undefined) return undefined;
+  const info = { ...infoOf(tables, job), ...journalInfoOf(tables, job) };
+  return tables.rules.keepsJournals ? withTimeline(tables, job, info, maxReplyBytes) : info;
+}
+
+/** Runs again only when the job is written, so it leaves out `heldBy`, which other jobs change. */
+export function watchJob(tables: Tables, ref: JobRef, ctx: QueryContext): Watched {
+  const found = findJob(tables, ref, ctx);
+  if (found === undefined) return { outcome: tables.recentOutcomes.find(ref.queue, ref.id)?.outcome };
+  const { heldBy, ...job } = found;
+  return { job };
+}
+
+function infoOf(tables: Tables, job: Job): JobInfo {
+  const { queue, id, state, key, attempt, addedAt, at, slot, error, extras } = job;
+  const attempts = attemptsOf(tables, job);
   const { priority, group, timeLimitMs, debounceId, awaits, buffers, resultBuffers } = extras;
   const [data, result, progress] = [job.data, job.result, extras.progress].map(decode);
   const failures = extras.failures?.map(decode) as JobInfo["failures"];
@@ -47,6 +83,7 @@ export function infoOf(job: Job): JobInfo {
     ...{ queue, id, state, data, key, attempt, attempts, addedAt, at, slot, result, error },
     ...defined({ priority, group, timeLimitMs, debounceId, progress, failures, steps, awaits, buffers, resultBuffers }),
     ...(job.data === undefined && { isDropped: true, ...defined({ finishedSteps: extras.finishedSteps }) }),
+    ...explanationOf(tables, job),
   };
 }
 
@@ -70,18 +107,43 @@ export function listJobs(tables: Tables, input: ListInput): JobPage {
     const from = index === firstState && after !== undefined ? { at, order } : undefined;
     const rows = tables.queues.get(queue)?.jobs[each];
     for (const handle of (newestFirst ? rows?.descending(from) : rows?.ascending(from)) ?? []) {
-      const job = tables.store.idOf(handle).includes(search) ? tables.store.read(handle) : undefined;
+      const isWanted =
+        matches(tables.store, handle, each, input) && (search === "" || tables.store.idOf(handle).includes(search));
+      const job = isWanted ? tables.store.read(handle) : undefined;
       const journalInfo = job && journalInfoOf(tables, job);
-      if (job !== undefined) bytes += sizeOf(job) + (journalInfo ? encodeShortLived(journalInfo).length : 0);
+      if (job !== undefined)
+        bytes += sizeOf(job) + encodedSizeOf(journalInfo) + encodedSizeOf(explanationOf(tables, job));
       const isFull = job !== undefined && (jobs.length === limit || (bytes > MAX_REPLY_BYTES && jobs.length > 0));
-      if (isFull || ++searched > MAX_SEARCHED_JOBS) {
+      if (isFull || searched >= MAX_SEARCHED_JOBS) {
         const position = positionOf(tables.store.read(handle));
         return { jobs, next: `${index}:${position.at}:${position.order}` };
       }
-      if (job !== undefined) jobs.push({ ...infoOf(job), ...journalInfo });
+      searched += searchCostOf(each, input);
+      if (job !== undefined) jobs.push({ ...infoOf(tables, job), ...journalInfo });
     }
   }
   return { jobs, next: undefined };
+}
+
+function encodedSizeOf(part: object | undefined): number {
+  return part === undefined ? 0 : encodeShortLived(part).length;
+}
+
+export function listWorkers(tables: Tables, { queue, after }: QueuePageInput): NamePage<WorkerInfo> {
+  return pageOf(tables.workers, after?.replace("/", "\0"), ({ queue: own, session, number, host }, key) => {
+    if (own !== queue) return undefined;
+    const worker = { name: `${session}/${number}`, session, host, running: tables.heldCountOf(key) };
+    return [worker, encodedSizeOf(worker)];
+  });
+}
+
+export function listPausedGroups(
+  tables: Tables,
+  { queue, after }: QueuePageInput,
+): NamePage<{ readonly name: string }> {
+  const groups = tables.queues.get(queue)?.pausedGroups;
+  if (groups === undefined) return { items: [], next: undefined };
+  return pageOf(groups, after, (_, name) => [{ name }, NAME_BYTES + 3 * name.length]);
 }
 
 export function listQueues(
@@ -95,7 +157,7 @@ export function listQueues(
     if (ctx.mayRead?.(name) === false) return undefined;
     return !rules.describesQueues
       ? [summaryOf(tables, queue, name, date), QUEUE_BYTES]
-      : [findQueue(tables, name, ctx)!, 1.5 * QUEUE_BYTES];
+      : [findQueue(tables, name, ctx)!, (rules.servesTenants ? 2 : 1.5) * QUEUE_BYTES];
   });
 }
 
@@ -109,6 +171,8 @@ export function findQueue(tables: Tables, name: string, ctx: QueryContext): Queu
     oldestRunningMs: ageOf(queue.jobs.running.firstJob()),
     oldestBlockedMs: ageOf(queue.jobs.blocked.firstJob()),
     failedAttempts: tables.failedAttempts.get(name) ?? 0,
+    ...(tables.rules.countsFinished && { finished: tables.finished.get(name) ?? NONE_FINISHED }),
+    ...(queue.pausedGroups.size > 0 && { pausedGroups: queue.pausedGroups.size }),
     lastFailedAt: queue.jobs.failed.lastJob()?.at,
     needNewerWorker: needNewerWorker(queue),
     bytes: queue.bytes,
@@ -175,9 +239,17 @@ export function gaugesOf(tables: Tables, date: number | undefined, rules: Rules)
 }
 
 /** A slot counts too, because without a worker it never becomes a job. */
-function oldestDueAt({ jobs, dueSchedules, offeredSchedules }: JobQueue): number {
+function oldestDueAt(queue: JobQueue): number {
+  const { dueSchedules, offeredSchedules } = queue;
   const slots = [dueSchedules, offeredSchedules].map((index) => firstOf(index)?.nextAt ?? Infinity);
-  return Math.min(jobs.waiting.firstJob()?.at ?? Infinity, ...slots);
+  return Math.min(oldestWaiting(queue)?.at ?? Infinity, ...slots);
+}
+
+/** A paused group must not raise an alert. Its jobs can be too many to pass over, so the next to start stands in. */
+function oldestWaiting({ jobs, pausedGroups, ready }: JobQueue): Job | undefined {
+  const job = jobs.waiting.firstJob();
+  if (!pausedGroups.has(job?.extras.group ?? "")) return job;
+  return ready.next({ level: 4, lostAttempts: 1, onlyBegun: false });
 }
 
 function scheduleInfoOf({

@@ -17,7 +17,7 @@ type Refusal =
       readonly max: number;
     }
   | { readonly code: "WorkerOfOtherQueue" | "ScheduleChanged" }
-  | { readonly code: "QueueFull"; readonly queue: string; readonly max: number }
+  | { readonly code: "QueueFull"; readonly queue: string; readonly group?: string; readonly max: number }
   | { readonly code: "TooManySteps" | "TooManyMessages"; readonly max: number; readonly maxBytes: number }
   | { readonly code: "NoRoomForChild"; readonly queue: string }
   | { readonly code: "DateInSeconds"; readonly at: number }
@@ -76,7 +76,7 @@ export function errorOf({ code, data }: MachineError): Error | undefined {
     case "TooManyQueues":
       return error(
         "QuotaExceeded",
-        `the cluster has ${refused.max} queues, which is the limit; use fewer queues, and keys to order the jobs in them. To free a queue, close its workers, unschedule its schedules, resume it, set its limits to null with configure, and cancel and prune its jobs`,
+        `the cluster has ${refused.max} queues, which is the limit; use fewer queues, and keys to order the jobs in them. To free a queue, close its workers, unschedule its schedules, resume it and its groups, set its limits to null with configure, and cancel and prune its jobs`,
       );
     case "TooManySchedules":
       return error("QuotaExceeded", `the cluster has ${refused.max} schedules, which is the limit; unschedule some`);
@@ -85,7 +85,9 @@ export function errorOf({ code, data }: MachineError): Error | undefined {
     case "QueueFull":
       return error(
         "QuotaExceeded",
-        `queue ${JSON.stringify(refused.queue)} would exceed its maxWaiting of ${refused.max} jobs; add later`,
+        refused.group === undefined
+          ? `queue ${JSON.stringify(refused.queue)} would exceed its maxWaiting of ${refused.max} jobs; add later`
+          : `group ${JSON.stringify(refused.group)} of queue ${JSON.stringify(refused.queue)} would exceed its groupMaxWaiting of ${refused.max} jobs; add later`,
       );
     case "NoRoomForChild":
       return error(

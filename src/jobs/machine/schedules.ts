@@ -23,7 +23,7 @@ const MAX_DUE_PER_REPLY = 16;
 export function schedule(execution: Execution, input: ScheduleInput): number {
   const { tables, date } = execution;
   const { name, queue, cron, timeZone, everyMs, missed = "once", key, attempts, backoffMs } = input;
-  const { priority, group, timeLimitMs, overlap, buffers } = input;
+  const { priority, group, timeLimitMs, maxBackoffMs, jitter, overlap, buffers } = input;
   const data = checkData(input.data);
   const dataBytes = data.length;
   const old = tables.schedules.get(name);
@@ -48,7 +48,18 @@ export function schedule(execution: Execution, input: ScheduleInput): number {
     order: keepsSlot ? old.order : tables.nextOrder(),
     // An offered slot comes again by its timer, which wakes a worker.
     isDue: !execution.rules.offersSlots && keepsSlot && old.isDue && old.queue === queue,
-    ...defined({ priority, group, timeLimitMs, overlap, buffers, lastJob: old?.lastJob, resumeAt, madeBy }),
+    ...defined({
+      priority,
+      group,
+      timeLimitMs,
+      maxBackoffMs,
+      jitter,
+      overlap,
+      buffers,
+      lastJob: old?.lastJob,
+      resumeAt,
+      madeBy,
+    }),
   });
   return nextAt;
 }

@@ -48,11 +48,14 @@ export function jobCalls(g: Generator) {
   };
   const attemptRef = ({ queue, id, token }) => ({ queue, id, token });
 
+  const hasTenants = () => g.versions[JOBS] >= 6;
+  const filter = () => ({ group: maybe("g", "h"), key: maybe("k", "k\u0100") });
   const runOptions = () =>
     chance(optionChance) && {
       key: maybe("k", "k\u0100"),
       attempts: maybe(1, 1, 2, 9),
       backoffMs: maybe(0, 50.5),
+      ...(hasTenants() && { maxBackoffMs: seldom(60, 900), jitter: seldom(0.5, 1) }),
       priority: seldom(-1, 5),
       group: maybe("g", "h"),
       timeLimitMs: seldom(100),
@@ -229,6 +232,15 @@ export function jobCalls(g: Generator) {
     rate: maybe({ limit: pick(3, 40), perMs: pick(90, 900) }, null),
     maxWaiting: maybe(pick(2, 9), null, null),
     retention: chance(0.15) ? null : { done: retained(), failed: retained(), cancelled: retained() },
+    ...(hasTenants() && {
+      groupRate: maybe({ limit: pick(1, 2, 40), perMs: pick(90, 900) }, null),
+      groupMaxWaiting: maybe(pick(1, 6), null, null),
+      attempts: maybe(1, 2, null),
+      backoffMs: maybe(0, 20.5, null),
+      maxBackoffMs: maybe(30, null),
+      jitter: maybe(0.3, null),
+      failedHoldsKey: maybe(true, true, true, false, null),
+    }),
   });
   const scheduleRef = () => ({ name: pick("m", "n"), queue: queue() });
   const schedule = () => {
@@ -256,10 +268,16 @@ export function jobCalls(g: Generator) {
       limit: pick(undefined, 1, 5),
       newestFirst: maybe(true, false),
       search: seldom("a", "boom"),
+      ...(hasTenants() && maybe(filter())),
     };
     ask("list", { ...input, after: ask("list", input)?.next });
   };
   const bulk = (...states) => ({ queue: queue(), state: pick(...states), limit: maybe(2) });
+  const changeMatching = (command: string, ...states) => {
+    const input = { queue: queue(), state: pick(...states), ...filter() };
+    const after = run(command, input)?.next;
+    run(command, { ...input, after: after ?? seldom(`0:0:${g.seqno}`) });
+  };
   const completion = () => ({ ...attemptRef(attempt()), result: value(), buffers: seldom("0") });
 
   const actions: Actions = {
@@ -293,6 +311,14 @@ export function jobCalls(g: Generator) {
     cancelAll: [1, () => run("cancelAll", bulk(...UNFINISHED))],
     configure: [2, () => run("configure", { queue: queue(), ...limits() })],
     pause: [1, () => run(pick("pause", "resume", "resume", "resume", "resume"), queue())],
+    retryMatching: [1, () => changeMatching("retryMatching", "failed", "cancelled")],
+    cancelMatching: [0.5, () => changeMatching("cancelMatching", ...UNFINISHED)],
+    pauseGroup: [
+      1.5,
+      () => run(pick("pauseGroup", "resumeGroup", "resumeGroup"), { queue: queue(), group: pick("g", "h") }),
+    ],
+    watch: [1, () => ask("watch", anyJob())],
+    workers: [1, () => ask(pick("workers", "pausedGroups"), { queue: queue(), after: maybe("g", "1.1/0") })],
     schedule: [2, schedule],
     runSchedule: [2, () => run(pick("runSchedule", "unschedule"), scheduleRef())],
     get: [3, get],

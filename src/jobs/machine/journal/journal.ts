@@ -179,6 +179,20 @@ export class Journal {
     this.#setTimers(timers.filter(([until]) => until > date));
   }
 
+  /** When each open record ends, by its index. `moveTries` may have changed that since the record was written. */
+  endDates(): Map<number, number> {
+    return new Map(this.#decodedTimers().map(([until, index]) => [index, until]));
+  }
+
+  /** Lets the backoff of every step end at this date. Returns false if no step is in one. */
+  moveTries(at: number): boolean {
+    const timers = this.#decodedTimers();
+    const moved = timers.map((timer): Timer => (this.head(timer[1]).kind === "step" ? [at, timer[1]] : timer));
+    if (moved.every((timer, place) => timer === timers[place])) return false;
+    this.#setTimers(moved.sort((a, b) => a[0] - b[0] || a[1] - b[1]));
+    return true;
+  }
+
   beginFanOut(): void {
     this.#waits.endedChildren = 0;
   }

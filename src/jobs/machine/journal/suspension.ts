@@ -76,6 +76,18 @@ export function writeAndWake(execution: Execution, job: Job, delayMs: number = 0
   else if (isSuspended) wakeForJobs(execution, job.queue);
 }
 
+/** Moves the next try of each step that is in its backoff, and returns the new row. Sleeps and waits stay. */
+export function moveStepTries(execution: Execution, job: Job, at: number): Job | undefined {
+  const { tables, date } = execution;
+  // A run keeps its own timer, so it would miss any date but the present.
+  if (isUndoing(job) || (job.holder !== undefined && at > date)) return undefined;
+  const journal = new Journal(tables, job);
+  if (!journal.moveTries(at)) return undefined;
+  journal.expire(date);
+  writeAndWake(execution, journal.row(job), at - date);
+  return tables.job(job.queue, job.id);
+}
+
 /** The row with which a run begins: without the failures that ended the last attempt, and with its due waits ended. */
 export function prepared(execution: Execution, job: Job): Job {
   const { tables, date } = execution;

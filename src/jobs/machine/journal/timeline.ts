@@ -70,8 +70,9 @@ function entriesOf(tables: Tables, job: Job): TimelineEntry[] {
   const entries = new Map(checkpointEntriesOf(job).map((entry) => [entry.name, entry]));
   const journal = new Journal(tables, job);
   const histories = new Map<string, History>();
+  const endDates = journal.endDates();
   for (let index = 0; index < journal.length; index++) {
-    const record = journal.preview(index);
+    const record = { ...journal.preview(index), ...defined({ until: endDates.get(index) }) };
     const { kind, state, at } = record;
     const name = callOf(record);
     const entry = entries.get(name);

@@ -16,8 +16,8 @@ import { QUEUE_MEMORY, SETTINGS_MEMORY } from "./costs.ts";
 const WORKER_BYTES = 1500;
 const FOLLOW_BYTES = 400;
 
-export function workerBytes({ queues, settings, workers }: Tables): number {
-  return queues.size * QUEUE_MEMORY + settings.size * SETTINGS_MEMORY + workers.size * WORKER_BYTES;
+export function workerBytes({ queues, settings, workers, pausedGroupBytes }: Tables): number {
+  return queues.size * QUEUE_MEMORY + settings.size * SETTINGS_MEMORY + workers.size * WORKER_BYTES + pausedGroupBytes;
 }
 
 export function followBytes({ follows }: Tables): number {

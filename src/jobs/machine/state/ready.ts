@@ -43,13 +43,19 @@ interface Head {
 interface Group {
   held: number;
   waiting: number;
+  /** Whether it is paused or at its rate. */
+  isStopped: boolean;
   heads: readonly Head[];
 }
+
+const MAX_CHANGED_GROUPS = 1024;
 
 export class ReadyJobs {
   /** The attempts whose handlers may be running. */
   held = 0;
   #waiting = 0;
+  /** The part of `#waiting` that is in stopped groups. */
+  #stopped = 0;
   /** Those that have had a job, by number. */
   readonly #lanes: Lane[] = [];
   /** The groups that have a waiting or held job. The jobs without a group are under the empty name. */
@@ -58,10 +64,12 @@ export class ReadyJobs {
   readonly #changed: Set<string> = new Set();
   readonly #store: JobStore;
   readonly #turnOf: (group: string) => number | undefined;
+  readonly #isStopped: (group: string) => boolean;
   #groupLimit = Infinity;
 
   /** `turnOf` gives the order at which a group last started a job. It may change only along with one of its jobs. */
-  constructor(store: JobStore, turnOf: (group: string) => number | undefined) {
+  constructor(store: JobStore, turnOf: (group: string) => number | undefined, isStopped: (group: string) => boolean) {
+    this.#isStopped = isStopped;
     this.#store = store;
     this.#turnOf = turnOf;
   }
@@ -71,12 +79,17 @@ export class ReadyJobs {
     return this.#lanes.reduce((sum, lane) => sum + (lane.level > level && !lane.onlyBegun ? lane.jobs.size : 0), 0);
   }
 
+  /** The waiting jobs whose groups are neither paused nor at their rate. */
+  get unstopped(): number {
+    return this.#waiting - this.#stopped;
+  }
+
   /** An upper bound on the jobs that the limit on groups lets start. */
   get startable(): number {
-    if (this.#groupLimit === Infinity) return this.#waiting;
+    if (this.#groupLimit === Infinity) return this.unstopped;
     this.#refresh();
     const heads = this.#lanes.reduce((sum, lane) => sum + (lane.onlyBegun ? 0 : lane.heads.size), 0);
-    return Math.min(this.#waiting, heads * this.#groupLimit);
+    return Math.min(this.unstopped, heads * this.#groupLimit);
   }
 
   get hasOnlyFreshJobs(): boolean {
@@ -85,6 +98,24 @@ export class ReadyJobs {
 
   hasGroup(name: string): boolean {
     return this.#groups.has(name);
+  }
+
+  heldIn(name: string): number {
+    return this.#groups.get(name)?.held ?? 0;
+  }
+
+  /** Call this when the answer of `isStopped` may have changed. */
+  review(name: string): void {
+    const group = this.#groups.get(name);
+    if (group === undefined || group.isStopped === this.#isStopped(name)) return;
+    group.isStopped = !group.isStopped;
+    this.#stopped += group.isStopped ? group.waiting : -group.waiting;
+    this.#changed.add(name);
+  }
+
+  /** Keeps the work that the next taker finds small, however many groups change while none comes. */
+  catchUp(): void {
+    if (this.#changed.size > MAX_CHANGED_GROUPS) this.#refresh();
   }
 
   limitGroups(limit: number): void {
@@ -98,13 +129,15 @@ export class ReadyJobs {
     if (job.state !== "waiting" && job.holder === undefined) return;
     const { group: name = "", priority = 0 } = job.extras;
     let group = this.#groups.get(name);
-    if (group === undefined) this.#groups.set(name, (group = { held: 0, waiting: 0, heads: NO_HEADS }));
+    if (group === undefined)
+      this.#groups.set(name, (group = { held: 0, waiting: 0, isStopped: this.#isStopped(name), heads: NO_HEADS }));
     if (job.holder === undefined) {
       const position = { group: name, priority, at: job.at, order: job.order };
       this.#laneOf(job, false).jobs.count(position, handle, change);
       if (hasBegun(job)) this.#laneOf(job, true).jobs.count(position, handle, change);
       group.waiting += change;
       this.#waiting += change;
+      if (group.isStopped) this.#stopped += change;
     } else {
       group.held += change;
       this.held += change;
@@ -150,6 +183,7 @@ export class ReadyJobs {
       const group = this.#groups.get(name) as Group;
       removeHeads(group);
       if (name !== "" && group.held >= this.#groupLimit) continue;
+      if (group.isStopped) continue;
       // The empty name is the first.
       const from = name === "" ? undefined : { group: name, priority: Infinity, at: 0, order: 0 };
       for (const lane of this.#lanes) {

@@ -8,10 +8,12 @@ import { assert } from "../../../protocol/errors.ts";
 import type { Shortage } from "../../../protocol/machine-memory.ts";
 import type { SessionId } from "../../../protocol/session.ts";
 import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
-import type { JobRef, JobState } from "../calls.ts";
+import type { FinishedState, JobRef, JobState } from "../calls.ts";
+import type { GroupRef } from "../control-calls.ts";
 import { MAX_DATE, SHORT_JOURNAL } from "../limits.ts";
 import {
   CASCADE_MEMORY,
+  groupStateMemory,
   KEPT_IDS_MEMORY,
   OBJECT_COSTS,
   PACKED_COSTS,
@@ -30,6 +32,7 @@ import { Journals } from "../store/journals.ts";
 import { unpack } from "../store/packing.ts";
 import { type Handle, MemoryRecords, type Records } from "../store/records.ts";
 import { throttledUntil } from "../workers/rate.ts";
+import { RecentChanges } from "./changes.ts";
 import { standInFor } from "./encoded.ts";
 import { type Index, newIndex } from "./indexes.ts";
 import { JobQueue } from "./queue.ts";
@@ -38,6 +41,8 @@ import {
   byState,
   type Cascade,
   expiryOf,
+  type GroupState,
+  holdsKeyAfterFailure,
   isRetained,
   isStopping,
   isUndoing,
@@ -58,7 +63,12 @@ import {
 } from "./rows.ts";
 
 /** A row that has something to do at a date. */
-export type Timer = Job | Worker | Schedule | Settings | KeptIds;
+export type Timer = Job | Worker | Schedule | Settings | KeptIds | GroupTimer;
+
+interface GroupTimer {
+  readonly reviews: GroupRef;
+  readonly order: number;
+}
 
 /** Kept ids are freed at multiples of this, so that they cause few ticks. */
 const ID_EXPIRY_STEP_MS = 5000;
@@ -96,6 +106,10 @@ export class Tables {
   readonly turns: VersionedMap<string, number> = new VersionedMap();
   /** By queue, while that exists. */
   readonly failedAttempts: VersionedMap<string, number> = new VersionedMap();
+  /** By queue, while that exists. */
+  readonly finished: VersionedMap<string, Readonly<Record<FinishedState, number>>> = new VersionedMap();
+  /** By the `jobKey` of queue and group. */
+  readonly groups: VersionedMap<string, GroupState> = new VersionedMap();
   /** By the id of the parent's journal. */
   readonly cascades: VersionedMap<number, Cascade> = new VersionedMap((a, b) => a - b);
   /** The length of each journal that has lost its job and is not freed yet, by its id. */
@@ -116,6 +130,9 @@ export class Tables {
 
   readonly queues: VersionedMap<string, JobQueue> = new VersionedMap();
   readonly counts: Record<JobState, number> = byState(() => 0);
+  readonly changes: RecentChanges = new RecentChanges();
+  /** What the rows of the paused groups take. */
+  pausedGroupBytes = 0;
   /** The number of pairs of a job and a follower. */
   follows = 0;
   /**
@@ -210,6 +227,14 @@ export class Tables {
     return [...(this.#held.get(worker)?.values() ?? [])];
   }
 
+  heldCountOf(worker: string): number {
+    return this.#held.get(worker)?.size ?? 0;
+  }
+
+  group({ queue, group }: GroupRef): GroupState | undefined {
+    return this.groups.size === 0 ? undefined : this.groups.get(jobKey(queue, group));
+  }
+
   session(id: SessionId): SessionIndex {
     let session = this.sessions.get(id);
     if (session === undefined) this.sessions.set(id, (session = new SessionIndex()));
@@ -240,6 +265,7 @@ export class Tables {
     const queue = this.#queue(job.queue, undefined, job);
     const handle = this.store.write(job, undefined);
     queue.ids.set(job.id, handle);
+    this.changes.note(job);
     this.#countJob(queue, job, handle, 1);
     this.#indexFollowers(job, NO_FOLLOWERS, job.followers);
   }
@@ -260,6 +286,7 @@ export class Tables {
       ledger.countJob(job, handle!, 1);
     }
     this.store.replaceObject(handle!, job);
+    this.changes.note(job);
     this.#held.get(old.holder.worker)!.set(job.id, job);
     if (job.extras.parent !== undefined) this.parentQueues?.add(job.extras.parent.queue);
     this.#indexFollowers(old, old.followers, job.followers);
@@ -274,6 +301,7 @@ export class Tables {
     const handle = this.store.recentHandleOf(ref) ?? queue.handleOf(ref.id);
     assert(handle !== undefined, "the job that is replaced is in the tables");
     const old = this.store.read(handle);
+    this.changes.note(old);
     this.#countJob(queue, old, handle, -1);
     const { journal, parent } = old.extras;
     if (parent !== undefined) this.parentQueues?.add(parent.queue);
@@ -358,12 +386,31 @@ export class Tables {
     queue.settings = settings;
     for (const row of queue.keptIds.values()) this.#retimeIds(row, idTimerOf(queue, row));
     queue.ready.limitGroups(settings?.limits.groupConcurrency ?? Infinity);
-    if (old !== undefined) this.#clearTimer(throttledUntil(old), old);
+    if (old !== undefined) this.#clearTimer(settingsTimerOf(old), old);
     if (settings === undefined) this.settings.delete(name);
     else {
       this.settings.set(name, settings);
-      this.#setTimer(throttledUntil(settings), settings);
+      this.#setTimer(settingsTimerOf(settings), settings);
     }
+  }
+
+  /** Inserts, replaces or deletes the row of a group. */
+  writeGroup({ queue: name, group }: GroupRef, row: GroupState | undefined): void {
+    const key = jobKey(name, group);
+    const old = this.groups.get(key);
+    const queue = this.#queue(name, old, row);
+    const [oldBytes, bytes] = [old ? groupStateMemory(old) : 0, row ? groupStateMemory(row) : 0];
+    this.#count(name, bytes - oldBytes);
+    this.pausedGroupBytes += (row?.isPaused ? bytes : 0) - (old?.isPaused ? oldBytes : 0);
+    if (row === undefined) this.groups.delete(key);
+    else this.groups.set(key, row);
+    if (row?.isPaused) queue.pausedGroups.set(group, true);
+    else if (old?.isPaused) queue.pausedGroups.delete(group);
+    queue.ready.review(group);
+    if (old?.reviewAt === row?.reviewAt) return;
+    const timer = { reviews: { queue: name, group }, order: (row ?? old)!.order };
+    this.#clearTimer(old?.reviewAt, timer);
+    this.#setTimer(row?.reviewAt, timer);
   }
 
   /** Inserts the row with its first id, and deletes it with its last. */
@@ -408,6 +455,7 @@ export class Tables {
     if (row === undefined && --queue.rows === 0) {
       this.queues.delete(name);
       this.failedAttempts.delete(name);
+      this.finished.delete(name);
       this.#count(name, -QUEUE_MEMORY);
     }
     return queue;
@@ -415,7 +463,11 @@ export class Tables {
 
   #newQueue(name: string): JobQueue {
     const turnOf = (group: string): number | undefined => this.turns.get(jobKey(name, group));
-    return new JobQueue(name, this.store, turnOf, () => this.ledger.of(name));
+    const isStopped = (group: string): boolean => {
+      const row = this.group({ queue: name, group });
+      return row !== undefined && (row.isPaused || row.isThrottled);
+    };
+    return new JobQueue(name, this.store, turnOf, isStopped, () => this.ledger.of(name));
   }
 
   /** Adds a job to the indexes and the account, or removes it. */
@@ -493,7 +545,11 @@ function canSkipIndexes({ state, extras }: Job): boolean {
 function timerOf(job: Job): number | undefined {
   const { state, at, extras } = job;
   if (state === "delayed") return (extras.awaits ?? extras.journal) !== undefined && at === MAX_DATE ? undefined : at;
-  return isRetained(job) ? expiryOf(job) : undefined;
+  return isRetained(job) && !holdsKeyAfterFailure(job) ? expiryOf(job) : undefined;
+}
+
+function settingsTimerOf(settings: Settings): number | undefined {
+  return settings.settlesFrom === undefined ? throttledUntil(settings) : 0;
 }
 
 function idTimerOf(queue: JobQueue, row: KeptIds): number {

@@ -22,6 +22,8 @@ const HAS_KEY = 1;
 /** The date in the head is the job's expiry. */
 const HAS_OWN_DATE = 2;
 const HAS_RARE_FIELDS = 4;
+const LACKS_ATTEMPTS = 8;
+const LACKS_BACKOFF = 16;
 
 const MAX_PACKED_SIZE = 16 * 1024;
 
@@ -41,20 +43,24 @@ export function packHead(job: Job): Uint8Array {
 
 /** The result is valid until the next job is packed. */
 export function pack(job: Job): Uint8Array {
-  const { slot, error, followers, extras } = job;
+  const { slot, error, followers, extras, attempts, backoffMs } = job;
   const hasOwnDate = isRetained(job);
   const hasRareFields = slot !== undefined || error !== undefined || followers.length > 0 || extras !== NO_EXTRAS;
   writeHead(job);
   writer.u8(
-    (job.key === undefined ? 0 : HAS_KEY) + (hasOwnDate ? HAS_OWN_DATE : 0) + (hasRareFields ? HAS_RARE_FIELDS : 0),
+    (job.key === undefined ? 0 : HAS_KEY) +
+      (hasOwnDate ? HAS_OWN_DATE : 0) +
+      (hasRareFields ? HAS_RARE_FIELDS : 0) +
+      (attempts === undefined ? LACKS_ATTEMPTS : 0) +
+      (backoffMs === undefined ? LACKS_BACKOFF : 0),
   );
   if (hasRareFields) writeValue(writer, [slot, error, followers, extras === NO_EXTRAS ? undefined : extras]);
   if (hasOwnDate) writeCount(job.at);
   writeValue(writer, job.queue);
   writeEncoded(job.data);
   writeCount(job.attempt);
-  writeCount(job.attempts);
-  writeCount(job.backoffMs);
+  if (attempts !== undefined) writeCount(attempts);
+  if (backoffMs !== undefined) writeCount(backoffMs);
   writeCount(job.addedAt);
   writeEncoded(job.result);
   // The last byte can change in place, so a backlog that comes due during a snapshot is not held twice.
@@ -79,8 +85,8 @@ export function unpack(bytes: Uint8Array, hold: (view: Uint8Array) => Encoded = 
     data: readEncoded(reader, hold),
     key: flags & HAS_KEY ? fields.text(KEY) : undefined,
     attempt: readCount(reader),
-    attempts: readCount(reader),
-    backoffMs: readCount(reader),
+    attempts: flags & LACKS_ATTEMPTS ? undefined : readCount(reader),
+    backoffMs: flags & LACKS_BACKOFF ? undefined : readCount(reader),
     addedAt: readCount(reader),
     slot: rare?.[0],
     holder: undefined,

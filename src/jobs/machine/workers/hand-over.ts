@@ -11,9 +11,10 @@ import type { Execution } from "../execution.ts";
 import { Journal } from "../journal/journal.ts";
 import { NOT_UNDONE } from "../journal/notes.ts";
 import { nextUndo } from "../journal/undos.ts";
+import { isLastAttempt } from "../retry-policy.ts";
 import { decode } from "../state/encoded.ts";
 import type { JobQueue } from "../state/queue.ts";
-import { defined, isLastAttempt, isUndoing, type Job, sizeOf, withExtras } from "../state/rows.ts";
+import { defined, isUndoing, type Job, sizeOf, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { wakeAll } from "./waking.ts";
 
@@ -22,7 +23,7 @@ export const DETAIL_BYTES = 96;
 
 export function detailsOf(tables: Tables, job: Job): Partial<WorkReply["jobs"][number]> {
   const idempotencyKey = idempotencyKeyOf(tables, job);
-  if (!isUndoing(job)) return isLastAttempt(job) ? { idempotencyKey, isLast: true } : { idempotencyKey };
+  if (!isUndoing(job)) return isLastAttempt(tables, job) ? { idempotencyKey, isLast: true } : { idempotencyKey };
   const [, , attempt = job.attempt] = nextUndo(new Journal(tables, job))?.plan ?? [];
   return { idempotencyKey, attempt, isUndoing: true, ...defined({ suspendedAt: job.extras.undoing!.suspendedAt }) };
 }

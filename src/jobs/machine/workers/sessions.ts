@@ -144,9 +144,9 @@ function record(execution: Execution, key: string, { queue, progress = [], outco
 }
 
 /** The first worker to call must leave a part of a burst to the others that were woken for it. */
-function shareOf({ rules }: Execution, { jobs, workers }: JobQueue, caller: Worker | undefined): number {
+function shareOf({ rules }: Execution, { ready, workers }: JobQueue, caller: Worker | undefined): number {
   const takers = workers.woken.size + (caller?.state === "woken" ? 0 : 1);
-  return rules.sharesBursts ? Math.ceil(jobs.waiting.size / takers) : Infinity;
+  return rules.sharesBursts ? Math.ceil(ready.unstopped / takers) : Infinity;
 }
 
 function take(
@@ -193,7 +193,7 @@ function take(
   }
   if (queue.settings?.limits.rate && taken.length > 0)
     tables.writeSettings(input.queue, withStarts(queue.settings, date, taken.length));
-  if (level !== 4 || queue.jobs.waiting.size === 0) return taken;
+  if (level !== 4 || queue.ready.unstopped === 0) return taken;
   return taken.map((job) => (job.patienceMs === undefined ? job : { ...job, hasBacklog: true }));
 }
 

@@ -14,6 +14,8 @@ import { startsWithinRate } from "./rate.ts";
 export function freeSlotsOf({ settings, ready }: JobQueue, date: number): number {
   if (settings === undefined) return Infinity;
   if (settings.isPaused) return 0;
+  // Some groups may be above their new rate, and not be stopped yet.
+  if (settings.settlesFrom !== undefined) return 0;
   return Math.min((settings.limits.concurrency ?? Infinity) - ready.held, startsWithinRate(settings, date));
 }
 

@@ -53,6 +53,7 @@ export function wakeAll(execution: Execution, { workers }: JobQueue): void {
 function wakeQueue(execution: Execution, name: string): void {
   const { tables, date } = execution;
   const queue = tables.queues.get(name);
+  queue?.ready.catchUp();
   if (queue === undefined || queue.workers.idle.size === 0) return;
   const count = Math.min(queue.ready.startable, freeSlotsOf(queue, date)) - queue.workers.woken.size;
   for (const worker of idleTakers(execution, queue, count)) wakeWorker(execution, worker);

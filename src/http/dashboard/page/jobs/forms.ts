@@ -15,6 +15,9 @@ type Options = Record<string, unknown>;
 
 const LIMIT_FIELDS: Readonly<Record<LimitKind, (name: string, label: string) => Field[]>> = {
   count: (name, label) => [[name, label]],
+  number: (name, label) => [[name, label]],
+  fraction: (name, label) => [[name, `${label}: 0 to 1`]],
+  switch: (name, label) => [[name, `${label}: true or false`]],
   rate: (name, label) => [
     [`${name}.limit`, `${label}: attempts`],
     [`${name}.perMs`, `${label}: per ms`],
@@ -34,6 +37,8 @@ const RUN_OPTIONS: Readonly<Record<keyof RunOptions, readonly Field[]>> = {
   timeLimitMs: [["timeLimitMs", "Time limit: ms"]],
   attempts: [["attempts", "Attempts"]],
   backoffMs: [["backoffMs", "Backoff: ms"]],
+  maxBackoffMs: [["maxBackoffMs", "Max backoff: ms"]],
+  jitter: [["jitter", "Jitter"]],
 };
 
 const JOB_OPTIONS: Readonly<Record<JobOption, readonly Field[]>> = {
@@ -144,12 +149,16 @@ function form(fields: readonly Field[], initial: object): { readonly view: View;
     for (const [path, , kind] of fields) {
       const text = texts.get(path)!;
       // A mistyped number is sent as text and refused. `NaN` would arrive as `null`, which removes a limit.
-      const isNumber = kind !== "text" && /^\s*-?\d{1,16}\s*$/.test(text);
-      if (text.trim() !== "") setAt(options, path.split("."), isNumber ? Number(text) : text);
+      const isJson = kind !== "text" && /^\s*(-?\d{1,16}|0\.\d+|true|false)\s*$/.test(text);
+      if (text.trim() !== "") setAt(options, path.split("."), isJson ? plainValueOf(text.trim()) : text);
     }
     return options;
   };
   return { view: el("div.fields", inputs), read };
+}
+
+function plainValueOf(text: string): number | boolean {
+  return text === "true" || (text !== "false" && Number(text));
 }
 
 function setAt(options: Options, [name = "", ...rest]: readonly string[], value: unknown): Options {

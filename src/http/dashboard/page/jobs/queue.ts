@@ -78,14 +78,20 @@ function activityOf(info: QueueInfo): View {
 }
 
 function limitsOf({ limits = {} }: QueueInfo): View {
-  const { rate, retention } = limits;
+  const { retention } = limits;
   const kept = Object.entries(retention ?? {}).map(([state, { count: jobs, ms } = {}]) => {
     const bounds = [jobs === undefined ? [] : plural(jobs, "job"), ms === undefined ? [] : duration(ms)].flat();
     return el("span", `${state}: ${bounds.join(", ") || "default"}`);
   });
   const views: Record<LimitKind, (value: unknown) => View> = {
     count: (value) => (typeof value === "number" ? count(value) : "no limit"),
-    rate: () => (rate ? `${count(rate.limit)} per ${count(rate.perMs)} ms` : "no limit"),
+    number: (value) => (typeof value === "number" ? count(value) : "default"),
+    fraction: (value) => `${value ?? "none"}`,
+    switch: (value) => (value === true ? "yes" : "no"),
+    rate(value) {
+      const rate = value as typeof limits.rate;
+      return rate ? `${count(rate.limit)} per ${count(rate.perMs)} ms` : "no limit";
+    },
     retention: () => (kept.length === 0 ? "default" : kept),
   };
   return facts(Object.fromEntries(QUEUE_LIMITS.map(([name, [kind, label]]) => [label, views[kind](limits[name])])));

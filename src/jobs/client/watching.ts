@@ -1,0 +1,37 @@
+/**
+ * Follows one job to its end, as a live query.
+ * @module
+ */
+import type { ClientCore, LiveOptions } from "../../client/contract.ts";
+import { subscription } from "../../client/live.ts";
+import type { JobInfo, JobOutcome, JobRef } from "../machine/calls.ts";
+import type { Watched } from "../machine/control-calls.ts";
+import { errorOf, refusal } from "../machine/refusals.ts";
+import { JOBS_SIGNATURE } from "../machine/signature.ts";
+
+export function watchJob(
+  core: ClientCore,
+  ref: JobRef,
+  options: LiveOptions,
+  revived: (job: JobInfo) => JobInfo,
+): AsyncGenerator<JobInfo, void, undefined> {
+  return subscription(core, JOBS_SIGNATURE.name, options, async function* (pull) {
+    let last: JobInfo | undefined;
+    for (let known = ""; last === undefined || !["done", "failed", "cancelled"].includes(last.state); ) {
+      const { value, fingerprint } = await pull("watch", ref, { known });
+      const { job, outcome } = value as Watched;
+      known = fingerprint;
+      last = job ?? (last && outcome && ended(last, outcome));
+      if (last === undefined) throw errorOf(refusal({ code: "JobNotFound", ...ref }));
+      yield revived(last);
+    }
+  });
+}
+
+/** For a job that retention has deleted as it finished. */
+function ended(
+  { host, buffers, awaits, isSuspended, isUndoing, openWaits, ...last }: JobInfo,
+  { buffers: resultBuffers, ...outcome }: JobOutcome,
+): JobInfo {
+  return { ...last, ...outcome, ...(resultBuffers && { resultBuffers }) };
+}

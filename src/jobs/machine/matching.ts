@@ -1,0 +1,81 @@
+/**
+ * Finds, retries and cancels the jobs of one group or key. No index has them by state, so each call looks at a bounded
+ * number of jobs, and says where the next one goes on.
+ * @module
+ */
+import type { JobFilter, JobState } from "./calls.ts";
+import type { MatchingInput, MatchingReply } from "./control-calls.ts";
+import type { Execution } from "./execution.ts";
+import { bulkRetryTest, cancel, retry } from "./lifecycle.ts";
+import { MAX_MATCHED_JOBS, MAX_SEARCHED_JOBS } from "./limits.ts";
+import { positionOf } from "./state/queue.ts";
+import { isFinished, isUndoing, type Job, type Position } from "./state/rows.ts";
+import type { JobStore } from "./store/job-store.ts";
+import { GROUP, KEY } from "./store/packing.ts";
+import type { Handle } from "./store/records.ts";
+
+/** A finished job's group is not among its sort fields, and decoding the job costs this many comparisons. */
+const DECODING_COST = 8;
+
+/** What one job counts towards `MAX_SEARCHED_JOBS`. */
+export function searchCostOf(state: JobState, { group }: JobFilter): number {
+  return group !== undefined && isFinished(state) ? DECODING_COST : 1;
+}
+
+export function matches(store: JobStore, handle: Handle, state: JobState, { group, key }: JobFilter): boolean {
+  // The sort field may also stand for a debounce.
+  if (key !== undefined && (store.fieldsOf(handle).compare(key, KEY) !== 0 || store.read(handle).key !== key))
+    return false;
+  if (group === undefined) return true;
+  return isFinished(state)
+    ? store.read(handle).extras.group === group
+    : store.fieldsOf(handle).compare(group, GROUP) === 0;
+}
+
+export function retryMatching(execution: Execution, input: MatchingInput): MatchingReply {
+  const isRetried = bulkRetryTest(execution);
+  return changeMatching(execution, input, (job) => job.data !== undefined && isRetried(job) && retry(execution, job));
+}
+
+export function cancelMatching(execution: Execution, input: MatchingInput): MatchingReply {
+  return changeMatching(execution, input, (job) => !isUndoing(job) && cancel(execution, job));
+}
+
+/**
+ * A cursor is `AT:ORDER:NEWEST`: the position of the next job, and the last order at the first call. Newer jobs are
+ * left alone, so the calls end even if jobs enter the state as fast as they leave it.
+ */
+function changeMatching(execution: Execution, input: MatchingInput, change: (job: Job) => boolean): MatchingReply {
+  const { tables } = execution;
+  const [at = 0, order = 0, newest = tables.lastOrder] = input.after?.split(":").map(Number) ?? [];
+  const [jobs, rest] = findMatching(execution, input, { at, order }, newest);
+  const cursorOf = (next: Position | undefined): string | undefined => next && `${next.at}:${next.order}:${newest}`;
+  let [changed, skipped] = [0, 0];
+  for (const found of jobs) {
+    if (execution.budget <= 0 && changed + skipped > 0) return { changed, skipped, next: cursorOf(positionOf(found)) };
+    // The change of an earlier job may have reached this one.
+    const job = tables.job(found.queue, found.id);
+    if (job?.state !== input.state) continue;
+    if (change(job)) changed++;
+    else skipped++;
+  }
+  return { changed, skipped, next: cursorOf(rest) };
+}
+
+function findMatching(
+  { tables: { queues, store } }: Execution,
+  input: MatchingInput,
+  from: Position,
+  newest: number,
+): [jobs: Job[], rest: Position | undefined] {
+  const { queue, state } = input;
+  const jobs: Job[] = [];
+  let searched = 0;
+  for (const handle of queues.get(queue)?.jobs[state].ascending(from) ?? []) {
+    if (searched >= MAX_SEARCHED_JOBS || jobs.length === MAX_MATCHED_JOBS)
+      return [jobs, positionOf(store.read(handle))];
+    searched += searchCostOf(state, input);
+    if (store.fieldsOf(handle).order <= newest && matches(store, handle, state, input)) jobs.push(store.read(handle));
+  }
+  return [jobs, undefined];
+}
