@@ -299,6 +299,24 @@ test("a draft prints, serializes and clones as the data that it stands for", () 
   assert.equal(runner(init).run(show).value, show(init()));
 });
 
+test("a result that is a part of the state shows its handler's changes", () => {
+  const steps = {
+    read: () => {},
+    field: ({ list }) => list[0].inner.n++,
+    date: ({ list }) => list[0].at.setTime(1),
+    item: ({ list }) => list.push({}),
+  };
+  const results = [(state) => state, ({ list }) => list, ({ list }) => [...list], ({ list }) => list[0]];
+  const init = () => ({ list: [{ inner: { n: 0 }, at: new Date(0) }] });
+  for (const step of Object.values(steps))
+    for (const result of results) {
+      const handler = (state) => [step(state), result(state)][1];
+      const calls = { commands: { act: command(v.any(), handler) }, queries: { look: query(v.any(), handler) } };
+      const host = hostAt(defineMachine({ name: "m", version: 1, init, ...calls }));
+      assert.equal([host.ask("m", "look"), host.value("m", "act")], [handler(init()), handler(init())]);
+    }
+});
+
 test("a long array is cut and put back whole", () => {
   const list = Array.from({ length: 200_000 }, (_, at) => at);
   const { run } = runner(() => ({ list }));

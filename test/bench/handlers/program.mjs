@@ -3,7 +3,8 @@ import { pathToFileURL } from "node:url";
 import * as v from "valibot";
 
 const IN_FLIGHT = 64;
-const CALLS_PER_TURN = 6400;
+/** Enough that the warm-up ends the compiler's work, and that each turn has its share of garbage collections. */
+const CALLS_PER_TURN = { command: 6400, query: 32_000 };
 const BATCH = 500;
 
 const [library, data, kind, sizeText] = process.argv.slice(2);
@@ -16,7 +17,7 @@ const set = (accounts, id, row) => void (kind === "object" ? (accounts[id] = row
 const bank = defineMachine({
   name: "bank",
   version: 1,
-  init: () => ({ accounts: kind === "table" ? new Table() : kind === "map" ? new Map() : {} }),
+  init: () => ({ accounts: kind === "table" ? new Table() : kind === "object" ? {} : new Map() }),
   commands: {
     create: command(v.number(), ({ accounts }, from) => {
       for (let n = from; n < Math.min(size, from + BATCH); n++) set(accounts, idOf(n), { plan: "pro", cents: 0 });
@@ -40,13 +41,14 @@ const calls =
 process.on("disconnect", () => process.exit());
 process.on("message", async (call) => {
   const [began, cpuBefore] = [performance.now(), process.cpuUsage()];
-  let left = CALLS_PER_TURN;
+  const count = CALLS_PER_TURN[call];
+  let left = count;
   const loop = async () => {
     while (left-- > 0) await calls[call](idOf(Math.floor(Math.random() * size)));
   };
   await Promise.all(Array.from({ length: IN_FLIGHT }, loop));
   const { user, system } = process.cpuUsage(cpuBefore);
-  const perSecond = (1000 * CALLS_PER_TURN) / (performance.now() - began);
-  process.send({ perSecond, cpuMicros: (user + system) / CALLS_PER_TURN });
+  const perSecond = (1000 * count) / (performance.now() - began);
+  process.send({ perSecond, cpuMicros: (user + system) / count });
 });
 process.send({});
