@@ -6,6 +6,8 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, MachineError, query, Table } from "../../mod.ts";
 import { openTest } from "../../src/entry/testing.ts";
+import { withSystem } from "../../src/gateway/system.ts";
+import { kv } from "../../src/kv/machine.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { drain, Host, hostAt } from "./support.ts";
@@ -315,6 +317,14 @@ test("a result that is a part of the state shows its handler's changes", () => {
       const host = hostAt(defineMachine({ name: "m", version: 1, init, ...calls }));
       assert.equal([host.ask("m", "look"), host.value("m", "act")], [handler(init()), handler(init())]);
     }
+});
+
+test("a build whose machine extends a built-in one has the same digest as a build without it", () => {
+  const own = box(Object, { init: () => ({ n: 1 }) });
+  const extended = defineMachine({ ...kv, version: 3, previous: kv });
+  const [without, withIt] = [kv, extended].map((store) => new Host(withSystem([own, store])).machine);
+  withIt.begin(without.versions);
+  assert.is(withIt.stateDigest(), without.stateDigest());
 });
 
 test("a long array is cut and put back whole", () => {
