@@ -40,7 +40,9 @@ async function stateIn(data: string, machine, more = {}) {
   return await app.machines.m.dump();
 }
 
-/** `isRepeatable` says that a replay of the log gives the same state. `strictly` checks one more call after the switch. */
+/**
+ * `isRepeatable` says that a replay of the log gives the same state. `strictly` checks one more call after the switch.
+ */
 const MISTAKES = {
   "half a command": {
     isRepeatable: true,

@@ -56,7 +56,7 @@ const CLAIMS = {
     says`| graceMs | ${src("client/shutdown")("DEFAULT_GRACE_MS")} |`,
   ],
   "reference/shutdown-details": [
-    says`graceMs, by default ${src("client/shutdown")("DEFAULT_GRACE_MS")} |`,
+    says`graceMs, by default ${src("client/shutdown")("DEFAULT_GRACE_MS")} ms`,
     says`callbacks still get ${src("client/shutdown")("MIN_DRAIN_MS")}.`,
     says`It waits ${src("host/leaving")("SKEW_MS")} for`,
   ],
@@ -77,7 +77,7 @@ const CLAIMS = {
     says`beyond ${src("host/local-socket")("MAX_GREETINGS")} pending`,
   ],
   "reference/options": [
-    says`| id | required | Up to ${src("setup/replica-setup")("MAX_ID_LENGTH")} letters`,
+    says`| id | required | Up to ${src("protocol/option-checks")("MAX_ID_LENGTH")} letters`,
     says`| heartbeatMs | ${core.heartbeatMs} |`,
     says`| suspectMs | ${core.suspectMs} |`,
     says`| minSuspectMs | ${core.minSuspectMs}, …|…At least ${CORE_OPTIONS.minSuspectMs.range[0]}.`,

@@ -1,6 +1,6 @@
-// The law of `setSchedules`: a call leaves its queue with the given schedules and those that `schedule` made, and returns
-// the names that it deleted, or is refused and changes nothing. No other queue's schedule changes. Of overlapping calls,
-// one keeps all its names.
+// The law of `setSchedules`: a call leaves its queue with the given schedules and those that `schedule` made, and
+// returns the names that it deleted, or is refused and changes nothing. No other queue's schedule changes. Of
+// overlapping calls, one keeps all its names.
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
