@@ -89,7 +89,7 @@ function contentOf(source: SettingSource, flag: string): Content | undefined {
   const text = source.text(flag);
   if (text === undefined) return undefined;
   if (!FILE_SETTINGS.includes(flag)) return { label: source.label(flag), isFile: false, read: () => text };
-  const mayBeSecret = /[\w+-]{32}|=$|-----BEGIN/.test(text) || !/[./\\]|^.{0,31}$/.test(text);
+  const mayBeSecret = /[\w+-]{32}|=$|-----BEGIN/.test(text) || !/[./\\]/.test(text);
   const label = mayBeSecret ? `the file named by ${source.label(flag)}` : `${text} (${source.label(flag)})`;
   return { label, isFile: true, read: () => readTextFile(source.files, text, label) };
 }

@@ -15,7 +15,8 @@ for (const [machine, signature] of [
     for (const field of ["name", "version", "client"]) assert.equal(signature[field], machine[field]);
     for (const kind of ["commands", "queries"]) {
       assert.equal(Object.keys(signature[kind]).sort(), Object.keys(machine[kind]).sort());
-      for (const [name, { schema }] of Object.entries(machine[kind]))
+      // Clients check their input as the newest feature level does.
+      for (const [name, { schema }] of Object.entries({ ...machine[kind], ...machine.amendment?.[kind] }))
         assert.ok(signature[kind][name].schema === schema, name);
     }
   });
