@@ -73,7 +73,6 @@ export class ClusterChoice {
    * to several, and name none of them.
    */
   async survey(url: string, itsId: string, network: Network, init: RequestInit): Promise<ViewstampError | undefined> {
-    // The refusal counts in case a proxy does not pass `/status` on.
     const known = new Map(this.#urls.map((one) => [one, one === url ? { clusterId: itsId, urls: [] } : undefined]));
     const sightings = await completed(known, network, init);
     if (init.signal?.aborted) return undefined;
@@ -94,8 +93,16 @@ function completed(
   const sightings = new Map<string, Sighting | undefined>(known);
   const urls = [...known.keys()];
   const ask = async (url: string): Promise<void> => {
-    const { clusterId, acceptors } = (await (await fetch(`${url}/status`, init)).json()) as NodeStatus;
-    sightings.set(url, { clusterId, urls: acceptors.map((node) => node.url.replace("ws", "http")) });
+    const response = await fetch(`${url}/status`, init);
+    try {
+      const { clusterId, acceptors } = (await response.json()) as NodeStatus;
+      sightings.set(url, { clusterId, urls: acceptors.map((node) => node.url.replace("ws", "http")) });
+    } catch {
+      // A proxy may pass on only `/v1`. A node refuses a request for no cluster, and names its own.
+      const headers = { ...init.headers, accept: acceptCluster("") };
+      const clusterId = (await fetch(`${url}/v1/locks`, { ...init, headers })).headers.get("viewstamp-cluster");
+      if (clusterId) sightings.set(url, { clusterId, urls: [] });
+    }
   };
   return new Promise((resolve) => {
     let open = urls.length;

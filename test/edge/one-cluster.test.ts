@@ -9,7 +9,7 @@ import { allowedClusters, generatedList, type Site } from "../client/address-lis
 let worlds = 0;
 
 /** Nodes that answer every call with the id of their cluster. A node that hangs is treated as one that is down. */
-function setUp(sites: Site[]) {
+function setUp(sites: Site[], hidesStatus = false) {
   const world = ++worlds;
   const urlOf = (at: number): string => `ws://n${at}.world${world}:7001`;
   const paths: string[] = [];
@@ -20,6 +20,7 @@ function setUp(sites: Site[]) {
     const urls = lists.map(urlOf);
     paths.push(pathname);
     if (state !== "up") throw new Error("ECONNREFUSED");
+    if (pathname === "/status" && hidesStatus) return new Response("Not Found", { status: 404 });
     if (pathname === "/status") return Response.json({ clusterId, acceptors: urls.map((one) => ({ url: one })) });
     if (clusterId === "") return Response.json({ code: "NoQuorum" }, { status: 503 });
     const headers = { "Viewstamp-Cluster": clusterId };
@@ -69,6 +70,15 @@ test("behind proxies, only the first client of a process asks the addresses for 
   assert.is(paths.splice(0).length, 5);
   await client().get("k");
   assert.is(paths.length, 1);
+});
+
+test("behind proxies that hide /status, a node of another cluster is still outnumbered", async () => {
+  for (let round = 0; round < 30; round++) {
+    const sites = three(A, [-1, -2, -3]);
+    sites[round % 3] = { cluster: B, lists: [-4], state: "up" };
+    const { client, reached } = setUp(sites, true);
+    assert.equal([await client().get("k"), [...reached]], [A, [A]]);
+  }
 });
 
 test("after its cluster was replaced, a client is refused and a new one is served", async () => {
