@@ -53,6 +53,12 @@ export class Cluster {
     return (await [...this.replicas.values()][0]!.status()).primary;
   }
 
+  /** The watches and live queries that wait at a node. */
+  async subscriptions(id: string): Promise<number> {
+    const { gauges } = await this.replicas.get(id)!.status();
+    return gauges.find(({ name }) => name === "subscriptions").value;
+  }
+
   async get(id: string, path: string, authorization?: string) {
     const headers = authorization === undefined ? {} : { authorization };
     const response = await fetch(this.addresses[id]!.replace("ws:", "http:") + path, { headers });

@@ -6,7 +6,7 @@
 import { parseJson } from "../../client/http/json.ts";
 import { parseDate } from "../../jobs/client/dates.ts";
 import type { AddOptions } from "../../jobs/client/types.ts";
-import type { Debounce, QueueLimits, RunOptions, ScheduleSpec } from "../../jobs/machine/calls.ts";
+import type { Debounce, JobFilter, QueueLimits, RunOptions, ScheduleSpec } from "../../jobs/machine/calls.ts";
 import { type LimitKind, QUEUE_LIMITS } from "../../jobs/machine/controls.ts";
 import {
   MAX_ATTEMPTS,
@@ -22,14 +22,25 @@ import type { OptionSpecs } from "../option-spec.ts";
 
 const flag = (value: string, help: string): OptionSpecs[string] => ({ type: "string", value, help });
 
+export const GROUP_FLAG: OptionSpecs = {
+  group: flag("NAME", "add, schedule: the job's group; list, retry-all, cancel-all, pause, resume: only this group"),
+};
+
+export const FILTER_FLAGS: OptionSpecs = {
+  ...GROUP_FLAG,
+  key: flag(
+    "KEY",
+    "add, schedule: run the job after the others of this key; list, retry-all, cancel-all: only this key",
+  ),
+};
+
 const RUN_FLAGS: OptionSpecs = {
-  key: flag("KEY", "add, schedule: run the job after the others of this key"),
+  ...FILTER_FLAGS,
   attempts: flag("N", "add, schedule, configure: fail a job after N attempts (default 3)"),
   "backoff-ms": flag("MS", "add, schedule, configure: the first delay between attempts (default 1000)"),
   "max-backoff-ms": flag("MS", "add, schedule, configure: the longest delay between attempts (default an hour)"),
   jitter: flag("PART", "add, schedule, configure: shorten each delay by up to this fraction"),
   priority: flag("N", "add, schedule: higher runs first (default 0; a negative one is --priority=-1)"),
-  group: flag("NAME", "add, schedule: the job's group; groups take turns"),
   "time-limit-ms": flag("MS", "add, schedule: fail an attempt after MS"),
 };
 
@@ -106,6 +117,10 @@ export function scheduleOptionsOf(args: Arguments): Omit<ScheduleSpec, "queue" |
   };
 }
 
+export function filterOf(args: Arguments): Required<JobFilter> {
+  return { group: textOf(args, "group"), key: textOf(args, "key") };
+}
+
 export function limitsOf(args: Arguments): QueueLimits {
   const given = LIMITS.filter(({ name }) => args.has(name));
   return Object.fromEntries(
@@ -137,13 +152,12 @@ export function textOf(args: Arguments, name: string): string | undefined {
 
 function runOptionsOf(args: Arguments): Required<RunOptions> {
   return {
-    key: textOf(args, "key"),
+    ...filterOf(args),
     attempts: wholeOf(args, "attempts", 1, MAX_ATTEMPTS),
     backoffMs: wholeOf(args, "backoff-ms", 0),
     maxBackoffMs: wholeOf(args, "max-backoff-ms", 0),
     jitter: fractionOf(args, "jitter"),
     priority: wholeOf(args, "priority", -MAX_PRIORITY, MAX_PRIORITY),
-    group: textOf(args, "group"),
     timeLimitMs: wholeOf(args, "time-limit-ms", 1, MAX_TIME_LIMIT_MS),
   };
 }

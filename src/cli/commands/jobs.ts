@@ -9,6 +9,8 @@ import { connectJobs, type JobClient, type JobInfo, type QueueInfo } from "../..
 import { jobsWithoutWorker, previewOf, standingOf } from "../../jobs/client/describing.ts";
 import { BULK_STATES } from "../../jobs/machine/controls.ts";
 import { JOB_STATES, MAX_BATCH } from "../../jobs/machine/limits.ts";
+import { defined } from "../../jobs/machine/state/rows.ts";
+import { hasCode } from "../../protocol/errors.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
@@ -25,6 +27,9 @@ import {
   DUE_FLAGS,
   dataOf,
   dateOf,
+  FILTER_FLAGS,
+  filterOf,
+  GROUP_FLAG,
   LIMIT_FLAGS,
   limitsOf,
   oneOf,
@@ -57,13 +62,16 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     help: "print the queue's jobs",
     options: {
       state: { type: "string", value: "STATE", help: `list: only ${JOB_STATES.join(", ")}` },
+      ...FILTER_FLAGS,
       search: { type: "string", value: "TEXT", help: "list: only ids that contain TEXT" },
       "newest-first": { type: "boolean", help: "list: reverse the order within each state" },
     },
     run: list,
   },
+  workers: { takes: ["QUEUE"], help: "print the queue's workers, and how many jobs each runs", run: workers },
   show: { takes: ["QUEUE", "ID"], help: "print a job as a timeline of its steps, waits and children", run: show },
   get: { takes: ["QUEUE", "ID"], help: "print a job with its data, result, failures and steps, as JSON", run: get },
+  watch: { takes: ["QUEUE", "ID"], help: "print a job at each change, until it ends", run: watch },
   add: { takes: ["QUEUE", "[JSON]"], help: "add a job and print its id", options: ADD_FLAGS, run: add },
   "add-many": { takes: ["QUEUE"], help: 'add a job for each line of input, such as {"data":1,"id":"a"}', run: addMany },
   send: { takes: ["QUEUE", "ID", "NAME", "[JSON]"], help: "send a message to a job's waitFor", run: send },
@@ -75,14 +83,23 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     ...change("cancel", "cancel an unfinished job, and undo its steps", (args) => ({ undo: !args.has("no-undo") })),
     options: { "no-undo": { type: "boolean", help: "cancel: end the job at once, and run no further undo" } },
   },
-  reschedule: { ...change("reschedule", "move a job to another time", dueOf), options: DUE_FLAGS },
-  remove: change("remove", "delete a finished job, which frees its id"),
-  "retry-all": changeAll("retryAll", "retried", "retry the failed or cancelled jobs"),
-  "cancel-all": changeAll("cancelAll", "cancelled", "cancel the jobs of an unfinished state"),
+  reschedule: {
+    ...change("reschedule", "move a job, or the next try of its steps, to another time", dueOf),
+    options: DUE_FLAGS,
+  },
+  remove: change("remove", "delete a finished job, which frees its id and its key"),
+  "retry-all": changeAll("retryAll", "retried", "retry the failed or cancelled jobs", FILTER_FLAGS),
+  "cancel-all": changeAll("cancelAll", "cancelled", "cancel the jobs of an unfinished state", FILTER_FLAGS),
   prune: changeAll("prune", "deleted", "delete the done, failed or cancelled jobs"),
-  pause: switchQueue("pause", "start no more of the queue's jobs"),
+  pause: switchQueue("pause", "start no more jobs of the queue, or of one group"),
   resume: switchQueue("resume", "end a pause"),
-  configure: { takes: ["QUEUE"], help: "set the given limits, and print all", options: LIMIT_FLAGS, run: configure },
+  "paused-groups": { takes: ["QUEUE"], help: "print the queue's paused groups", run: pausedGroups },
+  configure: {
+    takes: ["QUEUE"],
+    help: "set the given limits and retry policy, and print all",
+    options: LIMIT_FLAGS,
+    run: configure,
+  },
   schedules: { takes: [], help: "print the schedules", run: schedules },
   schedule: {
     takes: ["NAME", "QUEUE", "[JSON]"],
@@ -113,6 +130,7 @@ export const jobs: Command = {
       "  ",
     ),
     "The exit code is 5 if the job or schedule does not exist, and 1 if the job's state does not allow the action.",
+    "watch exits with 0 if the job ends as done, and with 1 if it fails or is cancelled.",
   ],
   run: async (args, terminal) => {
     const [name = "queues", ...given] = args.positionals;
@@ -151,7 +169,18 @@ function noteOf(queue: QueueInfo): string | undefined {
   if (queue.isPaused) return "paused";
   if (jobsWithoutWorker(queue) > 0) return "no worker";
   if (queue.isHeldBack) return "held back for lack of room";
-  return queue.needNewerWorker ? "needs a newer worker" : undefined;
+  if (queue.needNewerWorker) return "needs a newer worker";
+  return queue.pausedGroups ? `paused groups: ${queue.pausedGroups}` : undefined;
+}
+
+async function workers(context: Context, queue: string): Promise<undefined> {
+  const all = await context.client.workers(queue);
+  print(context, ["WORKER", "HOST", "RUNNING"], all, ({ name, host, running }) => [name, host, running]);
+}
+
+async function pausedGroups(context: Context, queue: string): Promise<undefined> {
+  const rows = (await context.client.pausedGroups(queue)).map((group) => ({ queue, group }));
+  print(context, undefined, rows, ({ group }) => [group]);
 }
 
 /** Prints page by page, so that a long queue needs little memory. */
@@ -161,7 +190,7 @@ async function list(context: Context, queue: string): Promise<undefined> {
   const filter = { state, search: textOf(args, "search"), newestFirst: args.has("newest-first") || undefined };
   let after: string | undefined;
   do {
-    const page = await client.list(queue, { ...filter, after, limit: MAX_BATCH });
+    const page = await client.list(queue, { ...filter, ...filterOf(args), after, limit: MAX_BATCH });
     const head = after === undefined ? ["ID", "STATE", "ATTEMPT", "TIME", "KEY", "ERROR", "NOTE", "DATA"] : undefined;
     print(context, head, page.jobs, cellsOf);
     after = page.next;
@@ -172,7 +201,37 @@ function cellsOf(job: JobInfo): unknown[] {
   const { id, state, attempts, at, key } = job;
   const { attempt, reason } = standingOf(job);
   const [error, data] = [job.error?.slice(0, MAX_SHOWN_ERROR_LENGTH), previewOf(job.data, MAX_SHOWN_DATA_LENGTH)];
-  return [id, state, `${attempt}/${attempts}`, dateText(at), key, error, reason, data];
+  return [id, state, `${attempt}/${attempts}`, dateText(at), key, error, reason ?? placeOf(job), data];
+}
+
+function placeOf({ host }: JobInfo): string | undefined {
+  return host && `on ${host}`;
+}
+
+async function watch({ client, args, terminal }: Context, queue: string, id: string): Promise<number> {
+  let isDone = false;
+  try {
+    for await (const job of client.watch(queue, id)) {
+      terminal.data(args.has("json") ? jsonOf(job) : changeOf(job));
+      isDone = job.state === "done";
+    }
+  } catch (error) {
+    if (!hasCode(error, "JobNotFound")) throw error;
+    return noSuchJob(terminal, queue, id);
+  }
+  return isDone ? exitCode.ok : exitCode.failed;
+}
+
+function changeOf(job: JobInfo): string {
+  const { attempt, reason } = standingOf(job);
+  const shown = (name: string, value: unknown): string | undefined =>
+    value === undefined ? undefined : `${name} ${previewOf(value, MAX_SHOWN_ERROR_LENGTH)}`;
+  const details = [
+    reason ?? placeOf(job),
+    job.state === "running" && shown("last step", job.steps?.at(-1)?.name),
+    ...(["progress", "result", "error"] as const).map((field) => shown(field, job[field])),
+  ];
+  return [`${job.state} ${attempt}/${job.attempts}`, ...details].filter(Boolean).join("; ");
 }
 
 async function show({ client, args, terminal }: Context, queue: string, id: string): Promise<number | undefined> {
@@ -255,23 +314,43 @@ function change(
 }
 
 /** `field` names the count in the JSON output. */
-function changeAll(method: keyof typeof BULK_STATES, field: string, help: string): Action {
+function changeAll(method: keyof typeof BULK_STATES, field: string, help: string, options: OptionSpecs = {}): Action {
   const run = async ({ client, args, terminal }: Context, queue: string, state: string): Promise<undefined> => {
-    const count = await client[method](queue, oneOf("the state", state, BULK_STATES[method]) as never);
-    terminal.data(args.has("json") ? jsonOf({ queue, state, [field]: count }) : String(count));
+    const known = oneOf("the state", state, BULK_STATES[method]) as never;
+    const filter = defined(filterOf(args));
+    const count = await client[method](queue, known, filter as object);
+    terminal.data(args.has("json") ? jsonOf({ queue, state, ...filter, [field]: count }) : String(count));
   };
-  return { takes: ["QUEUE", "STATE"], help: `${help}; print how many`, run };
+  return { takes: ["QUEUE", "STATE"], help: `${help}; print how many`, options, run };
 }
 
 function switchQueue(method: "pause" | "resume", help: string): Action {
   const run = async ({ client, args, terminal }: Context, queue: string): Promise<undefined> => {
+    const selection = defined({ group: textOf(args, "group") });
     // A queue may be paused before its first job, but in an incident a misspelt name must not pass in silence.
-    const isKnown = (await client.queues()).some(({ name }) => name === queue);
-    const changed = await client[method](queue);
-    if (args.has("json")) terminal.data(jsonOf({ queue, changed }));
-    if (!isKnown) terminal.message(`viewstamp: queue ${JSON.stringify(queue)} has no job, worker or schedule yet`);
+    const before = (await client.queues()).find(({ name }) => name === queue);
+    const changed = await client[method](queue, selection);
+    if (args.has("json")) terminal.data(jsonOf({ queue, ...selection, changed }));
+    let note: string | undefined;
+    if (before === undefined) note = "has no job, worker or schedule yet";
+    else if (method === "pause") note = await noteOnPause(client, queue, selection.group);
+    else note = noteOnResume(before, selection.group, changed);
+    if (note !== undefined) terminal.message(`viewstamp: queue ${JSON.stringify(queue)} ${note}`);
   };
-  return { takes: ["QUEUE"], help, run };
+  return { takes: ["QUEUE"], help, options: GROUP_FLAG, run };
+}
+
+async function noteOnPause(client: JobClient, queue: string, group: string | undefined): Promise<string | undefined> {
+  if (group === undefined) return undefined;
+  const { jobs } = await client.list(queue, { group, limit: 1 });
+  return jobs.length === 0 ? `has no job of group ${JSON.stringify(group)} yet` : undefined;
+}
+
+/** A queue and its groups resume apart, so jobs may still be stopped. */
+function noteOnResume(before: QueueInfo, group: string | undefined, changed: boolean): string | undefined {
+  if (group === undefined) return before.pausedGroups ? "still has paused groups: see jobs paused-groups" : undefined;
+  if (!changed) return `has no paused group ${JSON.stringify(group)}`;
+  return before.isPaused ? "is still paused as a whole" : undefined;
 }
 
 /** Without a flag it only reads, and so needs no right to write. */

@@ -4,21 +4,24 @@
  */
 import { toJson } from "../../client/http/json.ts";
 import type { JobInfo, QueueInfo, TimelineEntry } from "../machine/calls.ts";
+import { OBSTACLES } from "../machine/controls.ts";
 import { MAX_DATE } from "../machine/limits.ts";
 
 /** What a job's state and `attempt` do not tell. */
 export interface Standing {
   /** The attempt that the job is in. `JobInfo.attempt` leaves out one that is suspended. */
   readonly attempt: number;
-  /** What a `delayed` or `blocked` job waits for, or that the job is being undone. */
+  /** What a job waits for, or that the job is being undone. */
   readonly reason: string | undefined;
 }
 
 export function standingOf(job: JobInfo): Standing {
-  const { state, attempt, awaits, openWaits = 0, steps = [], failures = [] } = job;
+  const { state, attempt, heldBy, awaits, openWaits = 0, steps = [], failures = [] } = job;
   const hasBegun = openWaits > 0 || awaits !== undefined || steps.length > 0;
   const begun = Math.max(attempt, Number(hasBegun));
-  if (job.isUndoing) return { attempt: begun, reason: "undoing its steps" };
+  const obstacle = typeof heldBy === "object" ? `waits for job ${heldBy.id} of its key` : heldBy && OBSTACLES[heldBy];
+  if (job.isUndoing) return { attempt: begun, reason: `undoing its steps${obstacle ? `; ${obstacle}` : ""}` };
+  if (obstacle !== undefined) return { attempt: begun, reason: obstacle };
   if (state === "blocked") return { attempt: begun, reason: "waits for an earlier job of its key" };
   if (state !== "delayed") return { attempt: begun, reason: undefined };
   // Only a job with a journal says whether it is suspended.
