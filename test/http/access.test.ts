@@ -24,6 +24,11 @@ const JOB_COMMANDS = {
   configure: { queue, concurrency: 1 },
   pause: queue,
   resume: queue,
+  pauseGroup: { queue, group: "g" },
+  resumeGroup: { queue, group: "g" },
+  retryMatching: { queue, state: "failed", group: "g" },
+  cancelMatching: { queue, state: "waiting", key: "k" },
+  remove: { queue, id: "j" },
   retry: { queue, id: "j" },
   cancel: { queue, id: "j" },
   reschedule: { queue, id: "j", delayMs: 1 },
@@ -33,6 +38,7 @@ const JOB_COMMANDS = {
   runSchedule: { queue, name: "s" },
   unschedule: { queue, name: "s" },
 };
+const JOB_QUERIES = { get: { queue, id: "j" }, list: { queue }, queue, workers: { queue }, pausedGroups: { queue } };
 
 const rows: readonly Row[] = [
   ["getKey", "GET /v1/kv/billing/key", {}, "kv:read:billing/key"],
@@ -56,14 +62,15 @@ const rows: readonly Row[] = [
   ["renewLease", "PUT /v1/leases/LEASE", {}, "another subject"],
   ["releaseLease", "DELETE /v1/leases/LEASE", {}, "another subject"],
   ["putSchedule", "PUT /v1/schedules/s", { body: { queue, cron: "0 9 * * *" } }, `viewstampJobs:write:${queue}`],
-  ...Object.entries(JOB_COMMANDS).map(
+  ...Object.entries({ ...JOB_COMMANDS, ...JOB_QUERIES }).map(
     ([name, input]): Row => [
       `jobs_${name}`,
       `POST /v1/machines/viewstampJobs/${name}`,
       { body: JSON.stringify(input) },
-      `viewstampJobs:write:${queue}`,
+      `viewstampJobs:${name in JOB_QUERIES ? "read" : "write"}:${queue}`,
     ],
   ),
+  ["watchJob", `GET /v1/watch/job?queue=${queue}&id=j`, {}, `viewstampJobs:read:${queue}`],
   ["commit", "POST /v1/commit", { body: { writes: [{ key: "billing/key", value: "v" }] } }, "kv:write:billing/key"],
   ["addJob", "POST /v1/jobs/billing/mail", {}, "viewstampJobs:write:billing/mail"],
   ["callMachine", "POST /v1/machines/kv/deletePrefix", { body: '""' }, "kv:write:*"],

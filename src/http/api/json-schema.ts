@@ -38,14 +38,15 @@ export function jsonSchemaOf(schema: unknown, hidden: readonly string[] = []): J
     case "string":
       return { type, minLength: bound("min_length"), maxLength: bound("max_length") };
     case "number": {
-      // Released documents have only integers, and no format for signed ones. Generated clients' types follow from
-      // that.
-      const minimum = bound("min_value");
+      const [minimum, maximum] = [bound("min_value"), bound("max_value")];
+      if (maximum === 1) return { type, minimum, maximum };
+      // Released documents give durations and dates as integers, and no format for signed ones. Generated clients'
+      // types follow from that.
       return {
         type: "integer",
         format: (minimum ?? 0) < 0 ? undefined : "int64",
         minimum,
-        maximum: bound("max_value"),
+        maximum,
       };
     }
     case "strict_object": {

@@ -5,7 +5,8 @@
 
 import { STATUSES } from "../../client/http/statuses.ts";
 import { MAX_COMMIT_ITEMS } from "../../commit/calls.ts";
-import { MAX_BATCH } from "../../jobs/machine/limits.ts";
+import { BULK_STATES, OBSTACLES } from "../../jobs/machine/controls.ts";
+import { JOB_STATES, MAX_BATCH } from "../../jobs/machine/limits.ts";
 import { viewstampJobs } from "../../jobs/machine/machine.ts";
 import { JOB_OPTIONS, type JobOption, SCHEDULE_FIELDS } from "../../jobs/machine/options.ts";
 import { ANY_VALUE, type Json, jsonSchemaOf } from "./json-schema.ts";
@@ -13,6 +14,7 @@ import { DEFAULT_TTL_MS, LOCK_OPTIONS } from "./leases.ts";
 import { DEFAULT_LIMIT, MAX_LIMIT } from "./lock-list.ts";
 
 type JobsCommand = keyof typeof viewstampJobs.commands;
+type JobsQuery = keyof typeof viewstampJobs.queries;
 
 const TEXT = { type: "string" };
 const WHOLE = { type: "integer", format: "int64", minimum: 0 };
@@ -30,6 +32,7 @@ const VALUE_CONTENT = {
   "text/plain": { schema: TEXT },
   "application/octet-stream": { schema: { type: "string", format: "binary" } },
 };
+const NEXT = { ...TEXT, description: "Repeat the call with this as after, until it is missing." };
 const ADDED = object({ id: TEXT, added: FLAG });
 /** What the machine's schemas do not say. */
 const OPTION_NOTES: Readonly<Record<JobOption, Json>> = {
@@ -63,12 +66,13 @@ export function openApi(): Json {
     // Relative to this document, so it also holds under the path of a node's address.
     servers: [{ url: ".." }],
     security: [{ credential: [] }, {}],
-    paths: { ...keyPaths(), ...lockPaths(), ...jobPaths(), ...controlPaths(), ...callPaths() },
+    paths: { ...keyPaths(), ...lockPaths(), ...jobPaths(), ...controlPaths(), ...inspectionPaths(), ...callPaths() },
     components: {
       securitySchemes: { credential: { type: "http", scheme: "bearer", bearerFormat: "JWT" } },
       schemas: {
         Error: object({ code: TEXT, message: TEXT }, { outcomeUnknown: FLAG, refused: FLAG, data: ANY_VALUE }),
         Entry: object({ key: TEXT, value: VALUE, version: WHOLE }),
+        Job: jobSchema(),
       },
       responses: Object.fromEntries(statuses.map((status) => [`Error${status}`, errorResponse(status)])),
     },
@@ -250,6 +254,7 @@ function jobPaths(): Json {
 }
 
 function controlPaths(): Json {
+  const matched = object({ changed: WHOLE, skipped: WHOLE }, { next: NEXT });
   return {
     "/v1/schedules/{name}": {
       parameters: [parameter("path", "name", TEXT, "The schedule's name. It may contain slashes.")],
@@ -264,15 +269,77 @@ function controlPaths(): Json {
     ...jobsCommand("configure", "Set limits; null removes one", inputOf("configure", "queue")),
     ...jobsCommand("pause", "Pause the queue of this name", FLAG),
     ...jobsCommand("resume", "Resume the queue of this name", FLAG),
+    ...jobsCommand("pauseGroup", "Pause one group of a queue", FLAG),
+    ...jobsCommand("resumeGroup", "Resume one group of a queue", FLAG),
     ...jobsCommand("retry", "Retry a failed or cancelled job", FLAG),
     ...jobsCommand("cancel", "Cancel an unfinished job", FLAG),
-    ...jobsCommand("reschedule", "Move the next run of a job", FLAG),
+    ...jobsCommand("remove", "Delete a finished job, which frees its id and key", FLAG),
+    ...jobsCommand("reschedule", "Move the next run of a job, or the next try of its steps", FLAG),
     ...jobsCommand("retryAll", "Retry a batch of jobs", WHOLE),
     ...jobsCommand("cancelAll", "Cancel a batch of jobs", WHOLE),
+    ...jobsCommand("retryMatching", "Retry a batch of the jobs of a group or key", matched),
+    ...jobsCommand("cancelMatching", "Cancel a batch of the jobs of a group or key", matched),
     ...jobsCommand("send", "Send a message to a job", FLAG),
     ...jobsCommand("runSchedule", "Add a job of a schedule now", { ...ADDED, nullable: true }),
     ...jobsCommand("unschedule", "Delete a schedule", FLAG),
   };
+}
+
+function inspectionPaths(): Json {
+  const job = { $ref: "#/components/schemas/Job" };
+  const page = (field: string, items: Json): Json => object({ [field]: { type: "array", items } }, { next: NEXT });
+  const countsOf = (states: readonly string[]): Json => object(Object.fromEntries(states.map((one) => [one, WHOLE])));
+  const queue = object(
+    { name: TEXT, counts: countsOf(JOB_STATES), workers: WHOLE, oldestDueMs: WHOLE },
+    {
+      isPaused: FLAG,
+      pausedGroups: WHOLE,
+      failedAttempts: WHOLE,
+      finished: countsOf(BULK_STATES.prune),
+      limits: inputOf("configure", "queue"),
+    },
+  );
+  const worker = object({ name: TEXT, session: TEXT, running: WHOLE }, { host: TEXT });
+  return {
+    ...jobsQuery("get", "Read a job; null if there is none", { ...jobSchema(), nullable: true }),
+    ...jobsQuery("list", "List jobs, a page at a time", page("jobs", job)),
+    ...jobsQuery("queue", "Read the queue of this name; null if there is none", { ...queue, nullable: true }),
+    ...jobsQuery("workers", "List a queue's workers, a page at a time", page("items", worker)),
+    ...jobsQuery(
+      "pausedGroups",
+      "List a queue's paused groups, a page at a time",
+      page("items", object({ name: TEXT })),
+    ),
+    "/v1/watch/job": {
+      get: operation("watchJob", "Follow a job to its end, as the server-sent events job and error", [], {
+        parameters: [
+          { ...parameter("query", "queue", TEXT, "The queue's name."), required: true },
+          { ...parameter("query", "id", TEXT, "The job's id."), required: true },
+        ],
+        ok: { description: "Each job event has a Job.", content: { "text/event-stream": { schema: TEXT } } },
+      }),
+    },
+  };
+}
+
+/** The main fields of `JobInfo`. */
+function jobSchema(): Json {
+  const state = { ...TEXT, enum: JOB_STATES };
+  const heldBy = {
+    oneOf: [{ ...TEXT, enum: Object.keys(OBSTACLES) }, object({ key: TEXT, id: TEXT })],
+    description: "Why a waiting job cannot start, or the job that has a blocked job's key.",
+  };
+  const host = { ...TEXT, description: "The host of the worker that runs it." };
+  return object(
+    { queue: TEXT, id: TEXT, state, attempt: WHOLE, attempts: WHOLE, addedAt: WHOLE, at: WHOLE },
+    { data: ANY_VALUE, progress: ANY_VALUE, result: ANY_VALUE, error: TEXT, key: TEXT, group: TEXT, heldBy, host },
+  );
+}
+
+function jobsQuery(name: JobsQuery, summary: string, result: Json): Json {
+  const details = { requestBody: json(jsonSchemaOf(viewstampJobs.queries[name].schema)), ok: json(result) };
+  const post = operation(`jobs_${name}`, summary, [408, 413, 415], details);
+  return { [`/v1/machines/viewstampJobs/${name}`]: { post } };
 }
 
 /** One case of `callMachine`, with its types. */
