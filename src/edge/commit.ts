@@ -16,7 +16,7 @@ export async function commit(settings: Settings, request: Commit, options?: Call
     return lease;
   });
   const input = { ...request, holding: leases.map(({ id }) => id) };
-  const committed = post(settings, "commit", "commit", true, input, options) as Promise<Committed>;
+  const committed = post(settings, "commit", "commit", "command", input, options) as Promise<Committed>;
   if (input.release) await Promise.all(leases.map((lease) => lease.releaseWith(committed)));
   return committed;
 }

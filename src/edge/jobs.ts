@@ -13,8 +13,8 @@ import {
   setPaused,
 } from "../jobs/client/managing.ts";
 import type { JobFilter, JobState, NamePage } from "../jobs/machine/calls.ts";
+import { lowestControlVersion } from "../jobs/machine/control-versions.ts";
 import { JOB_OPTIONS } from "../jobs/machine/options.ts";
-import { lowestVersion } from "../jobs/machine/versions.ts";
 import { methodOf } from "./calls.ts";
 import { checkOptions } from "./checks.ts";
 import type { Settings } from "./send.ts";
@@ -28,9 +28,10 @@ export function jobCalls(settings: Settings): EdgeApp["jobs"] {
     checkOptions(given, [...fields, "signal", "timeoutMs"], what);
     const { signal, timeoutMs, ...input } = given;
     const send: Send = (name, any) => {
-      const { version, input } = lowestVersion(name, any);
-      const about = { queries: QUERIES, ...(version > 1 && { version }) };
-      return methodOf(settings, "viewstampJobs", name, about)(input, { signal, timeoutMs } as CallOptions);
+      const { version, input } = lowestControlVersion(name, any);
+      const kind = QUERIES.includes(name) ? "read" : "command";
+      const method = methodOf(settings, "viewstampJobs", name, kind, version > 1 ? version : undefined);
+      return method(input, { signal, timeoutMs } as CallOptions);
     };
     return [send, input] as const;
   };

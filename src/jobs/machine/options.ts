@@ -31,8 +31,10 @@ const OPTIONS: {
 };
 
 export const JOB_OPTIONS: readonly string[] = Object.keys(OPTIONS);
-export const RUN_OPTIONS: readonly string[] = JOB_OPTIONS.filter((name) => OPTIONS[name as JobOption].inSchedules);
-export const SCHEDULE_FIELDS: readonly string[] = [
+export const RUN_OPTIONS: readonly string[] = /* @__PURE__ */ JOB_OPTIONS.filter(
+  (name) => OPTIONS[name as JobOption].inSchedules,
+);
+export const SCHEDULE_FIELDS: readonly string[] = /* @__PURE__ */ [
   "queue",
   "data",
   "cron",
@@ -40,8 +42,7 @@ export const SCHEDULE_FIELDS: readonly string[] = [
   "everyMs",
   "missed",
   "overlap",
-  ...RUN_OPTIONS,
-];
+].concat(RUN_OPTIONS);
 
 /** Those of `JOB_OPTIONS` or `RUN_OPTIONS` that are new in a version. */
 export function addedIn(version: JobsVersion, options: readonly string[]): string[] {
