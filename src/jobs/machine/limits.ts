@@ -87,7 +87,7 @@ export const MAX_WORKERS_PER_SESSION = 256;
 export const MAX_CONCURRENCY = 1024;
 /** The most outcomes or ids in one command, rows in one page, and timers in one tick. */
 export const MAX_BATCH = 1024;
-/** The most groups, and the most held keys, that one entry adapts to a queue's new limits. */
+/** The most groups, and the most held keys, that one entry adapts to new limits or to the date. */
 export const SETTLED_PER_ENTRY = 256;
 export const DEFAULT_PAGE_JOBS = 100;
 /** The most jobs that one call looks at, when it searches by id, group or key. */

@@ -15,6 +15,8 @@ export interface ModelJob extends JobRef, RunOptions {
   result?: unknown;
   /** The live attempt. A cancelled job has one until its worker lets go. */
   live?: { readonly token: bigint; readonly session: string; readonly worker: number } | undefined;
+  /** Whether it has failed in a queue with `failedHoldsKey`. */
+  holdsKey?: boolean;
   /** The retry of a lost attempt may have to wait for others, whatever its priority. */
   wasLost?: true;
   readonly steps: Map<string, unknown>;
@@ -30,6 +32,8 @@ export class QueueModel {
   readonly jobs: Map<string, ModelJob> = new Map();
   limits: QueueLimits = {};
   isPaused = false;
+  readonly pausedGroups: Set<string> = new Set();
+  #groupStarts: [group: string, at: number][] = [];
   /** The dates of the starts that count towards the rate. */
   #starts: number[] = [];
   readonly #violated: (rule: 35 | 36 | 37 | 38, text: string) => void;
@@ -40,18 +44,28 @@ export class QueueModel {
 
   /** Call before each entry. A start that has left the window stays out, even if the date then steps back. */
   advance(dateOf: () => number): void {
+    if (this.#groupStarts.length > 0) {
+      const from = dateOf() - (this.limits.groupRate?.perMs ?? 0);
+      this.#groupStarts = this.#groupStarts.filter(([, at]) => at > from);
+    }
     if (this.#starts.length === 0) return;
     const from = dateOf() - (this.limits.rate?.perMs ?? 0);
     this.#starts = this.#starts.filter((at) => at > from);
   }
 
   starting(job: ModelJob, taken: WorkReply["jobs"][number], date: number, level: number): void {
-    const { concurrency, rate } = this.limits;
-    const { id, timeLimitMs } = job;
+    const { concurrency, rate, groupRate } = this.limits;
+    const { id, timeLimitMs, group } = job;
     if (this.isPaused) this.#violated(35, `${id} starts in a paused queue`);
     if (concurrency && this.#live().length >= concurrency) this.#violated(35, `${id} exceeds the concurrency`);
     if (rate && this.#starts.push(date) > rate.limit) this.#violated(35, `jobs start at ${this.#starts}`);
     if (this.#isGroupFull(job)) this.#violated(35, `${id} exceeds the concurrency of group ${job.group}`);
+    if (group !== undefined && this.pausedGroups.has(group)) this.#violated(35, `${id} starts in a paused group`);
+    if (group !== undefined && groupRate) {
+      this.#groupStarts.push([group, date]);
+      if (this.#groupStarts.filter(([other]) => other === group).length > groupRate.limit)
+        this.#violated(35, `the jobs of groups start at ${this.#groupStarts}`);
+    }
     if (timeLimitMs !== (level === 1 ? undefined : taken.timeLimitMs))
       this.#violated(37, `${id} starts without its time limit`);
     this.endWait(job);
@@ -82,11 +96,14 @@ export class QueueModel {
   /** `waiting` has the jobs that the worker has left behind. */
   checkPriority(started: readonly ModelJob[], waiting: JobPage, level: number): void {
     const lowest = Math.min(...started.map(({ priority = 0 }) => priority));
-    for (const { id } of waiting.jobs) {
+    for (const { id, heldBy } of waiting.jobs) {
       const job = this.jobs.get(id) as ModelJob;
       if (
         (job.priority ?? 0) > lowest &&
         !job.wasLost &&
+        !this.pausedGroups.has(job.group ?? "") &&
+        // The machine may count a start for slightly longer than its window.
+        !(this.limits.groupRate && heldBy === "groupRate") &&
         (level > 2 || job.journal.size === 0) &&
         !this.#isGroupFull(job)
       )

@@ -19,7 +19,13 @@ import type {
   WorkInput,
   WorkReply,
 } from "../../../src/jobs/machine/calls.ts";
-import type { AddManyInput, AttemptRef, ConfigureInput, StepValue } from "../../../src/jobs/machine/control-calls.ts";
+import type {
+  AddManyInput,
+  AttemptRef,
+  ConfigureInput,
+  GroupRef,
+  StepValue,
+} from "../../../src/jobs/machine/control-calls.ts";
 import type { JournalInput } from "../../../src/jobs/machine/journal/calls.ts";
 import { decodeCall, decodeReply } from "../../../src/protocol/calls.ts";
 import { sessionIdOf } from "../../../src/protocol/session.ts";
@@ -109,6 +115,7 @@ export class JobModel {
     else if (name === "addMany") this.#addMany(input, reply);
     else if (name === "configure") this.#configure(input);
     else if (name === "pause" || name === "resume") this.#queue(input).isPaused = name === "pause";
+    else if (name === "pauseGroup" || name === "resumeGroup") this.#pauseGroup(input, name === "pauseGroup");
     else if (name === "step" || name === "journal") this.#step(input, session);
     else if (name === "send") this.#send(input, reply);
   }
@@ -121,6 +128,11 @@ export class JobModel {
 
   #configure({ queue, ...limits }: ConfigureInput): void {
     Object.assign(this.#queue(queue).limits, limits);
+    if (limits.failedHoldsKey === false) for (const job of this.#queue(queue).jobs.values()) job.holdsKey = false;
+  }
+
+  #pauseGroup({ queue, group }: GroupRef, isPaused: boolean): void {
+    this.#queue(queue).pausedGroups[isPaused ? "add" : "delete"](group);
   }
 
   #step(step: (AttemptRef & StepValue) | JournalInput, session: string): void {
@@ -188,7 +200,7 @@ export class JobModel {
       if (isLive === stale.includes(token))
         this.#violated(27, `the ${isLive ? "live" : "stale"} outcome of ${id} is ${isLive ? "refused" : "accepted"}`);
       if (isLive && next !== undefined && job.state === "running") this.#queue(queue).suspended(job, next);
-      if (isLive) endAttempt(job, ok, result, next);
+      if (isLive) this.#endAttempt(job, ok, result, next);
       touched.push(job);
     }
     if (leave === true || running !== undefined)
@@ -212,6 +224,11 @@ export class JobModel {
     for (const job of [...touched, ...started]) this.#compare(job);
   }
 
+  #endAttempt(job: ModelJob, ok: boolean, result: unknown, next: AttemptOutcome["next"]): void {
+    endAttempt(job, ok, result, next);
+    job.holdsKey = job.state === "failed" && this.#queue(job.queue).limits.failedHoldsKey === true;
+  }
+
   #begin(queue: string, { id, token }: WorkReply["jobs"][number], session: string, worker: number): ModelJob {
     const job = this.job(queue, id) as ModelJob;
     if (job.live !== undefined) this.#violated(28, `${id} gets a second live attempt`);
@@ -221,6 +238,7 @@ export class JobModel {
     for (const other of this.#jobs.values()) {
       if (other === job || job.key === undefined || other.key !== job.key || other.queue !== queue) continue;
       if (other.live !== undefined) this.#violated(28, `${id} runs beside ${other.id}, which has the same key`);
+      if (other.holdsKey) this.#violated(28, `${id} starts although ${other.id} has failed and holds its key`);
       if (other.state === "pending" && other.order < job.order) this.#violated(28, `${id} overtakes ${other.id}`);
     }
     return Object.assign(job, { state: "running", attempt: job.attempt + 1, live: { token, session, worker } });
@@ -232,7 +250,7 @@ export class JobModel {
       if (job.live === undefined || !isLost(job.live)) continue;
       const isHandedBack = isOrderly && this.#newWorkers.has(`${job.live.session}/${job.live.worker}`);
       if (!isOrderly) job.wasLost = true;
-      endAttempt(job, false, undefined, isHandedBack ? { type: "handBack" } : undefined);
+      this.#endAttempt(job, false, undefined, isHandedBack ? { type: "handBack" } : undefined);
       if (touched === undefined) this.#compare(job);
       else touched.push(job);
     }
@@ -248,7 +266,13 @@ export class JobModel {
     if (isChanged !== isAllowed)
       this.#violated(job.live === undefined ? 27 : 28, `${name} of ${id}, which is ${job.state}, gives ${isChanged}`);
     if (isAllowed && name === "cancel") job.state = "cancelled";
-    else if (isAllowed) Object.assign(job, { state: "pending", order: ++this.#order, attempt: 0 });
+    else if (isAllowed)
+      Object.assign(job, {
+        state: "pending",
+        order: job.holdsKey ? job.order : ++this.#order,
+        attempt: 0,
+        holdsKey: false,
+      });
     this.#compare(job);
   }
 

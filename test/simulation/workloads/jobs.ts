@@ -19,6 +19,7 @@ const QUEUE = "work";
 const SLOT_QUEUE = "slots";
 const JOBS_PER_CLIENT = 10;
 const SLOTS_PER_CLIENT = 2;
+const FIRST_VERSION_WITH_TENANTS = 6;
 const RETRY_MS = 100;
 /** The number of a worker that the jobs client never has. */
 const STRAY_WORKER = 999;
@@ -49,6 +50,8 @@ class JobLoad implements Load {
   readonly #schedule: ScheduleOptions;
   /** The ids that each client has begun to add. A later process of the client waits for them too. */
   readonly #ids: Map<number, string[]> = new Map();
+  /** What each client draws its control of tenants from. */
+  readonly #tenants: Map<number, Random> = new Map();
 
   constructor(model: JobModel, violated: Violated, limits: QueueLimits, schedule: ScheduleOptions) {
     this.#limits = limits;
@@ -71,6 +74,8 @@ class JobLoad implements Load {
     const results = ids.map((id) => this.#awaitResult(jobs, id));
     // An earlier process of this client may have died during its pause.
     await ifUpgraded(client, () => jobs.resume(QUEUE));
+    if (this.#tenants.has(client.number) && this.#model.version >= FIRST_VERSION_WITH_TENANTS)
+      await this.#releaseTenants(client, jobs);
     while (ids.length < JOBS_PER_CLIENT) {
       await client.sleep(random.pick([0, 0, 30, 500]));
       const id = `${client.number}.${ids.length}`;
@@ -115,9 +120,28 @@ class JobLoad implements Load {
       await client.sleep(200);
       await insist(client, () => jobs.resume(QUEUE));
     }
+    await this.#controlTenants(client, jobs);
     if (recipient === undefined) return;
     await client.sleep(random.pick([0, 200]));
     await insist(client, () => jobs.send(QUEUE, recipient, "message", recipient));
+  }
+
+  async #controlTenants(client: ClientProcess, jobs: JobClient): Promise<void> {
+    const random = this.#tenants.get(client.number) ?? client.random.fork("tenants");
+    this.#tenants.set(client.number, random);
+    if (this.#model.version < FIRST_VERSION_WITH_TENANTS || !random.chance(0.15)) return;
+    const groupRate = random.pick([null, { limit: 2, perMs: 200 }]);
+    await insist(client, () =>
+      jobs.configure(QUEUE, { groupRate, maxBackoffMs: 700, jitter: 0.5, failedHoldsKey: true }),
+    );
+    await insist(client, () => jobs.pause(QUEUE, { group: "g" }));
+    await client.sleep(300);
+    await this.#releaseTenants(client, jobs);
+  }
+
+  async #releaseTenants(client: ClientProcess, jobs: JobClient): Promise<void> {
+    await insist(client, () => jobs.resume(QUEUE, { group: "g" }));
+    await insist(client, () => jobs.configure(QUEUE, { failedHoldsKey: false }));
   }
 
   /** Takes a job as a worker of version 1 does, and leaves with it. */

@@ -28,6 +28,11 @@ export class RecentChanges {
     this.#ids[at] = id;
   }
 
+  /** The present entry changes what any job may show. */
+  noteAll(): void {
+    this.#knownAfter = Infinity;
+  }
+
   /** Ends an entry. The writes of a `drop` or a restore, which know no log index, count as part of the next. */
   stamp(seqno: number): void {
     const isOverrun = this.#count - this.#stamped > KEPT_CHANGES;
