@@ -19,7 +19,6 @@ const QUEUE = "work";
 const SLOT_QUEUE = "slots";
 const JOBS_PER_CLIENT = 10;
 const SLOTS_PER_CLIENT = 2;
-const FIRST_VERSION_WITH_TENANTS = 6;
 const RETRY_MS = 100;
 /** The number of a worker that the jobs client never has. */
 const STRAY_WORKER = 999;
@@ -74,8 +73,7 @@ class JobLoad implements Load {
     const results = ids.map((id) => this.#awaitResult(jobs, id));
     // An earlier process of this client may have died during its pause.
     await ifUpgraded(client, () => jobs.resume(QUEUE));
-    if (this.#tenants.has(client.number) && this.#model.version >= FIRST_VERSION_WITH_TENANTS)
-      await this.#releaseTenants(client, jobs);
+    if (this.#tenants.has(client.number)) await this.#releaseTenants(client, jobs);
     while (ids.length < JOBS_PER_CLIENT) {
       await client.sleep(random.pick([0, 0, 30, 500]));
       const id = `${client.number}.${ids.length}`;
@@ -129,19 +127,19 @@ class JobLoad implements Load {
   async #controlTenants(client: ClientProcess, jobs: JobClient): Promise<void> {
     const random = this.#tenants.get(client.number) ?? client.random.fork("tenants");
     this.#tenants.set(client.number, random);
-    if (this.#model.version < FIRST_VERSION_WITH_TENANTS || !random.chance(0.15)) return;
+    if (!random.chance(0.15)) return;
     const groupRate = random.pick([null, { limit: 2, perMs: 200 }]);
-    await insist(client, () =>
+    await ifUpgraded(client, () =>
       jobs.configure(QUEUE, { groupRate, maxBackoffMs: 700, jitter: 0.5, failedHoldsKey: true }),
     );
-    await insist(client, () => jobs.pause(QUEUE, { group: "g" }));
+    await ifUpgraded(client, () => jobs.pause(QUEUE, { group: "g" }));
     await client.sleep(300);
     await this.#releaseTenants(client, jobs);
   }
 
   async #releaseTenants(client: ClientProcess, jobs: JobClient): Promise<void> {
-    await insist(client, () => jobs.resume(QUEUE, { group: "g" }));
-    await insist(client, () => jobs.configure(QUEUE, { failedHoldsKey: false }));
+    await ifUpgraded(client, () => jobs.resume(QUEUE, { group: "g" }));
+    await ifUpgraded(client, () => jobs.configure(QUEUE, { failedHoldsKey: false }));
   }
 
   /** Takes a job as a worker of version 1 does, and leaves with it. */
@@ -238,7 +236,7 @@ export function withPlainStack(error: unknown): never {
   throw error;
 }
 
-/** `undefined` while the cluster runs version 1 of the machine. */
+/** `undefined` while the cluster runs a version of the machine that lacks the call. */
 function ifUpgraded<Result>(client: ClientProcess, call: () => Promise<Result>): Promise<Result | undefined> {
   return insist(client, () =>
     call().catch((error) => (hasCode(error, "WrongMachine") ? undefined : Promise.reject(error))),
