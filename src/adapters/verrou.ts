@@ -15,8 +15,8 @@
  * @module
  */
 import type { CallsOf } from "../client/connect.ts";
+import { sendNeverEarly } from "../kv/client/never-early.ts";
 import type { KvDelete, KvWrite, kv } from "../kv/machine.ts";
-import { hasCode } from "../protocol/errors.ts";
 
 /** Options of `verrouStore`. */
 export interface VerrouStoreOptions {
@@ -44,14 +44,9 @@ export function verrouStore(
   { prefix = "verrou/" }: VerrouStoreOptions = {},
 ): { readonly factory: () => VerrouStore } {
   const writeAt = async (version: number, write: KvWrite | KvDelete): Promise<boolean> => {
-    try {
-      return (await client.transact({ checks: [{ key: write.key, version }], writes: [write] })).done;
-    } catch (error) {
-      // A cluster below feature level 6 lacks the field, and ends no TTL early.
-      const lacksField = hasCode(error, "InvalidInput") && (error as Error).message.includes("neverEarly");
-      if (!lacksField || "delete" in write || write.neverEarly === undefined) throw error;
-      return await writeAt(version, { ...write, neverEarly: undefined });
-    }
+    const input = { checks: [{ key: write.key, version }], writes: [write] };
+    // The client of a machine that extends `kv` does not leave the field out by itself.
+    return (await sendNeverEarly(input, (sent) => client.transact(sent))).done;
   };
   const writeAs = async (owner: string, write: KvWrite | KvDelete): Promise<void> => {
     // The write fails while the owner stays the same only if that owner extended the lock meanwhile.

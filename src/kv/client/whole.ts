@@ -7,6 +7,7 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { KvDeleted } from "../calls.ts";
 import { type KvList, type KvPage, MAX_PAGE_ENTRIES } from "../pages.ts";
 import { entryBytes, type KvEntry } from "../values.ts";
+import { sendNeverEarly } from "./never-early.ts";
 
 /** The most that `list` without a limit collects. */
 export const MAX_LISTING_BYTES: number = 16 * 1024 * 1024;
@@ -17,10 +18,15 @@ interface Calls {
   };
   readonly deletePrefix: (prefix: string, options?: CallOptions) => Promise<KvDeleted>;
   readonly forgetFences: Calls["deletePrefix"];
+  readonly compareAndSet: (input: unknown, options?: CallOptions) => Promise<unknown>;
+  readonly transact: Calls["compareAndSet"];
 }
 
 /** The calls of a client that replace its plain ones. */
-export function wholeCalls({ list, deletePrefix, forgetFences }: Calls, core: ClientCore): Calls {
+export function wholeCalls(
+  { list, deletePrefix, forgetFences, compareAndSet, transact }: Calls,
+  core: ClientCore,
+): Calls {
   const sharing = <Options extends CallOptions>(options: Options | undefined): (() => Options | undefined) => {
     let began: number | undefined;
     // The first call checks the options. The others get what is left of the time.
@@ -38,6 +44,12 @@ export function wholeCalls({ list, deletePrefix, forgetFences }: Calls, core: Cl
       const left = sharing(options);
       return deleteAll(() => call(prefix, left()));
     };
+  const writing =
+    (call: Calls["compareAndSet"]): Calls["compareAndSet"] =>
+    (input, options) => {
+      const left = sharing(options);
+      return sendNeverEarly(input, (sent) => call(sent, left()));
+    };
   const listed = (input: KvList, options?: QueryOptions): Promise<KvPage> => {
     const left = sharing(options);
     return listAll((page) => list(page, left()), input);
@@ -50,6 +62,8 @@ export function wholeCalls({ list, deletePrefix, forgetFences }: Calls, core: Cl
     list: Object.assign(listed, { live }),
     deletePrefix: repeated(deletePrefix),
     forgetFences: repeated(forgetFences),
+    compareAndSet: writing(compareAndSet),
+    transact: writing(transact),
   };
 }
 
