@@ -43,6 +43,7 @@ function runner(init, level?) {
   return { host, run };
 }
 
+// biome-ignore lint/complexity/useDateNow: each way to read the clock is under test
 const clocks = () => [Date.now(), new Date().getTime(), new (class extends Date {})().getTime(), Date.parse(Date())];
 const ownSnapshot = { init: Object, snapshot: () => [1].values(), restore: () => ({ chunk() {}, finish: Object }) };
 
