@@ -49,7 +49,7 @@ async function isRefused(port: number) {
   return code === "ECONNREFUSED";
 }
 
-for (const name of ["live-page", "streaming-answer", "web-service"]) {
+for (const name of ["live-page", "streaming-answer", "web-service", "webhooks"]) {
   test(`${name} answers and ends a kept-alive connection that is busy at SIGTERM`, async () => {
     const [port] = await freePorts(1);
     const env = { PORT: `${port}`, VIEWSTAMP_DATA: join(scratch, `busy-${name}`) };

@@ -10,7 +10,7 @@ import { getRuntime, root } from "../runtimes.ts";
 
 const LIMIT_MS = 120_000;
 
-for (const name of ["fencing", "reservations", "simulate-your-machine", "tcp-transport", "web-service"]) {
+for (const name of ["fencing", "reservations", "simulate-your-machine", "tcp-transport", "web-service", "webhooks"]) {
   test(`examples/${name}`, async () => {
     const [binary = "", ...flags] = getRuntime("node").command;
     const example = spawn(binary, [...flags, join(root, "examples", name, "main.ts")], { stdio: "pipe" });
