@@ -1,6 +1,6 @@
 /**
- * Delivers webhooks for many tenants. A tenant is a group, which has its own limits. An endpoint is a key, so its events
- * arrive in order.
+ * Delivers webhooks for many tenants. A tenant is a group, which has its own limits. An endpoint is a key, so its
+ * events arrive in order.
  * @module
  */
 import { createHmac } from "node:crypto";
