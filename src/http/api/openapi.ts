@@ -103,7 +103,7 @@ function keyPaths(): Json {
           parameter(
             "query",
             "ttlMs",
-            { ...WHOLE, type: ["integer", "null"], minimum: 1 },
+            { ...WHOLE, nullable: true, minimum: 1 },
             "The key expires after this many milliseconds. With null it is permanent.",
           ),
           parameter("query", "fence", TOKEN, "The write is refused if the key has seen a higher token."),
@@ -113,7 +113,7 @@ function keyPaths(): Json {
           parameter(
             "query",
             "keep",
-            { type: "boolean", const: true },
+            { type: "boolean", enum: [true] },
             "A conditional write keeps the key's TTL and lease.",
           ),
         ],
@@ -215,7 +215,7 @@ function jobPaths(): Json {
     {
       value: VALUE,
       delete: FLAG,
-      ttlMs: { ...WHOLE, type: ["integer", "null"] },
+      ttlMs: { ...WHOLE, nullable: true },
       keep: FLAG,
       neverEarly: FLAG,
       fence: object({ $bigint: TOKEN }),
