@@ -2,8 +2,10 @@
  * Follows one job to its end, as a live query.
  * @module
  */
+
 import type { ClientCore, LiveOptions } from "../../client/contract.ts";
 import { subscription } from "../../client/live.ts";
+import { fingerprintOf } from "../../protocol/fingerprint.ts";
 import type { JobInfo, JobOutcome, JobRef } from "../machine/calls.ts";
 import type { Watched } from "../machine/control-calls.ts";
 import { errorOf, refusal } from "../machine/refusals.ts";
@@ -18,9 +20,9 @@ export function watchJob(
   return subscription(core, JOBS_SIGNATURE.name, options, async function* (pull) {
     let last: JobInfo | undefined;
     for (let known = ""; last === undefined || !["done", "failed", "cancelled"].includes(last.state); ) {
-      const { value, fingerprint } = await pull("watch", ref, { known });
+      const { value, body } = await pull("watch", ref, { known });
       const { job, outcome } = value as Watched;
-      known = fingerprint;
+      known = fingerprintOf(body);
       last = job ?? (last && outcome && ended(last, outcome));
       if (last === undefined) throw errorOf(refusal({ code: "JobNotFound", ...ref }));
       yield revived(last);
