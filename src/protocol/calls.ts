@@ -4,7 +4,14 @@
  * @module
  */
 import { badMessage, Reader } from "./codec/bytes.ts";
-import { decodeFirstItems, decodeValue, encodeShortLived, encodeValue, readFirstItems } from "./codec/values.ts";
+import {
+  decodeFirstItems,
+  decodeShared,
+  decodeValue,
+  encodeShortLived,
+  encodeValue,
+  readFirstItems,
+} from "./codec/values.ts";
 import { ViewstampError } from "./errors.ts";
 
 /** A command or a query. */
@@ -60,9 +67,12 @@ function inputRefused(what: string, { code, message, data }: ViewstampError): Vi
   return new ViewstampError(code, `input of ${what}: ${own(message)}`, { data: { path: own(`${data["path"]}`) } });
 }
 
-/** @throws {ViewstampError} `BadMessage` */
+/**
+ * The bytes must never change, because a machine may keep a part of them.
+ * @throws {ViewstampError} `BadMessage`
+ */
 export function decodeCall(bytes: Uint8Array): Call {
-  const list = decodeList(bytes, "call");
+  const list = listOf(decodeShared(bytes), "call");
   const machine = list[0];
   const name = list[1];
   const version = list[3] === undefined ? 1 : list[3];
@@ -124,7 +134,7 @@ export function isOkReply(bytes: Uint8Array): boolean {
 
 /** @throws {ViewstampError} `BadMessage` */
 export function decodeReply(bytes: Uint8Array): CallReply {
-  const list = decodeList(bytes, "reply");
+  const list = listOf(decodeValue(bytes), "reply");
   if (list[0] === OK && list.length === 2) return { type: "ok", value: list[1] };
   const [type, first, second] = list;
   if (type === REFUSED && list.length === 3 && typeof first === "string") {
@@ -145,14 +155,13 @@ export function encodeNotice(machine: string, value: unknown): Uint8Array {
 
 /** @throws {ViewstampError} `BadMessage` */
 export function decodeNotice(bytes: Uint8Array): MachineNotice {
-  const list = decodeList(bytes, "notice");
+  const list = listOf(decodeValue(bytes), "notice");
   const [machine, value] = list;
   if (list.length !== 2 || typeof machine !== "string") throw badMessage("no notice");
   return { machine, value };
 }
 
-function decodeList(bytes: Uint8Array, what: string): readonly unknown[] {
-  const list = decodeValue(bytes);
+function listOf(list: unknown, what: string): readonly unknown[] {
   if (!Array.isArray(list)) throw badMessage(`no ${what}`);
   return list;
 }

@@ -6,7 +6,7 @@
 import { ViewstampError } from "../protocol/errors.ts";
 import type { Done, SnapshotWriter } from "../protocol/storage.ts";
 import type { Viewstamp } from "../protocol/view.ts";
-import { blockOf, type FileId, fileIdOf, headOf } from "./blocks.ts";
+import { BLOCK_HEAD_BYTES, type FileId, fileIdOf, headOf, sealBlock } from "./blocks.ts";
 import type { Disk, DiskFile } from "./disk.ts";
 import { isFull } from "./exhaustion.ts";
 import { snapshotName } from "./names.ts";
@@ -44,6 +44,8 @@ export class SnapshotFileWriter implements SnapshotWriter {
   readonly #name: string;
   readonly #id: FileId;
   readonly #offsets: number[] = [];
+  /** Reused for each chunk, because one is written at a time. */
+  #buffer = new Uint8Array(0);
   #file: DiskFile | undefined;
   #isMade = false;
   #bytes = 0;
@@ -101,10 +103,18 @@ export class SnapshotFileWriter implements SnapshotWriter {
   *#write(chunk: Uint8Array): Steps {
     yield* this.#open();
     this.#offsets.push(this.#bytes);
-    yield* this.#append(blockOf(chunk, this.#id, this.#bytes, 0));
+    yield* this.#append(this.#blockOf(chunk));
     if (this.#unsynced < SYNC_EVERY_BYTES) return;
     yield* this.#sync();
     yield* checkFreeSpace(this.#options.disk);
+  }
+
+  #blockOf(chunk: Uint8Array): Uint8Array {
+    const length = BLOCK_HEAD_BYTES + chunk.length;
+    if (length > this.#buffer.length) this.#buffer = new Uint8Array(length);
+    this.#buffer.set(chunk, BLOCK_HEAD_BYTES);
+    sealBlock(this.#buffer, 0, length, this.#id, this.#bytes, 0);
+    return this.#buffer.subarray(0, length);
   }
 
   *#commit(): Steps {

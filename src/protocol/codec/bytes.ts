@@ -21,6 +21,9 @@ const ROPE_LENGTH = 13;
 /** Up to this length, a copy loop is faster than creating a subarray. */
 const FEW_BYTES = 64;
 
+/** From this length on, a DataView is worth creating. */
+const WORDWISE_BYTES = 512;
+
 /** The buffers are small because one retained reply keeps its whole buffer alive for as long as its session lives. */
 const copies = new BytePool(512);
 
@@ -116,6 +119,12 @@ export class Writer {
     const buffer = this.#buffer;
     if (end - start > FEW_BYTES) target.set(buffer.subarray(start, end));
     else for (let index = start; index < end; index++) target[index - start] = buffer[index]!;
+  }
+
+  /** Removes the bytes from `start` to `end`. The later ones move up. */
+  remove(start: number, end: number): void {
+    this.#buffer.copyWithin(start, end, this.length);
+    this.length -= end - start;
   }
 
   /** A view of the written bytes. It is valid only until the next method call. */
@@ -405,8 +414,14 @@ export class Reader {
   skipText(byteLength: number): boolean {
     const source = this.#source;
     let bits = 0;
-    for (let at = this.#take(byteLength), end = this.offset; at < end; at++) bits |= source[at]!;
-    return bits < 0x80;
+    let at = this.#take(byteLength);
+    const end = this.offset;
+    if (byteLength >= WORDWISE_BYTES) {
+      const words = new DataView(source.buffer, source.byteOffset);
+      for (; at + 8 <= end; at += 8) bits |= words.getInt32(at, true) | words.getInt32(at + 4, true);
+    }
+    for (; at < end; at++) bits |= source[at]!;
+    return (bits & 0x80808080) === 0;
   }
 
   /** Throws unless everything has been read. */

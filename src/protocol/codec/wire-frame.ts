@@ -87,10 +87,8 @@ export function frameCodec<M extends { readonly type: string }>(table: CodecTabl
       const bytes = empty + scratch.length - before;
       if (bytes > maxBytes) assert(false, `a ${message.type} of ${bytes} bytes, ${maxBytes} fit in a frame`);
       if (scratch.length <= targetBytes || before === empty) continue;
-      const overflowing = scratch.copy(before);
       frames.push(frameTo(before));
-      begin(scratch);
-      scratch.bytes(overflowing);
+      scratch.remove(empty, before);
     }
     if (scratch.length > empty) frames.push(frameTo(scratch.length));
     return frames;

@@ -5,6 +5,7 @@
 
 import * as v from "valibot";
 import type { Invoke, Located, PeerMessage, SnapshotChunk } from "../messages.ts";
+import { sameViewstamp } from "../view.ts";
 import { badMessage } from "./bytes.ts";
 import {
   mustFollow,
@@ -244,6 +245,29 @@ const peer: FrameCodec<PeerMessage> = frameCodec(peerCodecs);
 /** Returns one frame of any size. `encodePeerFrames` respects the limit. */
 export function encodePeerFrame(messages: readonly PeerMessage[]): Uint8Array<ArrayBuffer> {
   return peer.encode(messages);
+}
+
+/** The messages that were packed last, and their frames. */
+let packed: { readonly messages: readonly PeerMessage[]; readonly frames: Uint8Array<ArrayBuffer>[] } | undefined;
+
+/** `encodePeerFrames` for a node. The primary mostly sends each backup the same entries, and these share frames. */
+export function sharedPeerFrames(messages: readonly PeerMessage[]): readonly Uint8Array[] {
+  const last = packed?.messages;
+  if (last?.length !== messages.length || !messages.every((message, at) => isSameInvoke(message, last[at]!)))
+    packed = { messages, frames: encodePeerFrames(messages) };
+  return packed!.frames;
+}
+
+function isSameInvoke(one: PeerMessage, other: PeerMessage): boolean {
+  if (one.type !== "invoke" || other.type !== "invoke") return false;
+  return (
+    one.vid === other.vid &&
+    one.start === other.start &&
+    one.commit === other.commit &&
+    sameViewstamp(one.previous, other.previous) &&
+    one.entries.length === other.entries.length &&
+    one.entries.every((entry, at) => entry === other.entries[at])
+  );
 }
 
 /** Packs the messages into frames, in order. A single message above `maxBytes` fails an assertion. */
