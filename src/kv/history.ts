@@ -1,11 +1,14 @@
 /**
  * The recent changes of the keys, from which watchers catch up (docs/guides/kv.md). The history is not replicated
  * state: no command reads it and no snapshot holds it, so its bounds can change without a new machine version, and
- * deleting keys frees their share of the quota at once.
+ * deleting keys frees their share of the quota at once. A node stores its newest part beside each snapshot.
  * @module
  */
+import { Reader, Writer } from "../protocol/codec/bytes.ts";
+import { readValue, writeValue } from "../protocol/codec/values.ts";
+import { DroppedChanges } from "./dropped-changes.ts";
 import { PAGE_BYTES } from "./pages.ts";
-import { entryBytes, type KvLongText, type KvValue, type KvVersioned, unpacked } from "./values.ts";
+import { entryBytes, type KvLongText, type KvValue, type KvVersioned, packed, unpacked } from "./values.ts";
 
 /** A write or a delete of one key. */
 export interface KvChange {
@@ -35,6 +38,12 @@ export interface KvChanges {
 export const MAX_HISTORY_CHANGES: number = 32_768;
 export const MAX_HISTORY_BYTES: number = 8 * 1024 * 1024;
 
+/**
+ * How much of the history is stored with a snapshot, counted as `MAX_HISTORY_BYTES` is. It is written in one step, and
+ * again with each snapshot.
+ */
+export const SAVED_HISTORY_BYTES: number = 2 * 1024 * 1024;
+
 const BLOCK_CHANGES = 256;
 const BLOCK_BYTES = 256 * 1024;
 
@@ -55,6 +64,10 @@ class Block {
     return this.keys.length >= BLOCK_CHANGES || this.bytes >= BLOCK_BYTES;
   }
 
+  dropInto(dropped: DroppedChanges): void {
+    for (let index = 0; index < this.keys.length; index++) dropped.add(this.keys[index]!, this.versions[index]!);
+  }
+
   /** A full block never changes, so it is sorted once for all watchers. */
   mayHave(prefix: string): boolean {
     if (!this.isFull) return true;
@@ -67,7 +80,9 @@ export class History {
   /** Oldest first. No block is empty. */
   readonly #blocks: Block[] = [];
   /** Nothing is known about the changes through this version. */
-  readonly #start: number;
+  #start: number;
+  /** The changes before `#start`, as `save` gave them. Most starts never need them, so they are decoded on demand. */
+  #saved: Uint8Array | undefined;
   #dropped: DroppedChanges | undefined;
   #changes = 0;
   #bytes = 0;
@@ -86,7 +101,60 @@ export class History {
     block.bytes += bytes;
     this.#bytes += bytes;
     this.#changes++;
-    while (this.#changes > MAX_HISTORY_CHANGES || this.#bytes > MAX_HISTORY_BYTES) this.#dropBlock();
+    this.#trim();
+  }
+
+  /**
+   * Encodes the newest changes through a log index, for a history that begins with the state at that index. `undefined`
+   * if nothing is known of them.
+   */
+  save(through: number): Uint8Array | undefined {
+    this.#decodeSaved();
+    const blocks = this.#blocks.filter(({ versions }) => versions[0]! <= through);
+    if (blocks.length === 0) return undefined;
+    let first = blocks.length;
+    let bytes = 0;
+    while (first > 0 && bytes < SAVED_HISTORY_BYTES) bytes += blocks[--first]!.bytes;
+    const dropped = this.#dropped?.copy() ?? new DroppedChanges();
+    for (const block of blocks.slice(0, first)) block.dropInto(dropped);
+    const writer = new Writer(bytes);
+    writer.varuint(this.#start);
+    dropped.write(writer);
+    for (const { keys, values, versions } of blocks.slice(first)) {
+      for (let index = 0; index < keys.length && versions[index]! <= through; index++) {
+        const written = values[index];
+        writer.varuint(versions[index]!);
+        writeValue(writer, keys[index]);
+        if (written !== undefined && "text" in written) writer.bytes(written.text);
+        else writeValue(writer, written?.value);
+      }
+    }
+    return writer.peek();
+  }
+
+  /** Takes what `save` gave for the snapshot from which the state has just been restored. */
+  recall(saved: Uint8Array): void {
+    this.#saved = saved;
+  }
+
+  #decodeSaved(): void {
+    if (this.#saved === undefined) return;
+    const reader = new Reader(this.#saved);
+    this.#saved = undefined;
+    const earlier = new History(reader.varuint());
+    earlier.#dropped = DroppedChanges.read(reader);
+    while (reader.left > 0) {
+      const version = reader.varuint();
+      const key = readValue(reader) as string;
+      const value = readValue(reader) as KvValue | undefined;
+      earlier.add(key, value === undefined ? undefined : packed(value, version), version);
+    }
+    this.#start = earlier.#start;
+    this.#dropped = earlier.#dropped;
+    this.#blocks.unshift(...earlier.#blocks);
+    this.#changes += earlier.#changes;
+    this.#bytes += earlier.#bytes;
+    this.#trim();
   }
 
   /** The keys that changed after a version, or `undefined` if some of these changes are no longer known. */
@@ -131,56 +199,20 @@ export class History {
   }
 
   #reaches(prefix: string, after: number): boolean {
+    if (after < this.#start) this.#decodeSaved();
     return after >= this.#start && after >= (this.#dropped?.latestUnder(prefix) ?? 0);
   }
 
-  #dropBlock(): void {
-    const { keys, versions, bytes } = this.#blocks.shift()!;
-    const dropped = (this.#dropped ??= new DroppedChanges());
-    for (let index = 0; index < keys.length; index++) dropped.add(keys[index]!, versions[index]!);
-    this.#changes -= keys.length;
-    this.#bytes -= bytes;
-  }
-}
-
-/** Prefixes are told apart by this many code units. */
-const SUMMARY_DEPTH = 48;
-const SUMMARY_BUCKET_BITS = 10;
-
-/**
- * An upper bound, in fixed space, on the version of the last dropped change under any prefix. It keeps the position of
- * a watcher on a quiet prefix valid while other keys change. There is one hash table for each prefix length. A
- * collision can only raise the bound, which costs a watcher a snapshot but never a change.
- */
-class DroppedChanges {
-  readonly #versions = new Float64Array(SUMMARY_DEPTH << SUMMARY_BUCKET_BITS);
-  #latest = 0;
-
-  add(key: string, version: number): void {
-    this.#latest = version;
-    for (let at = 0, hash = 0; at < key.length && at < SUMMARY_DEPTH; at++) {
-      hash = nextHash(hash, key.charCodeAt(at));
-      this.#versions[slotOf(at, hash)] = version;
+  #trim(): void {
+    while (this.#changes > MAX_HISTORY_CHANGES || this.#bytes > MAX_HISTORY_BYTES) {
+      // The oldest changes go first.
+      if (this.#saved !== undefined) return this.#decodeSaved();
+      const block = this.#blocks.shift()!;
+      block.dropInto((this.#dropped ??= new DroppedChanges()));
+      this.#changes -= block.keys.length;
+      this.#bytes -= block.bytes;
     }
   }
-
-  latestUnder(prefix: string): number {
-    let latest = this.#latest;
-    for (let at = 0, hash = 0; at < prefix.length && at < SUMMARY_DEPTH; at++) {
-      hash = nextHash(hash, prefix.charCodeAt(at));
-      latest = Math.min(latest, this.#versions[slotOf(at, hash)]!);
-    }
-    return latest;
-  }
-}
-
-/** Fibonacci hashing, whose high bits are the well-mixed ones. */
-function nextHash(hash: number, unit: number): number {
-  return Math.imul((hash ^ (hash >>> 15)) + unit + 1, 0x9e3779b1);
-}
-
-function slotOf(depth: number, hash: number): number {
-  return (depth << SUMMARY_BUCKET_BITS) | (hash >>> (32 - SUMMARY_BUCKET_BITS));
 }
 
 function firstAfter(versions: readonly number[], after: number): number {

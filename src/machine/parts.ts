@@ -3,6 +3,7 @@
  * @module
  */
 
+import type { WatchHistory } from "../protocol/machine.ts";
 import type { Feature } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { UptimeReading } from "../protocol/uptime.ts";
@@ -78,6 +79,8 @@ export interface OwnParts {
   readonly countDowntime?: (state: object, ms: number, reading: UptimeReading | undefined) => void;
   /** Tells the machine of the further downtime that only the agreed date shows. */
   readonly countUnproved?: (state: object, ms: number) => void;
+  /** At most one machine has this; see `ReplicatedMachine.history`. */
+  readonly historyOf?: (state: object) => WatchHistory;
   /** Commands that replace their namesakes once the cluster has the feature. */
   readonly amendment?: { readonly feature: Feature; readonly commands: Parts["commands"] };
   /** What clients go by, in place of the machine. */

@@ -9,6 +9,7 @@ import type { DiskReader } from "../storage/disk.ts";
 import { examine, type Finding, hasBegun } from "../storage/examination.ts";
 import {
   COPY_NAME,
+  HISTORY_NAME,
   type Inventory,
   kindOfQuarantined,
   NOTE_NAME,
@@ -172,7 +173,8 @@ function useOf(name: string, { inventory, files, note, verdict }: Finding): Use 
   }
   if (named(inventory.watermarks, watermarkName)) return { kind: "mark", state: "sound", isLast };
   if (files.hasNote && name === NOTE_NAME) return { kind: "note", state: "sound", isLast };
-  if (name === COPY_NAME || originalOfPrevious(name) !== undefined) return { kind: undefined, state: "spare", isLast };
+  if (name === COPY_NAME || name === HISTORY_NAME || originalOfPrevious(name) !== undefined)
+    return { kind: undefined, state: "spare", isLast };
   const quarantinedKind = kindOfQuarantined(name);
   if (quarantinedKind !== undefined) return { kind: quarantinedKind, state: "set aside", isLast };
   // The quarantine note covers this file, but a crash came before the file was renamed.

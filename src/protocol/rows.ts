@@ -1,6 +1,6 @@
 /**
- * What a node stores to check the rows that a replay writes (docs/internals/edits.md). Only the file storage does that,
- * so it is no part of the public `Storage`.
+ * What a node stores to check the rows that a replay writes (docs/internals/edits.md), and for watchers. Only the file
+ * storage does that, so it is no part of the public `Storage`.
  * @module
  */
 import type { TableDigests } from "./machine.ts";
@@ -16,6 +16,8 @@ export interface RecordedRows {
 
 export interface StoredData extends DurableState {
   readonly rows?: RecordedRows | undefined;
+  /** What `keepHistory` was given for the newest snapshot. */
+  readonly history?: Uint8Array | undefined;
 }
 
 export interface KeptCopy {
@@ -31,6 +33,8 @@ export interface NodeStorage extends Storage {
   recordRows?(record: RecordedRows, sync: boolean, done: Done): void;
   /** Copies the snapshot and the log. The caller saves no snapshot meanwhile. An error affects no other call. */
   keepCopy?(done: (error: Error | undefined, copy: KeptCopy | undefined) => void): void;
+  /** Stores the watchers' history beside the newest snapshot, if that is the one at `at`. It may be lost. */
+  keepHistory?(at: Viewstamp, history: Uint8Array | undefined): void;
   /** Removes what is retained from before the newest snapshot. */
   dropPrevious?(): void;
 }

@@ -8,6 +8,7 @@ import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { ReplicatedMachine, SupportedVersions } from "../protocol/machine.ts";
 import { supportedVersionsText } from "../protocol/machine-versions.ts";
+import type { StoredData } from "../protocol/rows.ts";
 import type { DurableState, SnapshotInfo, Storage } from "../protocol/storage.ts";
 import type { Incarnation, Viewstamp } from "../protocol/view.ts";
 import { isBug } from "../storage/errors.ts";
@@ -33,12 +34,12 @@ export interface Booted {
 
 interface Booting {
   readonly setup: ReplicaSetup;
-  readonly machine: Pick<ReplicatedMachine, "supported">;
+  readonly machine: Pick<ReplicatedMachine, "supported" | "history">;
   readonly coreFactory: CoreFactory;
 }
 
 /** `stored` is what opening the storage has read. Throws a `ViewstampError`; anything else is a bug. */
-export function* boot(run: Booting, stored: DurableState): Steps<Booted> {
+export function* boot(run: Booting, { history, ...stored }: StoredData): Steps<Booted> {
   const { setup, machine } = run;
   const foreign = refuseForeign(setup.id, stored);
   if (foreign !== undefined) throw foreign;
@@ -47,6 +48,7 @@ export function* boot(run: Booting, stored: DurableState): Steps<Booted> {
   if (refusal !== undefined) throw refusal;
   const identity = stored.identity ?? (yield* createIdentity(setup, stored));
   const restorePauseMs = stored.snapshot === undefined ? 0 : yield* restore(run, stored.snapshot);
+  if (history !== undefined) machine.history?.recall(history);
   const isNew = stored.identity === undefined;
   const durable = isNew ? { ...stored, identity } : stored;
   const mayBootstrap = stored.setAside === undefined;

@@ -4,13 +4,16 @@
  */
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import type { SnapshotWriter, Storage } from "../protocol/storage.ts";
+import type { ReplicatedMachine } from "../protocol/machine.ts";
+import type { NodeStorage } from "../protocol/rows.ts";
+import type { SnapshotWriter } from "../protocol/storage.ts";
 import { type NodeId, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
 import type { CoreEvent } from "../rsm/events.ts";
 import { isCorruptSnapshot } from "../storage/errors.ts";
 
 export interface SnapshotsOptions {
-  readonly storage: Storage;
+  readonly storage: NodeStorage;
+  readonly machine: Pick<ReplicatedMachine, "history">;
   readonly environment: Environment;
   readonly sliceMs: number;
   /** Called with the size of each chunk that is written, of this node's own snapshot or a received one. */
@@ -235,8 +238,17 @@ class Saving {
       return;
     }
     this.#over = true;
-    const snapshot = { at: this.#at, chunks: this.#written };
-    this.#options.accept({ type: "snapshotSaved", snapshot, pauseMs: this.#pauseMs, busyMs: this.#busyMs });
+    const { storage, machine, environment, accept } = this.#options;
+    const began = environment.now();
+    // The history may be that of a peer's snapshot by now.
+    if (!this.#isAbandoned) storage.keepHistory?.(this.#at, machine.history?.save(this.#at.seqno));
+    const busyMs = this.#busyMs + environment.now() - began;
+    accept({
+      type: "snapshotSaved",
+      snapshot: { at: this.#at, chunks: this.#written },
+      pauseMs: this.#pauseMs,
+      busyMs,
+    });
   }
 
   #failed({ message }: Error): void {

@@ -26,8 +26,16 @@ export const ID_BYTES = 8;
 /** A longer block counts as corrupt, so a corrupt length cannot exhaust the memory. */
 const MAX_CONTENT_BYTES: number = 64 << 20;
 
-export type FileKind = "log" | "snapshot" | "note" | "backup" | "mark" | "result";
-const KINDS: Readonly<Record<FileKind, number>> = { log: 1, snapshot: 2, note: 3, backup: 4, mark: 5, result: 6 };
+export type FileKind = "log" | "snapshot" | "note" | "backup" | "mark" | "result" | "history";
+const KINDS: Readonly<Record<FileKind, number>> = {
+  log: 1,
+  snapshot: 2,
+  note: 3,
+  backup: 4,
+  mark: 5,
+  result: 6,
+  history: 7,
+};
 
 /** Eight bytes, written as 16 hex digits. */
 export type FileId = Uint8Array;

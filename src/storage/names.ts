@@ -6,6 +6,7 @@
 export const NOTE_NAME = "set-aside";
 export const RESULT_NAME = "served-result";
 export const ROWS_NAME = "row-digests";
+export const HISTORY_NAME = "key-history";
 export const COPY_NAME = "before-edit";
 const TEMPORARY = ".tmp";
 const NUMBERED = /^(log|snapshot|mark)-(\d{8,15})$/;

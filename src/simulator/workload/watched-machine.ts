@@ -46,6 +46,7 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
     countsDowntime: false,
     countsOutages: false,
     lastUserCommand: undefined,
+    history: undefined,
     tableDigests: () => [],
     stateDigest: () => undefined,
     timeWith: () => {},

@@ -100,13 +100,13 @@ test("slow snapshots with quick ones between them do not end early snapshots", a
   }
 });
 
-test("early snapshots take at most a fiftieth of a node's time", async () => {
+test("early snapshots take at most a thirtieth of a node's time", async () => {
   const { stage, costs, write, count } = await start(1, { nodes: 1 });
   costs.snapshotMs = 20;
   const began = stage.world.now;
   for (let n = 0; n < 40; n++) await write(FLOOR).then(() => stage.passes(200));
   const saves = count("savedEarly");
-  assert.ok(saves > 2 && (saves - 1) * costs.snapshotMs <= (stage.world.now - began) / 50, `${saves} snapshots`);
+  assert.ok(saves > 2 && (saves - 1) * costs.snapshotMs <= (stage.world.now - began) / 30, `${saves} snapshots`);
 });
 
 test("a node that has missed less than an interval catches up from the log, and the log that waits for it is bounded", async () => {
@@ -146,6 +146,37 @@ test("a watcher that lags by several early snapshots gets only changes through a
     await stage.writableView("abc", { withinMs: 10_000 });
     // The watcher reads nothing from the stop of b until b is the primary.
     if (id !== "b") await catchUp();
+  }
+});
+
+test("a busy node saves for the number of its entries, about once a second", async () => {
+  const { stage, put, count } = await start(1, { hasHook: false });
+  const began = stage.world.now;
+  for (let n = 0; n < 500; n++) await put("k", 1).then(() => stage.passes(10));
+  const seconds = (stage.world.now - began) / 1000;
+  const saves = count("savedEarly") / 3;
+  assert.ok(saves >= seconds / 2 && saves <= seconds + 1, `${saves} snapshots in ${seconds} s`);
+  for (const { core } of stage.cluster.nodes) assert.ok(core.log.end - core.snapshot.at.seqno < 150);
+});
+
+test("a watcher that lags by several snapshots gets only changes after all nodes were killed", async () => {
+  for (let seed = 1; seed <= 6; seed++) {
+    const { stage, client, write } = await start(seed, { nodes: [3, 1, 5][seed % 3] });
+    const batches = watch(client, { prefix: "k" });
+    const next = async () => (await stage.within("a batch", batches.next())).value;
+    assert.is((await next()).type, "snapshot");
+    for (let round = 0; round < 2; round++) {
+      await write(3 * FLOOR);
+      await stage.passes(500);
+      await restartAll(stage);
+    }
+    const { version } = await stage.within("a read", client.ask("kv", "get", "k"));
+    let changes = 0;
+    for (let batch = {}; batch.version !== version; changes += batch.changes.length) {
+      batch = await next();
+      assert.is(batch.type, "changes", `seed ${seed}`);
+    }
+    assert.is(changes, (6 * FLOOR) / VALUE_BYTES);
   }
 });
 

@@ -1,0 +1,67 @@
+/**
+ * The file `key-history`: what watchers need of the changes before the newest snapshot. It has that snapshot's file id,
+ * so it counts for no other. Without it a watcher only reads its keys again. So it is never synced, a torn or corrupt
+ * file counts as none, and a failed write does not fail the storage.
+ * @module
+ */
+import { blockOf, fileIdOf, HEAD_BYTES, headOf, hexOfId } from "./blocks.ts";
+import type { Disk, DiskFile, DiskReader } from "./disk.ts";
+import { HISTORY_NAME } from "./names.ts";
+import { readFileHead, readFirstBlock } from "./scan.ts";
+import { call, closeQuietly, ignoringFailure, type Steps } from "./steps.ts";
+
+/** The log and the spare files need the last free space more. */
+const MIN_FREE_BYTES = 32 << 20;
+
+export class HistoryFile {
+  readonly #disk: Disk;
+  #exists: boolean;
+  /** The newest history that is not yet written. */
+  #queued: { readonly snapshotId: string; readonly history: Uint8Array | undefined } | undefined;
+  #isWriting = false;
+
+  constructor(disk: Disk, exists: boolean) {
+    this.#disk = disk;
+    this.#exists = exists;
+  }
+
+  /** Never fails. If a write is in progress, that one goes on to write this history. */
+  *write(snapshotId: string, history: Uint8Array | undefined): Steps {
+    this.#queued = { snapshotId, history };
+    if (this.#isWriting) return;
+    this.#isWriting = true;
+    while (this.#queued !== undefined) {
+      const next = this.#queued;
+      this.#queued = undefined;
+      yield* ignoringFailure(this.#replace(next.snapshotId, next.history));
+    }
+    this.#isWriting = false;
+  }
+
+  *#replace(snapshotId: string, history: Uint8Array | undefined): Steps {
+    const disk = this.#disk;
+    if (this.#exists) yield (done) => disk.remove(HISTORY_NAME, () => done(undefined));
+    this.#exists = history !== undefined;
+    if (history === undefined) return;
+    if (disk.freeBytes && (yield* call<number>((done) => disk.freeBytes!(done))) < MIN_FREE_BYTES) return;
+    const id = fileIdOf(snapshotId);
+    const file = yield* call<DiskFile>((done) => disk.create(HISTORY_NAME, done));
+    try {
+      yield (done) => file.append(headOf("history", id), done);
+      yield (done) => file.append(blockOf(history, id, HEAD_BYTES, 0), done);
+    } finally {
+      yield* closeQuietly(file);
+    }
+  }
+}
+
+/** `undefined` unless the file, which has so many bytes, is intact and belongs to the snapshot. */
+export function* readHistory(
+  disk: DiskReader,
+  bytes: number,
+  snapshotId: string | undefined,
+): Steps<Uint8Array | undefined> {
+  const head = bytes === 0 ? undefined : yield* ignoringFailure(readFileHead(disk, HISTORY_NAME, "history"));
+  if (head === undefined || hexOfId(head.id) !== snapshotId) return undefined;
+  return (yield* ignoringFailure(readFirstBlock(disk, HISTORY_NAME, "history", bytes)))?.content;
+}
