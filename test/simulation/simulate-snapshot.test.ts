@@ -11,7 +11,7 @@ function sliced(slicesOf: (state: Map<string, number>) => Iterator<unknown>) {
   return defineMachine({
     name: "sliced",
     version: 1,
-    init: () => new Map<string, number>(),
+    init: () => new Map(Array.from({ length: 9 }, (_, index) => [`key ${index + 1}`, 0])),
     commands: {
       put: command(v.object({ key: v.string(), value: v.number() }), (state, { key, value }) => {
         state.set(key, value);
