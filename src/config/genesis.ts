@@ -1,6 +1,7 @@
 /**
- * How a cluster gets its first view (docs/internals/catch-up.md). Each fresh node reports to the node with the smallest
- * id, the bootstrapper. When all have reported, the bootstrapper creates view 1 and the cluster id.
+ * How a cluster gets its first view (docs/internals/view-change.md#recovery-and-catch-up). Each fresh node reports to
+ * the node with the smallest id, the bootstrapper. When all have reported, the bootstrapper creates view 1 and the
+ * cluster id.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";

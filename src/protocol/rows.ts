@@ -1,6 +1,6 @@
 /**
- * What a node stores to check the rows that a replay writes (docs/internals/edits.md), and for watchers. Only the file
- * storage does that, so it is no part of the public `Storage`.
+ * What a node stores to check the rows that a replay writes (docs/internals/divergence.md#edits-and-replays), and for
+ * watchers. Only the file storage does that, so it is no part of the public `Storage`.
  * @module
  */
 import type { TableDigests } from "./machine.ts";

@@ -1,5 +1,6 @@
 /**
- * Readings of a host's uptime, from which a cluster proves how long it was down (docs/internals/downtime.md).
+ * Readings of a host's uptime, from which a cluster proves how long it was down
+ * (docs/internals/replication.md#downtime).
  * @module
  */
 

@@ -60,11 +60,9 @@ const CLAIMS = {
     says`callbacks still get ${src("client/shutdown")("MIN_DRAIN_MS")}.`,
     says`It waits ${src("host/leaving")("SKEW_MS")} for`,
   ],
-  "internals/edits": [
+  "internals/divergence": [
     says`is due ${src("rsm/snapshots/pause-saves")("PAUSE_MS")} after`,
     says`takes at most ${src("rsm/snapshots/pause-saves")("MAX_STATE_BYTES")}.`,
-    says`It holds ${src("rsm/snapshots/pause-saves")("BURST_BYTES")} and`,
-    says`and at least ${src("rsm/snapshots/pause-saves")("MIN_COST_BYTES")}.`,
     says`must leave ${src("storage/file/spare-files")("SPARE_RESERVE_BYTES")} of`,
   ],
   "internals/subscriptions": [

@@ -1,7 +1,7 @@
 /*
- * What the three models share (docs/internals/model.md). Each node is a process whose steps are indivisible, as
- * `Core.step` is. The bounds VIEWS, CRASHES and LOST_DISKS, and the switches in capitals, come from runs.ts. A switch
- * that is not defined counts as off.
+ * What the three models share (docs/internals/invariants.md#the-checked-model). Each node is a process whose steps are
+ * indivisible, as `Core.step` is. The bounds VIEWS, CRASHES and LOST_DISKS, and the switches in capitals, come from
+ * runs.ts. A switch that is not defined counts as off.
  */
 #define NODES 3
 #define me _pid

@@ -1,4 +1,4 @@
-// The searches of `npm run model`. docs/internals/model.md explains them.
+// The searches of `npm run model`. docs/internals/invariants.md#the-checked-model explains them.
 
 export interface Run {
   readonly model: "views" | "log" | "reads" | "directory";

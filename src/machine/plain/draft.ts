@@ -1,5 +1,5 @@
 /**
- * What a handler gets in place of an object of the state (docs/internals/drafts.md).
+ * What a handler gets in place of an object of the state (docs/internals/divergence.md#drafts).
  * @module
  */
 import { keyDigest } from "../../util/digests.ts";

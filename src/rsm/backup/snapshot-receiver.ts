@@ -1,6 +1,7 @@
 /**
- * Receives a snapshot from the primary, chunk by chunk (docs/internals/catch-up.md). The transfer can resume on a new
- * connection. The snapshot is installed in one atomic step, and the old log and state stay in use until then.
+ * Receives a snapshot from the primary, chunk by chunk (docs/internals/view-change.md#recovery-and-catch-up). The
+ * transfer can resume on a new connection. The snapshot is installed in one atomic step, and the old log and state stay
+ * in use until then.
  * @module
  */
 

@@ -1,5 +1,5 @@
 /**
- * Decides from the nodes' wall clocks whether the calendar is wrong (docs/internals/calendar.md).
+ * Decides from the nodes' wall clocks whether the calendar is wrong (docs/internals/replication.md#calendar-time).
  * @module
  */
 

@@ -1,7 +1,7 @@
 /**
  * The primary polls the wall clocks of its view's acceptors, and derives corrections of the calendar from them
- * (docs/internals/calendar.md). It does nothing unless this build has a machine with `calendar: true` or one whose
- * handlers may call `Date.now()`, or keys count outages by the date.
+ * (docs/internals/replication.md#calendar-time). It does nothing unless this build has a machine with `calendar: true`
+ * or one whose handlers may call `Date.now()`, or keys count outages by the date.
  * @module
  */
 import { FEATURE_LEVELS, hasFeature, SYSTEM_MACHINE, versionOf, versionsOf } from "../../protocol/machine-versions.ts";

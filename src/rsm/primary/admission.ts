@@ -1,6 +1,6 @@
 /**
- * How the primary makes a learner a member (docs/internals/catch-up.md). Every member must hold every committed entry,
- * so the order of the steps matters:
+ * How the primary makes a learner a member (docs/internals/view-change.md#recovery-and-catch-up). Every member must
+ * hold every committed entry, so the order of the steps matters:
  *
  * 1. The primary stops appending.
  * 2. It sends `level` with its last viewstamp. The learner answers `leveled`, a durable promise to hold the log through

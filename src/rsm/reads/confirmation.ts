@@ -1,7 +1,7 @@
 /**
- * Makes reads and keep-alives linearizable (docs/internals/reads.md). They wait until a majority of the acceptors
- * confirms that no later view can be active, in a round that began after they arrived. All waiting messages share one
- * round. A read then waits until the entries that were committed at its confirmation are executed.
+ * Makes reads and keep-alives linearizable (docs/internals/replication.md#reads). They wait until a majority of the
+ * acceptors confirms that no later view can be active, in a round that began after they arrived. All waiting messages
+ * share one round. A read then waits until the entries that were committed at its confirmation are executed.
  * @module
  */
 import type { Confirmed as ConfirmedMessage } from "../../protocol/messages.ts";

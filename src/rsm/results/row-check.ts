@@ -1,6 +1,6 @@
 /**
- * Reports a replay that wrote something else than the last run (docs/internals/edits.md). It records the digests of the
- * tables, so that the report can name them.
+ * Reports a replay that wrote something else than the last run (docs/internals/divergence.md#edits-and-replays). It
+ * records the digests of the tables, so that the report can name them.
  * @module
  */
 import type { RecordedRows } from "../../protocol/rows.ts";
