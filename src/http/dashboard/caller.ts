@@ -100,7 +100,7 @@ export class Caller {
   async query<Result>(machine: string, name: string, input: unknown, version = 1): Promise<Result> {
     const { node, principal } = this;
     // A long scan must leave the event loop to replication between its pages.
-    await new Promise<void>((resume) => node.environment.setTimer(0, resume));
+    await new Promise<void>((resume) => node.environment.afterIteration(resume));
     const scope = principal && readScope(principal.rights);
     const answer = await node.local.query(encodeCall(machine, name, input, version), scope);
     if (answer?.type === "answer") return outcomeOf(`${machine}.${name}`, answer.body, false, undefined) as Result;
