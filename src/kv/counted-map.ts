@@ -23,15 +23,16 @@ abstract class CountedMap<Value> extends VersionedMap<string, Value> {
 
   override set(key: string, value: Value): this {
     const old = this.get(key);
-    this.add(key, value, value);
+    super.set(key, value);
+    if (value !== undefined) this.count(key, value, 1);
     if (old !== undefined) this.count(key, old, -1);
     return this;
   }
 
-  /** Sets a key that the map lacks. `equivalent` is the same value in a form that is quicker to count. */
-  add(key: string, value: Value, equivalent: Value): void {
+  /** Sets a key that the map lacks, for a caller that knows how many bytes it counts as. */
+  protected add(key: string, value: Value, bytes: number): void {
     super.set(key, value);
-    if (equivalent !== undefined) this.count(key, equivalent, 1);
+    this.bytes += bytes;
   }
 
   override delete(key: string): boolean {
@@ -47,7 +48,17 @@ abstract class CountedMap<Value> extends VersionedMap<string, Value> {
   }
 }
 
+/** What `measureLeaf` gives for ASCII text of this length. */
+export function asciiBytes(length: number): number {
+  return EMPTY_TEXT_BYTES + length;
+}
+
 export class EntryMap extends CountedMap<KvKept> {
+  /** Sets a key that the map lacks. `valueBytes` is the `measureLeaf` of its value in the pack. */
+  addPacked(key: string, pack: KvPack, valueBytes: number): void {
+    this.add(key, pack, measureLeaf(key) + NUMBER_BYTES + valueBytes);
+  }
+
   protected count(key: string, kept: KvKept, sign: 1 | -1): void {
     // Counting must not throw, whatever another machine has stored.
     const { value, text, length, starts } = Object(kept) as Partial<KvVersioned & KvLongText & KvPack>;

@@ -17,6 +17,7 @@ import type {
   QueryContext,
   Schema,
   SessionEndContext,
+  StateRestoration,
   StepContext,
 } from "./definition.ts";
 import type { Hints } from "./hints.ts";
@@ -73,12 +74,19 @@ type Typed =
   | "snapshot"
   | "migrate";
 
+export interface EncodedRestoration extends StateRestoration<object> {
+  /** Takes the place of `chunk`, and gets the value as it is encoded. */
+  encodedChunk?(bytes: Uint8Array): void;
+}
+
 /** What only a built-in machine has; see `withOwnParts`. */
 export interface OwnParts {
   /** See `withDowntime`. */
   readonly countDowntime?: (state: object, ms: number, reading: UptimeReading | undefined) => void;
   /** Tells the machine of the further downtime that only the agreed date shows. */
   readonly countUnproved?: (state: object, ms: number) => void;
+  /** Takes the place of `restore` for a snapshot's bytes, and builds the same state faster. */
+  readonly restoreEncoded?: () => Required<EncodedRestoration>;
   /** At most one machine has this; see `ReplicatedMachine.history`. */
   readonly historyOf?: (state: object) => WatchHistory;
   /** Commands that replace their namesakes once the cluster has the feature. */
