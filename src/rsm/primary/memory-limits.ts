@@ -255,7 +255,7 @@ export class MemoryLimits {
         keepsIds && areIdsLarger(usage)
           ? `the ids of finished jobs have reached their part of the ${quota}: ${largest}; ${ID_ADVICE}`
           : usage.counted.failedBytes > usage.counted.backlogBytes
-            ? `failed jobs have reached their part of the ${quota}: ${largest}; run them again with jobs.retryAll(queue, "failed"), delete them with jobs.prune(queue, "failed"), ${ID_ADVICE}`
+            ? `failed jobs have reached their part of the ${quota}: ${largest}; run them again with jobs.retryAll(queue, "failed"), or delete them with jobs.prune(queue, "failed") and, for later failures, ${ID_ADVICE}`
             : `the backlog of jobs has reached its part of the ${quota}: ${largest}; run or cancel jobs`;
     const text = `${cause}, or raise ${isAutomatic ? "the memory" : "maxStateBytes (--max-state-bytes)"} and the heap limit on every node`;
     return { code: "QUOTA_EXCEEDED", text };
