@@ -49,6 +49,31 @@ check("a hung loser of a race delays the end by five minutes", async ({ app, run
   assert.is((await app.jobs.get("q", "j")).result, 1);
 });
 
+for (const [how, end] of Object.entries(ENDINGS))
+  check(
+    `a hung step that has lost to the handler's own timer delays a ${how} by five minutes`,
+    async ({ app, run }) => {
+      const handler = (job) => Promise.race([job.step("hung", hang), Promise.resolve()]).then(() => end(job));
+      assert.is((await run(handler, {}, 4 * MINUTE)).state, "running");
+      await app.advance(2 * MINUTE);
+      assert.is((await app.jobs.get("q", "j")).result, 1);
+    },
+  );
+
+check("steps in a Promise.all without await keep their retries", async ({ run }) => {
+  const mail = flaky(2);
+  const { state } = await run(
+    (job) => void Promise.all([job.step("mail", mail, { attempts: 3, backoffMs: 10 * MINUTE })]),
+  );
+  assert.equal([state, mail.runs], ["done", 3]);
+});
+
+check("a job that fails for a step that nothing has used says so", async ({ run }) => {
+  const { state, error } = await run((job) => void job.step("mail", flaky(9)));
+  assert.is(state, "failed");
+  assert.match(error, /^Error: declined; step "mail" threw this, and nothing has used its promise/);
+});
+
 check("a step fails with the error of an inner step without await", async ({ run }) => {
   const { state, error } = await run((job) => job.step("outer", () => void job.step("inner", flaky(9))));
   assert.equal([state, error], ["failed", "Error: declined"]);
@@ -83,6 +108,32 @@ for (const [what, change] of Object.entries({
     await app.advance(DAY);
     assert.equal(seen, Array(2).fill(["InvalidInput", newData()]));
   });
+
+for (const [what, options] of Object.entries({ steps: {}, "steps with an undo": { undo() {} } }))
+  check(`a handler may change job.data as it begins ${what}`, async ({ app }) => {
+    app.jobs.work("q", async (job) => {
+      const steps: unknown[] = [];
+      for (const { todo } = job.data; todo.length > 0; todo.shift())
+        steps.push(job.step(todo[0], async () => await 1, options));
+      await Promise.all(steps);
+      await job.sleep("rest", MINUTE);
+      return job.data;
+    });
+    await app.jobs.add("q", { todo: ["a", "b"] }, { id: "j" });
+    await app.advance(2 * MINUTE);
+    assert.equal((await app.jobs.get("q", "j")).result, { todo: [] });
+  });
+
+check("a step that fails for changing job.data is undone with its result", async ({ app }) => {
+  const undone: unknown[] = [];
+  const undo = (id) => void undone.push(id);
+  app.jobs.work("q", (job) => job.step("insert", () => (job.data.id = 7), { undo }), { onError() {} });
+  await app.jobs.add("q", {}, { id: "j" });
+  await app.advance(MINUTE);
+  const { state, error } = await app.jobs.get("q", "j");
+  assert.equal([state, undone], ["failed", [7]]);
+  assert.not.match(error, "not undone");
+});
 
 check("a handler may put the results of parallel steps into job.data", async ({ app }) => {
   const answer = gate();

@@ -15,15 +15,15 @@ export class DataGuard {
   readonly #contents: Map<object, readonly unknown[]> = new Map();
   /** The running tries during which the data has changed. */
   #suspects: Set<object> | undefined;
-  #accepts = 0;
+  #begun = 0;
+  #isTurnWatched = false;
 
   constructor(job: { readonly data: unknown }) {
     this.#job = job;
   }
 
   /** Call when only the handler can have changed the data. */
-  accept(): void {
-    this.#accepts++;
+  #accept(): void {
     if (this.#suspects?.size || !this.#hasChanged) return;
     this.#data = this.#job.data;
     this.#contents.clear();
@@ -37,14 +37,29 @@ export class DataGuard {
   }
 
   /**
+   * Call before the handler's step begins. The handler may change the data until its next `await`, and this microtask
+   * comes before any in which that step goes on.
+   */
+  acceptTurn(): void {
+    this.#begun++;
+    this.#accept();
+    if (this.#isTurnWatched) return;
+    this.#isTurnWatched = true;
+    void Promise.resolve().then(() => {
+      this.#isTurnWatched = false;
+      this.#accept();
+    });
+  }
+
+  /**
    * The handler may put a step's result into the data while other steps run. None of those can act in the microtasks
    * that follow, unless the handler begins one.
    */
   async acceptReaction(): Promise<void> {
     if (this.#contents.size === 0) return;
-    const accepts = this.#accepts;
+    const begun = this.#begun;
     for (let count = 0; count < REACTION_MICROTASKS; count++) await undefined;
-    if (accepts === this.#accepts) this.accept();
+    if (begun === this.#begun) this.#accept();
   }
 
   /** Call when only these tries can have changed it. */

@@ -5,6 +5,7 @@
 import type { Scope } from "../../../client/scopes.ts";
 import { TIMEOUTS } from "../timeouts.ts";
 import { type Call, hasLost, isNested } from "./delivery.ts";
+import { WatchedPromise } from "./races.ts";
 import type { Try } from "./step-tries.ts";
 
 interface Ending {
@@ -69,8 +70,11 @@ export class Endings {
     if (this.#pending.size === 0) return undefined;
     const tries = [...this.#running].filter(({ call, scope }) => scope.timeout === undefined && !isNested(call));
     const own = tries.find(({ scope }) => scopes.includes(scope))?.call;
+    // The handler has got past these, as when its own timer has won. They may not have lost, so their retries stay.
+    const passed = new Set(tries.map(({ call }) => call).filter(({ promise }) => WatchedPromise.mayHaveLost(promise)));
     for (const call of this.#pending.values())
-      if (call.step !== undefined && call !== own && !isNested(call) && !hasLost(call)) return "steps";
+      if (call.step !== undefined && call !== own && !isNested(call) && !hasLost(call) && !passed.has(call))
+        return "steps";
     return tries.some(({ call }) => call !== own) ? "losers" : undefined;
   }
 }

@@ -39,9 +39,18 @@ export class WatchedPromise<Value> extends Promise<Value> {
 
   /** Whether the promise has been used, but only in races that are decided. False if in doubt. */
   static hasLost(promise: Promise<unknown>): boolean {
-    const isOver = ({ callbacks, derived }: Use): boolean =>
-      derived === undefined ? callbacks?.some((one) => called.has(one)) === true : WatchedPromise.hasLost(derived);
-    return #uses in promise && promise.#uses.length > 0 && promise.#uses.every(isOver);
+    return WatchedPromise.#isOnlyIn(promise, (callbacks) => callbacks.some((one) => called.has(one)));
+  }
+
+  /** Whether the promise has been used, but only in combinators. Any other promise may have decided those unseen. */
+  static mayHaveLost(promise: Promise<unknown>): boolean {
+    return WatchedPromise.#isOnlyIn(promise, () => true);
+  }
+
+  static #isOnlyIn(promise: Promise<unknown>, counts: (combinator: readonly Callback[]) => boolean): boolean {
+    const isIn = ({ callbacks, derived }: Use): boolean =>
+      derived === undefined ? callbacks !== undefined && counts(callbacks) : WatchedPromise.#isOnlyIn(derived, counts);
+    return #uses in promise && promise.#uses.length > 0 && promise.#uses.every(isIn);
   }
 
   get isUsed(): boolean {
