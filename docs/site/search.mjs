@@ -14,7 +14,7 @@ const PAGES = {
   "grace period": "shutdown",
   drain: "shutdown",
   failover: "concepts",
-  handover: "glossary",
+  handover: "concepts",
   idempotency: "job-retries",
   transaction: "commit",
 };

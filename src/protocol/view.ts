@@ -1,5 +1,5 @@
 /**
- * Views and the identities in them (docs/glossary.md).
+ * Views and the identities in them (docs/concepts.md).
  * @module
  */
 
