@@ -215,14 +215,12 @@ const CLAIMS = {
     says`kept for at most ${RETAINED_MS.done}, and failed jobs for ${RETAINED_MS.failed}.`,
   ],
   "guides/elections": [says`after ${src("locks/recipes/election")("WARN_AFTER_MS")} of such a term`],
-  "guides/lock-cache": [
-    says`| minReuses | ${lockCache("minReuses")} |`,
-    says`| idleMs | ${lockCache("idleMs")} |`,
-    says`| size | ${lockCache("size")} |`,
-  ],
   "guides/locks": [
     says`after sessionTtlMs (${clientDefault("sessionTtlMs")})`,
     says`within timeoutMs (${clientDefault("timeoutMs")})`,
+    says`| minReuses | ${lockCache("minReuses")} |`,
+    says`| idleMs | ${lockCache("idleMs")} |`,
+    says`| size | ${lockCache("size")} |`,
   ],
   "guides/single-flight": [
     says`stored, up to ${locks("MAX_ONCE_TTL_MS")}.`,

@@ -28,7 +28,7 @@ export interface FenceMark {
 }
 
 const UNSEEN = { exclusive: 0n, shared: 0n };
-/** Tokens are below this (docs/guides/fencing.md). */
+/** Tokens are below this (docs/guides/locks.md). */
 const TOKENS_END = 2n ** 63n;
 
 /**
