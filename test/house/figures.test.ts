@@ -214,7 +214,14 @@ const CLAIMS = {
     says`at most ${jobs("RETAINED_JOBS")} done jobs. Their data, results and steps may take ${jobs("RETAINED_BYTES")}.`,
     says`kept for at most ${RETAINED_MS.done}, and failed jobs for ${RETAINED_MS.failed}.`,
   ],
-  "guides/elections": [says`after ${src("locks/recipes/election")("WARN_AFTER_MS")} of such a term`],
+  "guides/elections": [
+    says`after ${src("locks/recipes/election")("WARN_AFTER_MS")} of such a term`,
+    says`stored, up to ${locks("MAX_ONCE_TTL_MS")}.`,
+    says`up to ${src("locks/machine/flight-messages")("MAX_RESULT_BYTES")} encoded`,
+    says`Keys have up to ${locks("MAX_NAME_LENGTH")} characters`,
+    says`at most ${flights("MAX_FLIGHTS")} keys, and ${flights("MAX_CALLERS_PER_FLIGHT")} clients`,
+    says`at most ${maxOnceClaims} unexpired claims`,
+  ],
   "guides/locks": [
     says`after sessionTtlMs (${clientDefault("sessionTtlMs")})`,
     says`within timeoutMs (${clientDefault("timeoutMs")})`,
@@ -222,13 +229,6 @@ const CLAIMS = {
     says`| idleMs | ${lockCache("idleMs")} |`,
     says`| size | ${lockCache("size")} |`,
   ],
-  "guides/single-flight": [
-    says`stored, up to ${locks("MAX_ONCE_TTL_MS")}.`,
-    says`up to ${src("locks/machine/flight-messages")("MAX_RESULT_BYTES")} encoded`,
-    says`Keys have up to ${locks("MAX_NAME_LENGTH")} characters`,
-    says`at most ${flights("MAX_FLIGHTS")} keys, and ${flights("MAX_CALLERS_PER_FLIGHT")} clients`,
-  ],
-  "guides/run-once": [says`at most ${maxOnceClaims} unexpired claims`],
   "guides/edge": [
     says`| timeoutMs | ${src("entry/edge")("timeoutMs")} | …At most ${src("edge/checks")("MAX_CALL_MS")}.`,
     says`| silenceMs | ${src("entry/edge")("silenceMs")} |`,
