@@ -24,11 +24,7 @@ const features = [
     "Steps that survive a crash, sleep for days and wait for an approval. Retries, rate limits and cron.",
   ],
   ["Locks", "guides/locks", "The Web Locks API across processes, with fencing tokens, elections and semaphores."],
-  [
-    "Keys and commits",
-    "guides/commit",
-    "Write keys and add jobs in one transaction, and only while you hold the lock.",
-  ],
+  ["Keys and commits", "guides/kv", "Write keys and add jobs in one transaction, and only while you hold the lock."],
   [
     "No server to install",
     "getting-started",

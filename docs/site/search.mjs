@@ -16,7 +16,7 @@ const PAGES = {
   failover: "concepts",
   handover: "concepts",
   idempotency: "job-retries",
-  transaction: "commit",
+  transaction: "kv",
 };
 
 /** For the browser and for the check. VitePress sends a function as its text, so it can use no other name. */

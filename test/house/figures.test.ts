@@ -194,6 +194,7 @@ const CLAIMS = {
     says`in atomic batches of ${src("kv/state")("MAX_DELETES")} keys`,
     says`refuses a listing of more than ${src("kv/client/whole")("MAX_LISTING_BYTES")}.`,
     says`the last ${kvHistory("MAX_HISTORY_CHANGES")} changes or ${kvHistory("MAX_HISTORY_BYTES")} in memory`,
+    says`Each list may have ${src("commit/calls")("MAX_COMMIT_ITEMS")} items`,
   ],
   "guides/watch": [
     says`maxStaleMs (default ${mirror("DEFAULT_MAX_STALE_MS")}, at least ${mirror("MIN_STALE_MS")})`,
@@ -240,7 +241,6 @@ const CLAIMS = {
     says`may add ${src("machine/job-outbox")("MAX_JOBS_PER_STEP")} jobs or ${src("machine/job-outbox")("MAX_JOB_BYTES_PER_STEP")}.`,
     says`queues have ${src("machine/job-outbox")("MAX_BACKLOG_BYTES")} of unfinished`,
   ],
-  "guides/commit": [says`Each list may have ${src("commit/calls")("MAX_COMMIT_ITEMS")} items`],
   "operations/security": [
     says`Token of at most ${src("auth/credentials")("MAX_CREDENTIAL_LENGTH")} characters`,
     says`at least ${src("auth/secrets")("MIN_SECRET_LENGTH")} characters`,
