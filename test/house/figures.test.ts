@@ -180,7 +180,7 @@ const CLAIMS = {
     says`| (none) | Default ${src("cli/connection")("DEFAULT_TIMEOUT_MS")}; ${src("cli/commands/status")("NODE_TIMEOUT_MS")} for status`,
     says`--nodes N (1 to ${src("cli/commands/dev")("MAX_NODES")},`,
   ],
-  "reference/simulator": [
+  "guides/testing": [
     says`| seeds | ${src("simulator/simulate-options")("DEFAULT_SEEDS")} |`,
     says`| rounds | ${src("simulator/simulate-options")("DEFAULT_ROUNDS")} |`,
   ],

@@ -55,7 +55,7 @@ test("bad options are refused", async () => {
 });
 
 test("the reference names exactly the faults that can be requested", () => {
-  const page = readFileSync(new URL("../../docs/reference/simulator.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../docs/guides/testing.md", import.meta.url), "utf8");
   const table = page.slice(page.indexOf("## Faults"), page.indexOf("## Upgrades"));
   const named = [...table.matchAll(/`"([^"`]+)"`/g)].map(([, kind]) => kind);
   assert.equal(named.sort(), [...faultKinds].sort());
