@@ -55,7 +55,7 @@ const CLAIMS = {
     says`| dataWaitMs | ${src("host/settings")("DATA_WAIT_MS")} |`,
     says`| graceMs | ${src("client/shutdown")("DEFAULT_GRACE_MS")} |`,
   ],
-  "reference/shutdown-details": [
+  "guides/shutdown": [
     says`graceMs, by default ${src("client/shutdown")("DEFAULT_GRACE_MS")} ms`,
     says`callbacks still get ${src("client/shutdown")("MIN_DRAIN_MS")}.`,
     says`It waits ${src("host/leaving")("SKEW_MS")} for`,
