@@ -1,6 +1,7 @@
 // From feature level 6, users' handlers get the cluster's clock and randomness, lose no change to a row, and report
 // what they wrote. Before that level they run as their entries were written.
-import { inspect } from "node:util";
+import { inspect, isDeepStrictEqual, types } from "node:util";
+import { serialize } from "node:v8";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -300,6 +301,35 @@ test("a draft prints, serializes and clones as the data that it stands for", () 
     ];
   };
   assert.equal(runner(init).run(show).value, show(init()));
+});
+
+test("a collection is one for code that asks the engine, as Lodash does, and no serializer finds it empty", () => {
+  const user = (tag) => ({ tags: new Set([tag]), scores: new Map([[tag, { n: 1 }]]) });
+  const init = () => ({ ...user("a"), a: user("a"), b: user("b") });
+  const ask = ({ a, b, tags, scores }) => [
+    [types.isSet(tags), types.isSet(a.tags), types.isMap(scores), types.isMap(a.scores), Object.keys(scores)],
+    // Bun compares natively.
+    "Bun" in globalThis || [b, user("a")].map((other) => isDeepStrictEqual(a, other)),
+    "Bun" in globalThis || isDeepStrictEqual(new Set(["a"]), tags),
+  ];
+  const { run } = runner(init);
+  assert.equal([run(ask).value, run(ask).value], [ask(init()), ask(init())]);
+  assert.is.not(run(({ a, b }) => isDeepStrictEqual(a, b)).value, true);
+  for (const misuse of [({ tags }) => serialize(tags), ({ scores }) => void (scores.total = 1)])
+    assert.is(run(misuse).code, "MachineFailed");
+});
+
+test("a reducer may freeze the next state deeply, as Immer does, and the next command may change it", () => {
+  const frozen = (value) => {
+    if (Object(value) === value) Object.values(Object.freeze(value)).forEach(frozen);
+    return value;
+  };
+  const { host, run } = runner(() => ({ doc: { n: 0, list: [{ tags: new Set([1]) }] } }));
+  const reduce = (state) => inspect((state.doc = frozen({ ...state.doc, n: state.doc.n + 1 })).list, { depth: 9 });
+  assert.equal([run(reduce).value, run(reduce).value], Array(2).fill(inspect([{ tags: new Set([1]) }], { depth: 9 })));
+  assert.is(run((state) => frozen(state).doc.list.push(2)).code, "MachineFailed");
+  run((state) => state.doc.list.push(3));
+  assert.equal(host.ask("box", "state"), { doc: { n: 2, list: [{ tags: new Set([1]) }, 3] } });
 });
 
 test("a result that is a part of the state shows its handler's changes", () => {

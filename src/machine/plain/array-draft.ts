@@ -5,8 +5,8 @@
  */
 import { keyDigest, mixed } from "../../util/digests.ts";
 import { resumable } from "./collection-draft.ts";
-import { checkHoles } from "./data.ts";
-import { type Change, DRAFT, draftOf, ProxyDraft } from "./draft.ts";
+import { checkHoles, notPlain } from "./data.ts";
+import { type Change, DRAFT, draftOf, fieldOf, ProxyDraft } from "./draft.ts";
 
 /** More arguments than this could overflow the stack. */
 const MAX_SPREAD = 1024;
@@ -34,31 +34,37 @@ export class ArrayDraft extends ProxyDraft<unknown[]> {
     return this.owner.show(this.base[index], this, index);
   }
 
-  override set(target: object, key: string | symbol, value: unknown): boolean {
+  write(key: string | symbol, value: unknown): void {
     const index = indexOf(key);
     if (key === "length") this.#resize(Number(value));
-    else if (index === undefined) return super.set(target, key, value);
+    else if (index === undefined) throw notPlain(`the property ${String(key)} of an array`);
     else {
       if (index > this.base.length) this.#resize(index);
       // Engines differ in whether `sort` stores an item that has not moved.
       if (!(index in this.base && Object.is(this.base[index], this.owner.unwrap(value))))
         this.splice(index, 1, [value]);
     }
-    return true;
   }
 
   /** The commit fills the empty slot, as a snapshot would. */
-  override deleteProperty(_target: object, key: string | symbol): boolean {
+  remove(key: string | symbol): boolean {
     const index = indexOf(key);
     if (index === undefined || index >= this.base.length) return key !== "length";
     this.splice(index, 1, [undefined]);
     return delete this.base[index];
   }
 
-  override getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
-    return key === "length"
-      ? Object.getOwnPropertyDescriptor(this.base, key)
-      : super.getOwnPropertyDescriptor(target, key);
+  has(_target: object, key: string | symbol): boolean {
+    return key in this.base;
+  }
+
+  ownKeys(): (string | symbol)[] {
+    return Reflect.ownKeys(this.base);
+  }
+
+  describe(target: object, key: string | symbol): PropertyDescriptor | undefined {
+    if (key === "length") return Object.getOwnPropertyDescriptor(this.base, key);
+    return Object.hasOwn(this.base, key) ? fieldOf(this.get(target, key)) : undefined;
   }
 
   #resize(length: number): void {
@@ -200,7 +206,9 @@ function replacements(): ReadonlyMap<string | symbol, unknown> {
   const bound = (key: string | symbol, method: Method): unknown =>
     function (this: object, ...given: unknown[]): unknown {
       const draft = draftOf(this);
-      return draft instanceof ArrayDraft ? method(draft, given) : Reflect.apply(Reflect.get([], key), this, given);
+      return draft instanceof ArrayDraft && !draft.isLocked
+        ? method(draft, given)
+        : Reflect.apply(Reflect.get([], key), this, given);
     };
   return new Map(methods.map(([key, method]) => [key, bound(key, method)]));
 }

@@ -1,26 +1,34 @@
 /**
- * The draft of a `Map` or a `Set`. Their own methods do not work on a proxy, so each has a replacement.
+ * The draft of a `Map` or a `Set`. Lodash and `node:util` ask the engine whether a value is one, and would take a proxy
+ * for an empty object. So the handler gets a *facade*: a real collection, whose own properties hide all its methods.
  * @module
  */
-import { type Change, DRAFT, draftOf, ProxyDraft } from "./draft.ts";
+import { type Change, DRAFT, Draft, INSPECT, type Owner } from "./draft.ts";
 import { Entries, MAPS, SETS } from "./entries.ts";
 
 type Collection = Map<unknown, unknown> | Set<unknown>;
 type Method = (this: object, ...given: never[]) => unknown;
+type Members = readonly (readonly [key: string | symbol, field: PropertyDescriptor])[];
 
-export class CollectionDraft extends ProxyDraft<Collection> {
+const USER = /* @__PURE__ */ Symbol("user");
+
+/** It is frozen, so that it carries nothing from one run to the next. */
+type Facade = Collection & { readonly [USER]: { draft: CollectionDraft } };
+
+/** A facade takes longer to make than a small handler takes to run, so those of the state's own fields are reused. */
+const facades: WeakMap<Collection, Facade> = /* @__PURE__ */ new WeakMap();
+
+export class CollectionDraft extends Draft<Collection> {
   readonly isMap: boolean = this.base instanceof Map;
   readonly entries: Entries<Collection> = new Entries<Collection>(this, this.isMap ? MAPS : SETS);
+  readonly shown: Facade;
 
-  get(_target: object, key: string | symbol): unknown {
-    if (key === DRAFT) return this;
-    if (key === "size") return this.entries.sizeWith(this.base.size);
-    const member: unknown = Reflect.get(this.base, key);
-    if (typeof member !== "function" || key === "constructor") return member;
-    const replacement = (this.isMap ? MAP_METHODS : SET_METHODS).get(key);
-    if (replacement !== undefined || key in Object.prototype) return replacement ?? member;
-    // The remaining methods, such as `union`, only read.
-    return (...given: unknown[]): unknown => Reflect.apply(member, this.shallowCopy(), given);
+  constructor(base: Collection, owner: Owner, isTopLevel: boolean) {
+    super(base, owner);
+    const known = facades.get(base);
+    this.shown = known ?? facadeOf(this);
+    if (known !== undefined) known[USER].draft = this;
+    else if (isTopLevel) facades.set(base, this.shown);
   }
 
   valueAt(key: unknown): unknown {
@@ -31,17 +39,32 @@ export class CollectionDraft extends ProxyDraft<Collection> {
     return this.owner.show(key, this, undefined);
   }
 
-  shallowCopy(): object {
-    return this.isMap ? new Map(this.shown as Map<unknown, unknown>) : new Set(this.shown as Set<unknown>);
-  }
-
   prepare(): Change | undefined {
     return this.entries.prepare();
   }
 }
 
+function refuse(): never {
+  throw new TypeError("a native function cannot read a Map or a Set of the state; pass it a structuredClone");
+}
+
+const REFUSING: ProxyHandler<object> = { get: refuse, ownKeys: refuse, getPrototypeOf: refuse };
+
+/** Its real content cannot be read, so that a native function fails rather than find it empty. */
+function facadeOf(draft: CollectionDraft): Facade {
+  const content = new Proxy({}, REFUSING);
+  const facade = draft.isMap ? new Map().set(content, content) : new Set().add(content);
+  for (const [key, field] of draft.isMap ? MAP_MEMBERS : SET_MEMBERS) Object.defineProperty(facade, key, field);
+  return Object.preventExtensions(Object.defineProperty(facade, USER, { value: { draft } })) as Facade;
+}
+
 function own(collection: object): CollectionDraft {
-  return draftOf(collection) as CollectionDraft;
+  return (collection as Facade)[USER].draft;
+}
+
+/** A real collection with the same children. */
+function copyOf(collection: object): Collection {
+  return own(collection).isMap ? new Map(collection as Map<unknown, unknown>) : new Set(collection as Set<unknown>);
 }
 
 /** Unlike a generator, and like the iterator of a `Map`, this can go on after a loop has left it. */
@@ -92,11 +115,31 @@ function set(this: object, key: unknown, value?: unknown): object {
   return this;
 }
 
-function methodsOf(methods: Readonly<Record<string | symbol, unknown>>): ReadonlyMap<string | symbol, unknown> {
-  return new Map(Reflect.ownKeys(methods).map((key) => [key, methods[key]]));
+/** One for each member of this runtime's prototype. Methods without a replacement, such as `union`, only read. */
+function membersOf(prototype: object, replacements: Readonly<Record<string | symbol, unknown>>): Members {
+  const reading = (method: Method): Method =>
+    function (...given) {
+      return method.apply(copyOf(this), given);
+    };
+  const methods = Reflect.ownKeys(prototype).flatMap((key): Members => {
+    const { value } = Object.getOwnPropertyDescriptor(prototype, key)!;
+    if (typeof value !== "function" || key === "constructor") return [];
+    return [[key, { value: replacements[key] ?? reading(value) }]];
+  });
+  const getter = (read: (facade: object) => unknown): PropertyDescriptor => ({
+    get(this: object) {
+      return read(this);
+    },
+  });
+  return [
+    ...methods,
+    ["size", getter((facade) => own(facade).entries.sizeWith(own(facade).base.size))],
+    [DRAFT, getter(own)],
+    [INSPECT, getter((facade) => () => copyOf(facade))],
+  ];
 }
 
-const MAP_METHODS = /* @__PURE__ */ methodsOf({
+const MAP_MEMBERS = /* @__PURE__ */ membersOf(Map.prototype, {
   ...COMMON,
   [Symbol.iterator]: entries,
   set,
@@ -112,7 +155,7 @@ const MAP_METHODS = /* @__PURE__ */ methodsOf({
   },
 });
 
-const SET_METHODS = /* @__PURE__ */ methodsOf({
+const SET_MEMBERS = /* @__PURE__ */ membersOf(Set.prototype, {
   ...COMMON,
   [Symbol.iterator]: values,
   add(this: object, member: unknown): object {

@@ -5,7 +5,7 @@
 import { keyDigest } from "../../util/digests.ts";
 import { isObject, notPlain } from "./data.ts";
 
-/** A draft's proxy answers this key with the draft. */
+/** What a draft shows answers this key with the draft. */
 export const DRAFT: unique symbol = /* @__PURE__ */ Symbol("draft");
 
 /** What a draft needs of its transaction. */
@@ -69,13 +69,18 @@ export function draftOf(value: unknown): Draft | undefined {
   return draft?.shown === value ? draft : undefined;
 }
 
-/** The draft of a container, which is also the handler of its proxy. */
+/**
+ * The draft of an object or an array, which is also the handler of its proxy. The proxy's target is empty, unless the
+ * handler freezes or seals the draft, as Immer does. The engine then compares each answer with the target, which
+ * therefore gets the same fields and decides which changes are allowed. That ends with the run.
+ */
 export abstract class ProxyDraft<Base extends object> extends Draft<Base> implements ProxyHandler<object> {
   readonly shown: object;
+  isLocked = false;
 
   constructor(base: Base, owner: Owner) {
     super(base, owner);
-    this.shown = new Proxy(Array.isArray(base) ? ARRAY_TARGET : TARGET, this);
+    this.shown = new Proxy(Array.isArray(base) ? new ArrayTarget(this) : new Target(this), this);
   }
 
   abstract get(target: object, key: string | symbol): unknown;
@@ -83,30 +88,34 @@ export abstract class ProxyDraft<Base extends object> extends Draft<Base> implem
   /** A real container with the same children. */
   abstract shallowCopy(): object;
 
-  set(_target: object, key: string | symbol, _value: unknown): boolean {
-    throw notPlain(`the property ${String(key)} of a Map, a Set or an array`);
-  }
+  abstract write(key: string | symbol, value: unknown): void;
 
-  has(_target: object, key: string | symbol): boolean {
-    return key in this.base;
-  }
+  /** Returns whether the field can be deleted. */
+  abstract remove(key: string | symbol): boolean;
 
-  ownKeys(): (string | symbol)[] {
-    return Reflect.ownKeys(this.base);
-  }
+  abstract describe(target: object, key: string | symbol): PropertyDescriptor | undefined;
 
-  getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
-    return Object.hasOwn(this.base, key) ? fieldOf(this.get(target, key)) : undefined;
-  }
-
-  deleteProperty(_target: object, _key: string | symbol): boolean {
+  set(target: object, key: string | symbol, value: unknown): boolean {
+    if (this.isLocked && !Reflect.set(target, key, value)) return false;
+    this.write(key, value);
     return true;
   }
 
+  deleteProperty(target: object, key: string | symbol): boolean {
+    return (!this.isLocked || Reflect.deleteProperty(target, key)) && this.remove(key);
+  }
+
+  getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
+    return this.isLocked ? Object.getOwnPropertyDescriptor(target, key) : this.describe(target, key);
+  }
+
   defineProperty(target: object, key: string | symbol, field: PropertyDescriptor): boolean {
-    if (!("value" in field) || [field.writable, field.enumerable, field.configurable].includes(false))
+    const isRestricted = !("value" in field) || field.writable === false || field.configurable === false;
+    if ("get" in field || "set" in field || field.enumerable === false || (isRestricted && !this.isLocked))
       throw notPlain("a getter, or a field that is hidden or read-only");
-    return this.set(target, key, field.value);
+    if (this.isLocked && !Reflect.defineProperty(target, key, field)) return false;
+    if ("value" in field) this.write(key, field.value);
+    return true;
   }
 
   getPrototypeOf(): object | null {
@@ -117,8 +126,11 @@ export abstract class ProxyDraft<Base extends object> extends Draft<Base> implem
     throw notPlain("an object with a prototype of its own");
   }
 
-  preventExtensions(): boolean {
-    throw notPlain("a frozen or sealed object");
+  preventExtensions(target: object): boolean {
+    if (this.isLocked) return true;
+    Object.defineProperties(target, Object.getOwnPropertyDescriptors(this.shown));
+    this.isLocked = true;
+    return Reflect.preventExtensions(Object.setPrototypeOf(target, this.getPrototypeOf()));
   }
 }
 
@@ -128,10 +140,28 @@ export function fieldOf(value: unknown): PropertyDescriptor {
 
 export const INSPECT: unique symbol = /* @__PURE__ */ Symbol.for("nodejs.util.inspect.custom");
 
-function inspected(this: object): object {
-  return (draftOf(this) as ProxyDraft<object> | undefined)?.shallowCopy() ?? {};
+/** `console.log` looks at a proxy's target, and not through its traps. */
+class Target {
+  readonly #draft: ProxyDraft<object>;
+
+  constructor(draft: ProxyDraft<object>) {
+    this.#draft = draft;
+  }
+
+  get [INSPECT](): () => object {
+    return () => this.#draft.shallowCopy();
+  }
 }
 
-/** `console.log` looks at a proxy's target, and not through its traps. */
-const TARGET: object = { [INSPECT]: inspected };
-const ARRAY_TARGET: object = /* @__PURE__ */ Object.assign([], TARGET);
+class ArrayTarget extends Array {
+  readonly #draft: ProxyDraft<object>;
+
+  constructor(draft: ProxyDraft<object>) {
+    super();
+    this.#draft = draft;
+  }
+
+  get [INSPECT](): () => object {
+    return () => this.#draft.shallowCopy();
+  }
+}

@@ -20,22 +20,21 @@ export class ObjectDraft extends ProxyDraft<Fields> {
     return this.owner.show(this.#entries === undefined ? this.base[key as string] : this.#entries.get(key), this, key);
   }
 
-  override set(_target: object, key: string | symbol, value: unknown): boolean {
+  write(key: string | symbol, value: unknown): void {
     if (typeof key === "symbol") throw notPlain("a field whose key is a symbol");
     (this.#entries ??= new Entries(this, OBJECTS)).set(key, this.owner.receive(value));
-    return true;
   }
 
-  override deleteProperty(_target: object, key: string | symbol): boolean {
+  remove(key: string | symbol): boolean {
     (this.#entries ??= new Entries(this, OBJECTS)).delete(key);
     return true;
   }
 
-  override has(_target: object, key: string | symbol): boolean {
+  has(_target: object, key: string | symbol): boolean {
     return this.#hasOwn(key) || key in Object.prototype;
   }
 
-  override ownKeys(): string[] {
+  ownKeys(): string[] {
     if (this.#entries === undefined) return Object.keys(this.base);
     // An object lists its integer keys first, wherever they were added.
     const ordered: Fields = {};
@@ -43,7 +42,7 @@ export class ObjectDraft extends ProxyDraft<Fields> {
     return Object.keys(ordered);
   }
 
-  override getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
+  describe(target: object, key: string | symbol): PropertyDescriptor | undefined {
     return this.#hasOwn(key) ? fieldOf(this.get(target, key)) : undefined;
   }
 
