@@ -250,17 +250,50 @@ test("a cluster without such a machine, or with an older release, polls no clock
   }
 });
 
-test("without calendar: true, Date.now() gives the date in a new cluster's first command, and after an outage", () => {
-  const commands = { stamp: command(v.undefined(), () => Date.now()) };
-  const machine = defineMachine({ name: "alarm", version: 1, init: () => ({}), commands });
-  const { world, run, serves } = cluster({ machine, level: 6 });
-  const isRight = () => Math.abs(run("stamp") - EPOCH - world.now) < 200;
-  assert.ok(isRight());
-  for (const id of "abc") world.kill(id);
-  world.run(60_000);
-  for (const id of "abc") world.restart(id);
-  serves();
-  assert.ok(isRight());
+const stamps = defineMachine({
+  name: "alarm",
+  version: 1,
+  init: () => ({ createdAt: Date.now() }),
+  commands: { stamp: command(v.undefined(), () => Date.now()) },
+  queries: {
+    date: query(v.undefined(), () => Date.now()),
+    createdAt: query(v.undefined(), (state) => state.createdAt),
+  },
+});
+
+for (const [clocks, skews] of Object.entries({ agree: {}, disagree: { a: HOUR, c: -HOUR } })) {
+  test(`Date.now() gives the date in init, in the first calls and after an outage, if the clocks ${clocks}`, () => {
+    const { world, run, ask, serves, errorS } = cluster({ machine: stamps, level: 6, skews });
+    const isRight = (date) => Math.abs(date - EPOCH - world.now) < 500;
+    assert.equal([isRight(run("stamp")), errorS(), isRight(ask("createdAt"))], [true, 0, true]);
+    const createdAt = ask("createdAt");
+    for (const id of "abc") world.kill(id);
+    world.run(60_000);
+    for (const id of "abc") world.restart(id);
+    serves();
+    assert.equal([errorS(), isRight(run("stamp")), ask("createdAt")], [0, true, createdAt]);
+  });
+
+  test(`Date.now() gives the date from the switch on, and after a snapshot, if the clocks ${clocks}`, () => {
+    const options = { snapshotEveryBytes: 1024 };
+    const { world, build, run, errorS, restartAll } = cluster({ machine: stamps, level: 5, skews, options });
+    build.level = 6;
+    restartAll();
+    assert.ok(Math.abs(errorS()) <= (clocks === "agree" ? 0 : 3600));
+    world.kill("c");
+    world.run(2000);
+    for (let count = 0; count < 120; count++) run("stamp");
+    world.restart("c");
+    world.run(3000);
+    const [a, c] = [..."ac"].map((id) => world.node(id).core.state.query(encodeCall("alarm", "date", undefined), 0));
+    assert.equal(c, a);
+  });
+}
+
+test("a guessed date does not count as the calendar's", () => {
+  const skews = { b: HOUR, c: -HOUR };
+  const machine = defineMachine({ ...stamps, calendar: true });
+  assert.is(cluster({ machine, level: 6, skews }).run("stamp"), "CalendarNotReady");
 });
 
 test("a running machine is upgraded to a calendar version only once the date is known", () => {

@@ -10,9 +10,7 @@ import type { CoreOptions } from "../../src/protocol/options.ts";
 import { CoreCluster } from "./core-cluster.ts";
 import { answer, open } from "./kit.ts";
 
-/** Without a calendar, a new view needs no entry before it serves. */
-const checks = { clock: false };
-const parts = { init: () => ({ n: 0 }), commands: { add: command(v.undefined(), (state) => ++state.n) }, checks };
+const parts = { init: () => ({ n: 0 }), commands: { add: command(v.undefined(), (state) => ++state.n) }, queries: {} };
 const counter = defineMachine({ name: "counter", version: 1, ...parts });
 const newer = defineMachine({ name: "counter", version: 2, ...parts, previous: counter, migrate: (state) => state });
 const body = encodeCall("counter", "add", undefined);

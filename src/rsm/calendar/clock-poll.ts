@@ -94,10 +94,22 @@ export class ClockPoll {
     return offset === undefined ? undefined : Math.round(offset);
   }
 
+  /**
+   * The offset for `Date.now()` in a cluster that has no date and whose clocks disagree: that of the middle clock. A
+   * handler cannot wait for the date, because only some replicas may read it.
+   */
+  guess(now: number): number | undefined {
+    const { state, versions, log } = this.#node;
+    if (state.calendarOffset !== undefined || !state.machine.replacesClock || this.hasAgreement) return undefined;
+    if (!versions.hasFeatureAt(log.end, "strictHandlers")) return undefined;
+    const middle = [...this.#samples.values()].sort((a, b) => a.ms - b.ms)[this.#samples.size >> 1];
+    return middle && Math.round(middle.ms + this.#shift(now));
+  }
+
   /** What an operator should know about the clocks. The view must be active. */
   notes(now: number): string[] {
     const { state, options } = this.#node;
-    if (!this.#hasCalendarMachine) return [];
+    if (!this.#needsDate) return [];
     if (!this.#isEnabled)
       return ["machines with calendar: true must wait until every member runs viewstamp 0.3.0 or later"];
     const { calendarOffset: offset } = state;
@@ -105,7 +117,7 @@ export class ClockPoll {
     if (!this.hasAgreement && now - this.#beganAt >= options.suspectMs) {
       const effect =
         offset === undefined
-          ? "Date.now() in handlers counts from 0, and machines with calendar: true must wait"
+          ? "Date.now() in handlers follows one of them, and machines with calendar: true must wait"
           : "the calendar is not corrected";
       notes.push(
         `no majority of the nodes' wall clocks agrees to within ${AGREEMENT_MS / 1000} s, so ${effect}; synchronize the clocks`,
@@ -120,9 +132,12 @@ export class ClockPoll {
     return notes;
   }
 
-  get #hasCalendarMachine(): boolean {
-    const { calendarVersions, passive, versions, replacesClock } = this.#node.state.machine;
-    if (replacesClock) return true;
+  get #needsDate(): boolean {
+    return this.#node.state.machine.replacesClock || this.hasCalendarMachine;
+  }
+
+  get hasCalendarMachine(): boolean {
+    const { calendarVersions, passive, versions } = this.#node.state.machine;
     return calendarVersions.some(({ name }) => !passive.includes(name) || versionOf(versions, name) > 0);
   }
 
@@ -132,7 +147,7 @@ export class ClockPoll {
    */
   get #isEnabled(): boolean {
     if (this.#node.state.machine.countsOutages) return true;
-    return this.#hasCalendarMachine && this.#node.versions.hasFeatureAt(this.#node.log.end, "calendarTime");
+    return this.#needsDate && this.#node.versions.hasFeatureAt(this.#node.log.end, "calendarTime");
   }
 
   get hasAgreement(): boolean {

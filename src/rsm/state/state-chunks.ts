@@ -21,6 +21,7 @@ export interface StateHeader {
   readonly hash: number;
   /** Absent until the calendar is set, so that the header stays as older releases write it. */
   readonly calendarOffset?: number;
+  readonly guessedOffset?: number;
   readonly isDateInDoubt?: true;
   readonly uptime?: UptimeReading;
 }
@@ -242,12 +243,14 @@ function headerOf(value: unknown): StateHeader & { readonly sessions: number } {
     time?: unknown;
     hash?: unknown;
     calendarOffset?: unknown;
+    guessedOffset?: unknown;
     isDateInDoubt?: unknown;
     uptime?: unknown;
     sessions?: unknown;
   };
   const calendarOffset = header?.calendarOffset as number | undefined;
-  if (calendarOffset !== undefined && !Number.isFinite(calendarOffset))
+  const guessedOffset = header?.guessedOffset as number | undefined;
+  if ([calendarOffset, guessedOffset].some((offset) => offset !== undefined && !Number.isFinite(offset)))
     throw badSnapshot("the calendar's offset is not a number");
   const uptime = header?.uptime;
   if (uptime !== undefined && !isUptimeReading(uptime)) throw badSnapshot("the uptime is malformed");
@@ -256,6 +259,7 @@ function headerOf(value: unknown): StateHeader & { readonly sessions: number } {
     time: numberOf(header?.time),
     hash: numberOf(header?.hash),
     ...(calendarOffset !== undefined && { calendarOffset }),
+    ...(guessedOffset !== undefined && { guessedOffset }),
     ...(header?.isDateInDoubt === true && { isDateInDoubt: true }),
     ...(uptime && { uptime }),
     sessions: numberOf(header?.sessions),

@@ -105,9 +105,9 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
       return step("apply", session, context, () => nameOf("command", command), take);
     },
 
-    query(query, now, _scope, _onThrown, _onTimeRead, calendarOffset) {
+    query(query, now, _scope, _onThrown, _onTimeRead, calendarOffset, guessedOffset) {
       const ask = (machine: ReplicatedMachine): Uint8Array =>
-        machine.query(query, now, undefined, undefined, undefined, calendarOffset);
+        machine.query(query, now, undefined, undefined, undefined, calendarOffset, guessedOffset);
       const what = (): string => nameOf("query", query);
       const before = all.mayEncode ? all.encoded(instance) : undefined;
       const reply = all.run(what, () => ask(own));
