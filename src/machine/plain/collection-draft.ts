@@ -10,7 +10,7 @@ type Collection = Map<unknown, unknown> | Set<unknown>;
 type Method = (this: object, ...given: never[]) => unknown;
 type Members = readonly (readonly [key: string | symbol, field: PropertyDescriptor])[];
 
-const USER = /* @__PURE__ */ Symbol("user");
+const USER: unique symbol = /* @__PURE__ */ Symbol("user");
 
 /** It is frozen, so that it carries nothing from one run to the next. */
 type Facade = Collection & { readonly [USER]: { draft: CollectionDraft } };
