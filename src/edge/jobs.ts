@@ -12,15 +12,15 @@ import {
   type Send,
   setPaused,
 } from "../jobs/client/managing.ts";
-import type { JobFilter, JobState, NamePage } from "../jobs/machine/calls.ts";
-import { lowestControlVersion } from "../jobs/machine/control-versions.ts";
+import type { JobFilter, JobState } from "../jobs/machine/calls.ts";
+import { beforeVersion6, NEEDS_6 } from "../jobs/machine/control-versions.ts";
 import { JOB_OPTIONS } from "../jobs/machine/options.ts";
 import { methodOf } from "./calls.ts";
 import { checkOptions } from "./checks.ts";
 import type { Settings } from "./send.ts";
 import type { EdgeApp } from "./types.ts";
 
-const QUERIES = ["get", "list", "counts", "workers", "pausedGroups"];
+const QUERIES = ["get", "list", "counts", "workers"];
 
 export function jobCalls(settings: Settings): EdgeApp["jobs"] {
   /** Separates the fields of a call's input from the options with which it is sent. */
@@ -28,10 +28,10 @@ export function jobCalls(settings: Settings): EdgeApp["jobs"] {
     checkOptions(given, [...fields, "signal", "timeoutMs"], what);
     const { signal, timeoutMs, ...input } = given;
     const send: Send = (name, any) => {
-      const { version, input } = lowestControlVersion(name, any);
+      const earlier = beforeVersion6(name, any);
+      const [input, version] = earlier === NEEDS_6 ? [any, 6] : [earlier];
       const kind = QUERIES.includes(name) ? "read" : "command";
-      const method = methodOf(settings, "viewstampJobs", name, kind, version > 1 ? version : undefined);
-      return method(input, { signal, timeoutMs } as CallOptions);
+      return methodOf(settings, "viewstampJobs", name, kind, version)(input, { signal, timeoutMs } as CallOptions);
     };
     return [send, input] as const;
   };
@@ -40,8 +40,6 @@ export function jobCalls(settings: Settings): EdgeApp["jobs"] {
     const { at } = Object(more);
     return send(name, { ...more, ...input, ...(at instanceof Date && { at: at.getTime() }) }) as Promise<never>;
   };
-  const pages = <Item>(name: string, queue: string, options?: CallOptions): Promise<Item[]> =>
-    allPages((page): Promise<NamePage<Item>> => call(name, { queue, ...page }, options));
   const pausing = (name: "pause" | "resume") => async (queue: string, options?: JobFilter & CallOptions) => {
     const [send, { group }] = split(name, ["group"], options);
     return setPaused(send, name, queue, group);
@@ -62,9 +60,7 @@ export function jobCalls(settings: Settings): EdgeApp["jobs"] {
     configure: (queue, limits, options) => call("configure", { ...limits, queue }, options),
     pause: pausing("pause"),
     resume: pausing("resume"),
-    pausedGroups: async (queue, options) =>
-      (await pages<{ readonly name: string }>("pausedGroups", queue, options)).map(({ name }) => name),
-    workers: (queue, options) => pages("workers", queue, options),
+    workers: (queue, options) => allPages((page) => call("workers", { queue, ...page }, options)),
     retry: (queue, id, options) => call("retry", { queue, id }, options, ["failedSteps"]),
     remove: (queue, id, options) => call("remove", { queue, id }, options),
     retryAll: changing("retryAll"),

@@ -29,10 +29,7 @@ export async function requestLock(
   checkOption(typeof name === "string" && !/\p{Cs}/u.test(name), "name", "a well-formed string", name);
   const path = `locks/?name=${encodeURIComponent(name)}`;
   if (path.length > MAX_PATH_LENGTH)
-    throw invalidOption(
-      "name",
-      `the lock name is too long: a URL has room for ${MAX_PATH_LENGTH} characters, once encoded`,
-    );
+    throw invalidOption("name", `the lock name must have at most ${MAX_PATH_LENGTH} characters in a URL`);
   checkOption(typeof callback === "function", "callback", "a function", callback);
   checkOptions(options, OPTIONS, "a lock request", MAX_WAIT_MS);
   const { mode = "exclusive", ifAvailable, steal, signal, owner } = options;

@@ -119,8 +119,6 @@ export interface EdgeJobControl<Queues extends object = UntypedQueues> {
   pause(queue: QueueName<Queues>, options?: PauseOptions): Promise<boolean>;
   /** Undoes `pause`. */
   resume(queue: QueueName<Queues>, options?: PauseOptions): Promise<boolean>;
-  /** The names of a queue's paused groups. */
-  pausedGroups(queue: QueueName<Queues>, options?: CallOptions): Promise<string[]>;
   /** The workers of a queue. */
   workers(queue: QueueName<Queues>, options?: CallOptions): Promise<WorkerInfo[]>;
   /** Gives a failed or cancelled job a new set of attempts. */

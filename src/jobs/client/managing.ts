@@ -76,8 +76,7 @@ const changeState: Change = async (send, command, { queue, state }) => {
 function warnOfSkipped({ queue, state }: Selection, left: number): void {
   console.warn(
     `viewstamp: ${left} ${state} ${left === 1 ? "job remains" : "jobs remain"} in queue ${printable(JSON.stringify(queue))}. ` +
-      "retryAll skips sagas that could repeat a step which was not undone, children of sagas, and jobs whose data " +
-      'was dropped. Check each job, and use "retry" on it or its parent',
+      'retryAll skips sagas that could repeat a step, their children, and jobs without data. Use "retry" on each or its parent',
   );
 }
 
