@@ -143,9 +143,10 @@ function checkedOrigins(origins: readonly string[]): ReadonlySet<string> {
   checkOption(Array.isArray(origins), "origins", `a list of origins ${example}`, origins);
   const wrong = origins.findIndex((origin) => origin !== "*" && origin !== "localhost" && !isOrigin(origin));
   if (wrong === -1) return new Set(origins);
+  const text = String(origins[wrong]);
   throw invalidOption(
     "origins",
-    `${JSON.stringify(String(origins[wrong]))} in origins is not an origin: write it as browsers send it, ${example}, ` +
+    `${text.includes("@") ? "an entry with a user name or password" : JSON.stringify(text)} in origins is not an origin: write it as browsers send it, ${example}, ` +
       'or use "localhost" for local pages or "*" for all pages',
   );
 }

@@ -15,7 +15,10 @@ export function holdTexts(holds: readonly NonNullable<NodeStatus["hold"]>[]): st
     const machines = withoutSystem(latest.filter((one) => one.until === until));
     const what = machines.length > 0 ? versionsText(machines) : "this release's features";
     const when = until === undefined ? "for as long as upgradeAfterMs is Infinity" : `until ${dateText(until)}`;
-    return `the switch to ${what} waits ${when}; meanwhile you can roll back${back}. To switch now, set upgradeAfterMs (--upgrade-after) to 0`;
+    const breaks = release
+      ? ". The switch changes what some calls do, so follow the changelog's upgrade steps before it"
+      : "";
+    return `the switch to ${what} waits ${when}; meanwhile you can roll back${back}${breaks}. To switch now, set upgradeAfterMs (--upgrade-after) to 0`;
   });
 }
 

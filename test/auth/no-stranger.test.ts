@@ -64,12 +64,13 @@ test("no refusal of an address holds a part of its password", async () => {
   const middle = fc.string({ unit: fc.constantFrom(..."/,;=:?#@ \"'[]$%x"), maxLength: 4 });
   const law = async (start, middle) => {
     const url = `${start}app:Kq7vXw${middle}Zt4mRb@127.0.0.1:1`;
-    const lists = [url, [url], url.split(","), { a: url }];
+    const lists = [url, [url], url.split(","), { a: url }, [{ id: "a", url }]];
     for (const use of [
       () => normalizeAddress(url),
       () => parseNamedCluster(url),
       () => resolveSetup({ ...node(), listen: url }),
       () => resolveSetup({ ...node(), advertise: url }),
+      () => webSocket({ origins: [url] }),
       ...lists.flatMap((cluster) => [
         () => addressesOf(cluster),
         () => connect({ cluster, machine: kv }),

@@ -131,7 +131,7 @@ function entriesOfObject(cluster: unknown, transport: Transport | undefined): Gi
   return Object.entries(cluster).flatMap(([key, url]: [string, unknown]): GivenAddress[] => {
     const id = Array.isArray(cluster) ? undefined : key;
     if (typeof url !== "string")
-      throw invalid(`cluster has ${String(url)} where it needs an address such as "${EXAMPLE}"`, { url });
+      throw invalid(`cluster has ${String(url)} where it needs an address such as "${EXAMPLE}"`);
     // A custom transport may give `http://` or a comma its own meaning, so an address that it accepts is left alone.
     if (canonicalUrl(url) !== undefined && transport?.refusal?.(url) === undefined) return [{ id, url }];
     return id === undefined ? entriesOf(url, "cluster") : [{ id, url: normalizeAddress(url) }];
