@@ -60,6 +60,7 @@ const hello: Schema<Hello> = v.object({
   maxStateBytes: v.optional(quantity),
   maxOutsideBytes: v.optional(quantity),
   relay: v.optional(v.boolean()),
+  urgent: v.optional(v.boolean()),
 });
 
 const reply: Schema<HelloReply> = v.variant("accepted", [
