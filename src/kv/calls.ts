@@ -112,6 +112,8 @@ export interface KvCounter {
 export interface KvExpiring extends KvVersioned {
   /** Milliseconds until the key expires. Absent if it has no TTL. */
   readonly expiresInMs?: number;
+  /** Set if the key ends with a session. */
+  readonly ephemeral?: true;
 }
 
 /** The result of `deletePrefix` and `forgetFences`. */

@@ -298,7 +298,8 @@ function get(store: Store, key: string, now: number): KvVersioned | undefined {
 
 function getWithTtl(store: Store, key: string, now: number): KvExpiring | undefined {
   const found = get(store, key, now);
-  return found && { ...found, ...remaining(store, store.attributes.get(key), now) };
+  const of = store.attributes.get(key);
+  return found && { ...found, ...remaining(store, of, now), ...(of?.session !== undefined && { ephemeral: true }) };
 }
 
 function remaining(store: Store, of: Attributes | undefined, now: number): { readonly expiresInMs?: number } {
