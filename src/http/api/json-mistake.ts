@@ -1,0 +1,52 @@
+/**
+ * Finds the first mistake in a text that is not JSON. The engines word their errors differently, and Bun gives no
+ * position.
+ * @module
+ */
+import { quoted } from "../../auth/rights.ts";
+
+const SPACE = /[ \t\n\r]*/y;
+const SCALAR = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
+const CHARACTERS = /[ !#-[\]-\uffff]+|\\(?:["\\/bfnrt]|u[\da-fA-F]{4})/y;
+
+/** Says where the text departs from JSON, and what belongs there. `undefined` if it is JSON. */
+export function jsonMistake(text: string): string | undefined {
+  let at = 0;
+  const match = (pattern: RegExp): boolean => {
+    pattern.lastIndex = at;
+    if (!pattern.test(text)) return false;
+    at = pattern.lastIndex;
+    return true;
+  };
+  const take = (character: string): boolean => match(SPACE) && text[at] === character && ++at > 0;
+  const endsString = (): boolean => {
+    while (match(CHARACTERS));
+    return text[at] === '"' && ++at > 0;
+  };
+  const expected = (what: string): string => {
+    const before = text.slice(0, at);
+    const found = at < text.length ? quoted(text.slice(at, at + 12)) : "the end";
+    return `at line ${before.split("\n").length}, column ${at - before.lastIndexOf("\n")}, expected ${what} but found ${found}`;
+  };
+  // A stack instead of recursion, since the text may be nested to any depth.
+  const closers: string[] = [];
+  for (;;) {
+    if (closers.at(-1) === "}") {
+      if (!take('"')) return expected("a name in double quotes");
+      if (!endsString()) return expected("the rest of the string");
+      if (!take(":")) return expected('":"');
+    }
+    const closer = take("{") ? "}" : take("[") ? "]" : undefined;
+    if (closer === undefined) {
+      const isString = take('"');
+      if (isString && !endsString()) return expected("the rest of the string");
+      if (!isString && !match(SCALAR)) return expected("a value, such as a string in double quotes,");
+    } else if (!take(closer)) {
+      closers.push(closer);
+      continue;
+    }
+    while (closers.length > 0 && take(closers.at(-1)!)) closers.pop();
+    if (closers.length === 0) return match(SPACE) && at === text.length ? undefined : expected("the end");
+    if (!take(",")) return expected(`"," or "${closers.at(-1)}"`);
+  }
+}
