@@ -103,11 +103,12 @@ export async function verifyCredential(secrets: Secrets, credential: string, wal
 /** The message of an `Unauthorized` error if the credential has expired at `wallNow`, otherwise `undefined`. */
 export function expiredText({ subject, expiresAt }: Principal, wallNow: number): string | undefined {
   if (expiresAt === undefined || wallNow < expiresAt) return undefined;
-  return (
-    `the credential of ${quoted(subject)} expired at ${new Date(expiresAt).toISOString()}: ` +
-    "issue a new one, or pass a function as the credential option so that the client renews it"
-  );
+  const date = new Date(expiresAt).toISOString();
+  return `the credential of ${quoted(subject)} expired at ${date}: issue a new one${RENEWAL_ADVICE}`;
 }
+
+/** The end of `expiredText`, which is of use only to a program. */
+export const RENEWAL_ADVICE = ", or pass a function as the credential option so that the client renews it";
 
 type Claims = Readonly<Record<string, unknown>>;
 

@@ -93,8 +93,12 @@ class DashboardProxy {
     response.setHeader("X-Content-Type-Options", "nosniff");
     response.setHeader("Cross-Origin-Resource-Policy", "same-origin");
     this.#respond(request, response).catch((error: unknown) => {
-      response.writeHead(statusOf(error), { "Content-Type": "application/json", Connection: "close" });
-      response.end(JSON.stringify(errorBody(error)));
+      const body = errorBody(error);
+      // A person reads the answer to a link, and the page's script reads the others.
+      const isLink = request.headers.accept?.startsWith("text/html") === true;
+      const type = isLink ? "text/plain; charset=utf-8" : "application/json";
+      response.writeHead(statusOf(error), { "Content-Type": type, Connection: "close" });
+      response.end(isLink ? `viewstamp: ${body["message"]}\n` : JSON.stringify(body));
     });
   }
 

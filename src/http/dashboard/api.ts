@@ -5,7 +5,15 @@
 import type { ClusterReport, NodeAnswer } from "../../client/admin/cluster-report.ts";
 import type { RowSearch, RowText } from "../../client/admin/tables.ts";
 import type { Standing, TimelineRow } from "../../jobs/client/describing.ts";
-import type { JobInfo, JobRef, JobState, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
+import type {
+  JobFilter,
+  JobInfo,
+  JobRef,
+  JobState,
+  QueueInfo,
+  ScheduleInfo,
+  WorkerInfo,
+} from "../../jobs/machine/calls.ts";
 import type { StepRef } from "../../jobs/machine/journal/timeline.ts";
 import type { TableInfo } from "../../machine/table-listing.ts";
 import type { Gauge } from "../../protocol/machine.ts";
@@ -14,6 +22,16 @@ import type { ClientOrigin } from "../../replica/net/clients.ts";
 import type { PastView } from "../../replica/view-history.ts";
 
 export const PAGE_ROWS = 100;
+
+/** The answer to a call that has failed. */
+export interface Refusal {
+  readonly code: string;
+  readonly message: string;
+  /** Set if a change was sent, and may have been made. */
+  readonly outcomeUnknown?: boolean | undefined;
+  /** The path of the refused option, with which `message` begins. */
+  readonly field?: string | undefined;
+}
 
 export interface NodeRow extends NodeAnswer {
   /** When the answer arrived, in milliseconds on the serving node's monotonic clock. */
@@ -26,6 +44,8 @@ export interface Overview extends Omit<ClusterReport, "nodes"> {
   /** Whether that node follows a serving primary. Otherwise its listings may be out of date. */
   readonly isCurrent: boolean;
   readonly nodes: readonly NodeRow[];
+  /** The members of the view that answer. */
+  readonly present: number;
   /** What needs attention soon, but has not failed yet. */
   readonly warnings: readonly string[];
   readonly views: readonly PastView[];
@@ -103,6 +123,7 @@ export interface KeyRow {
   /** The text, or the bytes in hexadecimal. A listing has only the beginning. */
   readonly value: string;
   readonly expiresInMs?: number | undefined;
+  readonly isEphemeral: boolean;
 }
 
 export interface KeyDetail extends KeyRow {
@@ -112,6 +133,11 @@ export interface KeyDetail extends KeyRow {
 export interface FolderRow {
   /** The common prefix of the folder's keys, which ends with a slash. */
   readonly folder: string;
+}
+
+export interface KeyPage extends Page<KeyRow | FolderRow, string> {
+  /** Whether the caller may read every key that has the prefix. */
+  readonly mayReadAll: boolean;
 }
 
 export interface KeySearch {
@@ -151,16 +177,19 @@ export interface Steal {
   readonly newestToken: string;
 }
 
-export interface JobSearch {
+/** Where a listing continues in each state that has more jobs. The empty string is a state's beginning. */
+export type JobCursor = { readonly [State in JobState]?: string | undefined };
+
+export interface JobSearch extends JobFilter {
   readonly queue: string;
   /** A part of the id; empty for all. */
   readonly search: string;
   readonly state?: JobState | undefined;
   readonly newestFirst?: boolean | undefined;
-  readonly after?: string | undefined;
+  readonly after?: JobCursor | undefined;
 }
 
-/** The data, the result and the progress are the beginning of their JSON. */
+/** The data, the result and the progress are JSON. A row has only its beginning. */
 export interface JobDetail extends Omit<JobInfo<string | undefined, string>, "steps" | "timeline">, Standing {
   readonly progress: string | undefined;
   readonly timeline: readonly TimelineRow[];
@@ -181,23 +210,45 @@ export interface QueueDetail {
   /** Absent if the queue does not exist yet. */
   readonly info?: QueueInfo | undefined;
   readonly mayWrite: boolean;
+  /** Whether the running version of the machine can list workers, and select and pause groups. */
+  readonly servesTenants: boolean;
 }
+
+export interface QueuePage extends Page<QueueInfo, string> {
+  /** Whether the caller may write any queue. */
+  readonly mayAdd: boolean;
+}
+
+type PageOfQueue = { readonly queue: string; readonly after?: string | undefined };
 
 export interface ScheduleRow extends Omit<ScheduleInfo, "data"> {
   readonly mayWrite: boolean;
+  /** A slot becomes a job only through a worker of the queue. */
+  readonly hasWorker: boolean;
+}
+
+export interface ScheduleDetail extends ScheduleRow {
+  /** JSON. */
+  readonly data: string | undefined;
 }
 
 export type JobAction = { readonly queue: string } & (
-  | { readonly action: "retry" | "retrySteps" | "cancel" | "stopUndoing"; readonly id: string }
+  | { readonly action: "retry" | "retrySteps" | "cancel" | "stopUndoing" | "runNow" | "remove"; readonly id: string }
   | { readonly action: "send"; readonly id: string; readonly name: string; readonly json: string }
-  | { readonly action: "retryAll" | "cancelAll"; readonly state: JobState }
-  | { readonly action: "pause" | "resume" }
+  | ({ readonly action: "retryAll" | "cancelAll"; readonly state: JobState } & JobFilter)
+  | { readonly action: "pause" | "resume"; readonly group?: string | undefined }
   | { readonly action: "configure"; readonly limits: object }
   | { readonly action: "add"; readonly json: string; readonly options: object }
   | { readonly action: "addMany"; readonly json: string }
   | { readonly action: "schedule"; readonly name: string; readonly json: string; readonly options: object }
   | { readonly action: "runSchedule" | "unschedule"; readonly name: string }
-  | { readonly action: "setOverlap"; readonly name: string; readonly overlap: "allow" | "skip" }
+  /** Only the given options change, and `null` removes one. Without `json`, the data stays. */
+  | {
+      readonly action: "editSchedule";
+      readonly name: string;
+      readonly json?: string | undefined;
+      readonly options: object;
+    }
 );
 
 /** The input and the result of each `POST /ui/api/NAME`. */
@@ -207,12 +258,15 @@ export interface Calls {
   readonly sessions: [input: { readonly from: number }, result: SessionPage];
   readonly machines: [input: object, result: { readonly rows: readonly MachineRow[] }];
   readonly rows: [input: RowSearch & Pick<TableInfo, "machine" | "table">, result: Page<RowText, string>];
-  readonly keys: [input: KeySearch, result: Page<KeyRow | FolderRow, string>];
+  readonly keys: [input: KeySearch, result: KeyPage];
   readonly key: [input: { readonly key: string }, result: KeyDetail | null];
   readonly write: [input: KeyWrite, result: { readonly isWritten: boolean }];
-  readonly queues: [input: { readonly after?: string | undefined }, result: Page<QueueInfo, string>];
+  readonly queues: [input: { readonly after?: string | undefined }, result: QueuePage];
   readonly schedules: [input: { readonly after?: string | undefined }, result: Page<ScheduleRow, string>];
-  readonly jobs: [input: JobSearch, result: Page<JobRow, string>];
+  readonly schedule: [input: { readonly name: string }, result: ScheduleDetail | null];
+  readonly jobs: [input: JobSearch, result: Page<JobRow, JobCursor>];
+  readonly workers: [input: PageOfQueue, result: Page<WorkerInfo, string>];
+  readonly paused: [input: PageOfQueue, result: Page<{ readonly name: string }, string>];
   readonly queue: [input: { readonly queue: string }, result: QueueDetail];
   readonly job: [input: JobRef, result: JobDetail | null];
   readonly step: [input: StepRef, result: { readonly json?: string | undefined }];

@@ -5,7 +5,7 @@
  */
 
 import type { Principal } from "../../auth/credentials.ts";
-import { forbiddenText, missingRight, readScope } from "../../auth/rights.ts";
+import { forbiddenText, missingRight, type Right, readScope } from "../../auth/rights.ts";
 import type { ClientCore } from "../../client/contract.ts";
 import { startCore } from "../../client/core.ts";
 import type { CalledMachine } from "../../client/options.ts";
@@ -45,6 +45,12 @@ export class Caller {
     return this.principal === undefined || missingRight(this.principal.rights, [need]) === undefined;
   }
 
+  mayWriteSome(machine: string): boolean {
+    const writes = (right: Right): boolean =>
+      right === "admin" || (right.machine === machine && right.mode === "write");
+    return this.principal?.rights.some(writes) ?? true;
+  }
+
   /** @throws {ViewstampError} `Forbidden` */
   require(need: Need): void {
     const { principal } = this;
@@ -55,6 +61,7 @@ export class Caller {
 
   /**
    * Starts a client with the caller's credential, so that the primary checks the rights too. The client must be closed.
+   * An admin's client gets in even if the cluster is at its limit of clients or sessions.
    */
   async connect(machine: CalledMachine): Promise<ClientCore> {
     const { node, credential } = this;
@@ -69,6 +76,7 @@ export class Caller {
       transport,
       environment,
       machines: [machine],
+      ...(this.may("admin") && { requiredMachines: () => ({ urgent: true }) }),
       timeoutMs: CALL_TIMEOUT_MS,
     });
   }

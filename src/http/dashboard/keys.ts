@@ -9,6 +9,7 @@ import { hasCode } from "../../protocol/errors.ts";
 import {
   type FolderRow,
   type KeyDetail,
+  type KeyPage,
   type KeyRow,
   type KeySearch,
   type KeyWrite,
@@ -29,8 +30,26 @@ const ENTRIES_AFTER_FOLDER = 8;
 /** A folder's name followed by this character sorts after nearly every key in the folder. */
 const LAST_CHARACTER = "\uffff";
 
+export async function listKeys(caller: Caller, search: KeySearch): Promise<KeyPage> {
+  const { rows, next } = await findKeys(caller, search);
+  const mayReadAll = caller.may({ machine: "kv", mode: "read", name: search.prefix, isPrefix: true });
+  return {
+    rows: await Promise.all(rows.map((row) => ("key" in row ? withLifetime(caller, row) : row))),
+    next,
+    mayReadAll,
+  };
+}
+
+/** The machine's listing has no TTLs, and a machine that extends the first version of `kv` has none at all. */
+async function withLifetime(caller: Caller, row: KeyRow): Promise<KeyRow> {
+  const found = await caller.query<KvExpiring | undefined>("kv", "getWithTtl", row.key, 2).catch((error: unknown) => {
+    if (!hasCode(error, "UnknownCommand", "WrongMachine")) throw error;
+  });
+  return found ? rowOf(row.key, found, PREVIEW_LENGTH) : row;
+}
+
 /** A folder costs one seek, however many keys it has. */
-export async function listKeys(caller: Caller, search: KeySearch): Promise<Page<KeyRow | FolderRow, string>> {
+async function findKeys(caller: Caller, search: KeySearch): Promise<Page<KeyRow | FolderRow, string>> {
   const { prefix } = search;
   const folderOf = (key: string): string | undefined => {
     const slash = search.hasFolders === true ? key.indexOf("/", prefix.length) : -1;
@@ -86,9 +105,9 @@ export async function writeKey(caller: Caller, { key, version, value }: KeyWrite
   }
 }
 
-function rowOf(key: string, { value, version, expiresInMs }: KvExpiring, maxLength: number): KeyRow {
+function rowOf(key: string, { value, version, expiresInMs, ephemeral }: KvExpiring, maxLength: number): KeyRow {
   const part = value.slice(0, maxLength);
   const isText = typeof part === "string";
   const shown = isText ? part : Array.from(part, (byte) => byte.toString(16).padStart(2, "0")).join("");
-  return { key, version, isText, length: value.length, value: shown, expiresInMs };
+  return { key, version, isText, length: value.length, value: shown, expiresInMs, isEphemeral: ephemeral === true };
 }

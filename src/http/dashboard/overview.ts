@@ -3,7 +3,7 @@
  * @module
  */
 import { clusterStatus } from "../../client/admin/admin.ts";
-import { causeText, nodeAnswer, reportOf } from "../../client/admin/cluster-report.ts";
+import { type ClusterReport, causeText, nodeAnswer, reportOf } from "../../client/admin/cluster-report.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { compareIds, type NodeId } from "../../protocol/view.ts";
@@ -28,9 +28,15 @@ export class Overviews {
     const own = { ...nodeAnswer({ url, status, error: undefined }, status.id), at: node.environment.now() };
     const nodes = [own, ...others].sort((a, b) => compareIds(a.id ?? "", b.id ?? ""));
     const report = reportOf(nodes);
+    const answering = nodes.flatMap((row) => row.status?.id ?? []);
     return {
       ...report,
-      problems: [...report.problems, ...(obstacle === undefined ? [] : [`${status.id} is not ready: ${obstacle}`])],
+      present: report.members.filter((id) => answering.includes(id)).length,
+      problems: [
+        ...missingMajority(report, answering, status.id),
+        ...report.problems,
+        ...(obstacle === undefined ? [] : [`${status.id} is not ready: ${obstacle}`]),
+      ],
       warnings: [...nodes.flatMap((row) => (row.status === undefined ? [] : warningsOf(row.status))), ...report.notes],
       self: status.id,
       isCurrent: obstacle === undefined,
@@ -88,6 +94,16 @@ function askNode({ node, credential }: Caller, id: NodeId, urls: readonly string
     });
     void Promise.all(probes).then(([first]) => done(first!));
   });
+}
+
+function missingMajority({ serving, acceptors }: ClusterReport, answering: readonly NodeId[], self: NodeId): string[] {
+  const absent = acceptors.filter((id) => !answering.includes(id));
+  const [reached, needed] = [acceptors.length - absent.length, Math.floor(acceptors.length / 2) + 1];
+  if (serving || absent.length === 0 || reached >= needed) return [];
+  const advice = `start ${absent.join(" or ")}, or mend the network`;
+  return [
+    `there is no majority: ${self} reaches ${reached} of ${acceptors.length} nodes and needs ${needed}; ${advice}`,
+  ];
 }
 
 function warningsOf(status: NodeStatus): string[] {

@@ -6,18 +6,31 @@ import { Hono } from "hono";
 import { bodyLimit } from "hono/body-limit";
 import * as v from "valibot";
 import { JOB_STATES } from "../../jobs/machine/limits.ts";
-import { keySchema, MAX_KEY_LENGTH } from "../../kv/values.ts";
+import { keySchema, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../../kv/values.ts";
 import { MAX_NAME_LENGTH } from "../../locks/machine/messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
 import { invalidInput } from "../errors.ts";
 import { type Calls, PAGE_ROWS } from "./api.ts";
 import { Caller } from "./caller.ts";
-import { actOnJobs, listJobs, listProblems, listQueues, listSchedules, readJob, readQueue, readStep } from "./jobs.ts";
+import { actOnJobs } from "./job-actions.ts";
+import {
+  listJobs,
+  listPausedGroups,
+  listProblems,
+  listQueues,
+  listSchedules,
+  listWorkers,
+  readJob,
+  readQueue,
+  readSchedule,
+  readStep,
+} from "./jobs.ts";
 import { listKeys, readKey, writeKey } from "./keys.ts";
 import { searchLocks } from "./locks.ts";
 import { listMachines, listRows } from "./machines.ts";
 import { Overviews } from "./overview.ts";
+import { checked, refusalResponse } from "./refusals.ts";
 import { listSessions } from "./sessions.ts";
 import { stealLock } from "./steal.ts";
 
@@ -46,16 +59,17 @@ export function dashboardRoutes(node: HttpNode): Hono {
     schema: v.GenericSchema<Calls[Name][0]>,
     run: (caller: Caller, input: Calls[Name][0]) => Promise<Calls[Name][1]>,
   ): void => {
-    app.post(`/ui/api/${name}`, limit, async ({ req }) => {
-      const caller = await Caller.of(node, req.raw);
-      const input = await inputOf(req.raw, schema);
+    const answer = async (request: Request): Promise<Response> => {
+      const caller = await Caller.of(node, request);
+      const input = await inputOf(request, schema);
       if (running === MAX_RUNNING) {
         node.refused("OVERLOADED");
         throw new ViewstampError("Overloaded", `this node is answering ${MAX_RUNNING} dashboard requests: try again`);
       }
       running++;
       return Response.json(await run(caller, input).finally(() => running--));
-    });
+    };
+    app.post(`/ui/api/${name}`, limit, ({ req }) => answer(req.raw).catch(refusalResponse));
   };
 
   const name = v.pipe(v.string(), v.maxLength(MAX_NAME_LENGTH));
@@ -77,7 +91,8 @@ export function dashboardRoutes(node: HttpNode): Hono {
   // The cursor after a folder is one character longer than the folder's name.
   const cursor = v.optional(v.pipe(v.string(), v.maxLength(MAX_KEY_LENGTH + 1)));
   call("keys", v.object({ prefix: keySchema, after: cursor, hasFolders: v.optional(v.boolean()) }), listKeys);
-  const write = v.object({ key: keySchema, version: v.pipe(count, v.minValue(1)), value: v.optional(v.string()) });
+  const value = v.optional(v.pipe(v.string(), v.maxLength(MAX_VALUE_BYTES / 2)));
+  const write = v.object({ key: keySchema, version: v.pipe(count, v.minValue(1)), value });
   call("write", write, async (caller, input) => ({ isWritten: await writeKey(caller, input) }));
   call("key", v.object({ key: keySchema }), (caller, { key }) => readKey(caller, key));
   // The jobs machine checks the lengths of these texts.
@@ -86,22 +101,36 @@ export function dashboardRoutes(node: HttpNode): Hono {
   call("queues", v.object({ after }), (caller, page) => listQueues(caller, page.after));
   call("schedules", v.object({ after }), (caller, page) => listSchedules(caller, page.after));
   call("queue", v.object({ queue }), (caller, input) => readQueue(caller, input.queue));
-  const filter = { search: v.string(), state: v.optional(state), newestFirst: v.optional(v.boolean()) };
-  call("jobs", v.object({ queue, ...filter, after }), listJobs);
+  call("schedule", v.object({ name }), (caller, input) => readSchedule(caller, input.name));
+  call("workers", v.object({ queue, after }), listWorkers);
+  call("paused", v.object({ queue, after }), listPausedGroups);
+  const [group, key] = [v.optional(v.string()), v.optional(v.string())];
+  const filter = { search: v.string(), state: v.optional(state), group, key, newestFirst: v.optional(v.boolean()) };
+  call("jobs", v.object({ queue, ...filter, after: v.optional(v.record(state, after)) }), listJobs);
   call("job", v.object({ queue, id: v.string() }), readJob);
   call("step", v.object({ queue, id: v.string(), name }), readStep);
   call("troubles", v.object({}), listProblems);
   const action = v.variant("action", [
-    v.object({ action: v.picklist(["retry", "retrySteps", "cancel", "stopUndoing"]), queue, id: v.string() }),
+    v.object({
+      action: v.picklist(["retry", "retrySteps", "cancel", "stopUndoing", "runNow", "remove"]),
+      queue,
+      id: v.string(),
+    }),
     v.object({ action: v.literal("send"), queue, id: v.string(), name, json: v.string() }),
-    v.object({ action: v.picklist(["retryAll", "cancelAll"]), queue, state }),
-    v.object({ action: v.picklist(["pause", "resume"]), queue }),
+    v.object({ action: v.picklist(["retryAll", "cancelAll"]), queue, state, group, key }),
+    v.object({ action: v.picklist(["pause", "resume"]), queue, group }),
     v.object({ action: v.literal("configure"), queue, limits: v.looseObject({}) }),
     v.object({ action: v.literal("add"), queue, json: v.string(), options: v.looseObject({}) }),
     v.object({ action: v.literal("addMany"), queue, json: v.string() }),
     v.object({ action: v.literal("schedule"), queue, name, json: v.string(), options: v.looseObject({}) }),
     v.object({ action: v.picklist(["runSchedule", "unschedule"]), queue, name }),
-    v.object({ action: v.literal("setOverlap"), queue, name, overlap: v.picklist(["allow", "skip"]) }),
+    v.object({
+      action: v.literal("editSchedule"),
+      queue,
+      name,
+      json: v.optional(v.string()),
+      options: v.looseObject({}),
+    }),
   ]);
   call("act", action, actOnJobs);
   const lockName = v.pipe(name, v.regex(/^(?!-)/));
@@ -119,7 +148,5 @@ async function inputOf<Input>(request: Request, schema: v.GenericSchema<Input>):
   // A page of another origin cannot send this type without a preflight, so this backs up the origin check.
   if (request.headers.get("Content-Type") !== "application/json")
     throw invalidInput("the body must be application/json");
-  const { success, output, issues } = v.safeParse(schema, await request.json().catch(() => undefined));
-  if (success) return output;
-  throw invalidInput(`the request has an invalid ${v.getDotPath(issues[0]) ?? "body"}`);
+  return checked(schema, await request.json().catch(() => null));
 }

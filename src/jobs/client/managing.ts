@@ -36,13 +36,16 @@ export async function listJobs(send: Send, input: ListInput): Promise<JobPage> {
 
 /** Returns how many jobs it has changed. */
 export async function changeAll(send: Send, command: keyof typeof MATCHING, selection: Selection): Promise<number> {
-  const change = isFiltered(selection) ? changeMatching : changeState;
-  const { changed, skipped } = await change(send, command, selection);
+  const { changed, skipped } = await changeSelected(send, command, selection);
   if (command === "retryAll" && skipped > 0) warnOfSkipped(selection, skipped);
   return changed;
 }
 
 type Change = (...call: Parameters<typeof changeAll>) => Promise<Omit<MatchingReply, "next">>;
+
+/** Like `changeAll`, for a caller that reports the skipped jobs itself. */
+export const changeSelected: Change = (send, command, selection) =>
+  (isFiltered(selection) ? changeMatching : changeState)(send, command, selection);
 
 const changeMatching: Change = async (send, command, selection) => {
   const total = { changed: 0, skipped: 0 };

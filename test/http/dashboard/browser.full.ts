@@ -1,78 +1,16 @@
-import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 // biome-ignore lint/correctness/noUnresolvedImports: the linter cannot see this module's exports
-import type { Browser, Page } from "playwright-core";
+import type { Page } from "playwright-core";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { defineMachine, generateSecret, issueCredential } from "../../../mod.ts";
 import { viewstampJobs } from "../../../src/entry/jobs.ts";
-import { launchChromium } from "../../harness/chromium.ts";
 import { shop } from "../../harness/shop.ts";
 import { until } from "../../harness/until.ts";
 import { jobsVersion } from "../../jobs/versions.ts";
 import { Cluster } from "../cluster.ts";
-import { closeAll, closedAfterwards, failOrders, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
-
-const CALM = { suspectMs: 20_000 };
-let browser: Browser;
-/** Script errors, violations of the content security policy, and requests to anything but the page's own routes. */
-const faults: string[] = [];
-
-test.before(async () => {
-  browser = await launchChromium();
-});
-test.after(() => browser.close());
-test.after.each(closeAll);
-
-function inBrowser(title: string, run: () => Promise<void>): void {
-  test(title, async () => {
-    faults.length = 0;
-    await run();
-    assert.equal(faults, []);
-  });
-}
-
-async function open(url: string, hash = ""): Promise<Page> {
-  const page = await closedAfterwards(await browser.newContext({ viewport: { width: 1200, height: 800 } })).newPage();
-  page.setDefaultTimeout(60_000);
-  page.on("pageerror", (error) => faults.push(String(error)));
-  page.on("dialog", (dialog) => faults.push(`a script opened a dialog: ${dialog.message()}`));
-  page.on("console", (message) => {
-    if (message.type() === "error" && !message.text().startsWith("Failed to load")) faults.push(message.text());
-  });
-  page.on("request", (request) => {
-    if (!/^(\/api\/[a-z]+)?$/.test(request.url().split("#")[0]!.replace(url, "")))
-      faults.push(`a request to ${request.url()}`);
-  });
-  await page.goto(url + hash);
-  return page;
-}
-
-const row = (page: Page, text: string) => page.locator("tbody tr", { hasText: text }).first();
-const health = (page: Page, text: string) => page.locator(".health", { hasText: text }).waitFor();
-const tab = (page: Page, name: string) => page.locator(".top nav").getByText(name).click();
-
-/** Checks that the page fits each width. */
-async function look(page: Page, name: string): Promise<void> {
-  const folder = process.env["VIEWSTAMP_SCREENSHOTS"];
-  for (const width of [375, 1200]) {
-    await page.setViewportSize({ width, height: 800 });
-    assert.ok(
-      await page.evaluate("document.documentElement.scrollWidth <= innerWidth"),
-      `${name} overflows at ${width}`,
-    );
-    if (folder === undefined) continue;
-    for (const colorScheme of ["dark", "light"] as const) {
-      await page.emulateMedia({ colorScheme });
-      await page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))");
-      await page.screenshot({
-        path: join(folder, `${name}-${width}-${colorScheme}.png`),
-        fullPage: true,
-        caret: "initial",
-      });
-    }
-  }
-}
+import { CALM, change, health, inBrowser, look, open, row, tab } from "./browser.ts";
+import { closedAfterwards, failOrders, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
 inBrowser("follows a failover, the loss of the majority, and the loss of its own node", async () => {
   const cluster = await Cluster.ready(["a", "b", "c"], { suspectMs: 1500 }, "/app/cluster");
@@ -123,6 +61,8 @@ inBrowser("follows a failover, the loss of the majority, and the loss of its own
   clearInterval(writer);
   cluster.isolated.add(first).add(third);
   await health(page, "Not serving");
+  await page.getByText(`there is no majority: ${own} reaches 1 of 3 nodes and needs 2`).waitFor();
+  assert.match(await page.locator(".figures").innerText(), /Primary\s+–.*Members\s+1 of 3/s);
   await tab(page, "Locks");
   await page.getByText("this list may be out of date").waitFor();
   await row(page, "scheduler").waitFor();
@@ -274,14 +214,6 @@ inBrowser("shows hostile names as text", async () => {
   await row(page, "WWW").waitFor({ state: "detached" });
 });
 
-/** Opens a dialog, fills in its fields, and confirms it. */
-async function change(page: Page, name: string, fields: Record<string, string> = {}): Promise<void> {
-  await page.getByRole("button", { name }).click();
-  for (const [label, text] of Object.entries(fields)) await page.getByLabel(label, { exact: true }).fill(text);
-  await page.locator("dialog .danger").click();
-  await page.locator("dialog").waitFor({ state: "detached" });
-}
-
 for (const machine of [viewstampJobs, jobsVersion(1)]) {
   inBrowser(`leads from the overview to a failed job and retries it, on version ${machine.version}`, async () => {
     const cluster = await Cluster.ready(["a"], { ...CALM, machines: [machine] });
@@ -399,7 +331,7 @@ inBrowser("shows a job's failures, progress and steps, and operates its queue an
   await jobs.configure("orders", { concurrency: 30 });
   await page.getByLabel("Max waiting").fill("1O");
   await page.locator("dialog .danger").click();
-  await page.getByRole("alert").getByText("maxWaiting").waitFor();
+  await page.getByRole("alert").getByText('"Max waiting" must be a number').waitFor();
   await look(page, "jobs-limits");
   const edits = { "Max waiting": "", "Rate: attempts": "100", "Rate: per ms": "1000", "Keep done: jobs": "50" };
   for (const [label, text] of Object.entries(edits)) await page.getByLabel(label).fill(text);
@@ -426,12 +358,17 @@ inBrowser("shows a job's failures, progress and steps, and operates its queue an
 
   await tab(page, "Jobs");
   const [before] = await jobs.schedules();
-  await change(page, "Change…");
+  await look(page, "jobs-all");
+  await page.getByRole("link", { name: "sync" }).click();
+  await page.getByRole("button", { name: "Edit…" }).click();
+  await page.getByLabel("Overlap").selectOption("skip");
+  await page.locator("dialog .danger").click();
+  await page.locator("dialog").waitFor({ state: "detached" });
   assert.equal(await jobs.schedules(), [{ ...before, overlap: "skip" }]);
   await change(page, "Run now…");
   assert.is((await jobs.counts("reports")).waiting, 1);
-  await look(page, "jobs-all");
   await change(page, "Delete…");
+  await tab(page, "Jobs");
   await page.getByRole("link", { name: "reports" }).first().click();
   await change(page, "Add many…", { "Jobs as JSON": '[{"data":1},{"data":2}]' });
   assert.is((await jobs.counts("reports")).waiting, 3);

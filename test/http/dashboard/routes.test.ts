@@ -1,4 +1,5 @@
 // The calls behind the dashboard, on real nodes.
+import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../mod.ts";
@@ -331,12 +332,19 @@ test("jobs are shown with the right to read their queue, and cancelled with the 
   for (const queue of ["hidden", "mine", "shared"]) await jobs.add(queue, new Map([[1n, queue]]), { id: "j" });
   const call = callerOf(cluster, "a", await credentialOf("viewstampJobs:write:mine", "viewstampJobs:read:shared"));
   assert.equal(namesOf(await call("queues", {})), ["mine", "shared"]);
-  for (const name of ["jobs", "job", "queue", "step"])
+  for (const name of ["jobs", "job", "queue", "step", "workers", "paused"])
     assert.is((await call(name, { queue: "hidden", id: "j", name: "n", search: "" })).status, 403);
   const { data, mayWrite } = await call("job", { queue: "shared", id: "j" });
   assert.equal([data, mayWrite], ['{"$map":[[{"$bigint":"1"},"shared"]]}', false]);
   assert.is((await call("act", { queue: "shared", id: "j", action: "cancel" })).status, 403);
   assert.is((await call("act", { queue: "shared", id: "j", action: "send", name: "n", json: "1" })).status, 403);
+  assert.is((await call("act", { queue: "shared", group: "g", action: "pause" })).status, 403);
+  await jobs.schedule("theirs", { queue: "hidden", everyMs: 1e9, data: 1 });
+  assert.equal(await call("schedule", { name: "theirs" }), { status: 200 });
+  assert.is(
+    (await call("act", { queue: "mine", name: "theirs", action: "editSchedule", options: {} })).isChanged,
+    false,
+  );
   assert.is((await call("act", { queue: "mine", id: "j", action: "cancel" })).isChanged, true);
   for (const queue of ["hidden", "shared"]) {
     jobs.work(queue, () => Promise.reject(new PermanentError("no")), { onError() {} });
@@ -352,7 +360,7 @@ test("a message reaches its job once, and invalid JSON sends nothing", async () 
   jobs.work("q", (job) => job.waitFor("approved"));
   await jobs.add("q", 1, { id: "j" });
   const send = (json) => call("act", { action: "send", queue: "q", id: "j", name: "approved", json });
-  assert.is((await send("{by")).code, "InvalidInput");
+  for (const json of ["{by", "", " ", '{"$undefined":true}']) assert.is((await send(json)).code, "InvalidInput", json);
   assert.equal([(await send('{"by":"ada"}')).isChanged, (await send("2")).isChanged], [true, false]);
   assert.equal(await jobs.result("q", "j"), { by: "ada" });
 });
@@ -418,6 +426,54 @@ test("retry-all counts the jobs that it has passed over", async () => {
   assert.equal(await retryAll(), [false, 2]);
   for (const id of ["read/1", "read/2"]) await call("act", { queue: "orders", action: "retry", id });
   assert.equal(await retryAll(), [false, 0]);
+});
+
+for (const limit of ["maxClients", "maxSessions"]) {
+  test(`at ${limit} an admin still steals and deletes, and another caller is told that nothing was sent`, async () => {
+    const secret = generateSecret();
+    const cluster = await Cluster.ready(["a"], { ...CALM, secret, [limit]: 2 });
+    const credential = await issueCredential({ secret, subject: "root", rights: ["admin"] });
+    const { version } = await (await kvOf(cluster, credential)).put({ key: "k", value: "v" });
+    const { token } = await (await locksOf(cluster, "holder", { credential })).acquire("a");
+    const user = callerOf(cluster, "a", await issueCredential({ secret, subject: "ada", rights: ["kv:write:*"] }));
+    const { message, outcomeUnknown } = await user("write", { key: "k", version });
+    assert.match(message, "its limit of 2");
+    assert.is(outcomeUnknown, undefined);
+    const admin = callerOf(cluster, "a", credential);
+    assert.is((await admin("steal", { name: "a", newestToken: `${token}` })).isStolen, true);
+    assert.is((await admin("write", { key: "k", version })).isWritten, true);
+  });
+}
+
+test("the pages of all states have each matching job once, in the order of their times", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  const kinds = fc.sample(fc.array(fc.nat(3), { minLength: 330, maxLength: 330 }), { seed: 1, numRuns: 1 })[0]!;
+  for (let from = 0; from < kinds.length; from += 30) {
+    const options = (kind, at) => ({
+      id: `j${from + at}`,
+      data: 0,
+      group: `g${at % 2}`,
+      ...[{}, {}, { key: "k" }, { delayMs: 1e9 - at }][kind],
+    });
+    await jobs.addMany("q", kinds.slice(from, from + 30).map(options));
+    await Promise.all(kinds.slice(from, from + 30).map((kind, at) => kind === 1 && jobs.cancel("q", `j${from + at}`)));
+  }
+  const all = (await jobs.list("q", { limit: 1024 })).jobs;
+  for (const newestFirst of [true, false]) {
+    for (const group of [undefined, "g1"]) {
+      const listed = async (after?: object) => {
+        const { rows, next } = await call("jobs", { queue: "q", search: "", newestFirst, group, after });
+        return next === undefined ? rows : [...rows, ...(await listed(next))];
+      };
+      const [rows, wanted] = [await listed(), all.filter((job) => (group ?? job.group) === job.group)];
+      assert.equal(rows.map(({ id }) => id).sort(), wanted.map(({ id }) => id).sort());
+      assert.equal(
+        rows.map(({ at }) => at),
+        wanted.map(({ at }) => at).sort((a, b) => (newestFirst ? b - a : a - b)),
+      );
+    }
+  }
 });
 
 test.run();

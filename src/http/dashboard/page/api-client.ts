@@ -3,34 +3,27 @@
  * @module
  */
 import { useEffect, useState } from "preact/hooks";
-import type { Calls } from "../api.ts";
+import type { Calls, Refusal } from "../api.ts";
+import { BASE, store, stored } from "./storage.ts";
 
-/** The page's own path, which has a prefix if the node's address has one. */
-const BASE = location.pathname.replace(/\/$/, "");
-const STORAGE_KEY = `viewstamp credential ${BASE}`;
 const INTERVAL_MS = 1000;
 
 export class CallError extends Error {
   /** The node's error code, or `Unreachable`. */
   readonly code: string;
+  readonly outcomeUnknown: boolean;
+  readonly field: string | undefined;
 
-  constructor(code: string, message: string) {
+  constructor({ code, message, outcomeUnknown = false, field }: Refusal) {
     super(message);
     this.code = code;
+    this.outcomeUnknown = outcomeUnknown;
+    this.field = field;
   }
 }
 
-let credential = stored((storage) => storage.getItem(STORAGE_KEY)) ?? "";
+let credential = stored("credential") ?? "";
 let isPaused = false;
-
-/** A browser may forbid storage. The credential then lasts until the page is reloaded. */
-function stored<Result>(use: (storage: Storage) => Result): Result | undefined {
-  try {
-    return use(sessionStorage);
-  } catch {
-    return undefined;
-  }
-}
 
 export function hasCredential(): boolean {
   return credential !== "";
@@ -39,7 +32,7 @@ export function hasCredential(): boolean {
 /** The empty string signs out. */
 export function setCredential(text: string): void {
   credential = text;
-  stored((storage) => (text === "" ? storage.removeItem(STORAGE_KEY) : storage.setItem(STORAGE_KEY, text)));
+  store("credential", text || undefined);
 }
 
 export function setPaused(paused: boolean): void {
@@ -60,8 +53,9 @@ export async function call<Name extends keyof Calls>(
   }).catch(() => undefined);
   const body = await response?.json().catch(() => undefined);
   if (response?.ok && body !== undefined) return body;
-  if (typeof body?.code === "string") throw new CallError(body.code, String(body.message));
-  throw new CallError("Unreachable", response ? `the answer was HTTP ${response.status}` : "the node does not answer");
+  if (typeof body?.code === "string") throw new CallError({ ...body, message: String(body.message) });
+  const message = response ? `the answer was HTTP ${response.status}` : "the node does not answer";
+  throw new CallError({ code: "Unreachable", message, outcomeUnknown: true });
 }
 
 export interface Polled<Data> {

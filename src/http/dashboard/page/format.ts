@@ -23,12 +23,14 @@ export function latency(ms: number): string {
   return ms < 1000 ? `${Number(ms.toPrecision(ms < 100 ? 2 : 3))} ms` : `${count(ms / 1000)} s`;
 }
 
-/** The local time of day, with the date unless it is today. */
+/** The local time of day, with the date unless it is today, and the year unless it is this one. */
 export function clock(wallMs: number): string {
   const date = new Date(wallMs);
   const time = date.toLocaleTimeString("en-GB");
-  if (date.toDateString() === new Date().toDateString()) return time;
-  return `${date.toLocaleDateString("en-US", { month: "short", day: "numeric" })} ${time}`;
+  const today = new Date();
+  if (date.toDateString() === today.toDateString()) return time;
+  const year = date.getFullYear() === today.getFullYear() ? undefined : "numeric";
+  return `${date.toLocaleDateString("en-US", { year, month: "short", day: "numeric" })} ${time}`;
 }
 
 /** Sixteen bytes a line: the offset, the bytes, and their printable ASCII. */

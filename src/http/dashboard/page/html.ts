@@ -20,8 +20,17 @@ export function elWith(selector: string, props: Record<string, unknown>, ...chil
  * Control characters, direction marks, invisible characters and unpaired surrogates, with which one name could imitate
  * another.
  */
-const HIDDEN = /([\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]+)/u;
-const HIDDEN_IN_BLOCK = /((?:(?![\n\t])[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}])+)/u;
+const INVISIBLE = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/u;
+/** The joiners that change what is drawn: in Persian words, after an Indic virama, and between emoji. */
+const JOINERS = [
+  /(?<=\p{scx=Arabic})\u200c(?=\p{sc=Arabic})/u,
+  /(?<=[\u094d\u09cd\u0a4d\u0acd\u0b4d\u0bcd\u0c4d\u0ccd\u0d4d\u0dca])(?:\u200c|\u200d)/u,
+  /(?<=[\p{ExtPict}\p{EMod}]\ufe0f?)\u200d(?=\p{ExtPict})/u,
+]
+  .map(({ source }) => source)
+  .join("|");
+const HIDDEN = new RegExp(`((?:(?!${JOINERS})${INVISIBLE.source})+)`, "u");
+const HIDDEN_IN_BLOCK = new RegExp(`((?:(?![\\n\\t]|${JOINERS})${INVISIBLE.source})+)`, "u");
 const ESCAPES: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };
 
 function visible(text: string, hidden: RegExp): View {
@@ -35,6 +44,16 @@ function visible(text: string, hidden: RegExp): View {
 /** A user's text on one line, cut to `maxLength` characters. */
 export function userText(text: string, maxLength = 200): View {
   return visible(text.length > maxLength ? `${text.slice(0, maxLength).replace(/\p{Cs}$/u, "")}…` : text, HIDDEN);
+}
+
+/** A name in a table. A narrow column cuts out its middle, because names often differ only at the end. */
+export function userName(name: string, maxLength = 200): View {
+  const tail = name.length > 16 ? /[!-~]{1,10}$/.exec(name.slice(-10))?.[0] : undefined;
+  if (tail === undefined) return userText(name, maxLength);
+  return [
+    elWith("span.head", { style: { "--tail": `${tail.length}ch` } }, userText(name.slice(0, -tail.length), maxLength)),
+    tail,
+  ];
 }
 
 /** A user's text in full, with its line breaks. */
@@ -61,8 +80,21 @@ export function panel(title: string, note: string, ...children: ComponentChildre
   );
 }
 
-export function button(label: string, onClick: () => void, props: Record<string, unknown> = {}): View {
-  return elWith("button", { type: "button", onClick, ...props }, label);
+/** A disabled button keeps the keyboard's focus, which it would lose with the attribute `disabled`. */
+export function button(
+  label: string,
+  onClick: (event: Event) => void,
+  { disabled, ...props }: Record<string, unknown> = {},
+): View {
+  return elWith(
+    "button",
+    { type: "button", onClick: disabled ? undefined : onClick, "aria-disabled": disabled, ...props },
+    label,
+  );
+}
+
+export function checkbox(label: string, checked: boolean, set: (checked: boolean) => void): View {
+  return el("label", elWith("input", { type: "checkbox", checked, onChange: () => set(!checked) }), label);
 }
 
 export const NONE = "–";

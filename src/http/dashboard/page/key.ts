@@ -3,17 +3,18 @@
  * @module
  */
 import { h } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { KeyDetail, KeyRow, KeyWrite } from "../api.ts";
 import { call, usePoll } from "./api-client.ts";
-import { CHANGE_TIMEOUT_MS, Confirm } from "./confirm.ts";
+import { CHANGE_TIMEOUT_MS, Confirm, submitOnControlEnter } from "./confirm.ts";
+import { draftOf, keepDraft } from "./drafts.ts";
 import { bytes, duration, formattedJson, hexDump, plural } from "./format.ts";
-import { button, el, elWith, notice, userBlock, type View } from "./html.ts";
+import { button, checkbox, el, elWith, notice, userBlock, type View } from "./html.ts";
 import { breadcrumbs } from "./key-links.ts";
 
 interface Draft {
   /** The key as it was when the editor opened. */
-  readonly base: KeyDetail;
+  readonly base: Pick<KeyDetail, "key" | "version" | "value">;
   readonly text: string;
 }
 
@@ -21,11 +22,22 @@ export function sizeOf({ isText, length }: KeyRow): string {
   return isText ? plural(length, "char") : bytes(length);
 }
 
+export function hasDraft(key: string): boolean {
+  return draftOf(`key ${key}`) !== undefined;
+}
+
 export function KeyPanel({ name }: { readonly name: string }): View {
   const [changes, setChanges] = useState(0);
-  const [draft, setDraft] = useState<Draft | undefined>(undefined);
+  const [draft, showDraft] = useState(draftOf<Draft>(`key ${name}`));
+  const setDraft = (next: Draft | undefined): void => {
+    keepDraft(`key ${name}`, next?.text === next?.base.value ? undefined : next);
+    showDraft(next);
+  };
+  // A draft may be from an earlier credential, so it is shown only once this one has read the key.
+  const isReadable = useRef(false);
   const [write, setWrite] = useState<KeyWrite | undefined>(undefined);
   const { data, error } = usePoll("listing", [name, changes], () => call("key", { key: name }));
+  isReadable.current ||= data !== undefined;
   const onClose = (isChanged: boolean): void => {
     setWrite(undefined);
     if (!isChanged) return;
@@ -33,7 +45,7 @@ export function KeyPanel({ name }: { readonly name: string }): View {
     setChanges(changes + 1);
   };
   const content = (): View => {
-    if (draft !== undefined) return editor(draft, data, setDraft, setWrite);
+    if (draft !== undefined && isReadable.current) return h(Editor, { draft, current: data, setDraft, setWrite });
     if (!data) return !error && el("p.dim", data === null ? "This key does not exist." : "Loading…");
     const onEdit = (): void => setDraft({ base: data, text: data.value });
     return h(Value, { data, onEdit, onDelete: () => setWrite({ key: name, version: data.version }) });
@@ -56,17 +68,16 @@ interface ValueProps {
 
 function Value({ data, onEdit, onDelete }: ValueProps): View {
   const [isFormatted, setFormatted] = useState(true);
-  const { isText, value, version, expiresInMs, mayWrite } = data;
+  const { isText, value, version, expiresInMs, isEphemeral, mayWrite } = data;
   const formatted = isText ? formattedJson(value) : undefined;
-  const expiry = expiresInMs === undefined ? "no TTL" : `expires in ${duration(expiresInMs)}`;
+  const ends = [
+    isEphemeral && "ephemeral: ends with its session",
+    expiresInMs !== undefined && `expires in ${duration(expiresInMs)}`,
+  ];
+  const expiry = ends.filter(Boolean).join(" · ") || "no TTL";
   const noRight = mayWrite ? undefined : "This needs the right to write the key";
   // A text area would silently turn each carriage return into a line feed.
   const noEditor = noRight ?? (isText && !value.includes("\r") ? undefined : "Use viewstamp put for this value");
-  const checkbox = elWith("input", {
-    type: "checkbox",
-    checked: isFormatted,
-    onChange: () => setFormatted(!isFormatted),
-  });
   return [
     el("h3", "Value ", el("span.dim", `version ${version} · ${sizeOf(data)} · ${expiry}`)),
     isText ? userBlock((isFormatted && formatted) || value) : elWith("pre.dump", { tabIndex: 0 }, hexDump(value)),
@@ -74,32 +85,41 @@ function Value({ data, onEdit, onDelete }: ValueProps): View {
       "div.toolbar",
       button("Edit", onEdit, { disabled: noEditor !== undefined, title: noEditor }),
       button("Delete…", onDelete, { disabled: !mayWrite, title: noRight }),
-      formatted !== undefined && el("label", checkbox, "Format JSON"),
+      formatted !== undefined && checkbox("Format JSON", isFormatted, setFormatted),
     ),
   ];
 }
 
-function editor(
-  { base, text }: Draft,
-  current: KeyDetail | null | undefined,
-  setDraft: (draft: Draft | undefined) => void,
-  setWrite: (write: KeyWrite) => void,
-): View {
-  const onInput = ({ target }: Event): void => setDraft({ base, text: (target as HTMLTextAreaElement).value });
-  const save = (): void => setWrite({ key: base.key, version: base.version, value: text });
+interface EditorProps {
+  readonly draft: Draft;
+  readonly current: KeyDetail | null | undefined;
+  readonly setDraft: (draft: Draft | undefined) => void;
+  readonly setWrite: (write: KeyWrite) => void;
+}
+
+function Editor({ draft: { base, text }, current, setDraft, setWrite }: EditorProps): View {
+  const area = useRef<HTMLTextAreaElement>(null);
+  useLayoutEffect(() => area.current!.focus(), []);
+  const onInput = (): void => setDraft({ base, text: area.current!.value });
+  const onSubmit = (event: Event): void => {
+    event.preventDefault();
+    if (text !== base.value) setWrite({ key: base.key, version: base.version, value: text });
+  };
   const isOutdated = current !== undefined && current?.version !== base.version;
   const breaksJson = formattedJson(base.value) !== undefined && formattedJson(text) === undefined;
-  return [
+  return elWith(
+    "form.editor",
+    { onSubmit, onKeyDown: submitOnControlEnter },
     el("h3", "Value ", el("span.dim", `editing version ${base.version}`)),
-    elWith("textarea", { "aria-label": "Value", rows: 12, spellcheck: false, value: text, onInput }),
+    elWith("textarea", { ref: area, "aria-label": "Value", rows: 12, spellcheck: false, value: text, onInput }),
     isOutdated && notice("warn", "The key has changed since you began. Copy your text, cancel, and edit again."),
     breaksJson && notice("warn", "The stored value is a JSON object or array, but this text is not."),
     el(
       "div.toolbar",
-      button("Save…", save, { class: "primary", disabled: text === base.value }),
+      elWith("button.primary", { type: "submit", "aria-disabled": text === base.value }, "Save…"),
       button("Cancel", () => setDraft(undefined)),
     ),
-  ];
+  );
 }
 
 function confirmation(write: KeyWrite, onClose: (isChanged: boolean) => void): View {

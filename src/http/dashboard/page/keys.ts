@@ -3,47 +3,44 @@
  * @module
  */
 import { h } from "preact";
-import { useState } from "preact/hooks";
 import type { FolderRow, KeyRow } from "../api.ts";
 import { call, usePoll } from "./api-client.ts";
-import { badge, el, elWith, NONE, userText, type View } from "./html.ts";
-import { KeyPanel, sizeOf } from "./key.ts";
+import { duration } from "./format.ts";
+import { badge, checkbox, el, NONE, userName, userText, type View } from "./html.ts";
+import { hasDraft, KeyPanel, sizeOf } from "./key.ts";
 import { breadcrumbs, linkTo, nameIn } from "./key-links.ts";
+import { useRemembered } from "./place.ts";
 import { type Column, listing, table, usePaging, useSearchBox } from "./table.ts";
 
-export function KeysTab({ isAdmin, query }: { readonly isAdmin: boolean; readonly query: URLSearchParams }): View {
+export function KeysTab({ query }: { readonly query: URLSearchParams }): View {
   const [name, folder = ""] = [nameIn(query, "key"), nameIn(query, "folder")];
-  return name === undefined ? h(Folder, { key: folder, folder, isAdmin }) : h(KeyPanel, { key: name, name });
+  return name === undefined ? h(Folder, { key: folder, folder }) : h(KeyPanel, { key: name, name });
 }
 
-function Folder({ folder, isAdmin }: { readonly folder: string; readonly isAdmin: boolean }): View {
+function Folder({ folder }: { readonly folder: string }): View {
   const [text, searchBox] = useSearchBox("Key prefix");
-  const [hasFolders, setHasFolders] = useState(true);
+  const [hasFolders, setHasFolders] = useRemembered("folders", true);
   const filter = { prefix: folder + text, hasFolders };
-  const paging = usePaging<string>(filter);
+  const paging = usePaging<string>("keys", filter);
   const search = { ...filter, after: paging.cursor };
   const polled = usePoll("listing", search, () => call("keys", search));
   const link = (row: KeyRow | FolderRow): View =>
     "folder" in row
-      ? linkTo("folder", row.folder, el("b", userText(row.folder.slice(folder.length))))
-      : linkTo("key", row.key, userText(row.key.slice(folder.length)));
+      ? linkTo("folder", row.folder, el("b", userName(row.folder.slice(folder.length))))
+      : linkTo("key", row.key, userName(row.key.slice(folder.length)));
   const ofKey = (cell: (row: KeyRow) => View) => (row: KeyRow | FolderRow) => ("folder" in row ? NONE : cell(row));
   const columns: Column<KeyRow | FolderRow>[] = [
     { label: "Key", style: ".mono.name", width: "35%", cell: link },
     { label: "Value", style: ".mono", cell: previewOf },
     { label: "Size", style: ".number", width: "8.5rem", cell: ofKey(sizeOf) },
+    { label: "TTL", style: ".number.wrap", width: "8.5rem", cell: ofKey(lifetimeOf) },
     { label: "Version", style: ".number.mono", width: "8.5rem", cell: ofKey(({ version }) => version) },
   ];
-  const empty =
-    filter.prefix !== "" ? "No key has this prefix." : `There are no keys${isAdmin ? "" : " that you may read"}.`;
-  const checkbox = elWith("input", {
-    type: "checkbox",
-    checked: hasFolders,
-    onChange: () => setHasFolders(!hasFolders),
-  });
+  const readable = polled.data?.mayReadAll ? "" : " that you may read";
+  const empty = filter.prefix === "" ? `There are no keys${readable}.` : `No key${readable} has this prefix.`;
   return el(
     "section.panel",
-    el("div.toolbar", breadcrumbs(folder), searchBox, el("label", checkbox, "Group by folder")),
+    el("div.toolbar", breadcrumbs(folder), searchBox, checkbox("Group by folder", hasFolders, setHasFolders)),
     listing(polled, paging, { noun: "item", empty }, (rows) =>
       table(columns, rows, (row) => ("folder" in row ? `folder ${row.folder}` : `key ${row.key}`)),
     ),
@@ -52,5 +49,11 @@ function Folder({ folder, isAdmin }: { readonly folder: string; readonly isAdmin
 
 function previewOf(row: KeyRow | FolderRow): View {
   if ("folder" in row) return badge("plain", "folder");
-  return row.isText ? userText(row.value) : [badge("plain", "bytes"), ` ${row.value}`];
+  const value = row.isText ? userText(row.value) : [badge("plain", "bytes"), ` ${row.value}`];
+  return [hasDraft(row.key) && [badge("warn", "unsaved edit"), " "], value];
+}
+
+function lifetimeOf({ expiresInMs, isEphemeral }: KeyRow): View {
+  if (expiresInMs === undefined) return isEphemeral ? "ephemeral" : NONE;
+  return `${duration(expiresInMs)}${isEphemeral ? ", ephemeral" : ""}`;
 }

@@ -7,8 +7,9 @@ import { useState } from "preact/hooks";
 import { type LockRequest, type LockRow, type LockSearch, type Overview, PAGE_ROWS, type Page } from "../api.ts";
 import { call, usePoll } from "./api-client.ts";
 import { count, duration, plural } from "./format.ts";
-import { badge, button, el, elWith, NONE, notice, userBlock, userText, type View } from "./html.ts";
+import { badge, button, checkbox, el, elWith, NONE, notice, userBlock, userText, type View } from "./html.ts";
 import { originsHint, originText } from "./origins.ts";
+import { useRemembered } from "./place.ts";
 import { holderText, StealDialog } from "./steal.ts";
 import { type Column, expander, listing, table, usePaging, useSearchBox } from "./table.ts";
 
@@ -20,14 +21,14 @@ export interface LocksProps {
 
 export function LocksTab({ overview, session }: LocksProps): View {
   const { isAdmin } = overview;
-  const [match, setMatch] = useState<LockSearch["match"]>("contains");
-  const [text, searchBox] = useSearchBox(match === "contains" ? "Search names and holders" : "Search names");
-  const [onlyContended, setOnlyContended] = useState(false);
+  const [match, setMatch] = useRemembered<LockSearch["match"]>("match", "contains");
+  const [text, searchBox] = useSearchBox(match === "contains" ? "Search names and holders" : "Search names", "locks");
+  const [onlyContended, setOnlyContended] = useRemembered("contended", false);
   const [opened, setOpened] = useState<string | undefined>(undefined);
   const [target, setTarget] = useState<LockRow | undefined>(undefined);
   const [stolen, setStolen] = useState<{ readonly name: string; readonly at: number } | undefined>(undefined);
   const filter = { text, match, onlyContended, session };
-  const paging = usePaging<string>(filter);
+  const paging = usePaging<string>("locks", filter);
   const search = { ...filter, from: paging.cursor ?? "" };
   const polled = usePoll("listing", [search, stolen], (isWanted) => fillPage(search, isWanted));
 
@@ -67,15 +68,7 @@ export function LocksTab({ overview, session }: LocksProps): View {
           elWith("option", { value: "contains" }, "contains"),
           elWith("option", { value: "prefix" }, "starts with"),
         ),
-        el(
-          "label",
-          elWith("input", {
-            type: "checkbox",
-            checked: onlyContended,
-            onChange: () => setOnlyContended(!onlyContended),
-          }),
-          "With waiters",
-        ),
+        checkbox("With waiters", onlyContended, setOnlyContended),
         session !== "" &&
           elWith("a.badge.accent", { href: "#locks", title: "Show all sessions" }, `session ${session} ×`),
       ),

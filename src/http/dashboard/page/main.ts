@@ -3,9 +3,10 @@
  * @module
  */
 import { h, render } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
-import type { Overview } from "../api.ts";
+import { useContext, useEffect, useRef, useState } from "preact/hooks";
+import type { JobProblems, Overview } from "../api.ts";
 import { type CallError, call, hasCredential, setCredential, setPaused, usePoll } from "./api-client.ts";
+import { discardDrafts } from "./drafts.ts";
 import { clock, plural } from "./format.ts";
 import { badge, button, el, elWith, notice, type Tone, userText, type View } from "./html.ts";
 import { JobsTab } from "./jobs/tab.ts";
@@ -13,6 +14,7 @@ import { KeysTab } from "./keys.ts";
 import { LocksTab } from "./locks.ts";
 import { MachinesTab } from "./machines.ts";
 import { addressOf, type OverviewProps, OverviewTab, servingPrimary, versionOf } from "./overview.ts";
+import { Hash, keepFocus, useHash } from "./place.ts";
 import { sampleOf } from "./samples.ts";
 import { SessionsTab } from "./sessions.ts";
 import { SignIn } from "./sign-in.ts";
@@ -23,18 +25,23 @@ const HISTORY_MS = 10 * 60_000;
 function App(): View {
   const [signIns, setSignIns] = useState(0);
   const signIn = (credential: string): void => {
+    if (credential === "") discardDrafts();
     setCredential(credential);
     setPaused(false);
     setSignIns(signIns + 1);
   };
-  return h(Dashboard, { key: signIns, signIn });
+  return h(Hash.Provider, { value: useHash() }, h(Dashboard, { key: signIns, signIn }));
 }
 
 function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }): View {
   const { data, error } = useOverview();
-  const [tab = "", query] = useHash().split(/\?(.*)/);
+  const [tab = "", query] = useContext(Hash)
+    .slice(1)
+    .split(/\?(.*)/);
+  const hasJobs = data !== undefined && versionOf(data.overview, "viewstampJobs") > 0;
+  const jobs = usePoll("listing", hasJobs, async () => (hasJobs ? call("troubles", {}) : undefined)).data;
   const [isPaused, pause] = useState(false);
-  const [tone, health] = healthOf(data?.overview, error);
+  const [tone, health] = healthOf(data?.overview, jobs, error);
   useEffect(() => {
     document.title = `${tone === "good" || tone === "plain" ? "" : `${health} · `}viewstamp`;
   }, [tone, health]);
@@ -49,18 +56,18 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
   const parameters = new URLSearchParams(query);
   const session = parameters.get("session") ?? "";
   const tabs = [
-    { label: "Overview", isOffered: true, view: h(OverviewTab, data) },
+    { label: "Overview", isOffered: true, view: h(OverviewTab, { ...data, jobs }) },
     {
       label: "Locks",
       isOffered: runs("locks"),
       view: h(LocksTab, { overview, session: /^[\d.]{1,40}$/.test(session) ? session : "" }),
     },
     { label: "Sessions", isOffered: isAdmin, view: h(SessionsTab, { overview, hasLocks: runs("locks") }) },
-    { label: "Keys", isOffered: runs("kv"), view: h(KeysTab, { isAdmin, query: parameters }) },
+    { label: "Keys", isOffered: runs("kv"), view: h(KeysTab, { query: parameters }) },
     {
       label: "Jobs",
-      isOffered: runs("viewstampJobs"),
-      view: h(JobsTab, { query: parameters }),
+      isOffered: hasJobs,
+      view: h(JobsTab, { isAdmin, query: parameters }),
     },
     { label: "Machines", isOffered: true, view: h(MachinesTab, { query: parameters }) },
   ].filter(({ isOffered }) => isOffered);
@@ -123,21 +130,15 @@ function useOverview(): { readonly data: OverviewProps | undefined; readonly err
   });
 }
 
-function useHash(): string {
-  const [hash, setHash] = useState(location.hash);
-  useEffect(() => {
-    const changed = (): void => setHash(location.hash);
-    addEventListener("hashchange", changed);
-    return () => removeEventListener("hashchange", changed);
-  }, []);
-  return hash.slice(1);
-}
-
-function healthOf(overview: Overview | undefined, error: CallError | undefined): [Tone, string] {
+function healthOf(
+  overview: Overview | undefined,
+  jobs: JobProblems | undefined,
+  error: CallError | undefined,
+): [Tone, string] {
   if (error?.code === "Unauthorized" || overview === undefined) return ["plain", ""];
   if (error !== undefined) return ["bad", "Disconnected"];
   if (!overview.serving) return ["bad", "Not serving"];
-  const problems = overview.problems.length + overview.warnings.length;
+  const problems = overview.problems.length + overview.warnings.length + (jobs?.unattended.total ?? 0);
   return problems === 0 ? ["good", "Healthy"] : ["warn", `Serving, ${plural(problems, "problem")}`];
 }
 
@@ -150,4 +151,5 @@ function disconnected({ overview: { self, nodes }, wallMs }: OverviewProps, { me
   );
 }
 
+keepFocus();
 render(h(App, {}), document.body);

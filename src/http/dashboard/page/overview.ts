@@ -5,11 +5,11 @@
 import { h } from "preact";
 import type { NodeStatus } from "../../../protocol/client-messages.ts";
 import { THRESHOLDS } from "../../../protocol/memory-uses.ts";
-import type { NodeRow, Overview } from "../api.ts";
+import type { JobProblems, NodeRow, Overview } from "../api.ts";
 import { Chart } from "./chart.ts";
 import { bytes, count, latency } from "./format.ts";
 import { badge, el, elWith, NONE, notice, panel, userText, type View } from "./html.ts";
-import { Problems } from "./jobs/tab.ts";
+import { jobProblems } from "./jobs/problems.ts";
 import { gaugeOf, type Sample } from "./samples.ts";
 import { table } from "./table.ts";
 import { viewsPanel } from "./views.ts";
@@ -34,7 +34,12 @@ export function versionOf(overview: Overview, machine: string): number {
   return ownStatus(overview)?.machines.find(({ name }) => name === machine)?.version ?? 0;
 }
 
-export function OverviewTab({ overview, wallMs, samples }: OverviewProps): View {
+export function OverviewTab({
+  overview,
+  wallMs,
+  samples,
+  jobs,
+}: OverviewProps & { readonly jobs: JobProblems | undefined }): View {
   const status = servingPrimary(overview)?.status ?? ownStatus(overview);
   const latencies = [
     { label: "mean", field: "meanMs" },
@@ -44,7 +49,7 @@ export function OverviewTab({ overview, wallMs, samples }: OverviewProps): View 
     problems(overview),
     figures(overview, status),
     nodesPanel(overview),
-    versionOf(overview, "viewstampJobs") > 0 && h(Problems, {}),
+    jobs && jobProblems(jobs),
     el(
       "div.pair",
       h(Chart, { title: "Commit rate", samples, lines: [{ label: "entries/s", field: "perSecond" }], format: count }),
@@ -64,7 +69,7 @@ function problems({ problems, warnings, serving }: Overview): View {
   );
 }
 
-function figures({ vid, primary, members, acceptors }: Overview, status: NodeStatus | undefined): View {
+function figures({ vid, primary, serving, present, acceptors }: Overview, status: NodeStatus | undefined): View {
   const figure = (label: string, value: View): View => el("div", el("dt", label), el("dd", value));
   const gauge = (label: string, name: string, format = count): View => {
     const value = gaugeOf(status, name);
@@ -72,9 +77,9 @@ function figures({ vid, primary, members, acceptors }: Overview, status: NodeSta
   };
   return el(
     "dl.figures",
-    figure("Primary", primary ? userText(primary) : NONE),
+    figure("Primary", serving && primary ? userText(primary) : NONE),
     figure("View", vid || NONE),
-    figure("Members", vid ? `${members.length} of ${acceptors.length}` : NONE),
+    figure("Members", vid ? `${present} of ${acceptors.length}` : NONE),
     figure("Sessions", count(status?.sessions ?? 0)),
     gauge("Locks held", "locks.held"),
     gauge("Waiters", "locks.waiters"),

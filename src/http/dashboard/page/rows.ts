@@ -14,7 +14,7 @@ import { type Column, expander, listing, table, usePaging, useSearchBox } from "
 export function TableRows(names: { readonly machine: string; readonly table: string }): View {
   const [from, searchBox] = useSearchBox("From key");
   const [opened, open] = useState<string | undefined>(undefined);
-  const paging = usePaging<string>(from);
+  const paging = usePaging<string>("rows", from);
   const search = { ...names, from, after: paging.cursor };
   const polled = usePoll("listing", search, () => call("rows", search));
   const keyCell = ({ key }: RowText): View =>

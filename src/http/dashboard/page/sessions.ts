@@ -10,7 +10,7 @@ import { originsHint } from "./origins.ts";
 import { type Column, listing, table, usePaging } from "./table.ts";
 
 export function SessionsTab({ overview, hasLocks }: { readonly overview: Overview; readonly hasLocks: boolean }): View {
-  const paging = usePaging<number>("");
+  const paging = usePaging<number>("sessions");
   const from = paging.cursor ?? 0;
   const polled = usePoll("listing", from, () => call("sessions", { from }));
   const isCounted = polled.data?.isCounted ?? true;

@@ -7,7 +7,8 @@ import { useEffect, useState } from "preact/hooks";
 import type { Page } from "../api.ts";
 import type { Polled } from "./api-client.ts";
 import { plural } from "./format.ts";
-import { button, el, elWith, notice, userText, type View } from "./html.ts";
+import { button, el, elWith, notice, userName, type View } from "./html.ts";
+import { useRemembered } from "./place.ts";
 
 export interface Column<Row> {
   readonly label: string;
@@ -40,7 +41,7 @@ export function table<Row>(
 
 /** A name that opens the details of its row. */
 export function expander(name: string, isOpen: boolean, toggle: () => void): View {
-  return elWith("button.expander", { type: "button", "aria-expanded": isOpen, onClick: toggle }, userText(name));
+  return elWith("button.expander", { type: "button", "aria-expanded": isOpen, onClick: toggle }, userName(name));
 }
 
 export interface Paging<Cursor> {
@@ -51,10 +52,13 @@ export interface Paging<Cursor> {
   forward(next: Cursor): void;
 }
 
-/** Returns to the first page when `filter` changes. */
-export function usePaging<Cursor>(filter: unknown): Paging<Cursor> {
+/** Returns to the first page when `filter` changes. `name` is unique among the listings at one address. */
+export function usePaging<Cursor>(name: string, filter: unknown = ""): Paging<Cursor> {
   const key = JSON.stringify(filter);
-  const [state, setState] = useState<{ key: string; cursors: readonly Cursor[] }>({ key, cursors: [] });
+  const [state, setState] = useRemembered<{ key: string; cursors: readonly Cursor[] }>(`page of ${name}`, {
+    key,
+    cursors: [],
+  });
   if (state.key !== key) setState({ key, cursors: [] });
   const cursors = state.key === key ? state.cursors : [];
   return {
@@ -74,6 +78,11 @@ export function listing<Row, Cursor>(
 ): View {
   const { rows = [], next } = data ?? {};
   const empty = paging.number > 1 && next === undefined ? `No more ${words.noun}s.` : words.empty;
+  const turn = (move: () => void) => (event: Event) => {
+    move();
+    const panel = (event.target as Element).closest(".panel")!;
+    if (panel.getBoundingClientRect().top < 0) panel.scrollIntoView();
+  };
   return elWith(
     "div.listing",
     { "aria-busy": isLoading },
@@ -82,20 +91,24 @@ export function listing<Row, Cursor>(
     el(
       "footer",
       el("span.dim", isLoading ? "Loading…" : `${plural(rows.length, words.noun)} on page ${paging.number}`),
-      button("Previous", paging.back, { disabled: paging.number === 1 }),
-      button("Next", () => paging.forward(next!), { disabled: isLoading || next === undefined }),
+      button("Previous", turn(paging.back), { disabled: paging.number === 1 }),
+      button(
+        "Next",
+        turn(() => paging.forward(next!)),
+        { disabled: isLoading || next === undefined },
+      ),
     ),
   );
 }
 
 /** A search box, and its text once the user has stopped typing. */
-export function useSearchBox(label: string): [text: string, box: View] {
-  const [typed, setTyped] = useState("");
-  const [text, setText] = useState("");
+export function useSearchBox(label: string, name: string = label, initial: string = ""): [text: string, box: View] {
+  const [text, setText] = useRemembered(`search for ${name}`, initial);
+  const [typed, setTyped] = useState(text);
   useEffect(() => {
     const timer = setTimeout(setText, 200, typed);
     return () => clearTimeout(timer);
-  }, [typed]);
+  }, [typed, setText]);
   const onInput = (event: Event): void => setTyped((event.target as HTMLInputElement).value);
   const props = { type: "search", placeholder: label, "aria-label": label, spellcheck: false, value: typed, onInput };
   return [text, elWith("input", props)];

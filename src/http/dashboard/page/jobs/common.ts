@@ -1,16 +1,12 @@
 /**
- * What the pages about jobs share: links, states, and the buttons that change something.
+ * What the pages about jobs share: links, states and reasons.
  * @module
  */
-import { h } from "preact";
-import { useState } from "preact/hooks";
 import { jobsWithoutWorker } from "../../../../jobs/client/describing.ts";
-import type { JobRef, JobState, QueueInfo } from "../../../../jobs/machine/calls.ts";
-import type { JobAction, JobRow } from "../../api.ts";
-import { call } from "../api-client.ts";
-import { CHANGE_TIMEOUT_MS, Confirm } from "../confirm.ts";
+import type { HeldBy, JobFilter, JobRef, JobState, QueueInfo } from "../../../../jobs/machine/calls.ts";
+import type { JobRow } from "../../api.ts";
 import { duration, plural } from "../format.ts";
-import { badge, button, el, elWith, NONE, notice, type Tone, userText, type View } from "../html.ts";
+import { badge, el, elWith, NONE, notice, type Tone, userName, userText, type View } from "../html.ts";
 import { encodedName } from "../key-links.ts";
 
 const TONES: Readonly<Record<JobState, Tone>> = {
@@ -29,16 +25,55 @@ export function stateBadge({ state, awaits }: Pick<JobRow, "state" | "awaits">):
   return state === "delayed" && awaits !== undefined ? badge("accent", "awaits message") : badge(TONES[state], state);
 }
 
-export function queueHash(queue: string, state?: JobState): string {
-  return `#jobs?queue=${encodedName(queue)}${state === undefined ? "" : `&state=${state}`}`;
+const OBSTACLES: Readonly<Record<HeldBy & string, string>> = {
+  paused: "its queue is paused",
+  groupPaused: "its group is paused",
+  noWorker: "no worker can run it",
+  rate: "its queue is at its rate",
+  groupRate: "its group is at its rate",
+  concurrency: "its queue is at its concurrency",
+  groupConcurrency: "its group is at its concurrency",
+  memory: "the cluster is short of memory",
+};
+
+/** Why a job waits, or where it runs. */
+export function reasonOf({ queue, heldBy, host, reason }: JobRow): View {
+  if (typeof heldBy === "object") return ["waits for job ", jobLink({ queue, id: heldBy.id }), ", which has its key"];
+  const parts = [host && `runs on ${host}`, heldBy && OBSTACLES[heldBy], !heldBy && reason].filter(Boolean);
+  return parts.length > 0 && userText(parts.join("; "));
 }
 
-export function queueLink(queue: string): View {
-  return elWith("a", { href: queueHash(queue) }, userText(queue));
+export function queueHash(
+  queue: string,
+  selection: JobFilter & { readonly state?: JobState | undefined } = {},
+): string {
+  const parts = Object.entries({ queue, ...selection }).map(([name, text]) => text && `${name}=${encodedName(text)}`);
+  return `#jobs?${parts.filter(Boolean).join("&")}`;
 }
 
-export function jobLink({ queue, id }: JobRef): View {
-  return elWith("a", { href: `${queueHash(queue)}&id=${encodedName(id)}` }, userText(id, 512));
+export function scheduleHash(name: string): string {
+  return `#jobs?schedule=${encodedName(name)}`;
+}
+
+export function queueLink(queue: string, label: View = userText(queue)): View {
+  return elWith("a", { href: queueHash(queue) }, label);
+}
+
+export function queueCell(queue: string): View {
+  return queueLink(queue, userName(queue));
+}
+
+export function jobLink({ queue, id }: JobRef, label: View = userText(id, 512)): View {
+  return elWith("a", { href: `${queueHash(queue)}&id=${encodedName(id)}` }, label);
+}
+
+export function jobCell(job: JobRef): View {
+  return jobLink(job, userName(job.id, 512));
+}
+
+/** A link to the queue's jobs of one group or key. */
+export function filterLink(queue: string, field: keyof JobFilter, name: string | undefined): View {
+  return name !== undefined && elWith("a", { href: queueHash(queue, { [field]: name }) }, userName(name, 512));
 }
 
 /** A link to a job that may be of another queue. */
@@ -71,42 +106,4 @@ export function facts(values: Readonly<Record<string, View>>): View {
     "dl.facts",
     rows.map(([label, value]) => [el("dt", label), el("dd", value)]),
   );
-}
-
-export interface Change {
-  /** The label of the button that confirms it. */
-  readonly action: string;
-  readonly content: View;
-  readonly input: () => JobAction;
-  /** Why nothing may have been changed. */
-  readonly outdatedText: string;
-}
-
-export interface Changes {
-  /** Rises with each change, so that a poll that depends on it runs at once. */
-  readonly count: number;
-  readonly dialog: View;
-  /** A button that opens the dialog. That keeps what it was opened with, so a live update cannot change its target. */
-  offer(label: string, change: () => Change, props?: Record<string, unknown>): View;
-}
-
-export function useChanges(): Changes {
-  const [{ count, open }, setState] = useState<{ count: number; open?: Change }>({ count: 0 });
-  const dialog =
-    open &&
-    h(Confirm, {
-      ...open,
-      title: `${open.action}?`,
-      change: async () => {
-        const { isChanged, remaining } = await call("act", open.input(), CHANGE_TIMEOUT_MS);
-        const text = `${plural(remaining, "job")} ${remaining === 1 ? "remains" : "remain"}. A job remains if it might repeat a step, is a saga's child, has lost its data, or has failed again. Check each, and use "Retry job" on it or its parent.`;
-        return remaining === 0 ? isChanged : Promise.reject(new Error(text));
-      },
-      onClose: () => setState({ count: count + 1 }),
-    });
-  return {
-    count,
-    dialog,
-    offer: (label, change, props) => button(label, () => setState({ count, open: change() }), props),
-  };
 }

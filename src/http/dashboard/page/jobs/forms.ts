@@ -1,23 +1,23 @@
 /**
- * The dialogs that set a queue's limits, and add jobs, schedules and messages. The machine checks what is typed.
+ * The dialogs that set a queue's limits, add jobs and messages, and add and edit schedules.
  * @module
  */
 
 import type { JobRef, QueueLimits, RunOptions } from "../../../../jobs/machine/calls.ts";
 import { BULK_STATES, type LimitKind, QUEUE_LIMITS } from "../../../../jobs/machine/controls.ts";
 import type { JobOption } from "../../../../jobs/machine/options.ts";
-import { el, elWith, userText, type View } from "../html.ts";
-import type { Change } from "./common.ts";
-
-/** `path` is the option's name, with dots for nested ones. */
-type Field = readonly [path: string, label: string, kind?: "text"];
-type Options = Record<string, unknown>;
+import type { ScheduleDetail } from "../../api.ts";
+import { type Field, formOf } from "../form.ts";
+import { formattedJson } from "../format.ts";
+import { el, userText } from "../html.ts";
+import type { Change } from "./changes.ts";
+import { scheduleHash } from "./common.ts";
 
 const LIMIT_FIELDS: Readonly<Record<LimitKind, (name: string, label: string) => Field[]>> = {
   count: (name, label) => [[name, label]],
   number: (name, label) => [[name, label]],
   fraction: (name, label) => [[name, `${label}: 0 to 1`]],
-  switch: (name, label) => [[name, `${label}: true or false`]],
+  switch: (name, label) => [[name, label, [true, false]]],
   rate: (name, label) => [
     [`${name}.limit`, `${label}: attempts`],
     [`${name}.perMs`, `${label}: per ms`],
@@ -38,7 +38,7 @@ const RUN_OPTIONS: Readonly<Record<keyof RunOptions, readonly Field[]>> = {
   attempts: [["attempts", "Attempts"]],
   backoffMs: [["backoffMs", "Backoff: ms"]],
   maxBackoffMs: [["maxBackoffMs", "Max backoff: ms"]],
-  jitter: [["jitter", "Jitter"]],
+  jitter: [["jitter", "Jitter: 0 to 1"]],
 };
 
 const JOB_OPTIONS: Readonly<Record<JobOption, readonly Field[]>> = {
@@ -53,119 +53,122 @@ const JOB_OPTIONS: Readonly<Record<JobOption, readonly Field[]>> = {
   ],
 };
 
+const DATA: Field = ["json", "Data as JSON", "json"];
+
 const SCHEDULE_OPTIONS: readonly Field[] = [
-  ["name", "Name", "text"],
   ["everyMs", "Every: ms"],
   ["cron", "Or cron", "text"],
   ["timeZone", "Time zone of cron", "text"],
-  ["overlap", "Overlap: allow or skip", "text"],
-  ["missed", "Missed: once or skip", "text"],
+  ["overlap", "Overlap", ["allow", "skip"]],
+  ["missed", "Missed", ["once", "skip"]],
   ...Object.values(RUN_OPTIONS).flat(),
+  DATA,
 ];
 
+/** The text fields that are no options of the machine. */
+type Texts = Partial<Record<"queue" | "name" | "json", string>>;
+
+function queueField(queue: string | undefined): Field[] {
+  return queue === undefined ? [["queue", "Queue", "text"]] : [];
+}
+
 export function editLimits(queue: string, limits: QueueLimits): Change {
-  const { view, read } = form(LIMITS, limits);
-  const before = read();
-  // Only edited limits are sent, so that a concurrent change of another one stays.
-  const edited = (after: Options): Options => {
-    const names = Object.keys({ ...before, ...after });
-    const changed = names.filter((name) => JSON.stringify(before[name]) !== JSON.stringify(after[name]));
-    const changes: Options = Object.fromEntries(changed.map((name) => [name, after[name] ?? null]));
-    // A state that is left out would keep its retention, so one whose fields were emptied is sent as empty.
-    const emptied = Object.keys(limits.retention ?? {}).map((state) => [state, {}]);
-    if (changes["retention"]) changes["retention"] = { ...Object.fromEntries(emptied), ...changes["retention"] };
-    return changes;
-  };
+  const form = formOf(["limits", queue], LIMITS, limits);
   return {
     action: "Set limits",
-    content: [el("p", "They apply across all workers. An empty field means no limit, or the default retention."), view],
-    input: () => ({ action: "configure", queue, limits: edited(read()) }),
+    content: el("p", "They apply across all workers. An empty field means no limit, or the default."),
+    form,
+    input() {
+      // Only edited limits are sent, so that a concurrent change of another one stays.
+      const edits = form.edits();
+      // A state that is left out would keep its retention, so one whose fields were emptied is sent as empty.
+      const emptied = Object.keys(limits.retention ?? {}).map((state) => [state, {}]);
+      if (edits["retention"]) edits["retention"] = { ...Object.fromEntries(emptied), ...edits["retention"] };
+      return { action: "configure", queue, limits: edits };
+    },
     outdatedText: "",
   };
 }
 
-export function addJob(queue: string): Change {
-  const { view, read } = form(Object.values(JOB_OPTIONS).flat(), {});
-  const data = textArea("Data as JSON", 3);
+/** Without a queue, the form asks for one. */
+export function addJob(given?: string): Change {
+  const form = formOf(["job", given ?? ""], [...queueField(given), DATA, ...Object.values(JOB_OPTIONS).flat()]);
   return {
     action: "Add job",
-    content: [data.view, view],
-    input: () => ({ action: "add", queue, json: data.read(), options: read() }),
+    content: null,
+    form,
+    input() {
+      const { queue = given ?? "", json = "", ...options }: Texts = form.read();
+      return { action: "add", queue, json, options };
+    },
     outdatedText: "The queue already has a job with this id.",
   };
 }
 
 export function addJobs(queue: string): Change {
-  const { view, read } = textArea("Jobs as JSON", 10);
+  const form = formOf(["jobs", queue], [["json", "Jobs as JSON", "json"]]);
   return {
     action: "Add jobs",
-    content: [el("p", 'Up to 1,024 jobs, such as [{"data":1,"id":"a"}]. Ids that the queue has are skipped.'), view],
-    input: () => ({ action: "addMany", queue, json: read() }),
+    content: el("p", 'Up to 1,024 jobs, such as [{"data":1,"id":"a"}]. Ids that the queue has are skipped.'),
+    form,
+    input: () => ({ action: "addMany", queue, json: "", ...form.read() }),
     outdatedText: "The list has no job that the queue lacks.",
   };
 }
 
-export function addSchedule(queue: string): Change {
-  const { view, read } = form(SCHEDULE_OPTIONS, {});
-  const data = textArea("Data as JSON", 2);
+/** Without a queue, the form asks for one. */
+export function addSchedule(given?: string): Change {
+  const form = formOf(
+    ["new schedule", given ?? ""],
+    [["name", "Name", "text"], ...queueField(given), ...SCHEDULE_OPTIONS],
+  );
   return {
     action: "Add schedule",
-    content: [view, data.view],
+    content: null,
+    form,
     input() {
-      const { name = "", ...options } = read();
-      return { action: "schedule", queue, name: name as string, json: data.read(), options };
+      const { queue = given ?? "", name = "", json = "", ...options }: Texts = form.read();
+      return { action: "schedule", queue, name, json, options };
     },
-    outdatedText: "There is a schedule of this name. Delete it first, or choose another name.",
+    outdatedText: "There is a schedule of this name. Edit that one, or choose another name.",
+    destination: () => scheduleHash(form.read()["name"] as string),
+  };
+}
+
+export function editSchedule(schedule: ScheduleDetail): Change {
+  const { name, queue, data = "" } = schedule;
+  const form = formOf(["schedule", name], SCHEDULE_OPTIONS, { ...schedule, json: formattedJson(data) ?? data });
+  return {
+    action: "Save schedule",
+    content: el("p", "This holds until a program declares ", el("b.mono", userText(name)), " again."),
+    form,
+    input() {
+      // Only edited fields are sent, so that a concurrent change of another one stays.
+      const { json, ...options } = form.edits();
+      return { action: "editSchedule", queue, name, options, json: json === null ? "" : (json as string | undefined) };
+    },
+    outdatedText: "The schedule is gone, or has another queue.",
   };
 }
 
 export function sendMessage({ queue, id }: JobRef, name: string): Change {
-  const { view, read } = textArea("Value as JSON", 3);
+  const form = formOf(["message", queue, id, name], [["json", "Value as JSON", "json"]]);
   return {
     action: "Send message",
-    content: [el("p", "The job's wait for ", el("b.mono", userText(name)), " returns this value."), view],
-    input: () => ({ action: "send", queue, id, name, json: read() }),
+    content: el("p", "The job's wait for ", el("b.mono", userText(name)), " returns this value."),
+    form,
+    input: () => ({ action: "send", queue, id, name, json: "", ...form.read() }),
     outdatedText: "Nothing was sent: the wait or the job has ended.",
   };
 }
 
-function textArea(label: string, rows: number): { readonly view: View; read(): string } {
-  let text = "";
-  const onInput = (event: Event): void => {
-    text = textOf(event).trim();
+export function pauseGroup(queue: string): Change {
+  const form = formOf(["pause", queue], [["group", "Group", "text"]]);
+  return {
+    action: "Pause group",
+    content: el("p", "The group starts no more jobs. Running jobs finish, and new ones wait."),
+    form,
+    input: () => ({ action: "pause", queue, group: "", ...form.read() }),
+    outdatedText: "This group is paused already.",
   };
-  return { view: el("label.field", label, elWith("textarea", { rows, spellcheck: false, onInput })), read: () => text };
-}
-
-function form(fields: readonly Field[], initial: object): { readonly view: View; read(): Options } {
-  const valueAt = (path: string): unknown => path.split(".").reduce((value, name) => Object(value)[name], initial);
-  const texts = new Map(fields.map(([path]) => [path, String(valueAt(path) ?? "")]));
-  const inputs = fields.map(([path, label]) => {
-    const onInput = (event: Event): void => void texts.set(path, textOf(event));
-    return el("label.field", label, elWith("input", { defaultValue: texts.get(path), spellcheck: false, onInput }));
-  });
-  const read = (): Options => {
-    const options: Options = {};
-    for (const [path, , kind] of fields) {
-      const text = texts.get(path)!;
-      // A mistyped number is sent as text and refused. `NaN` would arrive as `null`, which removes a limit.
-      const isJson = kind !== "text" && /^\s*(-?\d{1,16}|0\.\d+|true|false)\s*$/.test(text);
-      if (text.trim() !== "") setAt(options, path.split("."), isJson ? plainValueOf(text.trim()) : text);
-    }
-    return options;
-  };
-  return { view: el("div.fields", inputs), read };
-}
-
-function plainValueOf(text: string): number | boolean {
-  return text === "true" || (text !== "false" && Number(text));
-}
-
-function setAt(options: Options, [name = "", ...rest]: readonly string[], value: unknown): Options {
-  options[name] = rest.length === 0 ? value : setAt((options[name] ?? {}) as Options, rest, value);
-  return options;
-}
-
-function textOf({ target }: Event): string {
-  return (target as HTMLInputElement).value;
 }

@@ -10,7 +10,8 @@ import { call, usePoll } from "../api-client.ts";
 import { clock, duration, formattedJson } from "../format.ts";
 import { el, elWith, NONE, notice, panel, userBlock, userText, type View } from "../html.ts";
 import { table } from "../table.ts";
-import { breadcrumbs, type Change, facts, jobLink, jobPath, queueLink, stateBadge, useChanges } from "./common.ts";
+import { type Change, useChanges } from "./changes.ts";
+import { breadcrumbs, facts, filterLink, jobLink, jobPath, queueLink, reasonOf, stateBadge } from "./common.ts";
 import { Timeline } from "./timeline.ts";
 
 export function JobPage({ queue, id }: JobRef): View {
@@ -27,7 +28,7 @@ export function JobPage({ queue, id }: JobRef): View {
         "div.toolbar",
         breadcrumbs(queueLink(queue), jobLink({ queue, id })),
         job && stateBadge(job),
-        job?.reason && el("b.reason", userText(job.reason)),
+        job && el("b.reason", reasonOf(job)),
         job && actionsOf(job).map((action) => changes.offer(`${ACTIONS[action][0]}…`, () => changeOf(job, action))),
       ),
       job ? el("div.pair", factsOf(job), valuesOf(job)) : !error && el("p.empty", absent),
@@ -55,8 +56,8 @@ function factsOf(job: JobDetail): View {
     Added: clock(job.addedAt),
     [isFinished ? "Ended" : job.state === "running" ? "Started" : "Due"]: timeOf(job),
     Slot: job.slot && clock(job.slot),
-    Key: text(job.key),
-    Group: text(job.group),
+    Key: filterLink(job.queue, "key", job.key),
+    Group: filterLink(job.queue, "group", job.group),
     Priority: job.priority,
     "Time limit": job.timeLimitMs && duration(job.timeLimitMs),
     Debounce: text(job.debounceId),
@@ -107,15 +108,32 @@ const ACTIONS = {
     "Retry failed steps",
     " gets a new set of attempts, and also runs the steps again whose errors it has caught.",
   ],
+  runNow: [
+    "Try now",
+    " skips the rest of its delay, or of the backoff of its attempt or steps. Sleeps and waits stay.",
+  ],
+  remove: ["Remove job", " is deleted with its data. This frees its id, and its key if it holds that."],
   cancel: ["Cancel job", " ends once its undos have run, if it has any. A running handler is aborted."],
   stopUndoing: ["Stop undoing", " ends now, and its remaining steps are not undone."],
 } as const;
 
-function actionsOf({ state, mayWrite, isDropped, isUndoing, timeline }: JobDetail): (keyof typeof ACTIONS)[] {
-  if (!mayWrite || isDropped || state === "done") return [];
-  if (state !== "failed" && state !== "cancelled") return [isUndoing ? "stopUndoing" : "cancel"];
+function actionsOf(job: JobDetail): (keyof typeof ACTIONS)[] {
+  const { state, mayWrite, isDropped, isUndoing, timeline } = job;
+  if (!mayWrite) return [];
+  if (isDropped || state === "done") return ["remove"];
+  if (state !== "failed" && state !== "cancelled")
+    return [...(awaitsTry(job) ? (["runNow"] as const) : []), isUndoing ? "stopUndoing" : "cancel"];
   const hasCaught = timeline.slice(0, -1).some(({ kind, state }) => kind === "step" && state === "failed");
-  return hasCaught && !timeline.some(({ kind }) => kind === "undo") ? ["retry", "retrySteps"] : ["retry"];
+  return hasCaught && !timeline.some(({ kind }) => kind === "undo")
+    ? ["retry", "retrySteps", "remove"]
+    : ["retry", "remove"];
+}
+
+function awaitsTry({ state, isSuspended, awaits, timeline }: JobDetail): boolean {
+  return (
+    timeline.some((row) => row.state === "retrying" && row.until !== undefined) ||
+    (state === "delayed" && !isSuspended && awaits === undefined)
+  );
 }
 
 function changeOf({ queue, id }: JobRef, action: keyof typeof ACTIONS): Change {

@@ -1,45 +1,25 @@
 /**
- * The page of one queue: its limits, its controls and its jobs.
+ * The page of one queue: its limits, its controls, its workers and its jobs.
  * @module
  */
 
 import { h } from "preact";
-import { useState } from "preact/hooks";
-import type { JobState, QueueInfo } from "../../../../jobs/machine/calls.ts";
-import { BULK_STATES, type LimitKind, QUEUE_LIMITS } from "../../../../jobs/machine/controls.ts";
-import type { JobRow } from "../../api.ts";
+import type { QueueInfo, WorkerInfo } from "../../../../jobs/machine/calls.ts";
+import { type LimitKind, QUEUE_LIMITS } from "../../../../jobs/machine/controls.ts";
 import { call, usePoll } from "../api-client.ts";
 import { bytes, count, duration, plural } from "../format.ts";
-import { badge, el, elWith, notice, userText, type View } from "../html.ts";
-import { type Column, listing, table, usePaging, useSearchBox } from "../table.ts";
-import {
-  age,
-  breadcrumbs,
-  type Change,
-  type Changes,
-  facts,
-  jobLink,
-  noWorkerNotice,
-  optionalText,
-  queueHash,
-  queueLink,
-  STATES,
-  stateBadge,
-  useChanges,
-} from "./common.ts";
-import { addJob, addJobs, addSchedule, editLimits } from "./forms.ts";
-import { attemptOf, timeOf } from "./job.ts";
+import { badge, el, elWith, NONE, notice, panel, userName, userText, type View } from "../html.ts";
+import { type Column, listing, table, usePaging } from "../table.ts";
+import { type Change, type Changes, useChanges } from "./changes.ts";
+import { age, breadcrumbs, facts, filterLink, noWorkerNotice, queueLink } from "./common.ts";
+import { addJob, addJobs, addSchedule, editLimits, pauseGroup } from "./forms.ts";
+import { Jobs, type Selection } from "./list.ts";
 
-interface QueueProps {
-  readonly queue: string;
-  readonly state: JobState | undefined;
-}
-
-export function QueuePage(props: QueueProps): View {
-  const { queue } = props;
+export function QueuePage(selection: Selection): View {
+  const { queue } = selection;
   const changes = useChanges();
-  const { data } = usePoll("listing", changes.count, () => call("queue", { queue }));
-  const { info, mayWrite = false } = data ?? {};
+  const { data: detail } = usePoll("listing", changes.count, () => call("queue", { queue }));
+  const { info, mayWrite = false, servesTenants } = detail ?? {};
   return [
     info && noWorkerNotice(info),
     !!info?.needNewerWorker && notice("warn", `A newer worker is needed for ${plural(info.needNewerWorker, "job")}.`),
@@ -52,17 +32,18 @@ export function QueuePage(props: QueueProps): View {
         info?.isPaused && badge("warn", "paused"),
         mayWrite && [
           changes.offer(info?.isPaused ? "Resume queue…" : "Pause queue…", () => togglePause(queue, info)),
+          servesTenants && changes.offer("Pause group…", () => pauseGroup(queue)),
           changes.offer("Edit limits…", () => editLimits(queue, info?.limits ?? {})),
-        ],
-        mayWrite && changes.offer("Add job…", () => addJob(queue)),
-        mayWrite && [
+          changes.offer("Add job…", () => addJob(queue)),
           changes.offer("Add many…", () => addJobs(queue)),
           changes.offer("Add schedule…", () => addSchedule(queue)),
         ],
       ),
-      info && el("div.pair", activityOf(info), limitsOf(info)),
+      info && el("div.thirds", activityOf(info), limitsOf(info)),
     ),
-    h(Jobs, { ...props, info, changes, mayWrite }),
+    !!info?.pausedGroups && h(PausedGroups, { queue, changes, mayWrite }),
+    h(Jobs, { ...selection, detail, changes }),
+    servesTenants && !!info?.workers && h(Workers, { queue }),
     changes.dialog,
   ];
 }
@@ -94,85 +75,57 @@ function limitsOf({ limits = {} }: QueueInfo): View {
     },
     retention: () => (kept.length === 0 ? "default" : kept),
   };
-  return facts(Object.fromEntries(QUEUE_LIMITS.map(([name, [kind, label]]) => [label, views[kind](limits[name])])));
+  const rows = QUEUE_LIMITS.map(([name, [kind, label]]) => [label, views[kind](limits[name])]);
+  const half = Math.ceil(rows.length / 2);
+  return [rows.slice(0, half), rows.slice(half)].map((some) => facts(Object.fromEntries(some)));
 }
 
-function countsOf(queue: string, chosen: JobState | undefined, info: QueueInfo | undefined): View {
-  const countOf = (state: JobState): number => info?.counts[state] ?? 0;
-  const link = (state: JobState | undefined, jobs: number): View =>
-    elWith(
-      "a",
-      { href: queueHash(queue, state), "aria-current": state === chosen ? "true" : undefined },
-      `${state ?? "all"} `,
-      jobs === 0 ? "0" : badge(state === "failed" ? "bad" : "plain", count(jobs)),
-    );
-  const total = STATES.reduce((sum, state) => sum + countOf(state), 0);
-  return elWith(
-    "nav.states",
-    { "aria-label": "States" },
-    link(undefined, total),
-    STATES.map((state) => link(state, countOf(state))),
-  );
-}
-
-/** An option that no job of the page has gives its width to the data. */
-function columnsOf(rows: readonly JobRow[]): Column<JobRow>[] {
-  const option = (name: "key" | "group" | "priority", label: string, width: string): Column<JobRow>[] =>
-    rows.some((job) => job[name] !== undefined)
-      ? [{ label, style: ".mono", width, cell: (job) => optionalText(job[name]?.toString()) }]
-      : [];
-  return [
-    { label: "Id", style: ".mono", width: "15%", cell: jobLink },
-    { label: "State", width: "9.5rem", cell: stateBadge },
-    { label: "Data", style: ".mono", cell: ({ data }) => optionalText(data) },
-    ...option("key", "Key", "8%"),
-    ...option("group", "Group", "8%"),
-    ...option("priority", "Priority", "4.5rem"),
-    { label: "Attempt", style: ".number", width: "6.5rem", cell: attemptOf },
-    { label: "Time", style: ".number", width: "9rem", cell: timeOf },
-    { label: "Note", cell: (job) => optionalText(noteOf(job)) },
+function Workers({ queue }: { readonly queue: string }): View {
+  const paging = usePaging<string>("workers");
+  const wanted = { queue, after: paging.cursor };
+  const polled = usePoll("listing", wanted, () => call("workers", wanted));
+  const columns: Column<WorkerInfo>[] = [
+    { label: "Host", style: ".mono", cell: ({ host }) => (host ? userName(host) : NONE) },
+    { label: "Session", style: ".mono", width: "12rem", cell: ({ session }) => session },
+    { label: "Running", style: ".number", width: "6rem", cell: ({ running }) => count(running) },
   ];
-}
-
-function noteOf({ state, reason, progress, error }: JobRow): string | undefined {
-  if (state === "running" && progress !== undefined) return `progress ${progress}`;
-  return [reason, error].filter(Boolean).join("; ") || undefined;
-}
-
-interface ListProps extends QueueProps {
-  readonly info: QueueInfo | undefined;
-  readonly changes: Changes;
-  readonly mayWrite: boolean;
-}
-
-function Jobs({ queue, state, info, changes, mayWrite }: ListProps): View {
-  const [search, searchBox] = useSearchBox("Part of an id");
-  const [newestFirst, setNewestFirst] = useState(true);
-  const filter = { queue, state, search, newestFirst };
-  const paging = usePaging<string>(filter);
-  const wanted = { ...filter, after: paging.cursor };
-  const polled = usePoll("listing", [wanted, changes.count], () => call("jobs", wanted));
-  const order = elWith("input", {
-    type: "checkbox",
-    checked: newestFirst,
-    onChange: () => setNewestFirst(!newestFirst),
-  });
-  // During a search, "all" would seem to mean the matches.
-  const total = mayWrite && search === "" && state !== undefined && state !== "done" ? (info?.counts[state] ?? 0) : 0;
-  const verb = BULK_STATES.retryAll.some((one) => one === state) ? "Retry" : "Cancel";
-  const empty = polled.data?.next === undefined ? "No job matches." : "No match so far. Next continues the search.";
-  return elWith(
-    "section.panel",
-    { "aria-label": "Jobs" },
-    countsOf(queue, state, info),
-    el(
-      "div.toolbar",
-      searchBox,
-      el("label", order, "Newest first"),
-      total > 0 && changes.offer(`${verb} all…`, () => changeAll(verb, queue, state!, total)),
-    ),
-    listing(polled, paging, { noun: "job", empty }, (rows) => table(columnsOf(rows), rows, (job) => job.id)),
+  const words = { noun: "worker", empty: "The queue has no worker." };
+  return panel(
+    "Workers",
+    "",
+    listing(polled, paging, words, (rows) => table(columns, rows, ({ name }) => name)),
   );
+}
+
+function PausedGroups(props: { readonly queue: string; readonly changes: Changes; readonly mayWrite: boolean }): View {
+  const { queue, changes, mayWrite } = props;
+  const paging = usePaging<string>("paused groups");
+  const wanted = { queue, after: paging.cursor };
+  const polled = usePoll("listing", [wanted, changes.count], () => call("paused", wanted));
+  const columns: Column<{ readonly name: string }>[] = [
+    { label: "Group", style: ".mono", cell: ({ name }) => filterLink(queue, "group", name) },
+    {
+      label: "",
+      style: ".action",
+      width: "6.5rem",
+      cell: ({ name }) => mayWrite && changes.offer("Resume…", () => resumeGroup(queue, name), { class: "quiet" }),
+    },
+  ];
+  const words = { noun: "group", empty: "No group is paused." };
+  return panel(
+    "Paused groups",
+    "",
+    listing(polled, paging, words, (rows) => table(columns, rows, ({ name }) => name)),
+  );
+}
+
+function resumeGroup(queue: string, group: string): Change {
+  return {
+    action: "Resume group",
+    content: el("p", el("b.mono", userText(group)), " starts jobs again, unless its queue is paused."),
+    input: () => ({ action: "resume", queue, group }),
+    outdatedText: "This has been done already.",
+  };
 }
 
 function togglePause(queue: string, info: QueueInfo | undefined): Change {
@@ -184,14 +137,5 @@ function togglePause(queue: string, info: QueueInfo | undefined): Change {
     content: el("p", el("b.mono", userText(queue)), effect),
     input: () => ({ action: info?.isPaused ? "resume" : "pause", queue }),
     outdatedText: "This has been done already.",
-  };
-}
-
-function changeAll(verb: "Retry" | "Cancel", queue: string, state: JobState, total: number): Change {
-  return {
-    action: `${verb} all ${state} jobs`,
-    content: el("p", el("b.mono", userText(queue)), ` has ${plural(total, `${state} job`)} now.`),
-    input: () => ({ action: verb === "Retry" ? "retryAll" : "cancelAll", queue, state }),
-    outdatedText: "Nothing was done: the jobs have changed, or their data was dropped.",
   };
 }

@@ -11,7 +11,8 @@ import { call } from "../api-client.ts";
 import { clock, count, duration, formattedJson } from "../format.ts";
 import { badge, el, elWith, NONE, notice, panel, type Tone, userBlock, userText, type View } from "../html.ts";
 import { type Column, expander, table } from "../table.ts";
-import { type Changes, jobPath } from "./common.ts";
+import type { Changes } from "./changes.ts";
+import { jobPath } from "./common.ts";
 import { sendMessage } from "./forms.ts";
 import { timeAxis } from "./time-axis.ts";
 

@@ -1,0 +1,60 @@
+/**
+ * The buttons that change a queue, a job or a schedule, and their dialog.
+ * @module
+ */
+import { h } from "preact";
+import { useState } from "preact/hooks";
+import type { JobAction } from "../../api.ts";
+import { call } from "../api-client.ts";
+import { CHANGE_TIMEOUT_MS, Confirm } from "../confirm.ts";
+import type { Form } from "../form.ts";
+import { plural } from "../format.ts";
+import { button, type View } from "../html.ts";
+
+export interface Change {
+  /** The label of the button that confirms it. */
+  readonly action: string;
+  readonly content: View;
+  /** It is shown below the content. */
+  readonly form?: Form;
+  readonly input: () => JobAction;
+  /** Why nothing may have been changed. */
+  readonly outdatedText: string;
+  /** The address that shows what was made. */
+  readonly destination?: () => string;
+}
+
+export interface Changes {
+  /** Rises with each change, so that a poll that depends on it runs at once. */
+  readonly count: number;
+  readonly dialog: View;
+  /** A button that opens the dialog. That keeps what it was opened with, so a live update cannot change its target. */
+  offer(label: string, change: () => Change, props?: Record<string, unknown>): View;
+}
+
+export function useChanges(): Changes {
+  const [{ count, open }, setState] = useState<{ count: number; open?: Change }>({ count: 0 });
+  const dialog =
+    open &&
+    h(Confirm, {
+      ...open,
+      title: `${open.action}?`,
+      content: [open.content, open.form?.view],
+      explain: open.form?.explain,
+      change: async () => {
+        const { isChanged, remaining } = await call("act", open.input(), CHANGE_TIMEOUT_MS);
+        const text = `${plural(remaining, "job")} ${remaining === 1 ? "remains" : "remain"}. A job remains if it might repeat a step, is a saga's child, has lost its data, or has failed again. Check each, and use "Retry job" on it or its parent.`;
+        return remaining === 0 ? isChanged : Promise.reject(new Error(text));
+      },
+      onClose: (isChanged) => {
+        open.form?.discard();
+        setState({ count: count + 1 });
+        if (isChanged && open.destination) location.hash = open.destination();
+      },
+    });
+  return {
+    count,
+    dialog,
+    offer: (label, change, props) => button(label, () => setState({ count, open: change() }), props),
+  };
+}
