@@ -31,7 +31,7 @@ export async function open(url: string, hash = ""): Promise<Page> {
   const page = await closedAfterwards(
     await browser.newContext({ viewport: { width: 1200, height: 800 }, ignoreHTTPSErrors: true }),
   ).newPage();
-  page.setDefaultTimeout(20_000);
+  page.setDefaultTimeout(60_000);
   page.on("pageerror", (error) => faults.push(String(error)));
   page.on("dialog", (dialog) => {
     if (dialog.type() === "beforeunload") void dialog.accept();

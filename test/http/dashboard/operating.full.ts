@@ -53,7 +53,7 @@ inBrowser("a refused form names the field and the limit, keeps its text, and can
   await refused(page, { [data]: '{\n"to": "ada",}' }, "at line 2, column 13, expected a name in double quotes");
   await refused(page, { [data]: '{"to":"ada"}', Attempts: "1.5" }, '"Attempts" must be a whole number');
   await refused(page, { Attempts: "", Id: "taken" }, "already has a job with this id");
-  await refused(page, { Id: "new", "Delay: ms": "1.5" }, /maxWaiting|Max waiting|full/);
+  await refused(page, { Id: "new", "Delay: ms": "1.5" }, "would exceed its maxWaiting");
   await look(page, "refused");
   await jobs.configure("mail", { maxWaiting: null });
   await page.route("**/api/act", (route) => route.abort(), { times: 1 });

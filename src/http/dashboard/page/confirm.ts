@@ -37,8 +37,10 @@ export function Confirm({ title, content, action, change, outdatedText, explain,
     if (isBusy) return;
     setProgress({ step: "sending" });
     try {
-      if (await change()) dialog.current?.close("changed");
-      else setProgress({ step: "outdated", text: outdatedText });
+      if (!(await change())) setProgress({ step: "outdated", text: outdatedText });
+      // The operator may have gone to another view meanwhile.
+      else if (dialog.current === null) onClose(true);
+      else dialog.current.close("changed");
     } catch (thrown) {
       const error = thrown as CallError;
       const doubt = error.outcomeUnknown ? "The change may or may not have been made: " : "";

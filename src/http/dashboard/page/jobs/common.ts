@@ -3,7 +3,7 @@
  * @module
  */
 import { jobsWithoutWorker } from "../../../../jobs/client/describing.ts";
-import type { HeldBy, JobFilter, JobRef, JobState, QueueInfo } from "../../../../jobs/machine/calls.ts";
+import type { JobFilter, JobRef, JobState, QueueInfo } from "../../../../jobs/machine/calls.ts";
 import type { JobRow } from "../../api.ts";
 import { duration, plural } from "../format.ts";
 import { badge, el, elWith, NONE, notice, type Tone, userName, userText, type View } from "../html.ts";
@@ -25,21 +25,10 @@ export function stateBadge({ state, awaits }: Pick<JobRow, "state" | "awaits">):
   return state === "delayed" && awaits !== undefined ? badge("accent", "awaits message") : badge(TONES[state], state);
 }
 
-const OBSTACLES: Readonly<Record<HeldBy & string, string>> = {
-  paused: "its queue is paused",
-  groupPaused: "its group is paused",
-  noWorker: "no worker can run it",
-  rate: "its queue is at its rate",
-  groupRate: "its group is at its rate",
-  concurrency: "its queue is at its concurrency",
-  groupConcurrency: "its group is at its concurrency",
-  memory: "the cluster is short of memory",
-};
-
 /** Why a job waits, or where it runs. */
 export function reasonOf({ queue, heldBy, host, reason }: JobRow): View {
-  if (typeof heldBy === "object") return ["waits for job ", jobLink({ queue, id: heldBy.id }), ", which has its key"];
-  const parts = [host && `runs on ${host}`, heldBy && OBSTACLES[heldBy], !heldBy && reason].filter(Boolean);
+  if (typeof heldBy === "object") return ["waits for job ", jobLink({ queue, id: heldBy.id }), " of its key"];
+  const parts = [host && `runs on ${host}`, reason].filter(Boolean);
   return parts.length > 0 && userText(parts.join("; "));
 }
 

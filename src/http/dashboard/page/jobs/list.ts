@@ -90,14 +90,14 @@ function columnsOf(rows: readonly JobRow[]): Column<JobRow>[] {
     ...option("priority", "Priority", "4.5rem"),
     { label: "Attempt", style: ".number", width: "6.5rem", cell: attemptOf },
     { label: "Time", style: ".number.wrap", width: "9rem", cell: timeOf },
-    { label: "Note", style: ".parts", cell: noteOf },
+    { label: "Note", cell: noteOf },
   ];
 }
 
 function noteOf(job: JobRow): View {
   const detail = job.state === "running" && job.progress !== undefined ? `progress ${job.progress}` : job.error;
-  const parts = [reasonOf(job), detail && userText(detail)].filter(Boolean);
-  return parts.length === 0 ? NONE : parts.map((part) => el("span", part));
+  const reason = reasonOf(job);
+  return reason ? [el("div.wrap", reason), detail && userText(detail)] : optionalText(detail);
 }
 
 function changeAll(
