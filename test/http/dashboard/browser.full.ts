@@ -214,7 +214,7 @@ inBrowser("shows hostile names as text", async () => {
   await row(page, "WWW").waitFor({ state: "detached" });
 });
 
-for (const machine of [viewstampJobs, jobsVersion(1)]) {
+for (const machine of [viewstampJobs, jobsVersion(5)]) {
   inBrowser(`leads from the overview to a failed job and retries it, on version ${machine.version}`, async () => {
     const cluster = await Cluster.ready(["a"], { ...CALM, machines: [machine] });
     const jobs = await jobsOf(cluster);
@@ -241,7 +241,7 @@ for (const machine of [viewstampJobs, jobsVersion(1)]) {
     await page.getByRole("link", { name: "mail" }).click();
     await change(page, "Add job…");
     await page.getByText("3 jobs on page 1").waitFor();
-    assert.is(await page.getByRole("button", { name: "Pause queue…" }).count(), Number(machine.version > 1));
+    assert.is(await page.getByRole("button", { name: "Pause group…" }).count(), Number(machine.version > 5));
     await page.getByLabel("Part of an id").fill("come/a");
     await page.getByText("1 job on page 1").waitFor();
     await page.getByLabel("States").getByText("delayed").click();
@@ -329,12 +329,12 @@ inBrowser("shows a job's failures, progress and steps, and operates its queue an
   await row(page, 'progress {"packed":3').waitFor();
   await page.getByRole("button", { name: "Edit limits…" }).click();
   await jobs.configure("orders", { concurrency: 30 });
-  await page.getByLabel("Max waiting").fill("1O");
+  await page.getByLabel("Max waiting", { exact: true }).fill("1O");
   await page.locator("dialog .danger").click();
   await page.getByRole("alert").getByText('"Max waiting" must be a number').waitFor();
   await look(page, "jobs-limits");
   const edits = { "Max waiting": "", "Rate: attempts": "100", "Rate: per ms": "1000", "Keep done: jobs": "50" };
-  for (const [label, text] of Object.entries(edits)) await page.getByLabel(label).fill(text);
+  for (const [label, text] of Object.entries(edits)) await page.getByLabel(label, { exact: true }).fill(text);
   await page.locator("dialog .danger").click();
   await page.getByText("100 per 1,000 ms").waitFor();
   const limits = { concurrency: 30, rate: { limit: 100, perMs: 1000 }, retention: { done: { count: 50 } } };
