@@ -277,6 +277,12 @@ test("a caller without any right to a machine learns nothing about its schemas",
   assert.is(outcome(await client.command("kv.put", { key: 5 })), "FORBIDDEN");
 });
 
+test("a command changes the position, so the comparisons above can fail", async ({ world }) => {
+  const before = await world.node.position();
+  resultOf(await world.owner.command("kv.delete", "billing/absent"));
+  assert.not.equal(await world.node.position(), before);
+});
+
 test("the owner sees its data, so the comparisons above compare something", async ({ world }) => {
   const shown = JSON.stringify(await contents(world), (_, value) => (typeof value === "bigint" ? "token" : value));
   assert.match(shown, /confidential.*billing\/lock.*token/);
