@@ -2,6 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
+import { AGREEMENT_MS } from "../../src/rsm/calendar/agreement.ts";
 import { MARKUP, shop } from "../harness/shop.ts";
 import { Cluster } from "../http/cluster.ts";
 import { closeAll, pageUrl } from "../http/dashboard/rig.ts";
@@ -66,9 +67,11 @@ test("only the admin right shows a table, on every route", async () => {
   assert.is((await post("/v1/machines/~system/rows", ...rights)).code, "UnknownCommand");
 });
 
-test("a node warns of a clock at the first call, and status --wait still succeeds", async () => {
-  assert.is((await cli(["admin"], "call", "shop.glance")).code, 0);
-  assert.match(warnings.join(), 'command "glance" of machine "shop" called Date.now()');
+test("a handler reads the date without a warning, and status --wait succeeds", async () => {
+  const before = Date.now();
+  const { out } = await cli(["admin"], "call", "shop.glance");
+  assert.ok(Number(out) >= before - AGREEMENT_MS && Number(out) <= Date.now() + AGREEMENT_MS, out);
+  assert.not.match(warnings.join(), "glance");
   assert.is((await cli(["admin"], "status", "--wait", "--timeout-ms", "10000")).code, 0);
 });
 

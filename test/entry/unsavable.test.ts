@@ -15,12 +15,13 @@ import {
 import { downloadState } from "../../src/client/admin/backup.ts";
 import { systemEnvironment } from "../../src/setup/environment.ts";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
+import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 
 type Nested = { inner?: Nested };
 type State = { tree: Nested; count: number };
 
-const trees = defineMachine({
+const plainTrees = defineMachine({
   name: "trees",
   version: 1,
   init: (): State => ({ tree: {}, count: 0 }),
@@ -36,12 +37,30 @@ const trees = defineMachine({
   queries: { counted: query(v.undefined(), (state: State) => state.count) },
 });
 
+/** Only a machine that saves itself can reach such a state. */
+const trees = defineMachine({
+  ...plainTrees,
+  snapshot: (state: State) => [{ ...state }].values(),
+  restore: () => {
+    const state: State = { tree: {}, count: 0 };
+    return { chunk: (saved) => void Object.assign(state, saved), finish: () => state };
+  },
+});
+
 function work(ms: number): void {
   const began = performance.now();
   while (performance.now() - began < ms);
 }
 
 const TEXT = "x".repeat(1000);
+
+test("a plain state refuses the command that would make it too deep for a snapshot", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: plainTrees, snapshotEveryBytes: 4096 });
+  const client = await cluster.connect();
+  assert.match((await rejection(client.grow(200), "MachineFailed")).message, "more than 128 levels");
+  for (let i = 0; i < 20; i++) await client.count(TEXT);
+  assert.is((await cluster.status("a")).trouble, "");
+});
 
 test("a state that cannot be encoded stops no replica: the log is kept, status says so, and all of it comes back", async () => {
   const told: string[] = [];

@@ -14,5 +14,5 @@ export const shop = defineMachine({
       [MARKUP, { text: MARKUP }],
     ]),
   }),
-  commands: { glance: command(v.undefined(), () => void Date.now()) },
+  commands: { glance: command(v.undefined(), () => Date.now()) },
 });

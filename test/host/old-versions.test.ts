@@ -72,13 +72,15 @@ test("a migrate runs once although a hotfix has taken its version's number", asy
   }
 });
 
-test("an inherited previous works, and draws one warning at each start", async () => {
+test("an inherited previous is refused, and the definition that the error asks for migrates once", async () => {
+  assert.throws(
+    () => defineMachine({ ...inCents, version: 3 }),
+    /version 3 of machine "counter" spreads version 2 .*Set previous to the version before.*previous: undefined/,
+  );
   const data = await fiveEuros();
-  for (let start = 0; start < 2; start++) {
-    const { count, warnings } = await run(data, defineMachine({ ...inCents, version: 3 }));
-    assert.equal([count, warnings.length], [500, 1]);
-    assert.match(warnings[0], /version 3 of machine "counter" spreads version 2 .*previous: undefined/);
-  }
+  const mended = defineMachine({ ...inCents, version: 3, previous: inCents });
+  for (let start = 0; start < 2; start++)
+    assert.equal(await run(data, mended), { count: 500, warnings: [], notes: [] });
 });
 
 test("each start and status say so exactly if a held version makes every call fail", async () => {

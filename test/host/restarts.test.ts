@@ -63,14 +63,22 @@ test("a close leaves nothing to replay while another client keeps writing", asyn
 
 test("a state that cannot be saved is reported and replayed, and a state that has diverged is not saved", async () => {
   const commands = { add: command(v.number(), (state, sum) => void Object.assign(state, { sum, odd: () => {} })) };
-  const options = { data: newDirectory(), machines: [tally(1, { commands })], closeMs: 5000 };
+  // Only a machine that saves itself can store a function.
+  const saving = {
+    snapshot: (state) => [{ ...state }].values(),
+    restore: () => {
+      const state = {};
+      return { chunk: (saved) => void Object.assign(state, saved), finish: () => state };
+    },
+  };
+  const options = { data: newDirectory(), machines: [tally(1, { ...saving, commands })], closeMs: 5000 };
   const app = await opened(options);
   await app.machines.tally.add(7);
   await closeAll();
   assert.is(app.events.filter(({ text }) => /could not be saved before stopping/.test(text)).length, 1);
   const edited = opened({
     ...options,
-    machines: [tally(1, { commands: { add: command(v.number(), () => 1) } })],
+    machines: [tally(1, { ...saving, commands: { add: command(v.number(), () => 1) } })],
   });
   await rejection(edited, "Diverged");
   assert.is(await (await opened(options)).machines.tally.sum(), 7);
