@@ -82,11 +82,12 @@ reports("lists as problems only what needs an operator's attention", () => {
 });
 
 reports("has a headline, the anomalies, and a line for each node", () => {
-  const lines = reportLines(reportOf([answer("a", {}), answer("b", { role: "primary" }), silent]), plain);
+  const nodes = [answer("a", { release: "0.13.0" }), answer("b", { role: "primary" }), silent];
+  const lines = reportLines(reportOf(nodes), plain);
   assert.is(lines[0], "view 4: members a b, primary b, serving");
   assert.is(lines[1], "absent but still counted for majorities: c");
   assert.is(lines[2], "barred: d");
-  assert.match(lines[5]!, /^a +backup +active +4 +4\.90 +89 +88 +2 +<0\.3\.0 +node 20\.20\.2 +ws:\/\/a:1$/);
+  assert.match(lines[5]!, /^a +backup +active +4 +4\.90 +89 +88 +2 +0\.13\.0 +node 20\.20\.2 +ws:\/\/a:1$/);
   assert.match(lines[7]!, /^c +- .* unreachable +ws:\/\/c:1$/);
   assert.is(lines[8], "c: ws://c:1: connect ECONNREFUSED", "why it cannot be reached");
 });

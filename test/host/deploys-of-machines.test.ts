@@ -7,8 +7,11 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, open, Table } from "../../mod.ts";
 import { parseArguments, sourceOf } from "../../src/cli/arguments.ts";
+import { commands } from "../../src/cli/command-list.ts";
 import { serve } from "../../src/cli/commands/serve.ts";
+import { runCli } from "../../src/cli/run.ts";
 import { readSettings } from "../../src/setup/settings.ts";
+import { recordingTerminal } from "../cli/recording-terminal.ts";
 import { until } from "../harness/until.ts";
 import { root } from "../runtimes.ts";
 
@@ -71,7 +74,7 @@ test("the start of a wait is stored in the directory, and the old build still op
   assert.is(await run([counter], (app) => app.machines.counter.add("y")), 2);
 });
 
-test("serve takes the wait from a flag, a variable or a config file", () => {
+test("serve takes the wait from a flag, a variable or a config file", async () => {
   const waitOf = (flags, variables = {}) =>
     readSettings(sourceOf(parseArguments(["--id=a", "--cluster=a=ws://127.0.0.1:1", ...flags], serve, variables)))
       .upgradeAfterMs;
@@ -82,7 +85,10 @@ test("serve takes the wait from a flag, a variable or a config file", () => {
     assert.is(waitOf([`--upgrade-after=${given}`]), Number(given));
     assert.is(waitOf([], { VIEWSTAMP_UPGRADE_AFTER: String(given) }), Number(given));
   }
-  assert.throws(() => waitOf(["--upgrade-after=1d"]), /--upgrade-after must be a number/);
+  const { terminal, messages } = recordingTerminal();
+  const flags = ["--id=a", "--cluster=a=ws://127.0.0.1:1", `--data=${join(data, "refused")}`, "--upgrade-after=1d"];
+  assert.is(await runCli(["serve", ...flags], commands, terminal, {}), 2);
+  assert.match(messages.join(), /--upgrade-after must be Infinity or a whole number.*"1d"/);
 });
 
 test.run();

@@ -61,7 +61,8 @@ for (const scheme of ["ws", "wss"]) {
   type Limits = Partial<HandshakeLimits> & ListenOptions & { idleTimeoutMs?: number };
   const start = ({ idleTimeoutMs, ...limits }: Limits, fetch: ListenOptions["fetch"] = mirror) => {
     const handshake = { maxBytes: 1024, timeoutMs: 60_000, maxPending: 100, ...limits };
-    return listen(webSocket({ tls, idleTimeoutMs }), `${scheme}://127.0.0.1:0`, echo, { ...limits, handshake, fetch });
+    const server = webSocket({ ...(scheme === "wss" && { tls }), idleTimeoutMs });
+    return listen(server, `${scheme}://127.0.0.1:0`, echo, { ...limits, handshake, fetch });
   };
   const origin = `${scheme.replace("ws", "http")}://node`;
 
