@@ -1,7 +1,7 @@
 /**
  * Keeps a user's machine unchanged when a release adds a version to a built-in machine that it borrows from, as in
  * `previous: kv` or `...kv.commands`. The user's version number does not change with the release, so its behaviour and
- * snapshot format must not either (docs/reference/machine-details.md).
+ * snapshot format must not either (docs/guides/state-machines.md).
  * @module
  */
 

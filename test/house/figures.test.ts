@@ -50,7 +50,6 @@ const CLAIMS = {
     says`${src("channels/outbox")("MAX_WAITING_BYTES")} of messages already wait`,
     says`at most ${kv("MAX_VALUE_BYTES") / 2} characters of JSON, or ${kv("MAX_VALUE_BYTES")} of bytes`,
   ],
-  "reference/machine-checks": [says`at most ${src("replica/checks/state-flaws")("MAX_EXAMINED_VALUES")} values`],
   "reference/open": [
     says`| dataWaitMs | ${src("host/settings")("DATA_WAIT_MS")} |`,
     says`| graceMs | ${src("client/shutdown")("DEFAULT_GRACE_MS")} |`,
@@ -240,6 +239,7 @@ const CLAIMS = {
     says`at most ${values("STATE_DEPTH")} levels deep`,
     says`may add ${src("machine/job-outbox")("MAX_JOBS_PER_STEP")} jobs or ${src("machine/job-outbox")("MAX_JOB_BYTES_PER_STEP")}.`,
     says`queues have ${src("machine/job-outbox")("MAX_BACKLOG_BYTES")} of unfinished`,
+    says`at most ${src("replica/checks/state-flaws")("MAX_EXAMINED_VALUES")} values`,
   ],
   "operations/security": [
     says`Token of at most ${src("auth/credentials")("MAX_CREDENTIAL_LENGTH")} characters`,
