@@ -9,13 +9,13 @@ const PAGES = {
   workflow: "job-steps",
   "durable execution": "job-steps",
   saga: "job-sagas",
-  "dead letter": "job-retries",
+  "dead letter": "jobs",
   "graceful shutdown": "shutdown",
   "grace period": "shutdown",
   drain: "shutdown",
   failover: "concepts",
   handover: "concepts",
-  idempotency: "job-retries",
+  idempotency: "jobs",
   transaction: "kv",
 };
 

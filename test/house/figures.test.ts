@@ -202,7 +202,7 @@ const CLAIMS = {
     says`maxSubscriptions (${core.maxSubscriptions})`,
     says`started over ${src("kv/client/watch")("MAX_SNAPSHOT_ATTEMPTS")} times`,
   ],
-  "guides/job-retries": [
+  "guides/jobs": [
     says`each failure, up to ${jobs("MAX_DOUBLED_BACKOFF_MS")}.`,
     says`a job has ${jobs("DEFAULT_ATTEMPTS")} attempts, and the first wait is ${jobs("DEFAULT_BACKOFF_MS")}.`,
     says`after sessionTtlMs (${clientDefault("sessionTtlMs")})`,

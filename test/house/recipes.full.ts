@@ -24,19 +24,7 @@ import { samplesIn } from "./samples.ts";
 import { readFile } from "./source.ts";
 
 const OUTAGE_MS = 95_000;
-const PAGES = [
-  "locks",
-  "lock-cache",
-  "elections",
-  "run-once",
-  "single-flight",
-  "migrating",
-  "jobs",
-  "state-machines",
-  "kv",
-  "watch",
-  "adapters",
-];
+const PAGES = ["locks", "elections", "migrating", "jobs", "state-machines", "kv", "watch", "adapters"];
 /** What each long-lived recipe must print once the cluster is back. The others must run to their end. */
 const AFTER_OUTAGE = {
   'elect("scheduler")': /leading[\s\S]*scheduler on host 5|scheduler on host 5[\s\S]*leading/,
