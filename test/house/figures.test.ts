@@ -208,11 +208,11 @@ const CLAIMS = {
     says`after sessionTtlMs (${clientDefault("sessionTtlMs")})`,
   ],
   "guides/job-sagas": [says`is tried | ${jobs("DEFAULT_UNDO_ATTEMPTS")}, which`],
-  "guides/job-order": [says`a worker runs ${src("jobs/client/client")("concurrency")} job at`],
   "guides/job-schedules": [says`interval of at least ${jobs("MIN_EVERY_MS")}.`],
   "guides/job-management": [
     says`at most ${jobs("RETAINED_JOBS")} done jobs. Their data, results and steps may take ${jobs("RETAINED_BYTES")}.`,
     says`kept for at most ${RETAINED_MS.done}, and failed jobs for ${RETAINED_MS.failed}.`,
+    says`a worker runs ${src("jobs/client/client")("concurrency")} job at`,
   ],
   "guides/elections": [
     says`after ${src("locks/recipes/election")("WARN_AFTER_MS")} of such a term`,

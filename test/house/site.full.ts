@@ -42,7 +42,7 @@ test("no page is wider than a phone or a laptop", async () => {
     for (const path of [
       "index",
       "docs/concepts",
-      "docs/guides/job-order",
+      "docs/guides/job-management",
       "docs/reference/options",
       "api/index",
       "api/viewstamp/functions/open",
