@@ -1,5 +1,6 @@
 /**
- * The system machine's `commit` as it is logged, and its refusals (docs/internals/commit.md).
+ * The system machine's `commit` as it is logged, and its refusals
+ * (docs/internals/lock-protocol.md#commits-across-machines).
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * Executes the system machine's `commit` (docs/internals/commit.md). Its replies are part of the format.
+ * Executes the system machine's `commit` (docs/internals/lock-protocol.md#commits-across-machines). Its replies are
+ * part of the format.
  * @module
  */
 import * as v from "valibot";

@@ -1,6 +1,6 @@
 /**
  * The calls with which a node acts for its HTTP callers. They are calls of the system machine, so they and their
- * replies are part of the format (docs/internals/http-gateway.md).
+ * replies are part of the format (docs/internals/messages.md#the-http-gateway).
  * @module
  */
 import * as v from "valibot";

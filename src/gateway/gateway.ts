@@ -1,6 +1,6 @@
 /**
  * The part of the system machine that serves the HTTP API. Unlike a user's machine it calls other machines and sees
- * their notices, so it sits in front of them (docs/internals/http-gateway.md).
+ * their notices, so it sits in front of them (docs/internals/messages.md#the-http-gateway).
  * @module
  */
 import * as v from "valibot";

@@ -1,5 +1,5 @@
 /**
- * What one log entry does to leases and idempotency keys (docs/internals/http-gateway.md).
+ * What one log entry does to leases and idempotency keys (docs/internals/messages.md#the-http-gateway).
  * @module
  */
 

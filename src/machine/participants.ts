@@ -1,5 +1,6 @@
 /**
- * How the built-in machines take part in a log entry that changes several machines (docs/internals/commit.md).
+ * How the built-in machines take part in a log entry that changes several machines
+ * (docs/internals/lock-protocol.md#commits-across-machines).
  * @module
  */
 

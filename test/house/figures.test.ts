@@ -64,7 +64,7 @@ const CLAIMS = {
     says`takes at most ${src("rsm/snapshots/pause-saves")("MAX_STATE_BYTES")}.`,
     says`must leave ${src("storage/file/spare-files")("SPARE_RESERVE_BYTES")} of`,
   ],
-  "internals/subscriptions": [
+  "internals/messages": [
     says`at most ${kvPins("MAX_PINS")} pins, with up to ${kvPins("MAX_PINNED_BYTES")} of old values in total. A pin expires after ${kvPins("PIN_IDLE_MS")} without`,
   ],
   "internals/view-change": [says`never exceeds ${src("client/connection/dial-timer")("OUTAGE_MAX_MS")}.`],

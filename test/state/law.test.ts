@@ -1,4 +1,4 @@
-// The law of the built-in machines, on fixed seeds (docs/internals/state-law.md).
+// The law of the built-in machines, on fixed seeds (docs/internals/contributing.md#the-state-law).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { buildOf } from "./build.ts";

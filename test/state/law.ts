@@ -1,5 +1,5 @@
-// A machine's state is its snapshot (docs/internals/state-law.md). A replica executes a log beside a twin, which is
-// again and again restored from the replica's snapshot.
+// A machine's state is its snapshot (docs/internals/contributing.md#the-state-law). A replica executes a log beside a
+// twin, which is again and again restored from the replica's snapshot.
 import { tryDecodeCall } from "../../src/machine/interceptor.ts";
 import { decodeReply } from "../../src/protocol/calls.ts";
 import { Random } from "../../src/simulator/world/random.ts";

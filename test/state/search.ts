@@ -1,4 +1,4 @@
-// `npm run state`: searches for violations of the law. docs/internals/state-law.md lists the options.
+// `npm run state`: searches for violations of the law. docs/internals/contributing.md#the-state-law lists the options.
 import { randomInt } from "node:crypto";
 import { parseArgs } from "node:util";
 import { extractRelease, type ReleaseName } from "../compat/release.ts";

@@ -1,6 +1,6 @@
 /**
  * Reads the events of watch streams from the cluster. Streams at the same position of one prefix share the read, the
- * batch and its encoding (docs/internals/http-gateway.md).
+ * batch and its encoding (docs/internals/messages.md#the-http-gateway).
  * @module
  */
 import type { ClientCore } from "../../client/contract.ts";

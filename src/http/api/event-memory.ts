@@ -1,6 +1,6 @@
 /**
  * Bounds the memory of the events that a node's watch streams are collecting or sending
- * (docs/internals/http-gateway.md).
+ * (docs/internals/messages.md#the-http-gateway).
  * @module
  */
 import { HEAP_SHARES } from "../../protocol/heap-shares.ts";

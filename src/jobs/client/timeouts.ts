@@ -1,5 +1,5 @@
 /**
- * How long a worker waits for a handler (docs/internals/journal.md).
+ * How long a worker waits for a handler (docs/internals/jobs.md#the-journal).
  * @module
  */
 export const TIMEOUTS = {

@@ -1,5 +1,6 @@
 /**
- * The row of a job that is being undone, or has been (docs/internals/undo.md). The callers write these rows.
+ * The row of a job that is being undone, or has been (docs/internals/jobs.md#undoing-a-job). The callers write these
+ * rows.
  * @module
  */
 

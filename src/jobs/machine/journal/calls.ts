@@ -1,5 +1,5 @@
 /**
- * A job's journal as its worker sees it, from version 3 (docs/internals/journal.md).
+ * A job's journal as its worker sees it, from version 3 (docs/internals/jobs.md#the-journal).
  * @module
  */
 import type { AddInput, JobRef } from "../calls.ts";

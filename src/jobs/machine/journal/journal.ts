@@ -1,5 +1,5 @@
 /**
- * A job's journal: how each step, wait and child ended, and in which order (docs/internals/journal.md).
+ * A job's journal: how each step, wait and child ended, and in which order (docs/internals/jobs.md#the-journal).
  * @module
  */
 import { decodeFirstItems, decodeValue, encodeShortLived } from "../../../protocol/codec/values.ts";

@@ -1,5 +1,5 @@
 /**
- * The steps and children of a job that no undo covers (docs/internals/undo.md).
+ * The steps and children of a job that no undo covers (docs/internals/jobs.md#undoing-a-job).
  * @module
  */
 import type { Execution, Reading } from "../execution.ts";

@@ -1,5 +1,5 @@
 /**
- * The state of each call's undo, as notes in the journal (docs/internals/undo.md).
+ * The state of each call's undo, as notes in the journal (docs/internals/jobs.md#undoing-a-job).
  * @module
  */
 import { hasUndosLeft, type Job, type Undos } from "../state/rows.ts";

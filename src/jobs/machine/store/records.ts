@@ -1,7 +1,8 @@
 /**
- * Holds byte strings outside the heap (docs/internals/job-store.md). They are appended to segments. While a snapshot
- * may read a segment only the last byte of a record can change there, so the snapshot remembers just the addresses and
- * those bytes. Handles and addresses differ between replicas: no answer, account or snapshot may depend on them.
+ * Holds byte strings outside the heap (docs/internals/jobs.md#the-job-store). They are appended to segments. While a
+ * snapshot may read a segment only the last byte of a record can change there, so the snapshot remembers just the
+ * addresses and those bytes. Handles and addresses differ between replicas: no answer, account or snapshot may depend
+ * on them.
  * @module
  */
 import { putU32, u32At } from "../../../protocol/codec/bytes.ts";
