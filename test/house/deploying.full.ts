@@ -193,7 +193,7 @@ needing(
   await paste("A restore");
   await bothClientsCount();
   assert.equal(await members(), ["a", "b", "d"]);
-  await paste("Next");
+  await paste("Cleaning up");
   assert.equal([...sections.keys()], []);
 
   const counts = counted();

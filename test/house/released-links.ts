@@ -1,4 +1,5 @@
-// Installed releases print these links for as long as they run, so add to this list and never remove from it.
+// The links that messages print. They lead into the manual that is packed with the code, so move both together.
+// A link that a machine stores, such as the one to `job-versions.md`, can change only with the machine's version.
 
 /** An error's `help` ends with its code in lower case. */
 const ERROR_CODES = `
@@ -11,7 +12,7 @@ const ERROR_CODES = `
 export const RELEASED_LINKS: Record<string, readonly string[]> = {
   "docs/guides/frameworks.md": ["reload", "external", "machinesUrl"],
   "docs/guides/job-versions.md#continue-in-a-new-job": [],
-  "docs/operations/divergence.md": ["before-edit", "--force --machine"],
+  "docs/operations/disaster-recovery.md": ["before-edit", "--force --machine"],
   "docs/operations/growing.md": ["WrongCluster", "members remove", "recover"],
   "docs/operations/security.md": ["viewstamp secret", "--allow-anonymous"],
   "docs/operations/troubleshooting.md#two-holders-have-the-same-lock": ["different clusters"],

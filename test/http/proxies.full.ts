@@ -24,9 +24,8 @@ import { authority } from "../transports/certificates.ts";
 const OUTAGE_MS = 30_000;
 const CALL_MS = 150_000;
 
-const manual = readFileSync(join(root, "docs/operations/proxies.md"), "utf8");
+const manual = readFileSync(join(root, "docs/operations/deploying.md"), "utf8");
 const block = (language: string) => new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, "ms").exec(manual)![1]!;
-const deploying = readFileSync(join(root, "docs/operations/deploying.md"), "utf8");
 const ca = authority();
 const secret = generateSecret();
 const credentialFor = (ttlMs?: number) => issueCredential({ secret, subject: "app", rights: ["kv:write:*"], ttlMs });
@@ -53,7 +52,7 @@ const allReady = () =>
 
 /** The configuration of "Deploying", changed as "Behind a proxy" says for nodes without TLS and for its page. */
 function nginxConfig(port: number, pem: string): string {
-  const [, printed] = /^cat > nginx\.conf <<'EOF'\n(.*?)^EOF$/ms.exec(deploying)!;
+  const [, printed] = /^cat > nginx\.conf <<'EOF'\n(.*?)^EOF$/ms.exec(manual)!;
   const [, cookieHeader] = /`(proxy_set_header Authorization .*?)`/.exec(manual)!;
   fileWith("servers.conf", ports.map((node) => `server 127.0.0.1:${node} fail_timeout=2s;`).join("\n"));
   const config = printed!
