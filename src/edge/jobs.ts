@@ -6,6 +6,7 @@ import type { CallOptions } from "../client/contract.ts";
 import {
   allPages,
   changeAll,
+  checkFilter,
   FILTER_FIELDS,
   LIST_FIELDS,
   listJobs,
@@ -41,12 +42,14 @@ export function jobCalls(settings: Settings): EdgeApp["jobs"] {
     return send(name, { ...more, ...input, ...(at instanceof Date && { at: at.getTime() }) }) as Promise<never>;
   };
   const pausing = (name: "pause" | "resume") => async (queue: string, options?: JobFilter & CallOptions) => {
-    const [send, { group }] = split(name, ["group"], options);
-    return setPaused(send, name, queue, group);
+    const [send, filter] = split(name, ["group"], options);
+    checkFilter(filter);
+    return setPaused(send, name, queue, filter.group);
   };
   const changing =
     (name: "retryAll" | "cancelAll") => async (queue: string, state: JobState, options?: JobFilter & CallOptions) => {
       const [send, filter] = split(name, FILTER_FIELDS, options);
+      checkFilter(filter);
       return changeAll(send, name, { ...filter, queue, state });
     };
   return {

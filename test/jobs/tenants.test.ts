@@ -81,6 +81,9 @@ test("bad options are refused, and change nothing", async () => {
   assert.is(await codeOf(jobs.pause("q", { key: "k" })), "InvalidOptions");
   assert.is(await codeOf(jobs.cancelAll("q", "waiting", { tenant: "a" })), "InvalidOptions");
   assert.is(await codeOf(jobs.cancelAll("q", "waiting", { group: null })), "InvalidInput");
+  assert.is(await codeOf(jobs.cancelAll("q", "waiting", { group: undefined })), "InvalidOptions");
+  assert.is(await codeOf(jobs.retryAll("q", "failed", { group: "a", key: undefined })), "InvalidOptions");
+  assert.is(await codeOf(jobs.pause("q", { group: undefined })), "InvalidOptions");
   assert.equal(await jobs.queues(), []);
 });
 

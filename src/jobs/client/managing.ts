@@ -2,6 +2,7 @@
  * The calls that take several commands or pages, for `JobClient` and the edge client.
  * @module
  */
+import { invalidOption } from "../../protocol/option-checks.ts";
 import { printable } from "../../util/printable.ts";
 import type { JobCounts, JobFilter, JobPage, JobState, ListInput, NamePage, NamePageInput } from "../machine/calls.ts";
 import type { MatchingReply } from "../machine/control-calls.ts";
@@ -16,6 +17,13 @@ const MATCHING = { retryAll: "retryMatching", cancelAll: "cancelMatching" } as c
 
 export const FILTER_FIELDS: readonly string[] = ["group", "key"];
 export const LIST_FIELDS: readonly string[] = ["state", "after", "limit", "newestFirst", "search", ...FILTER_FIELDS];
+
+/** A tenant that was not found must not stand for the whole queue. */
+export function checkFilter(filter: JobFilter): void {
+  for (const name of FILTER_FIELDS)
+    if (name in filter && filter[name as "key"] === undefined)
+      throw invalidOption(name, `${name} is undefined; leave it out to select the whole queue`);
+}
 
 export function setPaused(send: Send, command: "pause" | "resume", queue: string, group?: string): Promise<boolean> {
   return (group === undefined ? send(command, queue) : send(`${command}Group`, { queue, group })) as Promise<boolean>;
