@@ -19,6 +19,14 @@ function take(replica: Replica) {
 const step = (replica: Replica, { id, token }: Loose) =>
   replica.run("journal", { queue, id, token, from: 0, records: [{ kind: "step", name: "s", value: 1 }] });
 
+const STEP_BACKOFF = { kind: "step", name: "s", error: "down", waitMs: 60_000 };
+
+function suspend(replica: Replica, { id, token }: Loose, ...records: object[]) {
+  replica.run("journal", { queue, id, token, from: 0, records });
+  const next = { type: "suspend", seen: records.length, isUnsure: false };
+  replica.work(A, 0, [{ id, token, ok: false, next }], WORKER);
+}
+
 test("new data runs afresh and without a backoff, in generated series", () => {
   for (let seed = 1; seed <= 200; seed++) {
     const random = new SeededRandom(seed);
@@ -30,8 +38,10 @@ test("new data runs afresh and without a backoff, in generated series", () => {
     for (let turn = 0; turn < 40; turn++) {
       if (random.next() < 0.4) save(replica, ++newest, options);
       else if (running !== undefined) {
-        if (random.next() < 0.4) step(replica, running);
-        replica.work(A, 0, [random.next() < 0.7 ? failed(running) : done(running)], WORKER);
+        const how = random.next();
+        if (how < 0.3) step(replica, running);
+        if (how > 0.7) suspend(replica, running, STEP_BACKOFF);
+        else replica.work(A, 0, [random.next() < 0.7 ? failed(running) : done(running)], WORKER);
         running = undefined;
       } else {
         running = take(replica);
@@ -57,5 +67,26 @@ for (const hasSteps of [false, true])
     assert.is(save(replica, "good").added, hasSteps);
     assert.is(replica.stateOf(id), hasSteps ? "cancelled" : "delayed");
   });
+
+test("new data leaves a job alone that also waits for something other than a retry", () => {
+  const replica = new Replica();
+  const { id } = save(replica, "old");
+  const job = take(replica);
+  save(replica, "during the run");
+  suspend(replica, job, STEP_BACKOFF, { kind: "sleep", name: "rest", waitMs: 60_000 });
+  save(replica, "after it");
+  assert.is(replica.stateOf(id), "delayed");
+});
+
+test("data that replaces a job in its backoff does not overtake the later jobs of its key", () => {
+  const replica = new Replica();
+  save(replica, "broken", { key: "k" });
+  replica.work(A, 0, [failed(take(replica))], WORKER);
+  replica.run("add", { queue, data: "delete", key: "k" });
+  save(replica, "good", { key: "k" });
+  const first = take(replica);
+  replica.work(A, 0, [done(first)], WORKER);
+  assert.equal([first.data, take(replica).data], ["delete", "good"]);
+});
 
 test.run();

@@ -4,6 +4,7 @@
  */
 import type { AddInput, Debounce } from "./calls.ts";
 import type { Execution } from "./execution.ts";
+import { Journal } from "./journal/journal.ts";
 import { cancel, stateAt } from "./lifecycle.ts";
 import { DEBOUNCE_CAP_FACTOR } from "./limits.ts";
 import { withoutDiagnostics } from "./quota/costs.ts";
@@ -25,8 +26,12 @@ export function mergeData(execution: Execution, input: AddInput, data: Encoded, 
   const { tables, date } = execution;
   const { queue, debounce, buffers, trace } = input;
   const stale = jobInBackoff(tables, input);
-  // Recorded steps belong to the old data.
-  const isReused = stale !== undefined && !hasBegun(stale) && pendingJob(tables, queue, debounce!.id) === undefined;
+  // Recorded steps belong to the old data, and the new data must not overtake the jobs that wait for the key.
+  const isReused =
+    stale !== undefined &&
+    !hasBegun(stale) &&
+    isLastOfKey(tables, stale) &&
+    pendingJob(tables, queue, debounce!.id) === undefined;
   if (stale !== undefined && !isReused) cancel(execution, stale);
   const job = isReused ? unstarted(execution, stale, debounce!) : pendingJob(tables, queue, debounce!.id);
   if (job === undefined) return undefined;
@@ -35,15 +40,28 @@ export function mergeData(execution: Execution, input: AddInput, data: Encoded, 
   return tables.writeJob({ ...job, data, at, state, extras: withExtras(job.extras, { buffers, trace }) }).id;
 }
 
-/** For a job that begins a backoff. Data that came during its attempt must not wait for that. */
+/** For a job that is suspended or begins a backoff. Data that came during its attempt must not wait for a retry. */
 export function cancelIfSuperseded(execution: Execution, job: Job): void {
   const { debounceId } = job.extras;
   if (!execution.rules.replacesInBackoff || debounceId === undefined || job.state !== "delayed") return;
+  if (job.extras.suspension?.token !== undefined && !awaitsOnlyTries(execution.tables, job)) return;
   if (pendingJob(execution.tables, job.queue, debounceId) !== undefined) cancel(execution, job);
 }
 
 function pendingJob(tables: Tables, queue: string, debounceId: string): Job | undefined {
   return tables.queues.get(queue)?.debounced.get(debounceId);
+}
+
+function isLastOfKey(tables: Tables, job: Job): boolean {
+  const key = keyOf(job)!;
+  const next = tables.queueOf(job).keyed.firstJob({ key, order: job.order + 1 });
+  return next === undefined || keyOf(next) !== key;
+}
+
+/** Whether a suspended job waits for nothing but the next tries of its steps. */
+function awaitsOnlyTries(tables: Tables, job: Job): boolean {
+  const open = job.extras.waits?.open ?? 0;
+  return open > 0 && new Journal(tables, job).stepsInBackoff === open;
 }
 
 /** A job that has had an attempt is the first of its key. */
@@ -52,8 +70,8 @@ function jobInBackoff(tables: Tables, { queue, key, debounce }: AddInput): Job |
   const job = tables.queues.get(queue)?.firstOfKey(keyOf({ key, extras: { debounceId: debounce!.id } }));
   if (job === undefined || job.extras.debounceId !== debounce!.id) return undefined;
   const isSuspended = (job.extras.suspension?.token ?? job.extras.awaits) !== undefined;
-  const isBetweenAttempts = job.attempt > 0 && job.holder === undefined && !isFinished(job.state);
-  return isBetweenAttempts && !isSuspended && !isUndoing(job) ? job : undefined;
+  if (job.holder !== undefined || isFinished(job.state) || isUndoing(job)) return undefined;
+  return (isSuspended ? awaitsOnlyTries(tables, job) : job.attempt > 0) ? job : undefined;
 }
 
 /** The job with all its attempts. Other data is another request, so it also gets a new idempotency key. */

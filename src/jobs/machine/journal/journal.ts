@@ -184,6 +184,10 @@ export class Journal {
     return new Map(this.#decodedTimers().map(([until, index]) => [index, until]));
   }
 
+  get stepsInBackoff(): number {
+    return this.#decodedTimers().filter(([, index]) => this.head(index).kind === "step").length;
+  }
+
   /** Lets the backoff of every step end at this date. Returns false if no step is in one. */
   moveTries(at: number): boolean {
     const timers = this.#decodedTimers();

@@ -35,7 +35,7 @@ export function suspend(
   job: Job,
   released: Job,
   { seen, awaits, isUnsure, lacksRoom }: Suspend,
-): void {
+): Job {
   const { tables, date } = execution;
   const { journal, waits, suspension: previous } = job.extras;
   // A wait has ended while the report was on its way.
@@ -46,7 +46,7 @@ export function suspend(
   const at = isBehind ? date : Math.min(waits?.dueAt ?? Infinity, recheckAt, retryAt);
   const wasClosed = previous?.seen === seen ? previous.wasClosed : undefined;
   const suspension = { seen, token: holderOf(job).token, ...defined({ awaits, wasClosed }) };
-  tables.writeJob(dueAt(execution, { ...released, extras: withExtras(released.extras, { suspension }) }, at));
+  return tables.writeJob(dueAt(execution, { ...released, extras: withExtras(released.extras, { suspension }) }, at));
 }
 
 /** Only the primary knows whether there is free quota for a child, so the parent must run to ask. */
