@@ -1,4 +1,4 @@
-// The recipes of the guides to channels and adapters, as printed, on the tarball and with the real libraries. Each of
+// The recipes of examples/libraries.md, as printed, on the tarball and with the real libraries. Each of
 // the programs in recipes/ uses them in a user's project.
 import { cpSync } from "node:fs";
 import { join } from "node:path";
@@ -15,8 +15,8 @@ project.installPackage(...libraries, "socket.io@4.8", "socket.io-client@4.8");
 project.run("npm", ["pkg", "set", "type=module"]);
 cpSync(join(root, "test/adapters/recipes"), project.folder, { recursive: true });
 
-const pages = readFile("docs/guides/channels.md") + readFile("docs/guides/adapters.md");
-const blocks = [...pages.matchAll(/^```[jt]s\n(.*?)^```$/gms)].map(([, code]) => code);
+const page = readFile("examples/libraries.md");
+const blocks = [...page.matchAll(/^```[jt]s\n(.*?)^```$/gms)].map(([, code]) => code);
 /** Node 20 does not strip types. */
 const printed = (text) =>
   transformSync(blocks.find((code) => code.includes(text)).replace('.ts"', '.js"'), { loader: "ts" }).code;

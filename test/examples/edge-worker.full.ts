@@ -1,4 +1,4 @@
-// A copy of examples/edge-worker on the packed tarball, in workerd, with the commands of its page and of the guide.
+// A copy of examples/edge-worker on the packed tarball, in workerd, with the commands of its page.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, rmSync } from "node:fs";
@@ -13,8 +13,7 @@ import { Project } from "../package/project.ts";
 import { root } from "../runtimes.ts";
 import { LIMIT_MS } from "./program.ts";
 
-const page = readFile("examples/edge-worker/README.md");
-const guide = readFile("docs/guides/edge.md");
+const [page, guide] = readFile("examples/edge-worker/README.md").split("## Keep the Worker running");
 const outputOn = (text: string) => /```text\n(.*?)```/s.exec(text)[1];
 const commandsFor = (runtime: string, text: string) =>
   new RegExp(`^\\| ${runtime} \\| \`(.*)\` \\|$`, "m").exec(text)[1].split("` | `");

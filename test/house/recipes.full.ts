@@ -37,13 +37,15 @@ const AFTER_OUTAGE = {
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-recipes-"));
 const entries = JSON.parse(readFile("deno.json")).exports;
-const recipes = PAGES.map((page) => `guides/${page}`)
-  .flatMap((page) => samplesIn(`docs/${page}.md`, readFile(`docs/${page}.md`)))
+const recipes = [...PAGES.map((page) => `docs/guides/${page}.md`), "examples/libraries.md"]
+  .flatMap((page) => samplesIn(page, readFile(page)))
   // The other programs with an output count on having the cluster to themselves, and programs.test.ts runs them.
-  .filter(({ place, output }) => !output || /\/(kv|adapters|locks)\.md/.test(place))
+  .filter(
+    ({ place, output, code }) => !output || (/\/(kv|adapters|locks)\.md/.test(place) && !code.includes("app.commit(")),
+  )
   .filter(({ code }) => /await (open|connect(Locks|Jobs)?)(<.*>)?\(/.test(code));
 const urls = (await freePorts(2)).map((port) => `ws://127.0.0.1:${port}`);
-const isSingleCall = ({ place, output }) => output !== undefined || /\/(kv|adapters)\.md/.test(place);
+const isSingleCall = ({ place, output }) => output !== undefined || /\/(kv|adapters|libraries)\.md/.test(place);
 const runs = [];
 const crashes = [];
 process.on("unhandledRejection", (error) => crashes.push(format(error)));

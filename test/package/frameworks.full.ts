@@ -1,4 +1,4 @@
-// The recipes of docs/guides/frameworks.md on the tarball: their files and their commands, as printed.
+// The recipes of examples/frameworks.md on the tarball: their files and their commands, as printed.
 // VIEWSTAMP_RECIPE selects tests by a pattern.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -52,7 +52,7 @@ Object.assign(project.env, {
 });
 
 const sections = new Map(
-  readFileSync(join(root, "docs/guides/frameworks.md"), "utf8")
+  readFileSync(join(root, "examples/frameworks.md"), "utf8")
     .split(/^## /m)
     .slice(1)
     .map((section) => {
