@@ -211,6 +211,8 @@ test("ui serves the dashboard to the first user of its link, and to no other cal
   assert.match(await page.text(), /<!doctype html>/i);
   assert.ok(page.headers.get("Content-Security-Policy"));
   assert.is(await statusOf(link), 403);
+  const reused = await fetch(link, { headers: { Accept: "text/html" } });
+  assert.match(await reused.text(), /^viewstamp: each link works once/);
   assert.is(await statusOf((await line(ui, ({ url }) => url !== link)).url), 303);
   for (const path of ["/", "/ui", `/${"0".repeat(32)}/ui`]) assert.is(await statusOf(new URL(path, link)), 403);
   assert.is(await statusOf(page.url, { Host: "rebound.test" }), 403);

@@ -137,6 +137,8 @@ inBrowser("steals a lock only after the confirmation, and only from the holder t
   await dialog.getByRole("button", { name: "Steal lock" }).click();
   await page.getByText("Stole and released invoice/42").waitFor();
   const next = await waited;
+  await row(page, "billing-2").waitFor();
+  assert.ok(await page.evaluate("document.activeElement.closest('main') !== null"), "the focus stays in the list");
   await until("the holder is notified", async () => held.signal.aborted, 30_000);
 
   await ask("billing-2");
@@ -285,6 +287,9 @@ inBrowser("leads from a queue without a worker to a child, and on to its parent'
   await page.getByRole("region", { name: "Unread messages" }).getByText("aproved").waitFor();
   await page.getByText("awaits message").waitFor();
   await look(page, "timeline");
+  await change(page, "Try now…");
+  await row(page, "notify").getByText("try 3").waitFor();
+  assert.match(await row(page, "cool-off").innerText(), "sleeping");
   await change(page, "Send approved", { "Value as JSON": '{"by":"grace"}' });
   await row(page, '{"by":"grace"}').getByText("done").waitFor();
   assert.is(await page.getByText("Send…").count(), 0);
