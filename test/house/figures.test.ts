@@ -50,10 +50,6 @@ const CLAIMS = {
     says`${src("channels/outbox")("MAX_WAITING_BYTES")} of messages already wait`,
     says`at most ${kv("MAX_VALUE_BYTES") / 2} characters of JSON, or ${kv("MAX_VALUE_BYTES")} of bytes`,
   ],
-  "reference/open": [
-    says`| dataWaitMs | ${src("host/settings")("DATA_WAIT_MS")} |`,
-    says`| graceMs | ${src("client/shutdown")("DEFAULT_GRACE_MS")} |`,
-  ],
   "guides/shutdown": [
     says`graceMs, by default ${src("client/shutdown")("DEFAULT_GRACE_MS")} ms`,
     says`callbacks still get ${src("client/shutdown")("MIN_DRAIN_MS")}.`,
@@ -74,6 +70,8 @@ const CLAIMS = {
     says`beyond ${src("host/local-socket")("MAX_GREETINGS")} pending`,
   ],
   "reference/options": [
+    says`| dataWaitMs | ${src("host/settings")("DATA_WAIT_MS")} |`,
+    says`| graceMs | ${src("client/shutdown")("DEFAULT_GRACE_MS")} |`,
     says`| id | required | Up to ${src("protocol/option-checks")("MAX_ID_LENGTH")} letters`,
     says`| heartbeatMs | ${core.heartbeatMs} |`,
     says`| suspectMs | ${core.suspectMs} |`,
@@ -156,13 +154,13 @@ const CLAIMS = {
     says`concurrency | ${jobs("MAX_WORKERS_PER_SESSION")}; ${jobs("MAX_CONCURRENCY")} |`,
     says`| ${jobs("MAX_FOLLOWERS_PER_JOB")} clients for one job, ${jobs("MAX_FOLLOWS_PER_SESSION")} jobs for one client, ${jobs("MAX_FOLLOWS")} in all`,
   ],
-  "reference/gauges": [
+  "reference/metrics": [
     says`| locks.once_claims |…| ${maxOnceClaims} |`,
     says`| locks.flights |…| ${flights("MAX_FLIGHTS")} |`,
     says`| viewstampJobs.queues |…| ${jobs("MAX_QUEUES")} |`,
     says`| viewstampJobs.schedules |…| ${jobs("MAX_SCHEDULES")} |`,
+    says`The first ${src("http/queue-metrics")("MAX_LABELLED_QUEUES")} queues`,
   ],
-  "reference/metrics": [says`The first ${src("http/queue-metrics")("MAX_LABELLED_QUEUES")} queues`],
   "reference/http-api": [
     says`and up to ${jobs("MAX_BATCH")} jobs`,
     says`changes up to ${jobs("MAX_BATCH")} jobs`,

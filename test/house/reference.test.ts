@@ -11,22 +11,29 @@ function namesIn(text: string, pattern: RegExp): string[] {
   return names;
 }
 
-/** The names in the first column of a page's tables. */
-function rowsOf(page: string): string[] {
-  return namesIn(namesIn(read(`docs/reference/${page}.md`), /^\| `[^|]*/gm).join(), /(?<=`)[\w.]+(?=`)/g);
+/** The text under a heading of a reference page, up to the next heading. */
+function sectionOf(page: string, heading: string): string {
+  return read(`docs/reference/${page}.md`)
+    .split(/^#+ /m)
+    .find((section) => section.startsWith(`${heading}\n`));
+}
+
+/** The names in the first column of a section's tables. */
+function rowsOf(section: string): string[] {
+  return namesIn(namesIn(section, /^\| `[^|]*/gm).join(), /(?<=`)[\w.]+(?=`)/g);
 }
 
 test("the events are those of the code", () => {
   const types = read("src/rsm/events.ts") + read("src/replica/contract.ts");
   assert.equal(
-    rowsOf("events").filter((name) => name !== "event"),
+    rowsOf(sectionOf("metrics", "Events")).filter((name) => name !== "event"),
     namesIn(types, /(?<=readonly event: ")\w+/g),
   );
 });
 
 test("every field of a status is listed", () => {
   const [type] = read("src/protocol/client-messages.ts").match(/^export interface NodeStatus \{.*?^\}/ms);
-  const rows = rowsOf("replica");
+  const rows = rowsOf(sectionOf("options", "Status"));
   assert.equal(
     namesIn(type, /(?<=^ {2}readonly )\w+/gm).filter((field) => !rows.includes(field)),
     [],
@@ -36,7 +43,7 @@ test("every field of a status is listed", () => {
 test("the gauges are those of a primary with the built-in machines", async () => {
   const cluster = await startCluster({ nodes: 1, machines: builtInMachines });
   const { gauges } = await cluster.status("a").finally(() => cluster.close());
-  const page = read("docs/reference/gauges.md");
+  const page = sectionOf("metrics", "Gauges");
   // The state is measured in the background, and this node has no jobs, no tables and no certificate.
   const isOptional = (name: string) =>
     /(state|lock|backlog|droppable|begun|job_id|field)_bytes$|^(room_is_short|jobs_that_fit|certificate_)/.test(name);
@@ -48,7 +55,7 @@ test("the gauges are those of a primary with the built-in machines", async () =>
     [],
   );
   assert.equal(
-    rowsOf("gauges").filter((name) => !isOptional(name) && !reported.includes(name)),
+    rowsOf(page).filter((name) => !isOptional(name) && !reported.includes(name)),
     ["viewstampJobs.STATE"],
   );
 });
