@@ -1,5 +1,5 @@
 /**
- * How a cluster gets its first view (docs/internals/view-change.md#recovery-and-catch-up). Each fresh node reports to
+ * How a cluster gets its first view (docs/internals/view-change.md#bootstrap). Each fresh node reports to
  * the node with the smallest id, the bootstrapper. When all have reported, the bootstrapper creates view 1 and the
  * cluster id.
  * @module

@@ -1,6 +1,6 @@
 /**
  * Decides from the options and the stored data whether this process is a node, and which one. The argument for renaming
- * a single node is in docs/internals/view-change.md#recovery-and-catch-up.
+ * a single node is in docs/internals/view-change.md#bootstrap.
  * @module
  */
 

@@ -1,5 +1,5 @@
 /**
- * How the primary makes a learner a member (docs/internals/view-change.md#recovery-and-catch-up). Every member must
+ * How the primary makes a learner a member (docs/internals/view-change.md#admission). Every member must
  * hold every committed entry, so the order of the steps matters:
  *
  * 1. The primary stops appending.
