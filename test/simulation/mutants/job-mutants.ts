@@ -105,8 +105,8 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     "every second slot is missed",
     [29],
     SCHEDULES,
-    "(date, everyMs) + everyMs;\n  // The worker",
-    "(date, everyMs) + 2 * everyMs;\n  // The worker",
+    "one > date) : multipleUpTo(date, everyMs) + everyMs;",
+    "one > date) : multipleUpTo(date, everyMs) + 2 * everyMs;",
   ),
   mutant(
     "each worker that is woken fires a slot",
