@@ -3,6 +3,7 @@
 import { setImmediate } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { RecentChanges } from "../../src/jobs/machine/state/changes.ts";
 import { History } from "../../src/kv/history.ts";
 import { HEAP_SHARES } from "../../src/protocol/heap-shares.ts";
 import { collectGarbage } from "../harness/garbage.ts";
@@ -23,8 +24,9 @@ function maxRatio(title: string) {
   return hasIndexes ? 1 + uncounted / (lasting.state + lasting.reserves) : 1.25;
 }
 
-// The history for watches has a fixed bound of its own, which would hide the figures of so small a state.
+// The histories for watches have fixed bounds of their own, which would hide the figures of so small a state.
 History.prototype.add = () => {};
+RecentChanges.prototype.note = () => {};
 
 /**
  * Byte arrays and some other garbage outlast the collection that finds them, so this collects until little is freed.

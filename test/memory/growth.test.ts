@@ -15,6 +15,8 @@ import { RECIPES } from "./recipes.ts";
 const BOUNDS = {
   "viewstampJobs.configure": 9000,
   "viewstampJobs.pause": 9000,
+  "viewstampJobs.pauseGroup": 3000,
+  "viewstampJobs.pauseGroup: new queue": 9000,
   "viewstampJobs.work: new queue": 9000,
   "viewstampJobs.work: new worker": 2500,
   "viewstampJobs.follow": 2500,

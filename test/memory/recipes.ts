@@ -78,8 +78,8 @@ const failure = (d: Driver) => ({
   error: d.text(limits.MAX_ERROR_LENGTH),
   detail: d.text(limits.MAX_DETAIL_LENGTH),
 });
-function failedJob(d: Driver) {
-  const input = report(d, failure(d), { attempts: 1, ...runOptions(d), data: d.value(limits.MAX_DATA_BYTES) });
+function failedJob(d: Driver, options = runOptions(d)) {
+  const input = report(d, failure(d), { attempts: 1, ...options, data: d.value(limits.MAX_DATA_BYTES) });
   d.call("viewstampJobs.work", input);
   return { queue: d.queue, id: (input.outcomes[0] as { id: string }).id };
 }
@@ -226,6 +226,22 @@ export const RECIPES: Record<string, (d: Driver) => unknown> = {
   "viewstampJobs.resume": (d) => {
     d.call("viewstampJobs.pause", added(d).queue);
     return d.queue;
+  },
+  "viewstampJobs.pauseGroup": (d) => ({ queue: added(d).queue, group: d.text(256) }),
+  "viewstampJobs.pauseGroup: new queue": (d) => ({ queue: d.text(256), group: d.text(256) }),
+  "viewstampJobs.resumeGroup": (d) => {
+    const ref = { queue: d.queue, group: d.text(256) };
+    added(d, ref);
+    d.call("viewstampJobs.pauseGroup", ref);
+    return ref;
+  },
+  "viewstampJobs.retryMatching": (d) => {
+    const options = runOptions(d);
+    return { queue: failedJob(d, options).queue, state: "failed", group: options.group };
+  },
+  "viewstampJobs.cancelMatching": (d) => {
+    const group = d.text(256);
+    return { queue: added(d, { group }).queue, state: "waiting", group };
   },
   "viewstampJobs.schedule": timetable,
   "viewstampJobs.unschedule": scheduled,

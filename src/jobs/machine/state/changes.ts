@@ -6,6 +6,7 @@
 import type { JobRef } from "../calls.ts";
 import { jobKey } from "./rows.ts";
 
+/** The quota does not count the rings. With the longest names and ids they retain about 6 MiB. */
 const KEPT_CHANGES = 4096;
 /** Stands for all that is not one job. No job has this key. */
 const ANYTHING_ELSE = "";
