@@ -24,8 +24,9 @@ import { authority } from "../transports/certificates.ts";
 const OUTAGE_MS = 30_000;
 const CALL_MS = 150_000;
 
-const manual = readFileSync(join(root, "docs/operations/deploying.md"), "utf8");
-const block = (language: string) => new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, "ms").exec(manual)![1]!;
+const deploying = readFileSync(join(root, "docs/operations/deploying.md"), "utf8");
+const recipes = readFileSync(join(root, "examples/proxies.md"), "utf8");
+const block = (language: string) => new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, "ms").exec(recipes)![1]!;
 const ca = authority();
 const secret = generateSecret();
 const credentialFor = (ttlMs?: number) => issueCredential({ secret, subject: "app", rights: ["kv:write:*"], ttlMs });
@@ -52,8 +53,8 @@ const allReady = () =>
 
 /** The configuration of "Deploying", changed as "Behind a proxy" says for nodes without TLS and for its page. */
 function nginxConfig(port: number, pem: string): string {
-  const [, printed] = /^cat > nginx\.conf <<'EOF'\n(.*?)^EOF$/ms.exec(manual)!;
-  const [, cookieHeader] = /`(proxy_set_header Authorization .*?)`/.exec(manual)!;
+  const [, printed] = /^cat > nginx\.conf <<'EOF'\n(.*?)^EOF$/ms.exec(deploying)!;
+  const [, cookieHeader] = /`(proxy_set_header Authorization .*?)`/.exec(recipes)!;
   fileWith("servers.conf", ports.map((node) => `server 127.0.0.1:${node} fail_timeout=2s;`).join("\n"));
   const config = printed!
     .replace(/^ *proxy_ssl_.*\n/gm, "")
