@@ -25,7 +25,7 @@ test("0.13.0 opens the directory, and its snapshots make the saved history count
       );
       const known = await store.changes({ prefix: "", after: versions[0] ?? 0 });
       for (let n = 0; n < count; n++)
-        versions.push((await store.put({ key: `${1000 + versions.length}`, value: "v".repeat(200) })).version);
+        versions.push((await store.put({ key: `${1000 + versions.length}`, value: "v".repeat(100) })).version);
       await store.close();
       return known?.changes.length;
     } finally {
@@ -34,7 +34,7 @@ test("0.13.0 opens the directory, and its snapshots make the saved history count
     }
   };
   await life(old, 1);
-  // A snapshot follows about every 35 of these writes.
+  // A snapshot follows about every 60 of these writes.
   await life(current, 95);
   assert.ok(existsSync(join(folder, "a/key-history")));
   assert.is(await life(current, 0), 95);
