@@ -100,13 +100,13 @@ test("slow snapshots with quick ones between them do not end early snapshots", a
   }
 });
 
-test("early snapshots take at most a thirtieth of a node's time", async () => {
+test("early snapshots take at most a fiftieth of a node's time", async () => {
   const { stage, costs, write, count } = await start(1, { nodes: 1 });
   costs.snapshotMs = 20;
   const began = stage.world.now;
   for (let n = 0; n < 40; n++) await write(FLOOR).then(() => stage.passes(200));
   const saves = count("savedEarly");
-  assert.ok(saves > 2 && (saves - 1) * costs.snapshotMs <= (stage.world.now - began) / 30, `${saves} snapshots`);
+  assert.ok(saves > 2 && (saves - 1) * costs.snapshotMs <= (stage.world.now - began) / 50, `${saves} snapshots`);
 });
 
 test("a node that has missed less than an interval catches up from the log, and the log that waits for it is bounded", async () => {
@@ -157,6 +157,15 @@ test("a busy node saves for the number of its entries, about once a second", asy
   const saves = count("savedEarly") / 3;
   assert.ok(saves >= seconds / 2 && saves <= seconds + 1, `${saves} snapshots in ${seconds} s`);
   for (const { core } of stage.cluster.nodes) assert.ok(core.log.end - core.snapshot.at.seqno < 150);
+});
+
+test("snapshots for the number of entries take at most a thirtieth of a busy node's time", async () => {
+  const { stage, costs, put, count } = await start(1, { hasHook: false });
+  costs.snapshotMs = 80;
+  const began = stage.world.now;
+  for (let n = 0; n < 300; n++) await put("k", 1).then(() => stage.passes(30));
+  const saves = count("savedEarly") / 3;
+  assert.ok(saves > 2 && (saves - 1) * costs.snapshotMs <= (stage.world.now - began) / 30, `${saves} snapshots`);
 });
 
 test("a watcher that lags by several snapshots gets only changes after all nodes were killed", async () => {
