@@ -159,13 +159,13 @@ test("a busy node saves for the number of its entries, about once a second", asy
   for (const { core } of stage.cluster.nodes) assert.ok(core.log.end - core.snapshot.at.seqno < 150);
 });
 
-test("snapshots for the number of entries take at most a thirtieth of a busy node's time", async () => {
+test("snapshots for the number of entries take at most a fiftieth of a busy node's time", async () => {
   const { stage, costs, put, count } = await start(1, { hasHook: false });
-  costs.snapshotMs = 80;
+  costs.snapshotMs = 50;
   const began = stage.world.now;
   for (let n = 0; n < 300; n++) await put("k", 1).then(() => stage.passes(30));
   const saves = count("savedEarly") / 3;
-  assert.ok(saves > 2 && (saves - 1) * costs.snapshotMs <= (stage.world.now - began) / 30, `${saves} snapshots`);
+  assert.ok(saves > 2 && (saves - 1) * costs.snapshotMs <= (stage.world.now - began) / 50, `${saves} snapshots`);
 });
 
 test("a watcher that lags by several snapshots gets only changes after all nodes were killed", async () => {
