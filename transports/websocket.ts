@@ -17,7 +17,6 @@ import { admitsOrigin } from "./websocket-address.ts";
 import { WebSocketDialer } from "./websocket-dialer.ts";
 import { type Settings, settingsOf, type WebSocketOptions } from "./websocket-options.ts";
 
-export type { HttpHandler, HttpReply, HttpRequest } from "../src/protocol/http.ts";
 export type {
   CertificateStatus,
   Closed,

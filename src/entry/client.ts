@@ -101,7 +101,6 @@ export type {
 } from "../client/contract.ts";
 export type { ClientCredential, ClientTuning, ClusterAddresses } from "../client/options.ts";
 export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../protocol/errors.ts";
-export type { HttpHandler, HttpReply, HttpRequest } from "../protocol/http.ts";
 export type {
   Closed,
   Connection,

@@ -2,10 +2,12 @@
  * A node's routes as a standard `fetch` handler, for users' servers and transports.
  * @module
  */
-import type { HttpHandler, HttpReply, HttpRequest } from "../protocol/http.ts";
+import { type HttpHandler, type HttpReply, type HttpRequest, plainForms } from "../protocol/http.ts";
 
 export function fetchHandler(respond: HttpHandler): (request: Request) => Promise<Response> {
-  return async (request) => responseOf(await respond(plainRequest(request)));
+  const fetch = async (request: Request): Promise<Response> => responseOf(await respond(plainRequest(request)));
+  plainForms.set(fetch, respond);
+  return fetch;
 }
 
 export function responseOf({ status, headers, body }: HttpReply): Response {

@@ -29,7 +29,7 @@ async function nodeWithHeap(mebibytes: number, options = {}): Promise<Api> {
   const replica = await startDriver({ ...setup, limits, http: httpRoutes });
   afterwards(() => replica.stop());
   const api = new Api(replica.url);
-  api.fetch = async (url, init) => replica.http!.fetch(new Request(url, init));
+  api.fetch = async (url, init) => replica.fetch!(new Request(url, init));
   return api;
 }
 
