@@ -1,5 +1,5 @@
 /**
- * The dashboard's page and the calls that it makes (docs/operations/dashboard.md).
+ * The dashboard's page and the calls that it makes (docs/operations/monitoring.md#the-dashboard).
  * @module
  */
 import { Hono } from "hono";
