@@ -4,7 +4,6 @@
  */
 import type { CallOptions } from "../client/contract.ts";
 import {
-  allPages,
   changeAll,
   checkFilter,
   FILTER_FIELDS,
@@ -21,7 +20,7 @@ import { checkOptions } from "./checks.ts";
 import type { Settings } from "./send.ts";
 import type { EdgeApp } from "./types.ts";
 
-const QUERIES = ["get", "list", "counts", "workers"];
+const QUERIES = ["get", "list", "counts"];
 
 export function jobCalls(settings: Settings): EdgeApp["jobs"] {
   /** Separates the fields of a call's input from the options with which it is sent. */
@@ -63,7 +62,6 @@ export function jobCalls(settings: Settings): EdgeApp["jobs"] {
     configure: (queue, limits, options) => call("configure", { ...limits, queue }, options),
     pause: pausing("pause"),
     resume: pausing("resume"),
-    workers: (queue, options) => allPages((page) => call("workers", { queue, ...page }, options)),
     retry: (queue, id, options) => call("retry", { queue, id }, options, ["failedSteps"]),
     remove: (queue, id, options) => call("remove", { queue, id }, options),
     retryAll: changing("retryAll"),

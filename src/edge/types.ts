@@ -18,7 +18,6 @@ import type {
   JobState,
   ListOptions,
   QueueLimits,
-  WorkerInfo,
 } from "../jobs/machine/calls.ts";
 import type { KvCommands, KvQueries } from "../kv/calls.ts";
 import type { Lock, LockOptions } from "../locks/client/types.ts";
@@ -119,8 +118,6 @@ export interface EdgeJobControl<Queues extends object = UntypedQueues> {
   pause(queue: QueueName<Queues>, options?: PauseOptions): Promise<boolean>;
   /** Undoes `pause`. */
   resume(queue: QueueName<Queues>, options?: PauseOptions): Promise<boolean>;
-  /** The workers of a queue. */
-  workers(queue: QueueName<Queues>, options?: CallOptions): Promise<WorkerInfo[]>;
   /** Gives a failed or cancelled job a new set of attempts. */
   retry(
     queue: QueueName<Queues>,

@@ -88,7 +88,6 @@ export type {
   JobState,
   ListOptions,
   QueueLimits,
-  WorkerInfo,
 } from "../jobs/machine/calls.ts";
 export type { Lock, LockMode, LockOptions } from "../locks/client/types.ts";
 export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../protocol/errors.ts";

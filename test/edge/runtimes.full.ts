@@ -1,6 +1,7 @@
 import { createServer } from "node:http";
 import { createRequire } from "node:module";
 import { join } from "node:path";
+import { gzipSync } from "node:zlib";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { issueCredential } from "../../src/auth/credentials.ts";
@@ -108,6 +109,12 @@ test("a page in Chromium gets its lock from a cluster on another origin", async 
   await page.goto(origin);
   await exercise(cluster, (action) => page.evaluate(`actions.${action}()`));
   assert.equal(faults, []);
+});
+
+test("the bundle stays under 13 kB", async () => {
+  const { code } = await bundle('export { edgeClient } from "./src/entry/edge.ts";');
+  const { length } = gzipSync(code, { level: 9 });
+  assert.ok(length < 13_000, `${length} bytes`);
 });
 
 test.run();

@@ -9,7 +9,7 @@ export type Fields = Readonly<Record<string, unknown>>;
 
 export const NEEDS_6: unique symbol = Symbol();
 
-const CALLS_6 = ["pauseGroup", "resumeGroup", "retryMatching", "cancelMatching", "workers", "pausedGroups"];
+const CALLS_6 = ["pauseGroup", "resumeGroup", "retryMatching", "cancelMatching"];
 export const JOB_FIELDS_6: readonly JobOption[] = ["maxBackoffMs", "jitter"];
 
 /** The fields that version 6 adds. */
