@@ -116,7 +116,7 @@ test("a shorter retention frees kept ids, although no further job finishes", () 
   const keptAfter = (retention: object) => {
     replica.run("configure", { queue, retention: { done: retention } });
     replica.advance(10_000);
-    return replica.state.queues.get(queue).keptIds.get("done")?.ids.size;
+    return replica.state.queues.get(queue).keptIds?.get("done")?.ids.size;
   };
   assert.ok(gauge(replica, "projected_id_bytes") > 500 * 24 * 1440);
   assert.is(keptAfter({ count: 1_000_000 }), 500);

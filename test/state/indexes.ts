@@ -36,7 +36,12 @@ const CONTENTS: Record<string, (value: Loose, row: (handle: number) => unknown) 
   JobStore: (store) => store.$objects.size,
   SortedHandles: (index, row) => [index.size, ...Array.from(index.toArray(), row)],
   JobIndex: (index, row) => CONTENTS.SortedHandles(index, row),
-  JobQueue: (queue, row) => ({ ...queue, $held: new Map([...queue.$held].map(([id, handle]) => [id, row(handle)])) }),
+  JobQueue: (queue, row) => ({
+    ...queue,
+    pendingByGroup: queue.pendingByGroup ?? new Map(),
+    keptIds: queue.keptIds ?? new Map(),
+    $held: new Map([...(queue.$held ?? [])].map(([id, handle]) => [id, row(handle)])),
+  }),
   ReadyJobs: (ready, row) => {
     ready.$refresh();
     const head = (one) => ({ ...one, lane: one.lane.number });

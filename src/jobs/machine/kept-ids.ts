@@ -22,7 +22,7 @@ type Moment = Pick<Execution, "tables" | "date">;
 export function keepOnlyId({ tables }: Execution, job: Job): void {
   if (!hasGeneratedId(job)) {
     const state = job.state as KeptState;
-    const row = tables.queueOf(job).keptIds.get(state) ?? {
+    const row = tables.queueOf(job).keptIds?.get(state) ?? {
       queue: job.queue,
       state,
       order: tables.nextOrder(),
@@ -36,10 +36,11 @@ export function keepOnlyId({ tables }: Execution, job: Job): void {
 /** The row that keeps the id of a job which is gone. */
 export function keeperOf({ tables, date }: Moment, { queue: name, id }: JobRef): KeptIds | undefined {
   const queue = tables.queues.get(name);
-  if (queue === undefined || queue.keptIds.size === 0 || id[0] === "@") return undefined;
+  const rows = queue?.keptIds;
+  if (queue === undefined || rows === undefined || rows.size === 0 || id[0] === "@") return undefined;
   const keeps = (state: KeptState): boolean =>
-    (queue.keptIds.get(state)?.ids.dateOf(id) ?? -Infinity) + queue.retainedMsOf(state) > date;
-  return keeps("done") ? queue.keptIds.get("done") : keeps("cancelled") ? queue.keptIds.get("cancelled") : undefined;
+    (rows.get(state)?.ids.dateOf(id) ?? -Infinity) + queue.retainedMsOf(state) > date;
+  return keeps("done") ? rows.get("done") : keeps("cancelled") ? rows.get("cancelled") : undefined;
 }
 
 export function isIdTaken(execution: Moment, ref: JobRef): boolean {
@@ -68,7 +69,7 @@ export function expireIds({ tables, date }: Execution, row: KeptIds): void {
 export function projectedIdBytes({ queues }: Tables, date: number): number {
   let total = 0;
   for (const [, queue] of queues) {
-    for (const { state, ids } of queue.keptIds.values()) {
+    for (const { state, ids } of queue.keptIds?.values() ?? []) {
       const spans = queue.retainedMsOf(state) / Math.max(MIN_RATE_SPAN_MS, date - ids.oldest);
       total += Math.ceil(ids.bytes * (queue.retainedCountOf(state) === undefined ? Math.max(1, spans) : 1));
     }

@@ -172,7 +172,7 @@ export function findQueue(tables: Tables, name: string, ctx: QueryContext): Queu
     oldestBlockedMs: ageOf(queue.jobs.blocked.firstJob()),
     failedAttempts: tables.failedAttempts.get(name) ?? 0,
     ...(tables.rules.countsFinished && { finished: tables.finished.get(name) ?? NONE_FINISHED }),
-    ...(queue.pausedGroups.size > 0 && { pausedGroups: queue.pausedGroups.size }),
+    ...(queue.pausedGroups !== undefined && { pausedGroups: queue.pausedGroups.size }),
     lastFailedAt: queue.jobs.failed.lastJob()?.at,
     needNewerWorker: needNewerWorker(queue),
     bytes: queue.bytes,
@@ -248,7 +248,7 @@ function oldestDueAt(queue: JobQueue): number {
 /** A paused group must not raise an alert. Its jobs can be too many to pass over, so the next to start stands in. */
 function oldestWaiting({ jobs, pausedGroups, ready }: JobQueue): Job | undefined {
   const job = jobs.waiting.firstJob();
-  if (!pausedGroups.has(job?.extras.group ?? "")) return job;
+  if (!pausedGroups?.has(job?.extras.group ?? "")) return job;
   return ready.next({ level: 4, lostAttempts: 1, onlyBegun: false });
 }
 

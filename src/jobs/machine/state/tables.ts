@@ -384,7 +384,7 @@ export class Tables {
     const queue = this.#queue(name, old, settings);
     this.#count(name, (settings ? SETTINGS_MEMORY : 0) - (old ? SETTINGS_MEMORY : 0));
     queue.settings = settings;
-    for (const row of queue.keptIds.values()) this.#retimeIds(row, idTimerOf(queue, row));
+    for (const row of queue.keptIds?.values() ?? []) this.#retimeIds(row, idTimerOf(queue, row));
     queue.ready.limitGroups(settings?.limits.groupConcurrency ?? Infinity);
     if (old !== undefined) this.#clearTimer(settingsTimerOf(old), old);
     if (settings === undefined) this.settings.delete(name);
@@ -404,8 +404,9 @@ export class Tables {
     this.pausedGroupBytes += (row?.isPaused ? bytes : 0) - (old?.isPaused ? oldBytes : 0);
     if (row === undefined) this.groups.delete(key);
     else this.groups.set(key, row);
-    if (row?.isPaused) queue.pausedGroups.set(group, true);
-    else if (old?.isPaused) queue.pausedGroups.delete(group);
+    if (row?.isPaused) (queue.pausedGroups ??= new VersionedMap()).set(group, true);
+    else if (old?.isPaused) queue.pausedGroups?.delete(group);
+    if (queue.pausedGroups?.size === 0) queue.pausedGroups = undefined;
     queue.ready.review(group);
     if (old?.reviewAt === row?.reviewAt) return;
     const timer = { reviews: { queue: name, group }, order: (row ?? old)!.order };
@@ -415,11 +416,11 @@ export class Tables {
 
   /** Inserts the row with its first id, and deletes it with its last. */
   changeKeptIds(row: KeptIds, change: (ids: IdSet) => void): void {
-    const old = this.queues.get(row.queue)?.keptIds.get(row.state);
+    const old = this.queues.get(row.queue)?.keptIds?.get(row.state);
     const queue = this.#queue(row.queue, old, row);
     if (old !== undefined) this.#countIds(old, -1);
     change(row.ids);
-    queue.keptIds.set(row.state, row);
+    (queue.keptIds ??= new Map()).set(row.state, row);
     this.#countIds(row, 1);
     if (row.ids.size === 0) this.deleteKeptIds(row);
     else this.#retimeIds(row, idTimerOf(queue, row));
@@ -428,7 +429,7 @@ export class Tables {
   deleteKeptIds(row: KeptIds): void {
     this.#countIds(row, -1);
     this.#retimeIds(row, undefined);
-    this.#queue(row.queue, row, undefined).keptIds.delete(row.state);
+    this.#queue(row.queue, row, undefined).keptIds?.delete(row.state);
   }
 
   #countIds({ queue, ids }: KeptIds, change: 1 | -1): void {
@@ -474,7 +475,7 @@ export class Tables {
   #countJob(queue: JobQueue, job: Job, handle: Handle, change: 1 | -1): void {
     queue.count(job, handle, change);
     this.counts[job.state] += change;
-    const keptIds = queue.keptIds.get(job.state as KeptState);
+    const keptIds = queue.keptIds?.get(job.state as KeptState);
     if (keptIds !== undefined) this.#retimeIds(keptIds, idTimerOf(queue, keptIds));
     for (const ledger of this.#ledgers) ledger.countJob(job, handle, change);
     if (job.holder !== undefined) return this.#countHeld(job, job.holder.worker, change);
