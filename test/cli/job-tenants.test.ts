@@ -130,7 +130,7 @@ test("refuses bad options and missing rights, and changes nothing", async () => 
     saysOnly(await jobs(`configure safe --concurrency 1 ${flags}`), 2, /must|Invalid/);
 
   for (const line of changes) saysOnly(await jobsWith("viewstampJobs:read:safe", `${line} --group g`), 9, /write:safe/);
-  for (const line of ["workers safe", "paused-groups safe", "watch safe a", "list safe --group g"])
+  for (const line of ["workers safe", "paused-groups safe", "watch safe a", "list safe --group g", "configure safe"])
     saysOnly(await jobsWith("viewstampJobs:write:other", line), 9, /read:safe/);
   assert.is((await jobs("configure safe")).out, "{}");
   assert.is((await client.get("safe", "a")).heldBy, "noWorker");

@@ -355,10 +355,15 @@ function noteOnResume(before: QueueInfo, group: string | undefined, changed: boo
 
 /** Without a flag it only reads, and so needs no right to write. */
 async function configure({ client, args, terminal }: Context, queue: string): Promise<undefined> {
-  const limits = Object.keys(LIMIT_FLAGS).some(args.has)
-    ? await client.configure(queue, limitsOf(args))
-    : (await client.queues()).find(({ name }) => name === queue)?.limits;
-  terminal.data(JSON.stringify(limits ?? {}));
+  const isChange = Object.keys(LIMIT_FLAGS).some(args.has);
+  const limits = await (isChange ? client.configure(queue, limitsOf(args)) : storedLimits(client, queue));
+  terminal.data(JSON.stringify(limits));
+}
+
+async function storedLimits(client: JobClient, queue: string): Promise<object> {
+  // The listing omits a queue that the caller may not read, as if it had no limits. This query is refused instead.
+  await client.counts(queue);
+  return (await client.queues()).find(({ name }) => name === queue)?.limits ?? {};
 }
 
 async function schedule({ client, args, terminal }: Context, name: string, queue: string): Promise<undefined> {
