@@ -61,6 +61,7 @@ async function perform(
       return await jobs.reschedule(queue, input.id, { delayMs: 0 });
     case "pause":
     case "resume":
+      if (input.group !== undefined) valid("pauseGroup", { queue, group: input.group });
       return await setPaused(senderOf(client), input.action, queue, input.group);
     case "configure":
       await client.configure(valid("configure", { ...input.limits, queue }));
@@ -114,7 +115,7 @@ function validSchedule(spec: ScheduleInput): ScheduleInput {
 }
 
 /** The client checks its input too, but in a programmer's words. */
-function valid<Input>(command: "add" | "addMany" | "configure" | "schedule", input: Input): Input {
+function valid<Input>(command: "add" | "addMany" | "configure" | "pauseGroup" | "schedule", input: Input): Input {
   checked(viewstampJobs.commands[command].schema as GenericSchema, input);
   return input;
 }

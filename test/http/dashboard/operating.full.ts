@@ -219,6 +219,33 @@ inBrowser("an operator sees why a tenant's job waits, and mends that tenant alon
   await jobs.cancel("hooks", "slow");
 });
 
+inBrowser("a change of all jobs waits for the filter that has just been typed", async () => {
+  const cluster = await Cluster.ready(["a"], JOBS);
+  const jobs = await jobsOf(cluster);
+  for (const group of ["acme", "globex"]) await jobs.add("hooks", 1, { id: group, group, key: group });
+  const page = await open(pageUrl(cluster, "a"), "#jobs?queue=hooks&state=waiting");
+  await press(page, "Pause group…");
+  await refused(page, {}, '"Group" must not be empty');
+  await press(page, "Close");
+  for (const label of ["Part of an id", "Of key", "Of group"]) {
+    await page.getByText("2 jobs on page 1").waitFor();
+    // No timer can fire between the input and the click.
+    await page.evaluate(`(async () => {
+      const box = document.querySelector('[aria-label="${label}"]');
+      box.value = "acme";
+      box.dispatchEvent(new Event("input"));
+      await null;
+      [...document.querySelectorAll("button")].find((one) => one.textContent === "Cancel all…").click();
+    })()`);
+    await page.getByText("1 job on page 1").waitFor();
+    assert.is(await page.locator("dialog").count(), 0, label);
+    if (label !== "Of group") await field(page, label).fill("");
+  }
+  await change(page, "Cancel all…");
+  const states = [(await jobs.get("hooks", "acme"))?.state, (await jobs.get("hooks", "globex"))?.state];
+  assert.equal(states, ["cancelled", "waiting"]);
+});
+
 inBrowser("a list finds an id, keeps its search and page for Back, and keeps the focus", async () => {
   const cluster = await Cluster.ready(["a"], JOBS);
   const jobs = await jobsOf(cluster);

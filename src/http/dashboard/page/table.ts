@@ -101,8 +101,12 @@ export function listing<Row, Cursor>(
   );
 }
 
-/** A search box, and its text once the user has stopped typing. */
-export function useSearchBox(label: string, name: string = label, initial: string = ""): [text: string, box: View] {
+/** A search box, and its text once the user has stopped typing. Until then, `isTyping` is true. */
+export function useSearchBox(
+  label: string,
+  name: string = label,
+  initial: string = "",
+): [text: string, box: View, isTyping: boolean] {
   const [text, setText] = useRemembered(`search for ${name}`, initial);
   const [typed, setTyped] = useState(text);
   useEffect(() => {
@@ -111,5 +115,5 @@ export function useSearchBox(label: string, name: string = label, initial: strin
   }, [typed, setText]);
   const onInput = (event: Event): void => setTyped((event.target as HTMLInputElement).value);
   const props = { type: "search", placeholder: label, "aria-label": label, spellcheck: false, value: typed, onInput };
-  return [text, elWith("input", props)];
+  return [text, elWith("input", props), typed !== text];
 }

@@ -27,9 +27,9 @@ interface ListProps extends Selection {
 }
 
 export function Jobs({ queue, state, filter: linked, detail, changes }: ListProps): View {
-  const [search, searchBox] = useSearchBox("Part of an id");
-  const [group, groupBox] = useSearchBox("Of group", "group", linked.group);
-  const [key, keyBox] = useSearchBox("Of key", "key", linked.key);
+  const [search, searchBox, typesId] = useSearchBox("Part of an id");
+  const [group, groupBox, typesGroup] = useSearchBox("Of group", "group", linked.group);
+  const [key, keyBox, typesKey] = useSearchBox("Of key", "key", linked.key);
   const [newestFirst, setNewestFirst] = useRemembered("newest first", true);
   const filter = { group: group || undefined, key: key || undefined };
   const question = { queue, state, search, newestFirst, ...filter };
@@ -39,6 +39,8 @@ export function Jobs({ queue, state, filter: linked, detail, changes }: ListProp
   // During a search by id, "all" would seem to mean the matches.
   const mayChangeAll =
     detail?.mayWrite && search === "" && state !== undefined && state !== "done" && !!polled.data?.rows.length;
+  // "All" must mean the jobs that both the boxes and the list show.
+  const disabled = typesId || typesGroup || typesKey || polled.isLoading;
   const verb = BULK_STATES.retryAll.some((one) => one === state) ? "Retry" : "Cancel";
   const empty = polled.data?.next === undefined ? "No job matches." : "No match so far. Next continues the search.";
   // The counts are those of the whole queue.
@@ -52,7 +54,8 @@ export function Jobs({ queue, state, filter: linked, detail, changes }: ListProp
       searchBox,
       detail?.servesTenants && [groupBox, keyBox],
       checkbox("Newest first", newestFirst, setNewestFirst),
-      mayChangeAll && changes.offer(`${verb} all…`, () => changeAll(verb, { queue, state, filter }, counts?.[state])),
+      mayChangeAll &&
+        changes.offer(`${verb} all…`, () => changeAll(verb, { queue, state, filter }, counts?.[state]), { disabled }),
     ),
     listing(polled, paging, { noun: "job", empty }, (rows) => table(columnsOf(rows), rows, (job) => job.id)),
   );
