@@ -7,8 +7,8 @@
 //
 //   --peers=FOLDER              has the clients; its subfolder `root` may have the Debian packages, unpacked with
 //                               `dpkg -x`
-//   --tables=quiet,loaded,gap   what to measure; add `jobs` for the rows of ../jobs.ts, beside BullMQ, and `restarts`
-//                               for those of restarts.ts, which need git history
+//   --tables=quiet,loaded,gap   what to measure; add `jobs` for the rows of ../jobs.ts, beside BullMQ, `restarts`
+//                               for those of restarts.ts, which need git history, and `interfaces`
 //   --rows=put,task             only these quiet and loaded rows, of: put, get, lock, handOver, task, idle
 //   --warm-calls=20000          the calls of each row before the second quiet table
 //   --rounds=9                  the slices of each product for each row
@@ -23,6 +23,7 @@ import { parseArgs } from "node:util";
 import { quantile } from "../rates.ts";
 import { exactCpuMs } from "../resources.ts";
 import { printTable, retrying, stopServers } from "../servers.ts";
+import { INTERFACE_ROWS, writeSmallKeys } from "./interfaces.ts";
 import { type Client, type Cluster, installedProducts, type Product } from "./products.ts";
 import { restartRows } from "./restarts.ts";
 
@@ -104,7 +105,7 @@ const handOver: Work = {
 };
 
 const WORKS = { put, get, lock, handOver, task };
-const tables = selected(options.tables, ["quiet", "loaded", "gap", "jobs", "restarts"]);
+const tables = selected(options.tables, ["quiet", "loaded", "gap", "interfaces", "jobs", "restarts"]);
 const rowNames = selected(options.rows, [...Object.keys(WORKS), "idle"]);
 const isSelected = (work: Work): boolean => rowNames.some((name) => WORKS[name] === work);
 
@@ -284,6 +285,18 @@ if (wants("quiet")) {
 if (wants("loaded")) {
   const sides = await startAll(products);
   printTable("Calls per second", [["work", "in flight", ...names], ...(await loadedRows(sides))]);
+  await Promise.all(sides.map(stop));
+}
+if (wants("interfaces")) {
+  const sides = await startAll(products.filter(({ name }) => name === "viewstamp" || name === "etcd"));
+  const rows = [["work", "in flight", ...sides.map(({ product }) => product.name)]];
+  for (const { client } of sides) await writeSmallKeys(client);
+  for (const [name, call, counts] of INTERFACE_ROWS)
+    for (const inFlight of counts) {
+      const slices = await compare(sides, { name, needs: "put", call }, inFlight);
+      rows.push([name, String(inFlight), ...cells(pick(slices, "perSecond"), "more")]);
+    }
+  printTable("Calls per second through other interfaces", rows);
   await Promise.all(sides.map(stop));
 }
 for (const signal of wants("gap") ? ["SIGKILL", "SIGSTOP"] : []) {

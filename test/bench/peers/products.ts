@@ -27,6 +27,11 @@ export interface Client {
   task?(name: string, key: string, value: string): Promise<unknown>;
   /** Adds a job of three steps, works it, and awaits its result. */
   job?(data: string): Promise<unknown>;
+  /** Resolves once `onChange` will be called for each change of a key with this prefix. */
+  watch?(prefix: string, onChange: () => void): Promise<unknown>;
+  /** Plain `fetch`, to each server in turn. */
+  readonly http?: Pick<Client, "put" | "get">;
+  readonly edge?: Pick<Client, "put" | "get">;
   close(): unknown;
 }
 
@@ -151,7 +156,20 @@ async function etcdClient(load: NodeRequire, hosts: string[], timeoutMs?: number
       watcher.cancel().catch(() => {});
     }
   };
+  let turn = 0;
+  const post = async (route: string, body: object) => {
+    const response = await fetch(`${hosts[turn++ % 3]}/v3/kv/${route}`, { method: "POST", body: JSON.stringify(body) });
+    if (!response.ok) throw new Error(await response.text());
+    return response.json();
+  };
+  const gateway = {
+    put: (key, value) => post("put", { key: btoa(key), value: btoa(value) }),
+    get: async (key) => atob((await post("range", { key: btoa(key) })).kvs[0].value),
+  };
   return {
+    http: gateway,
+    edge: gateway,
+    watch: async (prefix, onChange) => (await client.watch().prefix(prefix).create()).on("put", onChange),
     put: (key, value) => client.put(key).value(value).exec(),
     get: (key) => client.get(key).string(),
     async lock(name, contended) {

@@ -1,6 +1,7 @@
 // Our own client. It is bundled before use, because the TypeScript loader makes closures slower than those of the built
 // package.
 import { open } from "../../../src/entry/app.ts";
+import { edgeClient } from "../../../src/entry/edge.ts";
 import type { Client } from "./products.ts";
 
 export async function connectViewstamp(cluster: string[]): Promise<Client> {
@@ -9,7 +10,23 @@ export async function connectViewstamp(cluster: string[]): Promise<Client> {
     for (const name of ["a", "b", "c"]) await job.step(name, () => name);
   };
   let worker: unknown;
+  const edge = edgeClient({ cluster }).kv;
+  let turn = 0;
+  const http = async (key: string, init?: RequestInit) => {
+    const response = await fetch(`${cluster[turn++ % 3].replace("ws", "http")}/v1/kv/${key}`, init);
+    if (!response.ok) throw new Error(await response.text());
+    return response.text();
+  };
   return {
+    http: { put: (key, body) => http(key, { method: "PUT", body }), get: http },
+    edge: { put: (key, value) => edge.put({ key, value }), get: async (key) => (await edge.get(key))?.value },
+    async watch(prefix, onChange) {
+      const batches = store.watch({ prefix })[Symbol.asyncIterator]();
+      await batches.next();
+      void (async () => {
+        while (!(await batches.next()).done) onChange();
+      })();
+    },
     put: (key, value) => store.put({ key, value }),
     get: async (key) => (await store.get(key))?.value,
     async lock(name) {
