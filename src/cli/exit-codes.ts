@@ -3,6 +3,7 @@
  * @module
  */
 import { type ErrorCode, ViewstampError } from "../protocol/errors.ts";
+import { lacksPermission } from "../protocol/permission-errors.ts";
 
 export const exitCode = {
   ok: 0,
@@ -60,7 +61,8 @@ const codes: Partial<Record<ErrorCode, number>> = {
 
 export function exitCodeOf(error: unknown): number {
   if (error instanceof UsageError) return exitCode.usage;
-  return error instanceof ViewstampError ? (codes[error.code] ?? exitCode.failed) : exitCode.failed;
+  if (error instanceof ViewstampError) return codes[error.code] ?? exitCode.failed;
+  return lacksPermission(String(error)) ? exitCode.usage : exitCode.failed;
 }
 
 /** The message and whatever its causes add to it, without stack traces. */
