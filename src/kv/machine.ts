@@ -182,6 +182,11 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
       transact: transactCommand(statedTransactionSchema, checkStated),
       deletePrefix: deletePrefixCommand(prefixSchema),
     } as unknown as Parts["commands"],
+    queries: {
+      getWithTtl: query(key, (state: KvState, name, { now }) => getWithLifetime(storeOf(state), name, now), {
+        names: (name) => [name],
+      }),
+    } as unknown as Parts["queries"],
   },
   signature: KV_SIGNATURE,
 }) as typeof kv;
@@ -298,8 +303,12 @@ function get(store: Store, key: string, now: number): KvVersioned | undefined {
 
 function getWithTtl(store: Store, key: string, now: number): KvExpiring | undefined {
   const found = get(store, key, now);
-  const of = store.attributes.get(key);
-  return found && { ...found, ...remaining(store, of, now), ...(of?.session !== undefined && { ephemeral: true }) };
+  return found && { ...found, ...remaining(store, store.attributes.get(key), now) };
+}
+
+function getWithLifetime(store: Store, key: string, now: number): KvExpiring | undefined {
+  const found = getWithTtl(store, key, now);
+  return found && store.attributes.get(key)?.session !== undefined ? { ...found, ephemeral: true } : found;
 }
 
 function remaining(store: Store, of: Attributes | undefined, now: number): { readonly expiresInMs?: number } {

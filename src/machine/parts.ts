@@ -90,7 +90,7 @@ export interface OwnParts {
   /** At most one machine has this; see `ReplicatedMachine.history`. */
   readonly historyOf?: (state: object) => WatchHistory;
   /** Commands that replace their namesakes once the cluster has the feature. */
-  readonly amendment?: { readonly feature: Feature; readonly commands: Parts["commands"] };
+  readonly amendment?: { readonly feature: Feature } & Pick<Parts, "commands" | "queries">;
   /** What clients go by, in place of the machine. */
   readonly signature?: Signature;
 }

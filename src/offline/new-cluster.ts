@@ -184,7 +184,10 @@ function* executeAll(
   origin: readonly MachineVersion[] | undefined,
   stored: ChunkList | undefined,
 ): Steps<ChunkList> {
-  if (machine === undefined) throw cannotReplay("it calls a machine that this build lacks");
+  if (machine === undefined) {
+    const start = origin === undefined ? "" : ` (it starts with ${versionsText(origin)})`;
+    throw cannotReplay(`it calls a machine that this build lacks${start}`);
+  }
   const { base, entries } = found;
   const state = new ReplicatedState(machine);
   if (stored !== undefined) {

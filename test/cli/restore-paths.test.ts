@@ -190,7 +190,7 @@ places("a built-in machine does not execute the log of another machine of the sa
   await createDirectories(cluster, [{ directory, member: members[0]! }]);
   const refused = await viewstamp("recover", directory, "--force");
   assert.is(refused.code, 2, refused.err);
-  assert.match(refused.err, /starts with "kv" version 1, which this build does not include.*--skip 0/);
+  assert.match(refused.err, /this build lacks \(it starts with "kv" version 1\).*--skip 0/);
   const kept = await viewstamp("recover", directory, "--force", "--skip", "0");
   assert.is(kept.code, 0, kept.err);
 });

@@ -146,21 +146,27 @@ test("metrics name a bounded number of readable queues, and still show a hung or
 test("on version 1 of the machine the released calls work, and the others ask for an upgrade", async () => {
   const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(1)] });
   const api = new Api(cluster.urls[0]!);
-  const { jobs } = edgeClient({ cluster: cluster.urls });
   await api.ok("POST /v1/jobs/q");
   await api.ok("PUT /v1/schedules/s", { body: { queue: "q", cron: "0 0 1 1 *" } });
-  // A node of 0.3.0 refuses the field even without a value, so it must not be sent.
+  await edgeClient({ cluster: cluster.urls }).jobs.add("q", 1);
+  assert.match(await api.outcome("POST /v1/jobs/q", { body: { group: "g" } }), "WrongMachine");
+  assert.match(await api.outcome(`${CALLS}/pause?version=2`, { body: '"q"' }), "WrongMachine");
+  assert.is(seriesOf((await cluster.get("a", "/metrics")).text)['viewstamp_queue_jobs{queue="q",state="waiting"}'], 2);
+});
+
+test("on version 5 of the machine the edge client sends no new field, and a new option asks for an upgrade", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(5)] });
+  // A node of 0.13.0 refuses the field even without a value.
   const bodies: unknown[] = [];
   const recording = (url: string, init: RequestInit) => {
     bodies.push(init.body);
     return fetch(url, init);
   };
-  await edgeClient({ cluster: cluster.urls, fetch: recording }).jobs.add("q", 1, { priority: undefined });
-  assert.not.match(bodies.join(), "priority");
-  await rejection(jobs.add("q", 1, { priority: 1 }), "WrongMachine");
-  assert.match(await api.outcome("POST /v1/jobs/q", { body: { group: "g" } }), "WrongMachine");
-  assert.match(await api.outcome(`${CALLS}/pause?version=2`, { body: '"q"' }), "WrongMachine");
-  assert.is(seriesOf((await cluster.get("a", "/metrics")).text)['viewstamp_queue_jobs{queue="q",state="waiting"}'], 2);
+  const { jobs } = edgeClient({ cluster: cluster.urls, fetch: recording });
+  await jobs.add("q", 1, { priority: 1, jitter: undefined });
+  assert.not.match(bodies.join(), "jitter");
+  await rejection(jobs.add("q", 1, { jitter: 0.5 }), "WrongMachine");
+  await rejection(jobs.pause("q", { group: "acme" }), "WrongMachine");
 });
 
 test.run();
