@@ -63,6 +63,7 @@ export function jobCalls(settings: Settings): EdgeApp["jobs"] {
     pause: pausing("pause"),
     resume: pausing("resume"),
     retry: (queue, id, options) => call("retry", { queue, id }, options, ["failedSteps"]),
+    cancel: (queue, id, options) => call("cancel", { queue, id }, options, ["undo"]),
     remove: (queue, id, options) => call("remove", { queue, id }, options),
     retryAll: changing("retryAll"),
     cancelAll: changing("cancelAll"),

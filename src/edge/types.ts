@@ -124,6 +124,12 @@ export interface EdgeJobControl<Queues extends object = UntypedQueues> {
     id: string,
     options?: CallOptions & { readonly failedSteps?: boolean | undefined },
   ): Promise<boolean>;
+  /** Cancels an unfinished job. With `undo: false`, its steps are not undone. */
+  cancel(
+    queue: QueueName<Queues>,
+    id: string,
+    options?: CallOptions & { readonly undo?: boolean | undefined },
+  ): Promise<boolean>;
   /** Deletes a finished job. */
   remove(queue: QueueName<Queues>, id: string, options?: CallOptions): Promise<boolean>;
   /** Retries the jobs of one state, and returns how many. */
