@@ -16,7 +16,7 @@ const [id = "", list = "", data = ""] = process.argv.slice(2);
 const cluster: Record<string, string> = Object.fromEntries(list.split(",").map((node) => node.split("=")));
 const { hostname, port } = new URL(cluster[id] ?? "");
 
-// Whoever can reach the app can reach the replica, so it needs a secret.
+// Any client that can reach the app can reach the replica, so it needs a secret.
 const secret = process.env["SECRET"] ?? "";
 const credential = await issueCredential({ secret, subject: "web app", rights: ["kv:write:visits"] });
 const client = await connect({ cluster, credential, machine: kv, lazy: true });
