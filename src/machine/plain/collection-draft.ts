@@ -3,17 +3,32 @@
  * for an empty object. So the handler gets a *facade*: a real collection, whose own properties hide all its methods.
  * @module
  */
-import { type Change, DRAFT, Draft, INSPECT, type Owner } from "./draft.ts";
+import { type Change, DRAFT, Draft, type DraftLink, INSPECT, type Owner } from "./draft.ts";
 import { Entries, MAPS, SETS } from "./entries.ts";
 
 type Collection = Map<unknown, unknown> | Set<unknown>;
 type Method = (this: object, ...given: never[]) => unknown;
 type Members = readonly (readonly [key: string | symbol, field: PropertyDescriptor])[];
 
-const USER: unique symbol = /* @__PURE__ */ Symbol("user");
+/** The field is private, so that a walk over all keys of a facade, such as a deep freeze, cannot reach the state. */
+class Link implements DraftLink {
+  #draft: CollectionDraft;
+
+  constructor(draft: CollectionDraft) {
+    this.#draft = draft;
+  }
+
+  get draft(): CollectionDraft {
+    return this.#draft;
+  }
+
+  set draft(draft: CollectionDraft) {
+    this.#draft = draft;
+  }
+}
 
 /** It is frozen, so that it carries nothing from one run to the next. */
-type Facade = Collection & { readonly [USER]: { draft: CollectionDraft } };
+type Facade = Collection & { readonly [DRAFT]: Link };
 
 /** A facade takes longer to make than a small handler takes to run, so those of the state's own fields are reused. */
 const facades: WeakMap<Collection, Facade> = /* @__PURE__ */ new WeakMap();
@@ -27,7 +42,7 @@ export class CollectionDraft extends Draft<Collection> {
     super(base, owner);
     const known = facades.get(base);
     this.shown = known ?? facadeOf(this);
-    if (known !== undefined) known[USER].draft = this;
+    if (known !== undefined) known[DRAFT].draft = this;
     else if (isTopLevel) facades.set(base, this.shown);
   }
 
@@ -55,11 +70,11 @@ function facadeOf(draft: CollectionDraft): Facade {
   const content = new Proxy({}, REFUSING);
   const facade = draft.isMap ? new Map().set(content, content) : new Set().add(content);
   for (const [key, field] of draft.isMap ? MAP_MEMBERS : SET_MEMBERS) Object.defineProperty(facade, key, field);
-  return Object.preventExtensions(Object.defineProperty(facade, USER, { value: { draft } })) as Facade;
+  return Object.preventExtensions(Object.defineProperty(facade, DRAFT, { value: new Link(draft) })) as Facade;
 }
 
 function own(collection: object): CollectionDraft {
-  return (collection as Facade)[USER].draft;
+  return (collection as Facade)[DRAFT].draft;
 }
 
 /** A real collection with the same children. */
@@ -124,7 +139,8 @@ function membersOf(prototype: object, replacements: Readonly<Record<string | sym
   const methods = Reflect.ownKeys(prototype).flatMap((key): Members => {
     const { value } = Object.getOwnPropertyDescriptor(prototype, key)!;
     if (typeof value !== "function" || key === "constructor") return [];
-    return [[key, { value: replacements[key] ?? reading(value) }]];
+    // A function's `prototype` leads back to that function, so a walk over all keys would not end.
+    return [[key, { value: Object.assign(replacements[key] ?? reading(value), { prototype: undefined }) }]];
   });
   const getter = (read: (facade: object) => unknown): PropertyDescriptor => ({
     get(this: object) {
@@ -134,7 +150,6 @@ function membersOf(prototype: object, replacements: Readonly<Record<string | sym
   return [
     ...methods,
     ["size", getter((facade) => own(facade).entries.sizeWith(own(facade).base.size))],
-    [DRAFT, getter(own)],
     [INSPECT, getter((facade) => () => copyOf(facade))],
   ];
 }

@@ -5,8 +5,12 @@
 import { keyDigest } from "../../util/digests.ts";
 import { isObject, notPlain } from "./data.ts";
 
-/** What a draft shows answers this key with the draft. */
+/** What a draft shows answers this key with a `DraftLink`. */
 export const DRAFT: unique symbol = /* @__PURE__ */ Symbol("draft");
+
+export interface DraftLink {
+  readonly draft: Draft;
+}
 
 /** What a draft needs of its transaction. */
 export interface Owner {
@@ -64,7 +68,7 @@ export abstract class Draft<Base extends object = object> {
 }
 
 export function draftOf(value: unknown): Draft | undefined {
-  const draft = isObject(value) ? (value as { [DRAFT]?: Draft })[DRAFT] : undefined;
+  const draft = isObject(value) ? (value as { [DRAFT]?: DraftLink })[DRAFT]?.draft : undefined;
   // An object may have a draft as its prototype.
   return draft?.shown === value ? draft : undefined;
 }
@@ -81,6 +85,11 @@ export abstract class ProxyDraft<Base extends object> extends Draft<Base> implem
   constructor(base: Base, owner: Owner) {
     super(base, owner);
     this.shown = new Proxy(Array.isArray(base) ? new ArrayTarget(this) : new Target(this), this);
+  }
+
+  /** A proxy does not list the key `DRAFT`, so the draft can be its own link. */
+  get draft(): Draft {
+    return this;
   }
 
   abstract get(target: object, key: string | symbol): unknown;
