@@ -225,6 +225,30 @@ test("a changed row may be stored as a copy, or elsewhere", () => {
   for (const handler of handlers) assert.is(hostAt(box(handler)).run("box", "run").type, "ok");
 });
 
+test("a new row may hold parts of a row that is changed and stored afterwards, but loses no change of its own", () => {
+  const entries = [
+    (row) => ({ before: row }),
+    (row) => ({ ...row }),
+    (row) => [{ lists: [row.list] }],
+    (row) => ({ lists: new Map([["first", row.list]]) }),
+  ];
+  for (const entryOf of entries)
+    for (const mistake of ["none", "the entry changes", "the row is not stored", "the row is stored too early"]) {
+      const host = hostAt(
+        box(({ rows, log }) => {
+          const row = rows.get(0);
+          const entry = entryOf(row);
+          if (mistake === "the row is stored too early") rows.set(0, row);
+          if (!log.has("id")) log.set("id", entry);
+          row.list.push(1);
+          if (mistake === "the entry changes") entry[0] = 1;
+          if (mistake === "none" || mistake === "the entry changes") rows.set(0, row);
+        }),
+      );
+      assert.is(host.run("box", "run").type, mistake === "none" ? "ok" : "failed", `${entryOf}: ${mistake}`);
+    }
+});
+
 test("reversed begins at a prefix's last row, except in the entries of level 5", () => {
   const keys = [["a", 1], ["b"], ["b", 1], ["b", "z"], ["b", "z", 1n], ["c", 1]];
   const init = () => ({ rows: new Table(keys.map((key, at) => [key, at])) });
@@ -330,6 +354,21 @@ test("a reducer may freeze the next state deeply, as Immer does, and the next co
   assert.is(run((state) => frozen(state).doc.list.push(2)).code, "MachineFailed");
   run((state) => state.doc.list.push(3));
   assert.equal(host.ask("box", "state"), { doc: { n: 2, list: [{ tags: new Set([1]) }, 3] } });
+});
+
+test("a deep freeze that follows hidden fields of a collection ends, and does not reach the state itself", () => {
+  for (const seen of [undefined, new Set()]) {
+    const freeze = (value) => {
+      if (Object(value) !== value || seen?.has(value)) return;
+      seen?.add(value);
+      for (const key of Reflect.ownKeys(value)) freeze(value[key]);
+      Object.freeze(value);
+    };
+    const { host, run } = runner(() => ({ map: new Map(), set: new Set(), n: 0 }));
+    assert.is(run((state) => freeze([state.map, state.set])).type, "ok");
+    assert.is(run((state) => void state.map.set(++state.n, state.set.add(1).size)).type, "ok");
+    assert.equal(host.ask("box", "state"), { map: new Map([[1, 1]]), set: new Set([1]), n: 1 });
+  }
 });
 
 test("a result that is a part of the state shows its handler's changes", () => {
