@@ -7,6 +7,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster, ViewstampError } from "../../mod.ts";
 import { assembler, partsOf } from "../../src/adapters/socket.io/parts.ts";
+import { newReader, seal } from "../../src/adapters/socket.io/sealing.ts";
 import { createAdapter } from "../../src/adapters/socket.io.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { openTest } from "../../src/entry/testing.ts";
@@ -397,6 +398,43 @@ test("handshakes and socket data reach the server that asks, and no key holds th
   const stored = JSON.stringify((await all.a.store.list({ limit: 1000 })).entries);
   assert.match(stored, "sealed");
   assert.not.match(stored, "made-up");
+});
+
+test("each process reads the answers of each other one, and no third can", async () => {
+  const readers = await Promise.all([newReader(), newReader()]);
+  for (const text of ["first", "second"])
+    for (const [index, reader] of readers.entries()) {
+      const sealed = await seal(text, reader.publicKey);
+      assert.is(await reader.unseal(sealed), text);
+      assert.is(await readers[1 - index].unseal(sealed).catch(() => "refused"), "refused");
+    }
+});
+
+test("fetchSockets finds its server's sockets as they were at the call", async () => {
+  await using all = await start();
+  let found!: Promise<{ id: string }[]>;
+  all.a.socket.on("disconnecting", () => (found = all.a.nsp.fetchSockets()));
+  all.a.socket.disconnect();
+  assert.equal((await found).map(({ id }) => id).sort(), all.servers.map(({ socket }) => socket.id).sort());
+});
+
+test("a burst of requests shares its reads, and leaves the handle's calls to others", async () => {
+  let reads = 0;
+  const wrap = (store) => ({
+    ...store,
+    scan: Object.assign((input, options) => {
+      if (input.prefix.endsWith("/servers/")) reads++;
+      return store.scan(input, options);
+    }, store.scan),
+  });
+  await using all = await start({ wrap });
+  all.b.client.on("ask", (ack) => ack(1));
+  const room = all.a.nsp.to(all.b.socket.id).timeout(30_000);
+  const answers = await Promise.all(
+    Array.from({ length: 100 }, () => [room.emitWithAck("ask"), room.fetchSockets()]).flat(),
+  );
+  assert.equal([answers.filter(({ length }) => length === 1).length, all.errors], [200, []]);
+  assert.ok(reads <= 3, `${reads} reads`);
 });
 
 test("an emit throws when too much waits, and every earlier one arrives", async () => {

@@ -36,6 +36,9 @@ export class Roster {
   #silentSince = new Map<string, number>();
   #heard: Promise<void> | undefined;
   #onHeard: () => void = () => {};
+  #lastRead: Promise<unknown> | undefined;
+  /** The read that waits for the one under way. */
+  #nextRead: Promise<string[]> | undefined;
 
   constructor(parts: RosterParts) {
     this.#parts = parts;
@@ -78,7 +81,16 @@ export class Roster {
     return [...this.#silentSince.values()].some((since) => now - since < silenceMs);
   }
 
-  async #listed(): Promise<string[]> {
+  /** Requests share a read that begins after them, so that a burst takes only one of the handle's calls. */
+  #listed(): Promise<string[]> {
+    return (this.#lastRead = this.#nextRead ??=
+      Promise.allSettled([this.#lastRead]).then(() => {
+        this.#nextRead = undefined;
+        return this.#read();
+      }));
+  }
+
+  async #read(): Promise<string[]> {
     const { store, prefix } = this.#parts;
     const uids: string[] = [];
     let after: string | undefined;
