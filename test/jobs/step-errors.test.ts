@@ -46,6 +46,35 @@ for (const [what, [thrown, classes, fields]] of Object.entries({
     }
   });
 
+rule("onError gets the original with what each catch has added to its copy", async ({ run, errors }) => {
+  const thrown = new HttpError("none");
+  const annotate = (fields) => (error) => fail(Object.assign(error, fields));
+  const handler = (job) =>
+    job
+      .step("outer", () => job.step("inner", () => fail(thrown)).catch(annotate({ part: 3 })))
+      .catch(annotate({ message: "order 7: none", order: 7 }));
+  await run(handler, { attempts: 1 });
+  assert.is(errors[0], thrown);
+  assert.equal([thrown.message, { ...thrown }], ["order 7: none", { ...new HttpError(), part: 3, order: 7 }]);
+});
+
+rule("the detail of an error that wraps a step's has the parts that the copy lacks", async ({ run, reports }) => {
+  const connect = () => fail(new AggregateError([new Error("refused")], "no address"));
+  const handler = (job) => job.step("a", connect).catch((cause) => fail(new Error("no mail", { cause })));
+  const info = await run(handler, { attempts: 1 });
+  assert.is(reports.length, 1);
+  assert.match(inspect(info), "caused by Error: refused");
+});
+
+rule("a commit inside a step that meets a full queue costs no attempt", async ({ run, app }) => {
+  await app.jobs.configure("next", { maxWaiting: 1 });
+  await app.jobs.add("next", 0, { delayMs: 10_000 });
+  app.jobs.work("next", () => {});
+  const handler = (job) => job.step("hand on", () => job.commit({ jobs: [{ queue: "next", data: 1 }] }));
+  const { state, attempt } = await run(handler, { attempts: 1 }, MINUTE);
+  assert.equal([state, attempt], ["done", 1]);
+});
+
 rule("a handler that stores a step's error stores no token", async ({ run }) => {
   const info = await run(async (job) => {
     const error = await job.step("call", () => fail(new HttpError())).catch((error) => error);

@@ -72,13 +72,16 @@ export function isPermanent(error: unknown): boolean {
   return error instanceof PermanentError || [...chainOf(error)].some((one) => incurableErrors.has(one as object));
 }
 
+type Substitute = (error: unknown) => unknown;
+
 /** An error with its causes, and the parts of each `AggregateError` among them. */
-export function chainOf(error: unknown): Set<unknown> {
-  const chain = new Set([error]);
+export function chainOf(error: unknown, substitute: Substitute = (one) => one): Set<unknown> {
+  const chain = new Set([substitute(error)]);
   try {
     for (const one of chain) {
       const { cause, errors } = Object(one);
-      for (const next of [cause].concat(errors)) if (next !== undefined && chain.size < MAX_CHAIN) chain.add(next);
+      for (const next of [cause].concat(errors))
+        if (next !== undefined && chain.size < MAX_CHAIN) chain.add(substitute(next));
     }
   } catch {
     // A getter has thrown, so the chain ends here.
@@ -106,7 +109,7 @@ export function textOf(error: unknown): string {
 }
 
 /** The code, top stack frames and causes of an error. Other properties often hold requests with their credentials. */
-export function detailOf(error: unknown): string | undefined {
+export function detailOf(error: unknown, substitute: Substitute = (one) => one): string | undefined {
   const lines: string[] = [];
   const chain = new Set([error]);
   try {
@@ -118,7 +121,8 @@ export function detailOf(error: unknown): string | undefined {
         .split("\n")
         .filter((line) => /^\s+at |^[^\s@]*@.*:\d+$/.test(line));
       lines.push(...frames.slice(0, one === error ? MAX_FRAMES : 1));
-      for (const next of [cause].concat(errors)) if (next !== undefined && chain.size <= MAX_CAUSES) chain.add(next);
+      for (const next of [cause].concat(errors))
+        if (next !== undefined && chain.size <= MAX_CAUSES) chain.add(substitute(next));
     }
   } catch {
     // A getter has thrown, but the lines so far are still of use.
