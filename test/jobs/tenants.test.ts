@@ -184,4 +184,56 @@ test("watch ends with the outcome of a job that is deleted as it finishes, which
   assert.equal((await jobs.queues())[0].finished, { done: 1, failed: 0, cancelled: 0 });
 });
 
+for (const depth of [1, 2])
+  for (const hasIds of [false, true])
+    test(`a retried saga's child at depth ${depth}, ${hasIds ? "with" : "without"} ids, takes the place of the failed one`, async () => {
+      await using app = await openTest();
+      const { jobs } = app;
+      const idOf = (id: string) => (hasIds ? { id } : {});
+      const ran: unknown[] = [];
+      const keys = new Set<string>();
+      const ship = (job) => job.child("ship", "ship", "child", { key: "k", attempts: 1, ...idOf("leaf") });
+      await jobs.configure("ship", { failedHoldsKey: true });
+      jobs.work("ship", (job) => keys.add(job.idempotencyKey) && ran.push(job.data) < 3 && boom(), quiet);
+      // Only a saga replaces a child whose id is taken.
+      const middle = (job) => (hasIds ? job.step("pack", () => {}, { undo() {} }).then(() => ship(job)) : ship(job));
+      jobs.work("middle", middle, quiet);
+      const saga = async (job) => {
+        await job.step("charge", () => {}, { undo() {} });
+        await (depth === 1 ? ship(job) : job.child("middle", "middle", 0, { attempts: 1, ...idOf("middle") }));
+      };
+      jobs.work("saga", saga, quiet);
+      await jobs.add("saga", 0, { id: "s", attempts: 1 });
+      await app.advance(0);
+      await jobs.add("ship", "later", { key: "k" });
+      for (const state of ["failed", "done"]) {
+        assert.ok(await jobs.retry("saga", "s"));
+        await app.advance(60_000);
+        assert.is((await jobs.get("saga", "s"))!.state, state);
+      }
+      assert.equal([ran, keys.size], [["child", "child", "child", "later"], 4]);
+      assert.is((await jobs.counts("ship")).failed, hasIds ? 0 : 2);
+    });
+
+test("a failed child holds its key against other sagas, and against its own until that starts afresh", async () => {
+  await using app = await openTest();
+  const { jobs } = app;
+  let runs = 0;
+  let isOpen = false;
+  await jobs.configure("ship", { failedHoldsKey: true });
+  jobs.work("ship", () => ++runs && boom(), quiet);
+  const saga = async (job) => {
+    await job.step("charge", () => {}, { undo() {} });
+    await job.step("check", () => (job.id === "other" && !isOpen ? boom() : 0));
+    for (const name of ["first", "second"]) await job.child(name, "ship", 0, { key: "k", attempts: 1 }).catch(() => {});
+  };
+  jobs.work("saga", saga, quiet);
+  for (const id of ["own", "other"]) await jobs.add("saga", 0, { id, attempts: 1 });
+  await app.advance(60_000);
+  isOpen = true;
+  assert.ok(await jobs.retry("saga", "other"));
+  await app.advance(60_000);
+  assert.equal([runs, (await jobs.counts("ship")).blocked], [1, 2]);
+});
+
 test.run();
