@@ -60,6 +60,24 @@ for (const [how, end] of Object.entries(ENDINGS))
     },
   );
 
+// The worker cannot tell this loser from the healthy step of the next test.
+check("the time limit of a hung step behind an async function lets its job end", async ({ app, run }) => {
+  const wrapped = async (job) => await job.step("hung", hang, { timeLimitMs: 20 * MINUTE });
+  const handler = (job) => Promise.race([wrapped(job), Promise.resolve(1)]);
+  assert.is((await run(handler, {}, 19 * MINUTE)).state, "running");
+  await app.advance(7 * MINUTE);
+  assert.is((await app.jobs.get("q", "j")).result, 1);
+});
+
+check("a job waits for a long step behind an async function without await", async ({ app, run }) => {
+  const upload = gate();
+  const wrapped = async (job) => await job.step("upload", () => upload.then(() => {}));
+  assert.is((await run((job) => void wrapped(job), {}, 60 * MINUTE)).state, "running");
+  upload.open();
+  await app.advance(MINUTE);
+  assert.is((await app.jobs.get("q", "j")).state, "done");
+});
+
 check("steps in a Promise.all without await keep their retries", async ({ run }) => {
   const mail = flaky(2);
   const { state } = await run(
@@ -151,6 +169,98 @@ check("a handler may put the results of parallel steps into job.data", async ({ 
   await app.advance(2 * MINUTE);
   assert.equal((await app.jobs.get("q", "j")).result, { a: 1, b: 2 });
 });
+
+async function microtasks(count: number) {
+  while (count-- > 0) await undefined;
+}
+
+check("a step's change to job.data fails the job, whenever another step begins", async ({ app }) => {
+  const [input, answer] = [gate(), gate()];
+  const handler = async (job) => {
+    const { changeAfter, beginAfter, hasInput } = job.data;
+    const wait = async (count) => {
+      if (hasInput) await input;
+      await microtasks(count);
+    };
+    const edit = async () => {
+      await wait(changeAfter);
+      job.data.n++;
+      await answer;
+    };
+    await Promise.all([
+      job.step("edit", edit),
+      wait(beginAfter).then(() => job.step("other", () => answer.then(() => {}))),
+    ]);
+  };
+  app.jobs.work("q", handler, { concurrency: 50, onError() {} });
+  for (const hasInput of [false, true])
+    for (let n = 0; n < 25; n++)
+      await app.jobs.add("q", { n: 0, changeAfter: n % 5, beginAfter: Math.floor(n / 5), hasInput });
+  for (const next of [input, answer]) await app.advance(MINUTE).then(() => next.open());
+  await app.advance(MINUTE);
+  const { done, failed } = await app.jobs.counts("q");
+  assert.equal({ done, failed }, { done: 0, failed: 50 });
+});
+
+for (const [what, call] of Object.entries({
+  "another step": (job) => job.step("first", () => 1),
+  "a promise derived from a step": (job) => job.step("first", () => 1).then((n) => n),
+  "a message": (job) => job.waitFor("go"),
+}))
+  check(`a step that awaits ${what} and then changes job.data fails`, async ({ app }) => {
+    const answer = gate();
+    const handler = async (job) => {
+      const first = call(job);
+      await job.step("edit", async () => {
+        job.data.n = await first;
+        await answer;
+      });
+    };
+    app.jobs.work("q", handler, { onError() {} });
+    await app.jobs.add("q", {}, { id: "j" });
+    await app.advance(MINUTE);
+    await app.jobs.send("q", "j", "go", 1);
+    await app.advance(MINUTE);
+    answer.open();
+    await app.advance(MINUTE);
+    assert.match((await app.jobs.get("q", "j")).error, /"edit".*job\.data changed/);
+  });
+
+check("a branch that changes job.data beside a step is named as a cause", async ({ app }) => {
+  const [input, answer] = [gate(), gate()];
+  const handler = (job) => Promise.all([job.step("slow", () => answer.then(() => {})), input.then(() => job.data.n++)]);
+  app.jobs.work("q", handler, { onError() {} });
+  await app.jobs.add("q", { n: 0 }, { id: "j" });
+  for (const next of [input, answer]) await app.advance(MINUTE).then(() => next.open());
+  await app.advance(MINUTE);
+  assert.match((await app.jobs.get("q", "j")).error, /job\.data changed.*parallel branch/);
+});
+
+for (const [what, options] of Object.entries({ steps: {}, "steps with an undo": { undo() {} } }))
+  check(`parallel branches may change job.data between their ${what}`, async ({ app }) => {
+    const answer = gate();
+    app.jobs.work("q", async (job) => {
+      const branch = async (item, index) => {
+        await microtasks(2);
+        for (const name of ["a", "b"]) {
+          item.last = name;
+          item[name] = await job.step(name + index, () => (index === 0 ? answer.then(() => 0) : index), options);
+          await microtasks(index);
+        }
+      };
+      await Promise.all(job.data.map(branch));
+      await job.sleep("rest", MINUTE);
+      return job.data;
+    });
+    await app.jobs.add("q", [{}, {}, {}], { id: "j" });
+    await app.advance(MINUTE);
+    answer.open();
+    await app.advance(2 * MINUTE);
+    assert.equal(
+      (await app.jobs.get("q", "j")).result,
+      [0, 1, 2].map((n) => ({ last: "b", a: n, b: n })),
+    );
+  });
 
 for (const [what, call] of Object.entries({
   "a sleep": (job) => job.sleep("rest", MINUTE),

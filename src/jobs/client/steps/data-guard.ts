@@ -1,6 +1,7 @@
 /**
  * Finds the steps that change `job.data`. A replay skips a finished step, and would go on without the change. The
- * handler itself may change the data, because every replay repeats that.
+ * handler itself may change the data, because every replay repeats that. JavaScript does not say who has made a
+ * change, so one counts as the handler's only if no step could act at the time.
  * @module
  */
 import { contentsOf, fill, isContainer } from "../contents.ts";
@@ -10,16 +11,18 @@ const REACTION_MICROTASKS = 32;
 
 export class DataGuard {
   readonly #job: { readonly data: unknown };
+  readonly #running: () => readonly object[];
   /** The data as the handler has left it, and the contents of each object in it. */
   #data: unknown;
   readonly #contents: Map<object, readonly unknown[]> = new Map();
   /** The running tries during which the data has changed. */
   #suspects: Set<object> | undefined;
-  #begun = 0;
-  #isTurnWatched = false;
+  /** Set while only the handler can act, although steps run. */
+  #lull: "turn" | "reaction" | undefined;
 
-  constructor(job: { readonly data: unknown }) {
+  constructor(job: { readonly data: unknown }, running: () => readonly object[]) {
     this.#job = job;
+    this.#running = running;
   }
 
   /** Call when only the handler can have changed the data. */
@@ -37,33 +40,36 @@ export class DataGuard {
   }
 
   /**
-   * Call before the handler's step begins. The handler may change the data until its next `await`, and this microtask
-   * comes before any in which that step goes on.
+   * Call before the handler's step begins. If no other step can act, the handler may change the data until its next
+   * `await`: this microtask comes before any in which the new step goes on.
    */
   acceptTurn(): void {
-    this.#begun++;
+    const others = this.#lull === undefined ? this.#running() : [];
+    if (others.length > 0) return this.check(others);
     this.#accept();
-    if (this.#isTurnWatched) return;
-    this.#isTurnWatched = true;
-    void Promise.resolve().then(() => {
-      this.#isTurnWatched = false;
-      this.#accept();
-    });
+    if (this.#lull === "turn") return;
+    this.#lull = "turn";
+    void Promise.resolve().then(() => this.#endLull("turn"));
   }
 
   /**
-   * The handler may put a step's result into the data while other steps run. None of those can act in the microtasks
-   * that follow, unless the handler begins one.
+   * The handler may put a call's result into the data while steps run. None of those acts in the microtasks that
+   * follow, unless it awaits that call or the handler begins it.
    */
   async acceptReaction(): Promise<void> {
-    if (this.#contents.size === 0) return;
-    const begun = this.#begun;
+    this.#lull = "reaction";
     for (let count = 0; count < REACTION_MICROTASKS; count++) await undefined;
-    if (begun === this.#begun) this.#accept();
+    this.#endLull("reaction");
   }
 
-  /** Call when only these tries can have changed it. */
-  check(tries: Iterable<object>): void {
+  #endLull(lull: "turn" | "reaction"): void {
+    if (this.#lull !== lull) return;
+    this.#lull = undefined;
+    this.#accept();
+  }
+
+  /** Call when these tries may have changed it. */
+  check(tries: Iterable<object> = this.#running()): void {
     if (this.#hasChanged) for (const one of tries) (this.#suspects ??= new Set()).add(one);
   }
 
