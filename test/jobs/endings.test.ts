@@ -226,6 +226,23 @@ for (const [what, call] of Object.entries({
     assert.match((await app.jobs.get("q", "j")).error, /"edit".*job\.data changed/);
   });
 
+check("a change to job.data fails the job even if its step has lost a race", async ({ app }) => {
+  const [input, answer] = [gate(), gate()];
+  const handler = async (job) => {
+    await Promise.race([job.step("slow", () => answer.then(() => {})), job.step("quick", () => {})]);
+    await input;
+    job.data.n++;
+    return job.data;
+  };
+  app.jobs.work("q", handler, { onError() {} });
+  await app.jobs.add("q", { n: 0 }, { id: "j" });
+  for (const next of [input, answer]) await app.advance(MINUTE).then(() => next.open());
+  await app.advance(MINUTE);
+  const { state, error, result } = await app.jobs.get("q", "j");
+  assert.equal([state, result], ["failed", undefined]);
+  assert.match(error, /"slow".*job\.data changed/);
+});
+
 check("a branch that changes job.data beside a step is named as a cause", async ({ app }) => {
   const [input, answer] = [gate(), gate()];
   const handler = (job) => Promise.all([job.step("slow", () => answer.then(() => {})), input.then(() => job.data.n++)]);

@@ -15,12 +15,23 @@ interface Ending {
   readonly reject: (error: unknown) => void;
 }
 
+interface Failure {
+  readonly call: Call;
+  readonly error: unknown;
+  readonly hasChangedData: boolean;
+}
+
+/** The error of a race's loser does not matter, but the data that the handler has read meanwhile does. */
+function isUnseen({ call: { promise }, hasChangedData }: Failure): boolean {
+  return !promise.isUsed || (hasChangedData && WatchedPromise.mayHaveLost(promise));
+}
+
 export class Endings {
   readonly #pending: ReadonlyMap<string, Call>;
   readonly #running: ReadonlySet<Try>;
   #waiting: Ending[] = [];
-  /** The failed steps whose promises nothing had used by then. */
-  readonly #unused: [call: Call, error: unknown][] = [];
+  /** The failures that the handler could not have seen by then. */
+  readonly #unseen: Failure[] = [];
 
   constructor(pending: ReadonlyMap<string, Call>, running: ReadonlySet<Try>) {
     this.#pending = pending;
@@ -38,24 +49,24 @@ export class Endings {
 
   /** See `Run.finish`. */
   add(scopes: readonly Scope[]): Promise<void> | undefined {
-    if (this.#unused.length === 0 && this.#obstacleTo(scopes) === undefined) return undefined;
+    if (this.#unseen.length === 0 && this.#obstacleTo(scopes) === undefined) return undefined;
     return new Promise((resolve, reject) => this.#waiting.push({ scopes, resolve, reject }));
   }
 
-  failed(call: Call, error: unknown): void {
-    if (!call.promise.isUsed) this.#unused.push([call, error]);
+  failed(failure: Failure): void {
+    if (isUnseen(failure)) this.#unseen.push(failure);
   }
 
   /** Call when the handler has had every record. Returns whether an ending has settled. */
   settle(idleMs: number): boolean {
     const waiting = this.#waiting;
     if (waiting.length === 0) return false;
-    const failure = this.#unused.find(([call]) => !call.promise.isUsed);
+    const failure = this.#unseen.find(isUnseen);
     this.#waiting = waiting.filter(({ scopes, resolve, reject }) => {
       const obstacle = this.#obstacleTo(scopes);
       if (obstacle === "steps" || (obstacle === "losers" && idleMs < TIMEOUTS.stragglerMs)) return true;
       if (failure === undefined) resolve();
-      else reject(failure[1]);
+      else reject(failure.error);
       return false;
     });
     return this.#waiting.length < waiting.length;
