@@ -10,7 +10,7 @@ export interface ServedResult {
   readonly vid: number;
   /** The log index. */
   readonly seqno: number;
-  /** The running hash over all replies through `seqno`. */
+  /** The running hash over all replies and writes through `seqno`. */
   readonly hash: number;
   /** The runtime of that primary; empty if it is unknown. */
   readonly runtime: string;
