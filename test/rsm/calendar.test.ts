@@ -288,6 +288,16 @@ for (const [clocks, skews] of Object.entries({ agree: {}, disagree: { a: HOUR, c
     const [a, c] = [..."ac"].map((id) => world.node(id).core.state.query(encodeCall("alarm", "date", undefined), 0));
     assert.equal(c, a);
   });
+
+  for (const level of [1, 5])
+    test(`a migrate that comes with the switch from level ${level} gets the date, if the clocks ${clocks}`, () => {
+      const { world, build, ask, status, restartAll } = cluster({ machine: stamps, level, skews });
+      const machine = defineMachine({ ...stamps, version: 2, previous: stamps, migrate: stamps.init });
+      Object.assign(build, { machine, level: 6 });
+      restartAll();
+      assert.is(status().machines[0]?.version, 2);
+      assert.ok(Math.abs(ask("createdAt") - EPOCH - world.now) < HOUR + 10_000);
+    });
 }
 
 test("a guessed date does not count as the calendar's", () => {

@@ -5,8 +5,15 @@
  * @module
  */
 import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
-import { isOlder, newestCommon, sameVersions, withoutPassive } from "../../protocol/machine-versions.ts";
-
+import {
+  hasFeature,
+  isOlder,
+  newestCommon,
+  newestOfBoth,
+  SYSTEM_MACHINE,
+  sameVersions,
+  withoutPassive,
+} from "../../protocol/machine-versions.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
 import type { Progress } from "../primary/progress.ts";
@@ -101,7 +108,19 @@ export class Upgrade {
       return undefined;
     }
     // A restarted member that is still replaying an upgrade may report older versions than the cluster runs.
-    return isOlder(to, state.versions) ? undefined : to;
+    return isOlder(to, state.versions) ? undefined : this.#withLevelFirst(to);
+  }
+
+  /**
+   * A `migrate` or an `init` may call `Date.now()`, and a cluster without a date can log a guess only at the level that
+   * gives handlers the date. So that level gets an entry of its own, and the machines follow the guess.
+   */
+  #withLevelFirst(to: readonly MachineVersion[]): readonly MachineVersion[] {
+    const { calendarOffset, machine, versions } = this.#node.state;
+    const bringsDate = hasFeature(to, "strictHandlers") && !hasFeature(versions, "strictHandlers");
+    if (!bringsDate || !machine.replacesClock || calendarOffset !== undefined) return to;
+    const level = to.filter(({ name }) => name === SYSTEM_MACHINE);
+    return newestOfBoth(versions, level);
   }
 
   #builds(): (readonly SupportedVersions[] | undefined)[] {

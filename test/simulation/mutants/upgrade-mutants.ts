@@ -88,8 +88,8 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/upgrade/upgrade.ts",
-        find: "return isOlder(to, state.versions) ? undefined : to;",
-        replace: "return to;",
+        find: "isOlder(to, state.versions) ? undefined : ",
+        replace: "",
       },
     ],
     overrides: { nodes: 2, versions: 3, faults: ["newer program", "restarted in an upgrade"] },
