@@ -155,6 +155,25 @@ inBrowser("a schedule is shown and edited, and keeps what the edit did not touch
   assert.equal({ edited, group, jitter }, { edited: [7], group: undefined, jitter: 0.5 });
 });
 
+inBrowser("an edit does not overwrite what was declared after its dialog opened", async () => {
+  const cluster = await Cluster.ready(["a"], JOBS);
+  const jobs = await jobsOf(cluster);
+  const declare = (data: number, everyMs: number) => jobs.schedule("s", { queue: "q", data, everyMs });
+  await declare(1, 1e9);
+  const page = await open(pageUrl(cluster, "a"), "#jobs");
+  await page.getByRole("link", { name: "s", exact: true }).click();
+  await press(page, "Edit…");
+  await declare(2, 2e9);
+  await refused(page, { "Data as JSON": "3" }, '"Data as JSON" has changed since this dialog opened');
+  await refused(page, { "Data as JSON": "1", "Every: ms": "3000000000" }, '"Every: ms" has changed');
+  await field(page, "Every: ms").fill("1000000000");
+  await field(page, "Group").fill("acme");
+  await page.keyboard.press("Enter");
+  await closed(page);
+  const [{ data, everyMs, group }] = await jobs.schedules();
+  assert.equal({ data, everyMs, group }, { data: 2, everyMs: 2e9, group: "acme" });
+});
+
 inBrowser("an operator sees why a tenant's job waits, and mends that tenant alone, on a backup", async () => {
   const cluster = await Cluster.ready(["a", "b"], JOBS);
   const jobs = await jobsOf(cluster);

@@ -17,7 +17,7 @@ export interface Change {
   readonly content: View;
   /** It is shown below the content. */
   readonly form?: Form;
-  readonly input: () => JobAction;
+  readonly input: () => JobAction | Promise<JobAction>;
   /** Why nothing may have been changed. */
   readonly outdatedText: string;
   /** The address that shows what was made. */
@@ -42,7 +42,7 @@ export function useChanges(): Changes {
       content: [open.content, open.form?.view],
       explain: open.form?.explain,
       change: async () => {
-        const { isChanged, remaining } = await call("act", open.input(), CHANGE_TIMEOUT_MS);
+        const { isChanged, remaining } = await call("act", await open.input(), CHANGE_TIMEOUT_MS);
         const text = `${plural(remaining, "job")} ${remaining === 1 ? "remains" : "remain"}. A job remains if it might repeat a step, is a saga's child, has lost its data, or has failed again. Check each, and use "Retry job" on it or its parent.`;
         return remaining === 0 ? isChanged : Promise.reject(new Error(text));
       },

@@ -7,6 +7,7 @@ import type { JobRef, QueueLimits, RunOptions } from "../../../../jobs/machine/c
 import { BULK_STATES, type LimitKind, QUEUE_LIMITS } from "../../../../jobs/machine/controls.ts";
 import type { JobOption } from "../../../../jobs/machine/options.ts";
 import type { ScheduleDetail } from "../../api.ts";
+import { call } from "../api-client.ts";
 import { type Field, formOf } from "../form.ts";
 import { formattedJson } from "../format.ts";
 import { el, userText } from "../html.ts";
@@ -142,9 +143,16 @@ export function editSchedule(schedule: ScheduleDetail): Change {
     action: "Save schedule",
     content: el("p", "This holds until a program declares ", el("b.mono", userText(name)), " again."),
     form,
-    input() {
+    async input() {
       // Only edited fields are sent, so that a concurrent change of another one stays.
-      const { json, ...options } = form.edits();
+      const edits = form.edits();
+      const current = (await call("schedule", { name })) ?? schedule;
+      for (const [path, label] of SCHEDULE_OPTIONS) {
+        const field = (path === "json" ? "data" : path) as keyof ScheduleDetail;
+        if (path in edits && current[field] !== schedule[field])
+          throw new Error(`"${label}" has changed since this dialog opened. Close it to see the new value.`);
+      }
+      const { json, ...options } = edits;
       return { action: "editSchedule", queue, name, options, json: json === null ? "" : (json as string | undefined) };
     },
     outdatedText: "The schedule is gone, or has another queue.",
