@@ -81,6 +81,25 @@ test("behind proxies that hide /status, a node of another cluster is still outnu
   }
 });
 
+test("after a survey, the call returns to the node that has answered, and not to a silent one", async () => {
+  const asked: string[] = [];
+  const fetch = (url: string, init: RequestInit): Promise<Response> => {
+    const { host, pathname } = new URL(url);
+    if (pathname.startsWith("/v1/machines")) asked.push(host);
+    if (host !== asked[0]) return Promise.reject(new Error("ECONNREFUSED"));
+    const seen = { clusterId: A, urls: [] };
+    const headers = { "Viewstamp-Cluster": A };
+    if (pathname === "/status") return Promise.resolve(Response.json({ clusterId: A, acceptors: [] }));
+    const isServed = isWanted(new Headers(init.headers).get("Accept") ?? "", seen);
+    return Promise.resolve(
+      Response.json(isServed ? A : { code: "Misdirected" }, { status: isServed ? 200 : 409, headers }),
+    );
+  };
+  const { kv } = edgeClient({ cluster: "a.stale:1,b.stale:1,c.stale:1", fetch, silenceMs: 20_000 });
+  assert.is(await kv.get("k"), A);
+  assert.equal(asked, [asked[0], asked[0]]);
+});
+
 test("after its cluster was replaced, a client is refused and a new one is served", async () => {
   const sites = three(A, [-1, -2, -3]);
   const { client } = setUp(sites);
