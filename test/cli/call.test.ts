@@ -2,7 +2,10 @@
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { issueCredential } from "../../mod.ts";
+import { defineMachine, issueCredential, startReplica } from "../../mod.ts";
+import { kv as builtInKv } from "../../src/entry/kv.ts";
+import { memoryStorage } from "../../src/storage/memory.ts";
+import { freePorts } from "../harness/ports.ts";
 import { commandFor } from "../harness/program.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { cleanUp, fileWith, piped, saysOnly, serve, viewstampWith } from "./support.ts";
@@ -33,6 +36,39 @@ test("carries values that JSON lacks, and prints nothing for no result", async (
   assert.is(piped(input, "call", "kv.put", "-", "--cluster", url, "--credential-file", credential).code, 0);
   assert.equal(JSON.parse((await call("kv.get", '"k"')).out).value, { $bytes: "/wA=" });
   assert.equal(await call("kv.get", '"absent"'), { code: 0, out: "", err: "" });
+});
+
+test("ttlMs: null and neverEarly work where kv lacks them, as before feature level 6", async () => {
+  // An extension keeps the commands that kv has before that level.
+  const machines = [defineMachine({ ...builtInKv, version: 3, previous: builtInKv })];
+  const cluster = `ws://127.0.0.1:${(await freePorts(1))[0]}`;
+  await using _node = await startReplica({
+    id: "a",
+    cluster: { a: cluster },
+    machines,
+    storage: memoryStorage(),
+    observer() {},
+  });
+  const kv = async (name: string, input: unknown) => {
+    const { out, err } = await viewstampWith(
+      { VIEWSTAMP_CLUSTER: cluster },
+      "call",
+      `kv.${name}`,
+      JSON.stringify(input),
+    );
+    assert.is(err, "");
+    return JSON.parse(out);
+  };
+  const ways = {
+    compareAndSet: (write, version) => ({ ...write, version }),
+    transact: (write, version) => ({ checks: [{ key: write.key, version }], writes: [write] }),
+  };
+  for (const [key, inputOf] of Object.entries(ways)) {
+    const { version } = await kv(key, inputOf({ key, value: "a", ttlMs: 600_000, neverEarly: true }, 0));
+    assert.ok((await kv("getWithTtl", key)).expiresInMs > 0);
+    const last = await kv(key, inputOf({ key, value: "b", ttlMs: null }, version));
+    assert.equal(await kv("getWithTtl", key), { value: "b", version: last.version });
+  }
 });
 
 test("reports a machine's refusal with its code and data", async () => {

@@ -6,6 +6,8 @@
 import type { ClientCore } from "../../client/contract.ts";
 import { startCore } from "../../client/core.ts";
 import { parseJson, toJson } from "../../client/http/json.ts";
+import { sendNeverEarly } from "../../kv/client/never-early.ts";
+import { lowestVersion } from "../../kv/signature.ts";
 import { hasCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { systemEnvironment } from "../../setup/environment.ts";
 import type { Arguments } from "../arguments.ts";
@@ -86,6 +88,13 @@ async function inputOf(json: string): Promise<unknown> {
   }
 }
 
+/** Conditional writes to keys are sent as the clients send them, so that they also work before feature level 6. */
+function execute(core: ClientCore, { machine, name, input }: Call): Promise<unknown> {
+  const send = (sent: unknown): Promise<unknown> => core.execute(machine, name, sent);
+  const isConditional = machine === "kv" && (name === "compareAndSet" || name === "transact");
+  return isConditional ? sendNeverEarly(lowestVersion(name, input).input, send) : send(input);
+}
+
 /**
  * A name is either a query or a command, and trying it as a query changes nothing. An unknown query needs the right to
  * read the whole machine, so `Forbidden` can also mean that the name is a command.
@@ -95,7 +104,7 @@ async function queryOrCommand(core: ClientCore, { machine, name, input }: Call):
     return await core.ask(machine, name, input);
   } catch (error) {
     if (!hasCode(error, "UnknownCommand") && !hasCode(error, "Forbidden")) throw error;
-    return await core.execute(machine, name, input).catch((second: unknown) => {
+    return await execute(core, { machine, name, input }).catch((second: unknown) => {
       throw hasCode(second, "UnknownCommand") ? error : bothRefusals(error, second);
     });
   }
