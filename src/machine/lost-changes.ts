@@ -8,6 +8,15 @@ import type { RowObserver } from "./running-handler.ts";
 import { type Key, type Packed, unpack } from "./table-rows.ts";
 import { tableNames } from "./table-state.ts";
 
+/**
+ * A copy is watched until the handler has used at least this many more bytes of rows. Keeping all copies of a large
+ * table would exhaust the heap, on every replica and in every replay. These limits decide what a command does, so they
+ * are part of the feature level.
+ */
+const WATCHED_BYTES = 1 << 20;
+const USE_BYTES = 64;
+const MAX_UNSTORED_KEYS = 1000;
+
 /** An object that stood for a row, and the row's bytes at that moment. */
 interface Use {
   readonly kind: "read" | "write";
@@ -19,8 +28,15 @@ interface Use {
 }
 
 export class LostChanges implements RowObserver {
-  /** For each table, its uses since it was last cleared, oldest first. */
+  /** For each table, its watched uses since it was last cleared, oldest first. */
   readonly #uses: Map<object, Use[]> = new Map();
+  /** For each table, the keys whose copies had been changed, and not stored, when their watch ended. */
+  #unstoredKeys: Map<object, Set<unknown>> | undefined;
+  /** Such a copy may still be stored under another key. */
+  #unstoredCopies: WeakMap<object, { readonly keys: Set<unknown>; readonly id: unknown }> | undefined;
+  /** The first of the uses that `#recentBytes` counts. */
+  #recentOrder = 0;
+  #recentBytes = 0;
   /** The last write of each object, to any table. A row that was moved to another key has lost nothing. */
   #lastWrites: Map<unknown, Use> | undefined;
   /** For each object in a row that was read and then stored, the `order` of that write. */
@@ -34,25 +50,58 @@ export class LostChanges implements RowObserver {
 
   wrote(table: object, key: Key, row: unknown, stored: Packed | undefined): void {
     const use = this.#add(table, "write", key, row, stored);
-    if (isObject(row)) (this.#lastWrites ??= new Map()).set(row, use);
+    if (!isObject(row)) return;
+    (this.#lastWrites ??= new Map()).set(row, use);
+    const unstored = this.#unstoredCopies?.get(row);
+    unstored?.keys.delete(unstored.id);
   }
 
   cleared(table: object): void {
     this.#uses.delete(table);
+    this.#unstoredKeys?.delete(table);
   }
 
   #add(table: object, kind: Use["kind"], key: Key, row: unknown, stored: Packed | undefined): Use {
+    if (this.#recentBytes >= WATCHED_BYTES) this.#endOldWatches();
+    this.#recentBytes += USE_BYTES + (stored?.length ?? 0);
     const use = { kind, key: typeof key === "object" ? key.slice() : key, row, stored, order: this.#count++ };
     if (this.#uses.get(table)?.push(use) === undefined) this.#uses.set(table, [use]);
     this.#hasObjects ||= isObject(row);
     return use;
   }
 
+  /** Lets go of the uses before the recent ones, and remembers only the keys whose changes still need a write. */
+  #endOldWatches(): void {
+    for (const [table, uses] of this.#uses) {
+      const firstRecent = uses.findIndex(({ order }) => order >= this.#recentOrder);
+      const keys = this.#unstoredKeys?.get(table) ?? new Set();
+      (this.#unstoredKeys ??= new Map()).set(table, keys);
+      for (const use of uses.splice(0, firstRecent < 0 ? uses.length : firstRecent)) {
+        if (use.kind === "write") keys.delete(idOf(use.key));
+        else if (
+          keys.size < MAX_UNSTORED_KEYS &&
+          isObject(use.row) &&
+          !this.#lastWrites?.has(use.row) &&
+          !isStored(use)
+        ) {
+          const id = idOf(use.key);
+          keys.add(id);
+          (this.#unstoredCopies ??= new WeakMap()).set(use.row, { keys, id });
+        }
+      }
+    }
+    for (const [row, { order }] of this.#lastWrites ?? []) if (order < this.#recentOrder) this.#lastWrites?.delete(row);
+    this.#recentOrder = this.#count;
+    this.#recentBytes = 0;
+  }
+
   /** @throws {TypeError} if a table of this state has lost a change */
   check(state: object): void {
     if (!this.#hasObjects) return;
     for (const [table, uses] of this.#uses) {
-      if (!this.#hasLoss(uses)) continue;
+      const unstored = this.#unstoredKeys?.get(table);
+      if (unstored?.size) for (const { kind, key } of uses) if (kind === "write") unstored.delete(idOf(key));
+      if (!unstored?.size && !this.#hasLoss(uses)) continue;
       const name = tableNames(state).find((name) => Reflect.get(state, name) === table);
       if (name === undefined) continue;
       throw new TypeError(

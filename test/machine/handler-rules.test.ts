@@ -11,6 +11,7 @@ import { withSystem } from "../../src/gateway/system.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { SeededRandom } from "../../src/util/random.ts";
+import { collectGarbage } from "../harness/garbage.ts";
 import { drain, Host, hostAt } from "./support.ts";
 
 const DATE = 1_900_000_000_000;
@@ -210,6 +211,49 @@ test("a change to the last of many rows is found, also in a tick, a session's en
   );
   assert.is(host.query("box", "read").type, "ok");
 });
+
+test("a command that walks a large table fails exactly if it loses a change to an early row", () => {
+  const entries = Array.from({ length: 80 }, (_, key) => [key, { text: "x".repeat(50_000) }]);
+  const init = () => ({ rows: new Table(entries), log: new Table() });
+  const endings = {
+    nothing: () => {},
+    set: ({ rows }, row) => rows.set(1, { ...row }),
+    delete: ({ rows }) => rows.delete(1),
+    clear: ({ rows }) => rows.clear(),
+    move: ({ log }, row) => log.set(7, row),
+    "set another": ({ rows }) => rows.set(2, {}),
+  };
+  for (const [name, end] of Object.entries(endings))
+    for (const endsAt of [1, 15, 30, 45, 79]) {
+      const walk = (state) => {
+        let changed: object | undefined;
+        for (const [key, row] of state.rows) {
+          if (key === 1) changed = Object.assign(row, { n: 1 });
+          if (key === endsAt) end(state, changed);
+        }
+      };
+      const expected = name === "nothing" || name === "set another" ? "failed" : "ok";
+      assert.is(hostAt(box(walk, { init })).run("box", "run").type, expected, `${name} at ${endsAt}`);
+    }
+});
+
+if (!("Bun" in globalThis || "Deno" in globalThis))
+  test("a command that reads or rewrites a large table does not keep its copies of the rows", () => {
+    const row = { bytes: new Uint8Array(4000), slots: Array(4000).fill(null) };
+    const init = () => ({ rows: new Table(Array.from({ length: 2000 }, (_, key) => [key, row])) });
+    const heap = () => {
+      collectGarbage();
+      return process.memoryUsage().heapUsed;
+    };
+    const walk = ({ rows }, rewrites) => {
+      const before = heap();
+      for (const [key, copy] of rows) if (rewrites) rows.set(key, copy);
+      return heap() - before;
+    };
+    const host = hostAt(box(walk, { init }));
+    // All copies together take more than 60 MB.
+    for (const rewrites of [false, true]) assert.ok(host.value("box", "run", rewrites) < 25e6);
+  });
 
 test("a changed row may be stored as a copy, or elsewhere", () => {
   const handlers = [
