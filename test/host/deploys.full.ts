@@ -18,24 +18,40 @@ async function threeNodes() {
   return { cluster, data, start, apps };
 }
 
-for (const directory of ["a copied", "an empty"])
-  test(`status names a second process with a member's id and ${directory} directory`, async () => {
-    const { cluster, data, start, apps } = await threeNodes();
-    const copy = newDirectory();
-    await apps[2].close({ graceMs: 0 });
-    if (directory === "a copied") cpSync(data.c, copy, { recursive: true });
-    await start("c");
-    const { c } = await clusterOf("c");
-    const clone = await opened({ cluster: { ...cluster, c }, id: "c", data: copy });
-    const isNamed = async () =>
-      (await viewstamp("status", "--data", data.a)).out.includes('two processes run as node "c"');
-    await until("status names the clone", isNamed, 30_000);
-    // Each peer notices the clone by itself, and `status` may have heard it from b.
-    const isLogged = () => apps[0].events.some(({ text }) => text?.includes(c) && text.includes(cluster.c));
-    await until("a's log has both addresses", isLogged, 30_000);
-    await clone.close({ graceMs: 0 });
-    assert.is((await viewstamp("status", "--wait", "--data", data.a)).code, 0);
-  });
+/** Starts a second node "c" at another address. */
+async function withClone(directory: "copied" | "empty") {
+  const { cluster, data, start, apps } = await threeNodes();
+  const copy = newDirectory();
+  await apps[2].close({ graceMs: 0 });
+  if (directory === "copied") cpSync(data.c, copy, { recursive: true });
+  await hasMembers(await start("c"), 3);
+  const { c } = await clusterOf("c");
+  const clone = await opened({ cluster: { ...cluster, c }, id: "c", data: copy });
+  return {
+    a: apps[0],
+    clone,
+    addresses: { original: cluster.c, clone: c },
+    status: (...args: string[]) => viewstamp("status", ...args, "--data", data.a),
+    logsBoth: (app) => app.events.some(({ text }) => text?.includes(c) && text.includes(cluster.c)),
+  };
+}
+
+test("status names a second process with a member's id and a copied directory", async () => {
+  const { a, clone, status, logsBoth } = await withClone("copied");
+  const isNamed = async () => (await status()).out.includes('two processes run as node "c"');
+  await until("status names the clone", isNamed, 30_000);
+  // Each peer notices the clone by itself, and `status` may have heard it from b.
+  await until("a's log has both addresses", () => logsBoth(a), 30_000);
+  await clone.close({ graceMs: 0 });
+  assert.is((await status("--wait")).code, 0);
+});
+
+test("a second process with a member's id and an empty directory is refused, and both sides say so", async () => {
+  const { a, clone, addresses, status, logsBoth } = await withClone("empty");
+  await until("both logs have both addresses", () => logsBoth(a) && logsBoth(clone), 30_000);
+  const { code, out } = await status("--wait");
+  assert.equal([code, out.includes(addresses.original), out.includes(addresses.clone)], [0, true, false], out);
+});
 
 test("after the manual's way back to one node, the kept volumes cannot revive the old cluster", async () => {
   const { data, start, apps } = await threeNodes();
