@@ -32,12 +32,12 @@ async function stopAll(signal: "SIGTERM" | "SIGKILL"): Promise<void> {
 test.after.each(() => stopAll("SIGKILL"));
 test.after(cleanUp);
 
-const BUILDS: Record<number, string> = { 1: buildOf(1), 2: buildOf(2) };
+const BUILDS = { 1: buildOf(1), 2: buildOf(2), ownSnapshot: buildOf(1, true) };
 
 /** A file for `--machine`. */
-function buildOf(factor: number): string {
+function buildOf(factor: number, hasOwnSnapshot = false): string {
   const outfile = join(bundleFolder(), "savings.mjs");
-  const contents = `import { savings } from "./test/cli/savings-machine.ts"; export default savings(${factor});`;
+  const contents = `import { savings } from "./test/cli/savings-machine.ts"; export default savings(${factor}, ${hasOwnSnapshot});`;
   buildSync({ ...FOR_NODE, stdin: { contents, resolveDir: root }, outfile });
   return outfile;
 }
@@ -59,8 +59,8 @@ async function cluster(name: string) {
       }
       await stopAll("SIGKILL");
     },
-    start(id: string, factor: number, runtime: RuntimeName = "node", ...more: string[]) {
-      const file = BUILDS[factor] as string;
+    start(id: string, build: keyof typeof BUILDS, runtime: RuntimeName = "node", ...more: string[]) {
+      const file = BUILDS[build];
       const args = ["serve", "--id", id, "--cluster", list, "--data", join(folder, `${name}-${id}`), "--machine", file];
       running.set(
         id,
@@ -124,7 +124,7 @@ test("an edited handler stops the cluster, until the old program or the flag bri
 
 test("a backup on another engine is repaired and listed with both runtimes; --verify finds a hidden difference", async () => {
   const { start, until, using, status } = await cluster("engines");
-  for (const id of IDS) start(id, 1, id === "a" ? "node" : "bun");
+  for (const id of IDS) start(id, "ownSnapshot", id === "a" ? "node" : "bun");
   const { primary, nodes } = await until("it serves", isWhole);
   const runtimeOf = (id: string | undefined) => nodes.find((node) => node.id === id)?.status?.runtime;
   await using(async (client) => {

@@ -2,8 +2,18 @@
 import * as v from "valibot";
 import { command, defineMachine, query } from "../../mod.ts";
 
-export function savings(factor: number) {
+/** The writes to a state with its own snapshot are not compared, so only `status --verify` finds a difference there. */
+const OWN_SNAPSHOT = {
+  snapshot: (state) => [{ ...state }].values(),
+  restore() {
+    let state: unknown;
+    return { chunk: (value) => void (state = value), finish: () => state };
+  },
+};
+
+export function savings(factor: number, hasOwnSnapshot = false) {
   return defineMachine({
+    ...(hasOwnSnapshot && OWN_SNAPSHOT),
     name: "savings",
     version: 1,
     init: () => ({ n: 0, pid: 0 }),
