@@ -79,10 +79,13 @@ async function history(ids: string[], seed: number) {
     const mustStay = signal === "SIGTERM" || !isLarge || cents === before;
     const indexes = [...ids.keys()];
     const what = `round ${round}, ${signal}, ${before} to ${cents}`;
-    for (const group of pick(
+    const groups = pick(
       [indexes],
       indexes.map((index) => [index]),
-    )) {
+    );
+    // In a rolling restart, the primary still has the old rows, and repairs each node that replays other ones.
+    const isRepaired = groups.length > 1;
+    for (const group of groups) {
       await Promise.all(group.map((index) => nodes[index].end(signal)));
       await Promise.all(group.map(async (index) => (nodes[index] = await startAt(index))));
       if (showsPrice && !mustStay) {
@@ -97,11 +100,12 @@ async function history(ids: string[], seed: number) {
     const found = await nodes[0].call("prices");
     const reports = () => nodes.flatMap((node) => node.reports);
     if (mustStay || showsPrice) assert.equal([found, reports()], [prices, []], what);
+    else if (isRepaired) assert.equal(found, prices, what);
     else await until(`a report in ${what}`, () => nodes.every((node) => node.reports.length === 1));
     prices = found;
     if (cluster === undefined) continue;
     const verified = spawnSync(process.execPath, [current.cli, "status", "--verify", "--cluster", cluster.a]);
-    if (mustStay) assert.is(verified.status, 0, `${what}: ${verified.stdout}`);
+    if (mustStay || isRepaired) assert.is(verified.status, 0, `${what}: ${verified.stdout}`);
     // Replicas that were told may differ, which no later round could account for.
     else if (verified.status !== 0) return;
   }
