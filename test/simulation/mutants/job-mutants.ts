@@ -38,7 +38,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     [27],
     ATTEMPTS,
     "const lost =",
-    "if (isLastAttempt(job)) return execution.tables.deleteJob(job); const lost =",
+    "if (isLastAttempt(execution.tables, job)) return execution.tables.deleteJob(job); const lost =",
   ),
   mutant(
     "a stale outcome is accepted",
