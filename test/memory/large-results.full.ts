@@ -19,7 +19,7 @@ for (const [source, everyBytes] of [
     // With a large heap the old nodes write more than they could before they died on a small one.
     await nodes.start(2048, old.cli);
     {
-      await using jobs = await connectJobs(options);
+      await using jobs = await old.connectJobs(options);
       await Promise.all(Array.from({ length: JOBS }, (_, n) => jobs.add("pages", n, { id: `${n}` })));
       jobs.work("pages", () => pairs, { concurrency: 4 });
       await nodes.until("all jobs are done", async () => (await jobs.counts("pages")).done === JOBS);
