@@ -66,10 +66,7 @@ class Script {
       if (!this.isFinishing) for (const user of random.shuffle(users)) user.begin(instance);
     };
     // The rival always competes during the pause, and in some scripts it holds the locks first.
-    paused.process.onPause = () => {
-      paused.hasPaused = true;
-      begin(rival);
-    };
+    paused.process.onPause = () => begin(rival);
     if (random.chance(0.3)) begin(rival);
     begin(paused);
     const play = async (instance, count) => {
@@ -126,7 +123,6 @@ class Instance {
   ttlMs = TTL_MS;
   isClosed = false;
   keepsLocks = true;
-  hasPaused = false;
   #script;
   #holds = new Set();
 
@@ -193,7 +189,8 @@ class Instance {
 
   /** Call when the callback of a lock without a time limit ends. After a pause, the lock may have expired. */
   ended(name, token) {
-    if (this.keepsLocks && !this.hasPaused) this.#script.stoppedWorks.push({ name, token, at: this.process.time });
+    const { hasPaused, time } = this.process;
+    if (this.keepsLocks && !hasPaused) this.#script.stoppedWorks.push({ name, token, at: time });
   }
 
   checking(check) {

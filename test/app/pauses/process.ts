@@ -35,6 +35,11 @@ export class PausedProcess {
     return Math.max(this.#clock.now(), this.#resumesAt);
   }
 
+  /** Also in the event that the pause interrupts, which ends before `onPause` is called. */
+  get hasPaused() {
+    return this.#resumesAt > 0;
+  }
+
   isPausedAt(time) {
     return time < this.#resumesAt && time > this.#resumesAt - this.#pause.ms;
   }
