@@ -33,11 +33,8 @@ export const jobLoad: LoadFactory = ({ plan, random, violated, jobModel }) => {
     groupConcurrency: random.pick([null, 1, 2]),
     rate: random.pick([null, { limit: 3, perMs: 150 }]),
   };
-  return new JobLoad(jobModel, violated, limits, {
-    queue: SLOT_QUEUE,
-    ...timing,
-    missed: random.pick(["once", "skip"]),
-  });
+  const schedule: ScheduleOptions = { queue: SLOT_QUEUE, ...timing, missed: random.pick(["once", "skip"]) };
+  return new JobLoad(jobModel, violated, limits, schedule, plan.work === "jobs" && random.chance(0.25));
 };
 
 class JobLoad implements Load {
@@ -51,8 +48,11 @@ class JobLoad implements Load {
   readonly #ids: Map<number, string[]> = new Map();
   /** What each client draws its control of tenants from. */
   readonly #tenants: Map<number, Random> = new Map();
+  /** Whether an old worker asks for a job right after each message, which may have made a job with a journal ready. */
+  readonly #hasEagerOldWorker: boolean;
 
-  constructor(model: JobModel, violated: Violated, limits: QueueLimits, schedule: ScheduleOptions) {
+  constructor(model: JobModel, violated: Violated, limits: QueueLimits, schedule: ScheduleOptions, isEager: boolean) {
+    this.#hasEagerOldWorker = isEager;
     this.#limits = limits;
     this.#model = model;
     this.#violated = violated;
@@ -121,7 +121,8 @@ class JobLoad implements Load {
     await this.#controlTenants(client, jobs);
     if (recipient === undefined) return;
     await client.sleep(random.pick([0, 200]));
-    await insist(client, () => jobs.send(QUEUE, recipient, "message", recipient));
+    const sent = insist(client, () => jobs.send(QUEUE, recipient, "message", recipient));
+    await (this.#hasEagerOldWorker ? Promise.all([sent, this.#workAsOldWorker(client).catch(() => {})]) : sent);
   }
 
   async #controlTenants(client: ClientProcess, jobs: JobClient): Promise<void> {
