@@ -80,8 +80,10 @@ test("the check of searches reports a word that leads elsewhere", async () => {
 });
 
 test("a warning is a callout, and a rare case is folded until it is opened", async () => {
-  await page.goto(`${site}docs/guides/job-schedules.html`);
+  await page.goto(`${site}docs/guides/jobs.html`);
   await page.locator(".custom-block.warning").waitFor();
+  await page.goto(`${site}docs/guides/job-schedules.html`);
+  await page.locator("summary").first().waitFor();
   const folded = page.locator("details p").first();
   assert.not(await folded.isVisible());
   await page.locator("summary").first().click();
