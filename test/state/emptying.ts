@@ -35,6 +35,8 @@ export function checkEmptying(g: Generator, replica: Replica): void {
     for (const [group] of [...(stateOf(JOBS).queues.get(queue)?.pausedGroups ?? [])])
       jobs.run("resumeGroup", { queue, group });
   }
+  // Failed jobs give up their keys in batches, and only then does their retention begin.
+  advance(g, 0);
   for (let page = kv.ask("scan", { prefix: "" }); page.entries.length > 0; page = kv.ask("scan", { prefix: "" }))
     kv.run("transact", { writes: page.entries.map(({ key }) => ({ key, delete: true })) });
   advance(g, 101 * 366 * DAY_MS);
