@@ -31,7 +31,8 @@ const SHOW_FAULTS = {
 
 async function outputOf(suite: string, patches, title = "", seed?: number) {
   const texts = await patchedFiles([...patches, SHOW_FAULTS]);
-  const outfile = join(folder, "suite.mjs");
+  // A test may look for the name of its file in a stack.
+  const outfile = join(folder, `${suite}.test.ts.mjs`);
   const load = ({ path }) => (texts.has(path) ? { contents: texts.get(path), loader: "ts" } : undefined);
   await build({
     entryPoints: [join(ROOT, `test/jobs/${suite === "sagas" ? "law" : suite}.test.ts`)],
