@@ -7,6 +7,8 @@ const REFUSED = [
   // One schema of the gateway serves all feature levels.
   /^~system 1 command gateway(<create>|<call>\.lease|.*\.key\.(budgetBytes|acks))/,
   /^~system [12] command gateway<commit>/,
+  // The levels below 6 check a commit with an earlier schema, which refuses these fields.
+  /^~system [345] command commit\.(jobs\[\]\.(maxBackoffMs|jitter)|writes\[\]<.*>\.(ttlMs=null|keep=|neverEarly=))/,
   // A child has the schema of any job, with a further check.
   /<child>\.job\.debounce/,
 ];
