@@ -44,14 +44,15 @@ export function primaryActions(g: Generator): Actions {
     if (g.versions[SYSTEM] >= FEATURE_LEVELS.shortages) g.entry("tick", { room: { shortage: pick(shortage, null) } });
   };
   const countDowntime = () => {
-    if (g.versions[SYSTEM] >= FEATURE_LEVELS.downtime)
-      g.entry("tick", {
-        room: {
-          downtimeMs: pick(0, 70, 900, DAY_MS),
-          unprovedMs: pick(0, 0, 400, DAY_MS),
-          uptime: pick(undefined, { clockId: "host", uptimeMs: 1.5, wallMs: 2.5, errorMs: 10 }),
-        },
-      });
+    if (g.versions[SYSTEM] < FEATURE_LEVELS.downtime) return;
+    const room = {
+      downtimeMs: pick(0, 70, 900, DAY_MS),
+      unprovedMs: pick(0, 0, 400, DAY_MS),
+      uptime: pick(undefined, { clockId: "host", uptimeMs: 1.5, wallMs: 2.5, errorMs: 10 }),
+    };
+    // It follows from the date in the tick, which no log of an older feature level has.
+    if (g.versions[SYSTEM] < FEATURE_LEVELS.outagesByDate) room.unprovedMs = 0;
+    g.entry("tick", { room });
   };
   return {
     countDowntime: [1, countDowntime],
