@@ -22,7 +22,8 @@ export function reportRows(storage: NodeStorage, tables: readonly string[], repo
   const what = tables.length > 0 ? `rows to ${tables.join(", ")}` : "data to the state of a machine";
   const finding =
     `the replay of the log wrote different ${what} than the first run did. A handler or init was ` +
-    "edited without a new version, or depends on something outside its state. The node continues with the new data";
+    "edited without a new version, or depends on something outside its state. The node continues with the new data, " +
+    "unless it is repaired from a primary that has the old data";
   if (storage.keepCopy === undefined) return report(finding);
   storage.keepCopy((error, copy) => report(`${finding}. ${advice(error, copy)}`));
 }
