@@ -115,8 +115,10 @@ function meetRuntimes(report: Report, names: readonly RuntimeName[]): Runtime[] 
     const obstacle = isNewerNode(name) ? fetchNode(name) : undefined;
     const runtime = findRuntime(name);
     if (runtime !== undefined) {
-      found.push(runtime);
-      console.log(`${title[name].padEnd(15)} ${runtime.version}`);
+      // For part of the year, the newest Node is the newest LTS, which runs the same checks.
+      const isRepeat = name === "current" && found.some((one) => one.name === "lts" && one.version === runtime.version);
+      if (!isRepeat) found.push(runtime);
+      console.log(`${title[name].padEnd(15)} ${runtime.version}${isRepeat ? `, which is the ${title.lts}` : ""}`);
       continue;
     }
     if (!isNewerNode(name)) throw new Error(`${name} is not installed; run npm ci`);
