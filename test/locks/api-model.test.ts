@@ -43,7 +43,9 @@ async function play(
   await fc.asyncModelRun(() => ({ model, real: program }), commands);
   await program.allPasses();
   for (let client = 0; client < CLIENTS; client++) await program.query(client);
-  await rig.finish();
+  const finished = rig.finish();
+  program.endCallbacks();
+  await finished;
 }
 
 for (const { what, make, runs, steps } of rigs) {

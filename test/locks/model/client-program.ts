@@ -138,6 +138,22 @@ export class ClientProgram {
     void (election === undefined ? leave() : (term as Leadership).resign());
   }
 
+  /** Those of one client, or of all. */
+  endCallbacks(client?: number): void {
+    for (const ask of this.model.asks)
+      if (ask.request.by === "request" && ask.request.client === (client ?? ask.request.client)) this.leave(ask);
+  }
+
+  async assertCallbacksHold(client: number, witness: number): Promise<void> {
+    const { held } = await this.rig.settle(this.rig.locks(witness).query());
+    const seen = held.map(({ name, token }) => `${name} ${token}`);
+    for (const ask of this.model.open) {
+      if (ask.request.client !== client || ask.request.by !== "request" || ask.state !== "held") continue;
+      for (const name of ask.request.names)
+        assert.ok(seen.includes(`${name} ${this.#tokenOf(ask, name)}`), `${said(ask)} is released under its callback`);
+    }
+  }
+
   stand(ask: Ask): void {
     void this.#part(ask).election?.close();
   }

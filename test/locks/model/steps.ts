@@ -336,8 +336,12 @@ function isLimited({ maxHoldMs, lockDelayMs }: Pick<RequestOptions, "maxHoldMs" 
   return maxHoldMs !== undefined || lockDelayMs > 0;
 }
 
+/** The callbacks keep their locks until they end, which they do a while after they were told. */
 async function close(model: Model, program: ClientProgram, client: number): Promise<void> {
   const closed = program.rig.locks(client).close();
+  await program.rig.advance(program.rig.restMs);
+  await program.assertCallbacksHold(client, (client + 1) % CLIENTS);
+  program.endCallbacks(client);
   model.close(client);
   await program.rig.settle(closed);
   program.rig.renew(client);
