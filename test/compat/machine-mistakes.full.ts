@@ -9,6 +9,7 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import * as current from "../../mod.ts";
 import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
 import { buildRelease } from "./release.ts";
 
 const released = await buildRelease("0.13.0");
@@ -34,6 +35,8 @@ function definitionOf({ command, query, Table }, { init, act = () => {}, look = 
 
 const start = (release, data: string, machine, more = {}) =>
   release.open({ data, machines: [machine], observer() {}, ...more });
+
+const runsNewest = ({ version, able }) => version === able.at(-1);
 
 async function stateIn(data: string, machine, more = {}) {
   await using app = await start(current, data, machine, more);
@@ -129,6 +132,7 @@ for (const [name, mistake] of Object.entries(MISTAKES))
     for (const place of mistake.isRepeatable ? [data, killed] : [data]) {
       deepStrictEqual(await stateIn(place, machine), before);
       const app = await start(current, place, machine, { upgradeAfterMs: 0 });
+      await until("the switch", async () => (await app.node.status()).machines.every(runsNewest));
       deepStrictEqual(await app.machines.m.dump(), before);
       await mistake.strictly?.(app.machines.m, before);
       const after = await app.machines.m.dump();
