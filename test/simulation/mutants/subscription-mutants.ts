@@ -76,11 +76,14 @@ export const SUBSCRIPTION_MUTANTS: readonly Mutant[] = [
     "const after = this.#position;",
     "const after = this.#position; this.#confirmedAt = sentAt;",
   ),
-  mutant(
-    "a mirror takes a probe for proof before the copy has caught up",
-    [31],
-    MIRROR,
-    "if (this.#position < index) await this.#reach(index, options.signal);",
-    "",
-  ),
+  {
+    ...mutant(
+      "a mirror takes a probe for proof before the copy has caught up",
+      [31],
+      MIRROR,
+      "if (this.#position < index) await this.#reach(index, options.signal);",
+      "",
+    ),
+    overrides: { work: "calls" },
+  },
 ];
