@@ -43,6 +43,7 @@ const REGRESSIONS = {
   "a session opens although each attempt queues behind another slow sync": 1799077477381571,
   "a learner is admitted although a slow handler follows each of its acknowledgements": 1799077477382943,
   "a transfer that restarts with a newer snapshot does not wait for reads of the old one": 1799081133477175,
+  "a key whose TTL ends in an outage that the date shows breaks no rule": 1799163345873280,
 };
 
 const IS_QUICK = process.env["VIEWSTAMP_SIM_QUICK"] !== undefined;
