@@ -345,10 +345,7 @@ export class ClientProgram {
     assert.throws(() => holds.assertHeld(), isLost, `${said(ask)}: assertHeld does not throw`);
     const [how, cause] = ask.state.split(": ");
     const isTold = how === "lost" || ask.request.by === "elect";
-    // A candidate resigns before its client closes.
-    const told = { "elect: closed": "released", "redlock: maxHoldMs": undefined };
-    const key = `${ask.request.by}: ${cause}`;
-    const reason = key in told ? told[key as keyof typeof told] : cause;
+    const reason = ask.request.by === "redlock" && cause === "maxHoldMs" ? undefined : cause;
     assert.is(signal?.aborted, isTold, `${said(ask)}: its signal`);
     if (how === "lost") assert.is((signal?.reason as ViewstampError | undefined)?.data["reason"], reason);
   }

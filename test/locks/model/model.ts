@@ -45,6 +45,8 @@ export type State =
   | "lost: session"
   | "lost: closed"
   | "lost: stolen"
+  /** A leader resigned because its client was closed. */
+  | "lost: released"
   | "lost: maxHoldMs"
   /** Its client is dead, so nothing is checked any more. */
   | "orphaned";
@@ -184,6 +186,8 @@ export class Model {
   }
 
   release(ask: Ask): void {
+    // The end of a block does not shorten the delay.
+    if (ask.request.by === "using" && this.#overrun.has(ask)) return;
     this.#remove(ask, ask.state === "held" ? "released" : ask.state);
     this.#letIn(ask.request.names);
     this.#standAgain(ask);
@@ -213,7 +217,10 @@ export class Model {
 
   close(client: number): void {
     const its = this.#of(client);
-    this.#end(its, (ask) => (ask.state === "held" ? "lost: closed" : ask.state === "waits" ? "closed" : ask.state));
+    // A drain for callbacks stops every holder, before a leader can resign.
+    const drains = its.some((ask) => ask.request.by === "request" && ask.state !== "waits");
+    const lost = ({ request }: Ask): State => (request.by === "elect" && !drains ? "lost: released" : "lost: closed");
+    this.#end(its, (ask) => (ask.state === "held" ? lost(ask) : ask.state === "waits" ? "closed" : ask.state));
   }
 
   /** The client dies without a word, and its session runs out. */
