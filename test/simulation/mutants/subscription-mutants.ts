@@ -84,6 +84,7 @@ export const SUBSCRIPTION_MUTANTS: readonly Mutant[] = [
       "if (this.#position < index) await this.#reach(index, options.signal);",
       "",
     ),
+    why: "a probe seldom overtakes a change, and a seed of plain calls takes a third of the time",
     overrides: { work: "calls" },
   },
 ];
