@@ -12,6 +12,7 @@ import type { Piece } from "../../src/offline/survey.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import { fileStorage } from "../../src/storage/file.ts";
+import { shellWord } from "../../src/util/shell-word.ts";
 import { needing, PATCHABLE_FS } from "../harness/needs.ts";
 import { close, open, perform } from "../storage/drive.ts";
 import { viewNumbered } from "../storage/model.ts";
@@ -93,7 +94,7 @@ log("verify reports intact, torn, corrupt or empty data with an exit code, and c
   assert.is(damaged.code, 6);
   assert.match(damaged.data.join("\n"), /log-00000001: bytes \d+ to \d+ damaged/);
   assert.match(damaged.data.join("\n"), `${directory}: damaged: log-00000001 is corrupt at byte`);
-  assert.match(damaged.data.at(-1)!, `viewstamp recover ${directory}`);
+  assert.match(damaged.data.at(-1)!, `viewstamp recover ${shellWord(directory)}`);
   assert.equal(lookOf(directory), corruptFiles);
 
   const empty = newDirectory();

@@ -21,6 +21,7 @@ import { recordGuard } from "../../src/storage/file/secured.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { writeSnapshot } from "../bench/prepared.ts";
 import notes from "../compat/notes-machine.ts";
+import { needing, POSIX } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";
 import { PROCESS_START_MS } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
@@ -227,7 +228,7 @@ recover("refuses a log after a snapshot that needs other machines, and changes n
   assert.is((await viewstamp("recover", directory, "--force", "--skip", "0")).code, 0);
 });
 
-recover("is advised with a path that a shell reads as one word", async () => {
+needing(recover, POSIX)("is advised with a path that a shell reads as one word", async () => {
   const directory = await dataOf("it's `a`; *", [OPENED, put(2, "spoilt"), put(3, "later")]);
   spoil(directory, "spoilt");
   const { out, err } = await viewstamp("log", "verify", directory);

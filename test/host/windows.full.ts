@@ -67,7 +67,13 @@ const suites = ["storage", "storage/file", "host", "cli"]
       file.match(process.argv[2] ?? ""),
   );
 
-const PROGRAMS = ["src/cli/main.ts", "test/host/holder.ts", "test/host/member.ts", "test/compat/notes-machine.ts"];
+const PROGRAMS = [
+  "src/cli/main.ts",
+  "test/host/holder.ts",
+  "test/host/member.ts",
+  "test/compat/notes-machine.ts",
+  "test/cli/two-machines.ts",
+];
 // Wine shows the root directory as a drive.
 const { pathOf } = await bundleSuites([...suites, ...PROGRAMS], isWindows ? "" : "/Z:");
 env.VIEWSTAMP_PREBUNDLED = dirname(pathOf("any"));
