@@ -43,26 +43,22 @@ export const APART: readonly string[] = [
   "jobs/law.",
 ];
 
-/** The costliest suites on virtual time. Only `--all` runs them, so that a slow machine ends within three minutes. */
+/** The costliest suites on virtual time. Only `--all` runs them, so that plain `npm test` ends within a minute. */
 export const COSTLY: readonly string[] = [
   "gateway/leases-and-answers.",
-  "locks/machine/queue.",
   "offline/verification.",
-  "simulation/clock.",
   ...under("jobs", "law machine-bounds packed"),
-  ...under("locks/client", "cache-faults cache-keeps-order chaos pauses"),
-  ...under("rsm", "deadlines pause primary/transfer slow-nodes upgrade/hold views-only"),
+  ...under("locks/client", "cache cache-faults cache-keeps-order chaos pauses"),
+  ...under("locks/machine", "model queue"),
+  ...under("machine", "handler-rules plain-law table-law"),
+  ...under("rsm", "calendar deadlines limits pause primary/transfer slow-nodes upgrade/hold views-only"),
+  ...under("simulation", "clock simulate-snapshot simulate-workloads"),
   ...under("simulation/scenarios", "corrupt-snapshot downtime idle-saves replication short-replay slow-handlers"),
-  ...under("storage", "corruption-fuzz log-crash"),
+  ...under("storage", "corruption-fuzz log-corruption log-crash previous"),
 ];
 
 /** Real files, sockets and processes, on each runtime. */
-export const REAL_USES: readonly string[] = [
-  "entry/first-use.",
-  "scenarios/mixed.",
-  "storage/file.",
-  "transports/websocket.",
-];
+export const REAL_USES: readonly string[] = ["entry/first-use.", "scenarios/mixed.", "transports/websocket."];
 
 export const isIn = (prefixes: readonly string[], file: string) =>
   prefixes.some((one) => file.startsWith(`test/${one}`));
