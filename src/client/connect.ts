@@ -11,9 +11,9 @@ import type { Environment } from "../protocol/environment.ts";
 import { invalidOption, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Transport } from "../protocol/transport.ts";
+import { explained } from "./argument-checks.ts";
 import type { CallOptions, ClientCore, CommandOptions, LiveOptions, QueryOptions, SessionChange } from "./contract.ts";
 import { connectCore } from "./core.ts";
-import { explained } from "./habits.ts";
 import { liveQuery } from "./live.ts";
 import {
   type ClientTuning,

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, ViewstampError } from "../../mod.ts";
 import { openTest } from "../../src/entry/testing.ts";
-import { warnOnce } from "../../src/jobs/client/misreadings.ts";
+import { warnOnce } from "../../src/jobs/client/warn-once.ts";
 import { warn } from "../../src/setup/environment.ts";
 
 const HOSTILE = "a\n\x1b[2J\x9b\u2028\u202e\ud800";

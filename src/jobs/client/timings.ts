@@ -5,8 +5,8 @@
 import { invalidOption } from "../../protocol/option-checks.ts";
 import type { FoundSchedule, ScheduleInput, Timing } from "../machine/calls.ts";
 import { MISSED_AFTER_MS } from "../machine/limits.ts";
-import { warnOnce } from "./misreadings.ts";
 import { firstSlot } from "./slots.ts";
+import { warnOnce } from "./warn-once.ts";
 
 /** Abbreviations that mean several zones or lack summer time, and offsets whose sign is the opposite of ISO 8601's. */
 const AMBIGUOUS_ZONE = /^(?!GMT|UCT|[CEMW]ET)[A-Z]{2}T$|^Etc\/GMT[+-][1-9]/i;

@@ -7,14 +7,14 @@ import type { StepContext } from "../../machine/definition.ts";
 import { type Execution, wholeDateOf } from "./execution.ts";
 import { continueDeferredWork } from "./journal/deferred.ts";
 import { ENTRY_BUDGET } from "./limits.ts";
-import type { Rules } from "./rules.ts";
+import type { JobsRules } from "./rules.ts";
 import type { Tables } from "./state/tables.ts";
 import { runWakeUps, wakeForJobs } from "./workers/waking.ts";
 
 export function execute<Result>(
   tables: Tables,
   ctx: StepContext,
-  rules: Rules,
+  rules: JobsRules,
   change: (execution: Execution) => Result,
 ): Result {
   const execution: Execution = {

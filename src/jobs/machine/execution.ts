@@ -6,13 +6,13 @@ import { dateOf } from "../../machine/calendar.ts";
 import type { QueryContext } from "../../machine/definition.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { JobsNotice } from "./calls.ts";
-import type { Rules } from "./rules.ts";
+import type { JobsRules } from "./rules.ts";
 import type { Tables } from "./state/tables.ts";
 
 export interface Execution {
   readonly tables: Tables;
   /** The rules of the version that executes the entry. */
-  readonly rules: Rules;
+  readonly rules: JobsRules;
   /** A whole number. It may be lower than in an earlier entry. */
   readonly date: number;
   readonly seqno: number;

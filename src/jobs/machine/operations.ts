@@ -11,13 +11,13 @@ import type { AddInput } from "./calls.ts";
 import { execute } from "./entry.ts";
 import { maxBacklogOfTicks } from "./quota/thresholds.ts";
 import { checkResult } from "./refusals.ts";
-import type { Rules } from "./rules.ts";
+import type { JobsRules } from "./rules.ts";
 import type { Completion } from "./schemas.ts";
 import { addSchema2, addSchema6 } from "./schemas.ts";
 import type { Tables } from "./state/tables.ts";
 import { completeAttempt, heldJob } from "./workers/attempts.ts";
 
-export function operationsOf(tables: Tables, rules: Rules): Operations["viewstampJobs"] {
+export function operationsOf(tables: Tables, rules: JobsRules): Operations["viewstampJobs"] {
   return {
     parse: (job) => parse(job, rules),
     pending() {
@@ -37,8 +37,8 @@ export function operationsOf(tables: Tables, rules: Rules): Operations["viewstam
   };
 }
 
-function parse(job: unknown, { servesTenants }: Rules): unknown {
-  const parsed = parseInput(servesTenants ? addSchema6 : addSchema2, job);
+function parse(job: unknown, { hasRetryPolicy }: JobsRules): unknown {
+  const parsed = parseInput(hasRetryPolicy ? addSchema6 : addSchema2, job);
   if ("issue" in parsed) throw new ViewstampError("InvalidInput", issueText("addJob", parsed.issue));
   return parsed.value;
 }

@@ -38,7 +38,7 @@ import {
 import { matches, searchCostOf } from "./matching.ts";
 import { isHeldBack } from "./quota/thresholds.ts";
 import { attemptsOf } from "./retry-policy.ts";
-import type { Rules } from "./rules.ts";
+import type { JobsRules } from "./rules.ts";
 import { dueSlotsOf } from "./schedules.ts";
 import { decode } from "./state/encoded.ts";
 import { firstOf } from "./state/indexes.ts";
@@ -150,14 +150,14 @@ export function listQueues(
   tables: Tables,
   input: NamePageInput | undefined,
   ctx: QueryContext,
-  rules: Rules,
+  rules: JobsRules,
 ): NamePage<QueueInfo> {
   const date = wholeDateOf(ctx);
   return pageOf(tables.queues, input?.after, (queue, name) => {
     if (ctx.mayRead?.(name) === false) return undefined;
     return !rules.describesQueues
       ? [summaryOf(tables, queue, name, date), QUEUE_BYTES]
-      : [findQueue(tables, name, ctx)!, (rules.servesTenants ? 2 : 1.5) * QUEUE_BYTES];
+      : [findQueue(tables, name, ctx)!, (rules.controlsGroups ? 2 : 1.5) * QUEUE_BYTES];
   });
 }
 
@@ -216,7 +216,7 @@ export function findSchedule(tables: Tables, name: string, ctx: QueryContext): F
   };
 }
 
-export function gaugesOf(tables: Tables, date: number | undefined, rules: Rules): Gauge[] {
+export function gaugesOf(tables: Tables, date: number | undefined, rules: JobsRules): Gauge[] {
   let oldest = Infinity;
   let awaitingNewerWorker = 0;
   for (const [, queue] of tables.queues) {

@@ -3,8 +3,8 @@
  * @module
  */
 
+import { checkFields } from "../../client/argument-checks.ts";
 import type { QueryOptions } from "../../client/contract.ts";
-import { checkFields } from "../../client/habits.ts";
 import { type KvList, type KvPage, MAX_PAGE_ENTRIES } from "../pages.ts";
 import type { KvEntry } from "../values.ts";
 

@@ -8,8 +8,8 @@
  */
 
 import { firstOf, sleep, unlessAborted } from "../../client/aborts.ts";
+import { checkFields } from "../../client/argument-checks.ts";
 import type { CallOptions, ClientCore, LiveOptions } from "../../client/contract.ts";
-import { checkFields } from "../../client/habits.ts";
 import { Handlers } from "../../client/handlers.ts";
 import { subscription } from "../../client/live.ts";
 import { checkCallOptions } from "../../client/options.ts";

@@ -4,8 +4,8 @@
  */
 
 import { firstOf, sleep } from "../../client/aborts.ts";
+import { checkFields } from "../../client/argument-checks.ts";
 import type { CallOptions, ClientCore } from "../../client/contract.ts";
-import { checkFields } from "../../client/habits.ts";
 import { Handlers } from "../../client/handlers.ts";
 import { liveQuery } from "../../client/live.ts";
 import { checkCallOptions } from "../../client/options.ts";

@@ -232,7 +232,7 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
       "a close wakes",
     ],
     ["every close wakes a job", SUSPENSION, "isClose && suspension.wasClosed", "false", "a close wakes"],
-    ["a lost job fails in silence", ATTEMPTS, "execution.rules.informsWorkers", "false", "last worker"],
+    ["a lost job fails in silence", ATTEMPTS, "execution.rules.reportsLostAttempts", "false", "last worker"],
     [
       "a step's errors are lost",
       "src/jobs/machine/journal/forgetting.ts",

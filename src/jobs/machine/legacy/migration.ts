@@ -2,14 +2,14 @@
  * Migrates the tables, and repairs what version 3 may have corrupted (docs/internals/jobs.md).
  * @module
  */
-import type { JobsVersion, Rules } from "../rules.ts";
+import type { JobsRules, JobsVersion } from "../rules.ts";
 import { restoration, snapshotOf } from "../state/snapshot.ts";
 import type { Tables } from "../state/tables.ts";
 
 /** The only version that can corrupt its indexes. */
 const CORRUPTING_VERSION: JobsVersion = 3;
 
-export function migrate(old: Tables, rules: Rules): Tables {
+export function migrate(old: Tables, rules: JobsRules): Tables {
   if (rules.version !== CORRUPTING_VERSION + 1) return old.migrate(rules);
   // Intact indexes equal rebuilt ones already, so a full node need not pause for them.
   const tables = (old.hasCorruptIndexes ? rebuilt(old) : old).migrate(rules);

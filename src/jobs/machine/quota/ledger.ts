@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Rules } from "../rules.ts";
+import type { JobsRules } from "../rules.ts";
 import { isRetained, type Job, type Position } from "../state/rows.ts";
 import { JobIndex, type JobStore } from "../store/job-store.ts";
 import type { Handle } from "../store/records.ts";
@@ -62,7 +62,7 @@ export class Ledger extends Balance {
     return this.#queues.get(queue) ?? EMPTY;
   }
 
-  nextToDrop({ keepsFailedJobs }: Rules): Job | undefined {
+  nextToDrop({ keepsFailedJobs }: JobsRules): Job | undefined {
     const [bare, whole] = [this.#bareRows.firstJob(), this.#droppable[0]!.firstJob()];
     // Payloads go first, but bare rows must leave space for the newest results. Earlier versions go by age alone.
     const isSpared = keepsFailedJobs && this.#bareSurplus < 0;

@@ -7,7 +7,7 @@
 import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
 import type { JobOutcome, JobRef } from "../calls.ts";
 import { MAX_VALUE_DEPTH } from "../limits.ts";
-import type { Rules } from "../rules.ts";
+import type { JobsRules } from "../rules.ts";
 import { decode, type Encoded, encode } from "./encoded.ts";
 import { type Job, jobKey } from "./rows.ts";
 
@@ -41,7 +41,7 @@ export class RecentOutcomes {
     return row && { outcome: decode(row.outcome) as JobOutcome, bytes: row.outcome.length };
   }
 
-  keep(job: Job, outcome: JobOutcome, { remembersDeepResults }: Rules): void {
+  keep(job: Job, outcome: JobOutcome, { remembersDeepResults }: JobsRules): void {
     const encoded = encode(outcome, MAX_VALUE_DEPTH + (remembersDeepResults ? 1 : 0));
     const expiresAt = Math.ceil((job.at + RECENT_MS) / EXPIRY_STEP_MS) * EXPIRY_STEP_MS;
     this.insert({ key: jobKey(job.queue, job.id), order: job.order, expiresAt, outcome: encoded });

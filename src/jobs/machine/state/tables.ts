@@ -25,7 +25,7 @@ import {
   workerMemory,
 } from "../quota/costs.ts";
 import { Ledger } from "../quota/ledger.ts";
-import type { Rules } from "../rules.ts";
+import type { JobsRules } from "../rules.ts";
 import type { IdSet } from "../store/id-set.ts";
 import { JobIndex, JobStore } from "../store/job-store.ts";
 import { Journals } from "../store/journals.ts";
@@ -152,18 +152,18 @@ export class Tables {
   #deadline: number | "unknown" = "unknown";
 
   /** Those of the running version. */
-  rules: Rules;
+  rules: JobsRules;
   /** Whether `writeWorker` has left an index that no snapshot would restore. Only the migration may consult this. */
   hasCorruptIndexes = false;
   /** Only during an entry in a shortage: the queues whose jobs' children it has written. */
   parentQueues: Set<string> | undefined;
 
-  constructor(rules: Rules) {
+  constructor(rules: JobsRules) {
     this.rules = rules;
     this.migrate(rules);
   }
 
-  migrate(rules: Rules): this {
+  migrate(rules: JobsRules): this {
     this.rules = rules;
     if (rules.countsPackedJobs) this.#ledgers = this.#ledgers.slice(rules.keepsUntilExpiry ? -1 : -2);
     this.owesResync = this.workers.size > 0;

@@ -1,5 +1,6 @@
 /**
- * Shows the right call to a program that follows the habits of another library, or that forgets an `await`.
+ * Checks the arguments and options of calls. An error shows the right call to a program that follows another library's
+ * conventions, or that forgets an `await`.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
