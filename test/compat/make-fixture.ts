@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { freePorts } from "../harness/ports.ts";
 import { readJobs, writeJobs, writeNestedSagas, writeParent, writeSagas, writeSuspendedJobs } from "./fixture-jobs.ts";
+import { writePlain } from "./fixture-plain.ts";
 import { writeTables } from "./fixture-tables.ts";
 import {
   buildRelease,
@@ -60,6 +61,14 @@ async function write(prefix: string): Promise<void> {
   if (isAtLeast(release, "0.6.0")) await writeSagas(jobs!, `${prefix}/sagas`);
   if (isAtLeast(release, "0.7.0")) await writeNestedSagas(jobs!, `${prefix}/nested`);
   await store.put({ key: `${prefix}/expiring`, value: "soon", ttlMs: 86_400_000 });
+  if (isAtLeast(release, "0.14.0"))
+    await store.compareAndSet({
+      key: `${prefix}/lease`,
+      value: "mine",
+      version: 0,
+      ttlMs: 86_400_000,
+      neverEarly: true,
+    });
   await store.put({ key: `${prefix}/ephemeral`, value: "mine", ephemeral: true });
   await store.put({ key: `${prefix}/fenced`, value: "guarded", fence: 7n });
   await store.transact({ writes: [{ key: `${prefix}/fenced-and-deleted`, delete: true, fence: 7n }] });
@@ -117,6 +126,7 @@ for (const node of nodes) node.signal("SIGKILL");
 await Promise.all(nodes.map(({ exited }) => exited));
 if (isAtLeast(release, "0.6.0"))
   await writeTables(built, urls.a, join(folder, "tables"), join(fixture, "tables.backup"));
+if (isAtLeast(release, "0.14.0")) await writePlain(built, urls.b, join(folder, "plain"), join(fixture, "plain.backup"));
 // The directory lock names a process and a host, which mean nothing elsewhere.
 const isData = (path: string) => !/^(lock|owner)/i.test(basename(path));
 cpSync(folder, fixture, { recursive: true, filter: isData });

@@ -6,5 +6,7 @@ import { root } from "../runtimes.ts";
 
 export const logFileOf = (release: string) => join(root, `test/compat/log-${release}.br`);
 
+export const usersLogFileOf = (release: string) => logFileOf(`${release}-users`);
+
 export const digestOf = (outcome: unknown) =>
   createHash("sha256").update(encodeValue(outcome)).digest("hex").slice(0, 6);

@@ -30,9 +30,11 @@ import {
   finishSuspendedJobs,
   readJobs,
 } from "./fixture-jobs.ts";
+import { checkPlain, clubOf } from "./fixture-plain.ts";
 import { checkTables, ledgerOf } from "./fixture-tables.ts";
 import { isAtLeast, listOf, RELEASE_NAMES, RELEASES, type ReleaseName } from "./release.ts";
 
+const API = { command, defineMachine, MachineError, query, Table };
 const realNow = Date.now;
 let folder: string;
 /** The HTTP handler of the node that started last. */
@@ -193,20 +195,25 @@ function testFixtureOf(release: ReleaseName): void {
       await withNodes(ids, undoes, expected.writtenAt + 2 * 3_600_000);
     });
 
-    test(`${release}: the tables of a directory and of a backup open whole, twice`, async () => {
-      const { a } = expected.urls;
-      cpSync(join(fixture, "tables"), join(folder, "copied"), { recursive: true });
-      const target = ["--cluster", `a=${a}`, "--data", `a=${join(folder, "restored")}`];
-      const { code, err } = await viewstamp("snapshot", "restore", join(fixture, "tables.backup"), ...target);
-      assert.is(code, 0, err);
-      const machine = ledgerOf({ command, defineMachine, MachineError, query, Table });
-      for (const name of ["copied", "copied", "restored", "restored"]) {
-        const [transport, storage] = [inMemory(), fileStorage(join(folder, name))];
-        await using _node = await startReplica({ id: "a", cluster: { a }, machines: [machine], transport, storage });
-        await using ledger = await connect({ cluster: [a], transport, machine });
-        await checkTables(ledger);
-      }
-    });
+    test(`${release}: the tables of a directory and of a backup open whole, twice`, () =>
+      opensTwice("tables", expected.urls.a, ledgerOf(API), checkTables));
+  }
+
+  if (isAtLeast(release, "0.14.0"))
+    test(`${release}: the plain state of a directory and of a backup opens with its aliases, twice`, () =>
+      opensTwice("plain", expected.urls.b, clubOf(API), checkPlain));
+
+  async function opensTwice(part: string, a: string, machine, check): Promise<void> {
+    cpSync(join(fixture, part), join(folder, "copied"), { recursive: true });
+    const target = ["--cluster", `a=${a}`, "--data", `a=${join(folder, "restored")}`];
+    const { code, err } = await viewstamp("snapshot", "restore", join(fixture, `${part}.backup`), ...target);
+    assert.is(code, 0, err);
+    for (const name of ["copied", "copied", "restored", "restored"]) {
+      const [transport, storage] = [inMemory(), fileStorage(join(folder, name))];
+      await using _node = await startReplica({ id: "a", cluster: { a }, machines: [machine], transport, storage });
+      await using client = await connect({ cluster: [a], transport, machine });
+      await check(client);
+    }
   }
 
   if (isAtLeast(release, "0.7.0"))
