@@ -14,7 +14,7 @@ import { exceptionOf } from "../machine/exception.ts";
 import { issueText, parseInput, replicatedIssueText } from "../machine/input.ts";
 import type { Executor, QueryRequest } from "../machine/interceptor.ts";
 import type { Operations, Participant, Participants } from "../machine/participants.ts";
-import { FAILED, NO_DATE } from "../machine/runner.ts";
+import { FAILED, NO_DATE } from "../machine/runner/calls.ts";
 import type { CallAccess, Need } from "../protocol/access.ts";
 import { type Call, encodeReply } from "../protocol/calls.ts";
 import { MachineError } from "../protocol/errors.ts";

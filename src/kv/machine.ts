@@ -5,11 +5,11 @@
 
 import type * as v from "valibot";
 import { withAccount } from "../machine/account.ts";
-import { amended, builtIn, withOwnParts } from "../machine/built-in.ts";
+import { builtIn, withOwnParts } from "../machine/built-in.ts";
 import { command, defineMachine, query } from "../machine/define.ts";
 import type { CommandContext, Machine, QueryContext, Touched } from "../machine/definition.ts";
 import { type Operations, withOperations } from "../machine/participants.ts";
-import type { Parts } from "../machine/parts.ts";
+import { revised } from "../machine/revisions.ts";
 import { encodeValue } from "../protocol/codec/values.ts";
 import type { VersionedMap } from "../util/versioned-map.ts";
 import type {
@@ -95,16 +95,22 @@ const kvVersion2 = defineMachine({
       names: (name) => [name],
       grows: false,
     }),
-    compareAndSet: amended(
-      compareCommand(compareWithoutTtlSchema),
-      "ttlInCompareAndSet",
-      compareCommand(compareSchema),
-    ),
-    transact: transactCommand(transactionSchema),
+    compareAndSet: revised([
+      { handler: compareCommand(compareWithoutTtlSchema), isInherited: true },
+      { since: "ttlInCompareAndSet", handler: compareCommand(compareSchema), isInherited: true },
+      { since: "statedLifetimes", handler: compareCommand(statedCompareSchema, checkStated), isInherited: false },
+    ]),
+    transact: revised([
+      { handler: transactCommand(transactionSchema), isInherited: true },
+      { since: "statedLifetimes", handler: transactCommand(statedTransactionSchema, checkStated), isInherited: false },
+    ]),
     increment: command(incrementSchema, (state, wanted, ctx) => increment(storeOf(state), wanted, ctx), {
       names: (wanted) => [wanted.key],
     }),
-    deletePrefix: deletePrefixCommand(key),
+    deletePrefix: revised([
+      { handler: deletePrefixCommand(key), isInherited: true },
+      { since: "statedLifetimes", handler: deletePrefixCommand(prefixSchema), isInherited: false },
+    ]),
     forgetFences: command(
       key,
       (state, prefix) => {
@@ -116,9 +122,10 @@ const kvVersion2 = defineMachine({
   },
   queries: {
     get: query(key, (state, name, { now }) => get(storeOf(state), name, now), { names: (name) => [name] }),
-    getWithTtl: query(key, (state, name, { now }) => getWithTtl(storeOf(state), name, now), {
-      names: (name) => [name],
-    }),
+    getWithTtl: revised([
+      { handler: expiringQuery(getWithTtl), isInherited: true },
+      { since: "statedLifetimes", handler: expiringQuery(getWithLifetime), isInherited: false },
+    ]),
     getMany: query(keysSchema, (state, names, { now }) => getMany(storeOf(state), names, now), {
       names: (names) => names,
     }),
@@ -175,19 +182,6 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
   countUnproved: (state, ms) => void (storeOf(state as KvState).dated.downtimeMs += ms),
   restoreEncoded: () => new StoreRestoration(),
   historyOf: (state) => storeOf(state as KvState).history,
-  amendment: {
-    feature: "statedLifetimes",
-    commands: {
-      compareAndSet: compareCommand(statedCompareSchema, checkStated),
-      transact: transactCommand(statedTransactionSchema, checkStated),
-      deletePrefix: deletePrefixCommand(prefixSchema),
-    } as unknown as Parts["commands"],
-    queries: {
-      getWithTtl: query(key, (state: KvState, name, { now }) => getWithLifetime(storeOf(state), name, now), {
-        names: (name) => [name],
-      }),
-    } as unknown as Parts["queries"],
-  },
   signature: KV_SIGNATURE,
 }) as typeof kv;
 
@@ -215,6 +209,10 @@ function deletePrefixCommand(schema: v.GenericSchema<string>): KvCommands["delet
     (state: KvState, prefix, ctx) => deleteUnder(state, prefix, (name) => storeOf(state).remove(name, ctx)),
     { names: (prefix) => [{ prefix }], grows: false },
   );
+}
+
+function expiringQuery(read: typeof getWithTtl): KvQueries["getWithTtl"] {
+  return query(key, (state: KvState, name, { now }) => read(storeOf(state), name, now), { names: (name) => [name] });
 }
 
 function touchedBy({ checks = [], writes = [] }: KvTransaction): readonly Touched[] {

@@ -5,7 +5,6 @@
  * @module
  */
 
-import type { Feature } from "../protocol/machine-versions.ts";
 import type { UptimeReading } from "../protocol/uptime.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine } from "./definition.ts";
@@ -27,21 +26,11 @@ const origins: WeakMap<object, Origin> = new WeakMap();
 /** Maps each user's machine that was written for a built-in version older than `Origin.inherited` to that version. */
 const pinned: WeakMap<object, Parts> = new WeakMap();
 
-/**
- * A command that behaves as `released` until the cluster has the feature. `kv` and `locks` change in this way, because
- * users' machines have taken the version numbers above theirs, some as `kv.version + 1`.
- */
-export function amended<Call extends (...args: never[]) => unknown>(
-  released: Call,
-  feature: Feature,
-  current: Call,
-): Call {
-  return Object.freeze(Object.assign(current.bind(undefined), current, { before: { feature, released } })) as Call;
-}
-
 /** Adds parts that are not enumerable, so that no user's machine inherits them. */
 export function withOwnParts<Machine extends AnyMachine>(machine: Machine, own: OwnParts): Machine {
-  const descriptors = Object.fromEntries(Object.entries(own).map(([name, value]) => [name, { value }]));
+  const descriptors = Object.fromEntries(
+    Object.entries({ ...own, hasOwnParts: true }).map(([name, value]) => [name, { value }]),
+  );
   return Object.freeze(Object.defineProperties({ ...machine }, descriptors));
 }
 
@@ -51,11 +40,6 @@ export function withDowntime<Machine extends AnyMachine>(
   count: (state: ReturnType<Machine["init"]>, ms: number, reading: UptimeReading | undefined) => void,
 ): Machine {
   return withOwnParts(machine, { countDowntime: count as NonNullable<OwnParts["countDowntime"]> });
-}
-
-/** A command that is unknown until the cluster has the feature, as it is to the nodes of earlier releases. */
-export function introduced<Call extends (...args: never[]) => unknown>(since: Feature, call: Call): Call {
-  return Object.freeze(Object.assign(call.bind(undefined), call, { since })) as Call;
 }
 
 /** Registers the exported version of a built-in machine. No later release may raise `inheritedVersion`. */

@@ -17,6 +17,7 @@ import {
 import type { SessionId } from "../protocol/session.ts";
 import { type InterceptingMachine, tryDecodeCall } from "./interceptor.ts";
 import type { Router } from "./router.ts";
+import { measureState } from "./runner/gauges.ts";
 
 type Figure = Exclude<keyof Counted, "bytes" | "work">;
 
@@ -40,7 +41,7 @@ export class CombinedMemory implements MachineMemory {
       const isLocks = runner.chain.some(({ commands }) => Object.values(commands).some(({ reserve }) => reserve));
       try {
         let bytes = 0;
-        for (const step of runner.measure()) {
+        for (const step of measureState(runner)) {
           bytes += step.bytes;
           yield { ...step, isLocks };
         }
@@ -97,7 +98,7 @@ export class CombinedMemory implements MachineMemory {
     const body = typeof content === "number" ? command : content;
     const callee = calleeOf(body);
     const input = (): unknown => tryDecodeCall(body)?.input;
-    const claim = callee && this.#router.find(callee.machine)?.hint(callee.name, "claim", input, session);
+    const claim = callee && this.#router.find(callee.machine)?.calls.hint(callee.name, "claim", input, session);
     if (claim !== undefined || body.length > MAX_UNDO_WRITE_BYTES) return claim as Claim | undefined;
     return this.#router.running.some(({ account, state }) => account?.runsUndo?.(state, session)) ? "undo" : undefined;
   }
@@ -108,7 +109,7 @@ export class CombinedMemory implements MachineMemory {
     if (callee === undefined) return 0;
     const input = (): unknown => tryDecodeCall(command)?.input;
     if (callee.machine === this.#intercepting?.name) return this.#intercepting.contentOf(input());
-    return Number(this.#router.find(callee.machine)?.hint(callee.name, "overhead", input, "") ?? 0);
+    return Number(this.#router.find(callee.machine)?.calls.hint(callee.name, "overhead", input, "") ?? 0);
   }
 
   machines(): MemoryUse[] {

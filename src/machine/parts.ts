@@ -53,12 +53,23 @@ export interface MachineHooks {
 export interface Handler<Context> extends CommandDeclaration<unknown>, Hints<object> {
   (state: object, input: unknown, ctx: Context): unknown;
   readonly schema: Schema;
-  /** See `amended`. */
-  readonly before?: { readonly feature: Feature; readonly released: Handler<Context> };
-  /** See `introduced`. */
-  readonly since?: Feature;
+  /** See `revised`. */
+  readonly revisions?: readonly Revision<Handler<Context>>[];
   /** See `withOperations`. */
   readonly operations?: (state: object) => unknown;
+}
+
+/** One form of a built-in call; see `revised`. */
+export interface Revision<Call> {
+  /** The feature from which this revision runs. Only the first revision may lack one. */
+  readonly since?: Feature;
+  /** For input that an earlier revision accepts too, it must declare the same `names` and `grows`. */
+  readonly handler: Call;
+  /**
+   * Whether the revision also runs in a user's machine that has borrowed the call. That is safe only if it accepts more
+   * input and changes nothing else, because the user's machine gets no new version.
+   */
+  readonly isInherited: boolean;
 }
 
 type Typed =
@@ -89,13 +100,13 @@ export interface OwnParts {
   readonly restoreEncoded?: () => Required<EncodedRestoration>;
   /** At most one machine has this; see `ReplicatedMachine.history`. */
   readonly historyOf?: (state: object) => WatchHistory;
-  /** Commands that replace their namesakes once the cluster has the feature. */
-  readonly amendment?: { readonly feature: Feature } & Pick<Parts, "commands" | "queries">;
   /** What clients go by, in place of the machine. */
   readonly signature?: Signature;
 }
 
 export interface Parts extends Omit<AnyMachine, Typed>, OwnParts {
+  /** This is the built-in machine itself, and not a machine that has borrowed its parts. */
+  readonly hasOwnParts?: true;
   readonly commands: Readonly<Record<string, Handler<CommandContext>>>;
   readonly queries: Readonly<Record<string, Handler<QueryContext>>>;
   readonly notices?: (state: object, session: SessionId) => readonly unknown[];

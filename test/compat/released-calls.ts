@@ -24,13 +24,15 @@ const linesOf = (kind: string, calls = {}) =>
     [kind, name, ...new Set(fieldsOf(call.schema ?? call, "").sort())].join(" "),
   );
 
+const sinceOf = ({ revisions }) => revisions?.[0].since;
+
 /** By machine and version, a line for each call, with the fields of its input. */
 export function callsOf({ builtInMachines, withSystem, gatewaySchemas, commitSchema }): Record<string, string[]> {
   const versions = builtInMachines.flatMap(chainOf).flatMap(({ name, version, commands, queries }) => {
     // A command that is unknown until the cluster has a feature belongs to that feature, not to the version.
     const of = (feature) =>
-      linesOf("command", Object.fromEntries(Object.entries(commands).filter(([, { since }]) => since === feature)));
-    const features = new Set(Object.values(commands).flatMap(({ since }) => since ?? []));
+      linesOf("command", Object.fromEntries(Object.entries(commands).filter(([, call]) => sinceOf(call) === feature)));
+    const features = new Set(Object.values(commands).flatMap((call) => sinceOf(call) ?? []));
     return [
       [`${name} ${version}`, [...of(undefined), ...linesOf("query", queries)].sort()],
       ...[...features].map((feature) => [`${name} ${version} with ${feature}`, of(feature).sort()]),

@@ -6,6 +6,7 @@ import { JOBS_SIGNATURE } from "../../src/jobs/machine/signature.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { KV_SIGNATURE } from "../../src/kv/signature.ts";
 import { chainOf } from "../../src/machine/chain.ts";
+import { handlersOf } from "../../src/machine/revisions.ts";
 
 for (const [machine, signature] of [
   [kv, KV_SIGNATURE],
@@ -16,8 +17,8 @@ for (const [machine, signature] of [
     for (const kind of ["commands", "queries"]) {
       assert.equal(Object.keys(signature[kind]).sort(), Object.keys(machine[kind]).sort());
       // Clients check their input as the newest feature level does.
-      for (const [name, { schema }] of Object.entries({ ...machine[kind], ...machine.amendment?.[kind] }))
-        assert.ok(signature[kind][name].schema === schema, name);
+      for (const name of Object.keys(machine[kind]))
+        assert.ok(signature[kind][name].schema === handlersOf(machine, kind, name).at(-1).schema, name);
     }
   });
 

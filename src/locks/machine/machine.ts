@@ -4,12 +4,13 @@
  */
 
 import * as v from "valibot";
-import { builtIn, introduced, withDowntime } from "../../machine/built-in.ts";
+import { builtIn, withDowntime } from "../../machine/built-in.ts";
 import { command, defineMachine, query } from "../../machine/define.ts";
 import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../machine/definition.ts";
 import { withHints } from "../../machine/hints.ts";
 import { withShortcut } from "../../machine/input.ts";
 import { type Operations, withOperations } from "../../machine/participants.ts";
+import { revised } from "../../machine/revisions.ts";
 import { freeAfterSettling, outstandingNotices, refill, settle, survey } from "./cached-grants.ts";
 import { grantHeld, releaseAll } from "./commit.ts";
 import { endGrants } from "./end-grants.ts";
@@ -165,13 +166,16 @@ function defineVersion2(): LockMachine {
         { reserve: "lockData" },
       ),
       leaveFlight: command(leaveSchema, (table, leave, ctx) => table.flights.leave(leave, ctx), RELEASES),
-      endGrants: introduced(
-        "stealByToken",
-        command(grantsToEndSchema, (table: LockTable, named, ctx) => endGrants(table, named, at(ctx)), {
-          names: () => [{ admin: true }],
-          grows: false,
-        }),
-      ),
+      endGrants: revised([
+        {
+          since: "stealByToken",
+          handler: command(grantsToEndSchema, (table: LockTable, named, ctx) => endGrants(table, named, at(ctx)), {
+            names: () => [{ admin: true }],
+            grows: false,
+          }),
+          isInherited: true,
+        },
+      ]),
     },
     queries: {
       ...previous.queries,

@@ -129,7 +129,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     rules: [9, 10],
     patches: [
       {
-        file: "src/machine/runner.ts",
+        file: "src/machine/runner/migration.ts",
         find: "state = migratedState(next, state, how);",
         replace: "migratedState(next, state, how);",
       },

@@ -1,0 +1,24 @@
+/**
+ * The rules under which users' handlers run. They depend on the feature level, so that an entry replays as it ran.
+ * @module
+ */
+import { FEATURE_LEVELS } from "../protocol/machine-versions.ts";
+
+export interface HandlerRules {
+  /** A handler gets the cluster's clock and random numbers, and a failed command leaves a plain state unchanged. */
+  readonly isStrict: boolean;
+}
+
+const BY_LEVEL: HandlerRules[] = [];
+
+/** Returns the same object for the same feature level. */
+export function rulesAt(level: number): HandlerRules {
+  return (BY_LEVEL[level] ??= {
+    isStrict: level >= FEATURE_LEVELS.strictHandlers,
+  });
+}
+
+/** The rules of the newest feature level of this build. */
+export function newestRules(): HandlerRules {
+  return rulesAt(Math.max(...Object.values(FEATURE_LEVELS)));
+}

@@ -1,0 +1,43 @@
+/**
+ * How a call of `kv` or `locks` changes: by feature level, because users' machines have taken the version numbers above
+ * theirs (docs/internals/machine-upgrades.md#revisions-of-a-built-in-call).
+ * @module
+ */
+import type { Feature } from "../protocol/machine-versions.ts";
+import type { Parts, Revision } from "./parts.ts";
+
+type CallsField = "commands" | "queries";
+type HandlerIn<Field extends CallsField> = Parts[Field][string];
+
+/**
+ * A call with these revisions, oldest first. Before the first one's feature the call is unknown, as it is to the nodes
+ * of earlier releases. A user's code that calls the result directly gets the newest inherited revision.
+ */
+export function revised<Call extends (...args: never[]) => unknown>(revisions: readonly Revision<Call>[]): Call {
+  const { handler } = revisions.findLast(({ isInherited }) => isInherited) ?? revisions[0]!;
+  return Object.freeze(Object.assign(handler.bind(undefined), handler, { revisions })) as unknown as Call;
+}
+
+/** The handler that runs a call in a cluster with these features; `undefined` if the call is unknown there. */
+export function handlerOf<Field extends CallsField>(
+  parts: Parts,
+  field: Field,
+  name: string,
+  hasFeature: (feature: Feature) => boolean,
+): HandlerIn<Field> | undefined {
+  const call = Object.hasOwn(parts[field], name) ? (parts[field][name] as HandlerIn<Field>) : undefined;
+  if (call?.revisions === undefined) return call;
+  return revisionsIn(parts, call).findLast(({ since }) => since === undefined || hasFeature(since))?.handler;
+}
+
+/** The handlers that run a call at some feature level, oldest first; none if the machine lacks the call. */
+export function handlersOf<Field extends CallsField>(parts: Parts, field: Field, name: string): HandlerIn<Field>[] {
+  if (!Object.hasOwn(parts[field], name)) return [];
+  const call = parts[field][name] as HandlerIn<Field>;
+  return call.revisions === undefined ? [call] : revisionsIn(parts, call).map(({ handler }) => handler);
+}
+
+function revisionsIn<Call extends HandlerIn<CallsField>>(parts: Parts, call: Call): readonly Revision<Call>[] {
+  const revisions = call.revisions as readonly Revision<Call>[];
+  return parts.hasOwnParts === true ? revisions : revisions.filter(({ isInherited }) => isInherited);
+}

@@ -1,0 +1,191 @@
+/**
+ * Executes one machine's commands and queries, and encodes their replies.
+ * @module
+ */
+import { type Call, encodeAnswer, encodeReply, isOkReply } from "../../protocol/calls.ts";
+import { MachineError } from "../../protocol/errors.ts";
+import type { Applied, EntryContext, Exception } from "../../protocol/machine.ts";
+import type { SessionId } from "../../protocol/session.ts";
+import type { Viewstamp } from "../../protocol/view.ts";
+import { queryContext } from "../access.ts";
+import { exceptionOf } from "../exception.ts";
+import type { HandlerRun } from "../handler-run.ts";
+import { issueText, parseInput, parseNewInput, replicatedIssueText } from "../input.ts";
+import type { QueryRequest } from "../interceptor.ts";
+import type { JobOutbox } from "../job-outbox.ts";
+import type { Operations, Participant } from "../participants.ts";
+import { type Handler, isThenable, type Parts } from "../parts.ts";
+import { handlerOf } from "../revisions.ts";
+import { Table } from "../table.ts";
+import type { MachineInstance } from "./instance.ts";
+import { beginRun, beginStep, endStep, handlersDate, openOutbox } from "./steps.ts";
+
+/** Replies are hashed, so this text and that of every other reply in this file is part of the format. */
+export const FAILED: Uint8Array = encodeReply({
+  type: "failed",
+  code: "MachineFailed",
+  text: "the machine threw something other than a MachineError: each replica's observer is told what",
+});
+
+export const NO_DATE: Uint8Array = encodeReply({
+  type: "failed",
+  code: "CalendarNotReady",
+  text: "the cluster has not agreed on the date yet; if this lasts, see the notes of viewstamp status",
+});
+
+export class Calls {
+  /** What each command added when it last added jobs. Only the primary's admission consults this, never execution. */
+  readonly queuesFedBy: Map<string, JobOutbox["fed"]> = new Map();
+  readonly #machine: MachineInstance;
+  /** The exception of the last command or query, if it threw one. */
+  #thrown: Exception | undefined;
+
+  constructor(machine: MachineInstance) {
+    this.#machine = machine;
+  }
+
+  execute({ name, input, version }: Call, session: SessionId, context: EntryContext): Applied {
+    const machine = this.#machine;
+    const { parts } = machine;
+    if (version > parts.version) return { reply: tooNew(parts, version), notices: [] };
+    const handler = handlerOf(parts, "commands", name, machine.step.hasFeature);
+    if (handler === undefined) return { reply: unknownCall("command", parts, name), notices: [] };
+    if (machine.lacksDate(context.calendarOffset)) return { reply: NO_DATE, notices: [] };
+    const step = beginStep(machine, context, session);
+    const outbox = openOutbox(machine, "command");
+    machine.tables?.begin();
+    const run = beginRun(machine, context);
+    const reply = this.#run(handler, name, input, step, run, context, outbox);
+    const notices = outbox || run ? endStep(machine, isOkReply(reply), run, context, outbox) : step.end();
+    if (outbox?.fed.addsTo.length) this.queuesFedBy.set(name, outbox.fed);
+    return this.#thrown === undefined ? { reply, notices } : { reply, notices, thrown: this.#thrown };
+  }
+
+  ask({ name, input, version }: Call, request: QueryRequest): Uint8Array {
+    const machine = this.#machine;
+    const { parts, maxReplyBytes } = machine;
+    const { now, scope, onThrown, onTimeRead } = request;
+    if (version > parts.version) return tooNew(parts, version);
+    const handler = handlerOf(parts, "queries", name, machine.step.hasFeature);
+    if (handler === undefined) return unknownCall("query", parts, name);
+    if (machine.lacksDate(request.calendarOffset)) {
+      onTimeRead?.();
+      return NO_DATE;
+    }
+    const ctx = queryContext(now, scope?.(machine.name), onTimeRead, machine.dateAt(request));
+    const date = (): number => {
+      onTimeRead?.();
+      return handlersDate(request);
+    };
+    const run = beginRun(machine, { date });
+    const reply = this.#run(handler, name, input, Object.assign(ctx, { maxReplyBytes }), run);
+    if (this.#thrown !== undefined) onThrown?.(this.#thrown);
+    return reply;
+  }
+
+  /** `undefined` unless the running version has a built-in handler for this command. */
+  participant<Name extends keyof Operations>(carrier: string): Participant<Name> | undefined {
+    const { parts, state, step } = this.#machine;
+    const operations = handlerOf(parts, "commands", carrier, step.hasFeature)?.operations?.(state);
+    return operations === undefined ? undefined : { operations: operations as Operations[Name], step: this.#takePart };
+  }
+
+  readonly #takePart: Participant<never>["step"] = (session, context, notices, change) => {
+    const step = beginStep(this.#machine, context, session);
+    try {
+      return change(step);
+    } finally {
+      for (const notice of step.end()) notices.push(notice);
+    }
+  };
+
+  /** Evaluates a hint of a command. `input` decodes the input, and is called only if the command has the hint. */
+  hint(
+    name: string,
+    hint: "canWait" | "freeInSession" | "overhead" | "claim",
+    input: () => unknown,
+    session: SessionId,
+  ): unknown {
+    const { parts, state, faults } = this.#machine;
+    const evaluate = parts.commands[name]?.[hint];
+    return evaluate && faults.guard(name, undefined, () => evaluate(state, input(), session));
+  }
+
+  /** Ends `run`. */
+  #run<Context>(
+    call: Handler<Context>,
+    name: string,
+    input: unknown,
+    ctx: Context,
+    run: HandlerRun | undefined,
+    context?: EntryContext,
+    outbox?: JobOutbox,
+  ): Uint8Array {
+    const machine = this.#machine;
+    this.#thrown = undefined;
+    try {
+      const isLogged = context !== undefined;
+      const parsed = isLogged ? parseInput(call.schema, input) : parseNewInput(call.schema, input);
+      if ("issue" in parsed) {
+        const what = `${machine.name}.${name}`;
+        const text = isLogged ? replicatedIssueText(what, call.schema, parsed.issue) : issueText(what, parsed.issue);
+        return encodeReply({ type: "failed", code: "InvalidInput", text });
+      }
+      if (outbox !== undefined)
+        outbox.passesQuota = (typeof call.grows === "function" ? call.grows(parsed.value) : call.grows) === false;
+      const value = call(run?.state ?? machine.state, parsed.value, ctx);
+      if (isThenable(value))
+        throw new TypeError(
+          "a handler returned a promise, but machines must be synchronous; do asynchronous work in the client",
+        );
+      if (machine.tables !== undefined && value instanceof Table)
+        throw new TypeError(
+          "a handler cannot return a Table; write `void table.set(…)`, or return its rows in an array",
+        );
+      const result = run === undefined ? value : run.encodable(value);
+      if (!isLogged) return this.#bounded(encodeAnswer(result));
+      const reply = this.#bounded(encodeReply({ type: "ok", value: result }));
+      if (run !== undefined && isOkReply(reply)) run.commit(context);
+      return reply;
+    } catch (error) {
+      // A refusal's data may hold drafts, so it is encoded before their changes are discarded.
+      run?.leave();
+      return this.#refusal(name, error, context?.viewstamp);
+    } finally {
+      run?.end();
+    }
+  }
+
+  #refusal(name: string, error: unknown, viewstamp: Viewstamp | undefined): Uint8Array {
+    let fault = error;
+    if (error instanceof MachineError) {
+      try {
+        return this.#bounded(encodeReply({ type: "refused", code: `${error.code}`, data: error.data }));
+      } catch (unencodable) {
+        fault = unencodable;
+      }
+    }
+    this.#machine.faults.report(name, viewstamp, fault);
+    this.#thrown = exceptionOf(fault);
+    return FAILED;
+  }
+
+  #bounded(reply: Uint8Array): Uint8Array {
+    const { maxReplyBytes } = this.#machine;
+    if (reply.length <= maxReplyBytes) return reply;
+    const text = `the reply has more than ${maxReplyBytes} bytes`;
+    return encodeReply({ type: "failed", code: "MachineFailed", text });
+  }
+}
+
+function tooNew({ name, version: running }: Parts, version: number): Uint8Array {
+  const text =
+    `the cluster runs version ${running} of machine "${name}", this call is of version ${version}: ` +
+    "upgrade all nodes first, then the clients";
+  return encodeReply({ type: "failed", code: "WrongMachine", text });
+}
+
+function unknownCall(kind: "command" | "query", { name: machine, version }: Parts, name: string): Uint8Array {
+  const text = `version ${version} of machine "${machine}" has no ${kind} ${JSON.stringify(name.slice(0, 80))}`;
+  return encodeReply({ type: "failed", code: "UnknownCommand", text });
+}

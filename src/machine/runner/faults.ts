@@ -1,0 +1,66 @@
+/**
+ * Catches and reports the exceptions of one machine's code.
+ * @module
+ */
+import { ViewstampError } from "../../protocol/errors.ts";
+import type { Viewstamp } from "../../protocol/view.ts";
+import { type Hook, HookFailures } from "../hook-failures.ts";
+import { isThenable, type MachineHooks } from "../parts.ts";
+
+export class Faults {
+  readonly hooks: HookFailures = new HookFailures();
+  readonly #machine: string;
+  readonly #trace: MachineHooks["trace"];
+
+  constructor(machine: string, trace: MachineHooks["trace"]) {
+    this.#machine = machine;
+    this.#trace = trace;
+  }
+
+  /** Runs user code that has no reply. An exception is reported, and the result is then `undefined`. */
+  guard<Result>(where: string, viewstamp: Viewstamp | undefined, part: () => Result): Result | undefined {
+    try {
+      return synchronous(where, part());
+    } catch (error) {
+      this.report(where, viewstamp, error);
+      return undefined;
+    }
+  }
+
+  /** Like `guard`, but `status` reports the failure until the hook next returns normally. */
+  guardHook<Result>(hook: Hook, viewstamp: Viewstamp | undefined, part: () => Result): Result | undefined {
+    try {
+      const result = synchronous(hook, part());
+      this.hooks.succeeded(hook);
+      return result;
+    } catch (error) {
+      if (this.hooks.failed(hook, error)) this.report(hook, viewstamp, error);
+      return undefined;
+    }
+  }
+
+  /** Runs user code whose failure the caller must handle. @throws {ViewstampError} `MachineFailed` */
+  must<Result>(where: string, part: () => Result): Result {
+    try {
+      return part();
+    } catch (cause) {
+      this.report(where, undefined, cause);
+      const why = cause instanceof Error ? `: ${cause.message}` : "";
+      throw new ViewstampError("MachineFailed", `${where} of machine "${this.#machine}" failed${why}`, { cause });
+    }
+  }
+
+  report(where: string, viewstamp: Viewstamp | undefined, error: unknown): void {
+    try {
+      this.#trace?.({ machine: this.#machine, where, viewstamp, error });
+    } catch {
+      // A listener that fails must not make this replica differ from the others.
+    }
+  }
+}
+
+/** @throws {TypeError} if the result is a promise */
+export function synchronous<Result>(where: string, result: Result): Result {
+  if (isThenable(result)) throw new TypeError(`${where} returned a promise, but machines must be synchronous`);
+  return result;
+}

@@ -1,0 +1,158 @@
+/**
+ * One machine on one replica: its running version and its state.
+ * @module
+ */
+import { assert } from "../../protocol/errors.ts";
+import type { EntryContext } from "../../protocol/machine.ts";
+import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
+import { ORIGIN } from "../../protocol/view.ts";
+import type { Account } from "../account.ts";
+import { isBuiltIn } from "../built-in.ts";
+import { chainOf } from "../chain.ts";
+import type { AnyMachine } from "../definition.ts";
+import type { HandlerRules } from "../handler-rules.ts";
+import type { Occasion } from "../handler-run.ts";
+import type { Participants } from "../participants.ts";
+import type { MachineHooks, Parts } from "../parts.ts";
+import { type Building, emptyState } from "../state.ts";
+import { ReusableContext } from "../step-context.ts";
+import { TableState } from "../table-state.ts";
+import { Faults } from "./faults.ts";
+
+export const DEFAULT_MAX_REPLY_BYTES: number = 256 * 1024;
+
+const TABLES_ACCOUNT: Account<object> = { bytes: (state) => (state as TableState).bytes };
+
+/** The machines that run together on a replica. */
+export interface Machines extends Participants {
+  readonly handlerRules: HandlerRules;
+}
+
+/** The times that an entry or a query brings. */
+export type Times = Omit<EntryContext, "viewstamp">;
+
+export class MachineInstance {
+  readonly name: string;
+  /** Whether this is a user's machine. The built-in ones keep the rules themselves, and run without the checks. */
+  readonly isUsers: boolean;
+  /** The definitions of the versions that this build can run, oldest first. */
+  readonly chain: readonly Parts[];
+  readonly machines: Machines;
+  readonly step: ReusableContext;
+  readonly faults: Faults;
+  readonly maxReplyBytes: number;
+  #parts: Parts;
+  state: object;
+  /** The rules under which the state was created by `init`. */
+  #firstRules: HandlerRules;
+  /** `init` runs before the log has a date. If it asks for one, it runs again in the first entry, which brings it. */
+  #wantsDate = false;
+  /** The occasion of an `init` or `migrate` that no log entry has caused. */
+  readonly atOrigin: Occasion = {
+    date: () => {
+      this.#wantsDate = true;
+      return 0;
+    },
+    viewstamp: ORIGIN,
+  };
+  /** The tables that `init` of the newest version returns. */
+  readonly #declaredTables: readonly string[];
+
+  /** @throws {ViewstampError} `InvalidOptions` if there is no usable empty state */
+  constructor(machine: AnyMachine, hooks: MachineHooks, machines: Machines, rules: HandlerRules) {
+    this.name = machine.name;
+    this.isUsers = machine.name !== SYSTEM_MACHINE && !isBuiltIn(machine);
+    this.chain = chainOf(machine);
+    this.machines = machines;
+    this.maxReplyBytes = hooks.maxReplyBytes ?? DEFAULT_MAX_REPLY_BYTES;
+    this.step = new ReusableContext(machine.name, this.maxReplyBytes, (feature) => machines.hasFeature(feature));
+    this.faults = new Faults(machine.name, hooks.trace);
+    this.#parts = machine as unknown as Parts;
+    this.#firstRules = rules;
+    this.state = emptyState(this.#parts, this.building(rules, this.atOrigin));
+    this.#declaredTables = this.tables?.names ?? [];
+  }
+
+  /** The definition of the running version. */
+  get parts(): Parts {
+    return this.#parts;
+  }
+
+  get version(): number {
+    return this.#parts.version;
+  }
+
+  get rules(): HandlerRules {
+    return this.machines.handlerRules;
+  }
+
+  get tables(): TableState | undefined {
+    return this.state instanceof TableState ? this.state : undefined;
+  }
+
+  /** The state as the machine's own code sees it. */
+  view(): object {
+    return this.tables?.view() ?? this.state;
+  }
+
+  get account(): Account<object> | undefined {
+    if (this.tables !== undefined) return TABLES_ACCOUNT;
+    const account = this.#parts.snapshot?.account;
+    return account?.covers?.(this.state) === false ? undefined : account;
+  }
+
+  /** The problem to report if the state lacks a table of the newest `init`. */
+  get missingTable(): string | undefined {
+    const missing = this.#declaredTables.find((name) => !this.tables?.names.includes(name));
+    if (missing === undefined || this.#parts !== this.chain.at(-1)) return undefined;
+    return `init of machine "${this.name}" has the table "${missing}", but the stored state does not; create the table in migrate of a new version`;
+  }
+
+  partsOf(version: number): Parts {
+    const parts = this.chain.find((one) => one.version === version);
+    if (parts === undefined) assert(false, `machine "${this.name}" is run in a version that it has`);
+    return parts;
+  }
+
+  /** `undefined` for a built-in machine. */
+  building(rules: HandlerRules, occasion: Occasion): Building | undefined {
+    return this.isUsers ? { ...occasion, rules } : undefined;
+  }
+
+  /** Starts over with the empty state of a version. */
+  begin(version: number, rules: HandlerRules): void {
+    const parts = this.partsOf(version);
+    if (parts === this.#parts && (rules === this.#firstRules || !this.isUsers)) return;
+    this.#firstRules = rules;
+    this.replaceState(version, emptyState(parts, this.building(rules, this.atOrigin)));
+  }
+
+  /** Runs `init` again with the date of the log's first entry, if it has asked for the date. */
+  beginAt(date: number): void {
+    if (!this.#wantsDate || !this.rules.isStrict) return;
+    const how = this.building(this.rules, { date: () => date, viewstamp: ORIGIN });
+    this.state = this.faults.guard("init", undefined, () => emptyState(this.#parts, how)) ?? this.state;
+  }
+
+  /** Switches to a version and its state. */
+  replaceState(version: number, state: object): void {
+    this.#parts = this.partsOf(version);
+    this.state = state;
+    this.faults.hooks.clear();
+    this.#parts.checkFields?.(this.view(), "restore");
+    if (this.missingTable !== undefined) this.faults.report("restore", undefined, this.missingTable);
+  }
+
+  /**
+   * A calendar machine runs no handler before the date is known. No session end is lost by that: the machine still has
+   * its initial state, because a running machine is upgraded to a calendar version only once the date is known.
+   */
+  lacksDate(calendarOffset: number | undefined): boolean {
+    return this.#parts.calendar === true && calendarOffset === undefined;
+  }
+
+  /** What `ctx.date` gives. */
+  dateAt({ now, calendarOffset = 0 }: Times): number | undefined {
+    return this.#parts.calendar === true ? now + calendarOffset : undefined;
+  }
+}

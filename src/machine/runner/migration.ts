@@ -1,0 +1,100 @@
+/**
+ * Builds the state with which a machine enters an upgrade's new version, and tries that in advance.
+ * @module
+ */
+import type { EntryContext } from "../../protocol/machine.ts";
+import { ORIGIN } from "../../protocol/view.ts";
+import { type HandlerRules, newestRules } from "../handler-rules.ts";
+import type { Parts } from "../parts.ts";
+import { asRestored, type Building, copying, emptyState, migratedState, watchSnapshot } from "../state.ts";
+import type { MachineInstance } from "./instance.ts";
+import { occasionOf } from "./steps.ts";
+
+/** The state with which the machine is added to a running cluster; `undefined` if `init` fails. */
+export function initialState(
+  machine: MachineInstance,
+  version: number,
+  rules: HandlerRules,
+  context?: EntryContext,
+): object | undefined {
+  const how = machine.building(rules, context ? occasionOf(context) : machine.atOrigin);
+  return machine.faults.guard("init", undefined, () => emptyState(machine.partsOf(version), how));
+}
+
+/** Runs the migrations up to a version and returns the new state, or `undefined` if one fails. */
+export function upgradedState(
+  machine: MachineInstance,
+  version: number,
+  rules: HandlerRules,
+  context?: EntryContext,
+): object | undefined {
+  const { parts, state } = machine;
+  const how = machine.building(rules, context ? occasionOf(context) : machine.atOrigin);
+  const becomesStrict = machine.isUsers && rules.isStrict && !machine.rules.isStrict;
+  return migrate(machine, version, how, () => (becomesStrict ? asRestored(parts, state) : state));
+}
+
+/** The dry run for a machine that is not added yet: whether its first state can be created, saved and restored. */
+export function* dryRunOfInit(machine: MachineInstance): Generator<number, boolean> {
+  const newest = machine.chain.at(-1) as Parts;
+  const state = initialState(machine, newest.version, newestRules());
+  return state !== undefined && (yield* copyOf(machine, newest, state, newestRules(), "snapshot")) !== undefined;
+}
+
+/**
+ * Tests whether the state can be migrated to the newest version and then saved. It works on a copy, because `migrate`
+ * may modify its input. Each step yields the bytes that it processed; `migrate` itself cannot be split.
+ */
+export function* dryRunOfMigration(machine: MachineInstance): Generator<number, boolean> {
+  const { parts } = machine;
+  const newest = machine.chain.at(-1) as Parts;
+  if (newest === parts) return true;
+  const copy = yield* copyOf(machine, parts, machine.state, machine.rules);
+  if (copy === undefined) return false;
+  let checkSnapshot = (): void => {};
+  const migrated = migrate(machine, newest.version, machine.building(newestRules(), { viewstamp: ORIGIN }), () => {
+    checkSnapshot = watchSnapshot(parts, copy);
+    return copy;
+  });
+  if (migrated === undefined) return false;
+  const check = (): object => {
+    checkSnapshot();
+    return migrated;
+  };
+  if (machine.faults.guard("migrate", undefined, check) === undefined) return false;
+  return (yield* copyOf(machine, newest, migrated, newestRules())) !== undefined;
+}
+
+function* copyOf(
+  { faults }: MachineInstance,
+  parts: Parts,
+  state: object,
+  rules: HandlerRules,
+  where: string = "migrate",
+): Generator<number, object | undefined> {
+  const copy = copying(parts, state, rules);
+  try {
+    for (;;) {
+      const next = faults.guard(where, undefined, () => copy.next());
+      if (next === undefined) return undefined;
+      if (next.done === true) return next.value;
+      yield next.value;
+    }
+  } finally {
+    faults.guard(where, undefined, () => copy.return({}));
+  }
+}
+
+function migrate(
+  machine: MachineInstance,
+  version: number,
+  how: Building | undefined,
+  from: () => object,
+): object | undefined {
+  return machine.faults.guard("migrate", undefined, () => {
+    let state = from();
+    for (const next of machine.chain)
+      if (next.version > machine.version && next.version <= version) state = migratedState(next, state, how);
+    return state;
+  });
+}

@@ -1,0 +1,95 @@
+/**
+ * What commands, queries and hooks share. A step is one machine's part in one log entry.
+ * @module
+ */
+import type { EntryContext, Notice } from "../../protocol/machine.ts";
+import type { SessionId } from "../../protocol/session.ts";
+import { HandlerRun, type Occasion } from "../handler-run.ts";
+import type { Hook } from "../hook-failures.ts";
+import { JobOutbox } from "../job-outbox.ts";
+import type { ReusableContext } from "../step-context.ts";
+import { synchronous } from "./faults.ts";
+import type { MachineInstance, Times } from "./instance.ts";
+
+const OUTSIDE_THE_LOG: Occasion = {};
+
+/** What `Date.now()` gives. */
+export function handlersDate({ now, calendarOffset, guessedOffset }: Times): number {
+  return now + (calendarOffset ?? guessedOffset ?? 0);
+}
+
+export function occasionOf(context: EntryContext): Occasion {
+  return { date: () => handlersDate(context), viewstamp: context.viewstamp };
+}
+
+/** `undefined` for a built-in machine. */
+export function beginRun(machine: MachineInstance, occasion: Occasion | EntryContext): HandlerRun | undefined {
+  if (!machine.isUsers) return undefined;
+  const { parts, rules, state } = machine;
+  return new HandlerRun(parts, rules, "now" in occasion ? occasionOf(occasion) : occasion, state);
+}
+
+export function beginStep(
+  machine: MachineInstance,
+  context: EntryContext,
+  session: SessionId,
+  isLost: boolean = false,
+): ReusableContext {
+  return machine.step.begin(context, machine.dateAt(context), session, isLost);
+}
+
+/** `undefined` for a machine without `queues`. */
+export function openOutbox(machine: MachineInstance, step: "command" | "tick"): JobOutbox | undefined {
+  const { queues } = machine.parts;
+  return queues && machine.step.collectJobsIn(new JobOutbox(machine.machines, queues, step));
+}
+
+/** Returns the step's notices. A step that failed adds no job. If it is atomic, it also changes and sends nothing. */
+export function endStep(
+  machine: MachineInstance,
+  hasSucceeded: boolean,
+  run: HandlerRun | undefined,
+  context: EntryContext,
+  outbox: JobOutbox | undefined,
+): readonly Notice[] {
+  const notices = machine.step.end();
+  if (hasSucceeded) return outbox?.insert(context, notices) ?? notices;
+  machine.tables?.rollBack();
+  return run?.isAtomic ? [] : notices;
+}
+
+/** Runs a hook that only reads. Whatever it changes is discarded. */
+export function runReadingHook<Result>(
+  machine: MachineInstance,
+  hook: (state: object) => Result,
+  occasion: Occasion | EntryContext = OUTSIDE_THE_LOG,
+): Result {
+  const run = beginRun(machine, occasion);
+  try {
+    return hook(run?.state ?? machine.state);
+  } finally {
+    run?.end();
+  }
+}
+
+/** Runs a hook that may change the state, and ends the step. */
+export function runChangingHook(
+  machine: MachineInstance,
+  hook: Hook,
+  context: EntryContext,
+  change: (state: object) => unknown,
+  outbox?: JobOutbox,
+): readonly Notice[] {
+  machine.tables?.begin();
+  const run = beginRun(machine, context);
+  const hasSucceeded = machine.faults.guardHook(hook, context.viewstamp, () => {
+    try {
+      synchronous(hook, change(run?.state ?? machine.state));
+      run?.commit(context);
+      return true;
+    } finally {
+      run?.end();
+    }
+  });
+  return endStep(machine, hasSucceeded === true, run, context, outbox);
+}

@@ -1,0 +1,89 @@
+/**
+ * Executes one machine's ticks, and tells when the next one is due.
+ * @module
+ */
+import type { EntryContext, Notice, Tick } from "../../protocol/machine.ts";
+import { lacksQuota } from "../job-outbox.ts";
+import type { MachineInstance } from "./instance.ts";
+import { beginStep, handlersDate, openOutbox, runChangingHook, runReadingHook } from "./steps.ts";
+
+export class Ticks {
+  readonly #machine: MachineInstance;
+  /** The replicated time of the last call of `tick`. */
+  #tickedAt = 0;
+
+  constructor(machine: MachineInstance) {
+    this.#machine = machine;
+  }
+
+  get hasFailed(): boolean {
+    return this.#machine.faults.hooks.tickDelayMs !== undefined;
+  }
+
+  /** Ticks pass the quota. One that failed halfway for lack of free quota would lose its jobs, so it waits instead. */
+  get areHeld(): boolean {
+    const { queues, tick } = this.#machine.parts;
+    return queues !== undefined && tick !== undefined && lacksQuota(this.#machine.machines, queues);
+  }
+
+  /** A tick entry reaches every machine, so `due` does nothing unless the deadline of this machine has passed. */
+  execute(context: EntryContext, tick: Tick): readonly Notice[] {
+    const machine = this.#machine;
+    const { parts } = machine;
+    if (context.viewstamp.seqno === 1) machine.beginAt(handlersDate(context));
+    if (tick.kind === "drop" || tick.kind === "shortage") return this.#freeQuota(context, tick);
+    if (tick.kind === "uptime") parts.countDowntime?.(machine.state, tick.downtimeMs, tick.uptime);
+    if (tick.kind === "uptime") parts.countUnproved?.(machine.state, tick.unprovedMs ?? 0);
+    if (tick.kind !== "due") return [];
+    const due = this.#ownDeadline(context.calendarOffset, context);
+    if (due === undefined || due > context.now) return [];
+    const step = beginStep(machine, context, "");
+    this.#tickedAt = context.now;
+    return runChangingHook(machine, "tick", context, (state) => parts.tick?.(state, step), openOutbox(machine, "tick"));
+  }
+
+  /**
+   * When the primary should append a tick. While `tick` throws that is later than the deadline, or the log would fill.
+   */
+  nextDeadline(calendarOffset: number | undefined, minDelayMs: number): number | undefined {
+    const { hooks } = this.#machine.faults;
+    const due = this.#ownDeadline(calendarOffset);
+    const delayMs = hooks.tickDelayMs;
+    // A command, or the failed tick itself, has cleared the deadline. No further tick will run, so the reported problem
+    // is cleared here.
+    if (due === undefined) hooks.succeeded("tick");
+    return due !== undefined && delayMs !== undefined && due <= this.#tickedAt
+      ? this.#tickedAt + Math.max(delayMs, minDelayMs)
+      : due;
+  }
+
+  #freeQuota(context: EntryContext, tick: Tick & { kind: "drop" | "shortage" }): readonly Notice[] {
+    const { account, state, faults } = this.#machine;
+    if (account?.drop === undefined) return [];
+    const step = beginStep(this.#machine, context, "");
+    faults.guard("drop", context.viewstamp, () => {
+      if (tick.kind === "drop") account.drop?.(state, tick.keepBytes, step);
+      else account.setShortage?.(state, tick.shortage ?? undefined, step);
+    });
+    return step.end();
+  }
+
+  /** The earlier of the machine's two deadlines, in replicated time. */
+  #ownDeadline(calendarOffset: number | undefined, context?: EntryContext): number | undefined {
+    if (this.#machine.parts.tick === undefined || this.#machine.lacksDate(calendarOffset)) return undefined;
+    const due = this.#deadline("deadline", context);
+    const date = this.#deadline("calendarDeadline", context);
+    const first = Math.min(due, date - (calendarOffset ?? 0));
+    return first === Number.POSITIVE_INFINITY || this.areHeld ? undefined : first;
+  }
+
+  #deadline(hook: "deadline" | "calendarDeadline", context: EntryContext | undefined): number {
+    const { parts, faults } = this.#machine;
+    const read = (): unknown => runReadingHook(this.#machine, (state) => parts[hook]?.(state), context);
+    return finiteOrNever(parts[hook] && faults.guardHook(hook, undefined, read));
+  }
+}
+
+function finiteOrNever(time: unknown): number {
+  return typeof time === "number" && Number.isFinite(time) ? time : Number.POSITIVE_INFINITY;
+}
