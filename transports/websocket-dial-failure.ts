@@ -29,6 +29,7 @@ function certificateAdvice(code: string): string {
 function withAdvice(code: string, message: string): string {
   if (/CERTIFICATE_REQUIRED/.test(code)) return "a client certificate is required: pass tls.cert or --tls-cert";
   if (/WRONG_VERSION_NUMBER|EPROTO/.test(code)) return "the TLS handshake failed; if the node has no TLS, use ws://";
+  if (/\b403\b/.test(message)) return `${message} (a node without a secret refuses proxies and unknown host names)`;
   return code === "ECONNRESET" || code.startsWith("HPE_")
     ? `${message} (check that both ends agree on ws:// or wss://)`
     : message;

@@ -68,6 +68,8 @@ export class Upgrades {
   #refusal(request: IncomingMessage): string | undefined {
     const { origin } = request.headers;
     const { host, path } = targetOf(request);
+    const refusal = this.#options.upgradeRefusal?.(host, Object.keys(request.headers));
+    if (refusal !== undefined) return answer("403 Forbidden", `${refusal}\n`);
     const isListed = origin === undefined || admitsOrigin(this.#options.settings.origins, origin);
     if (!isListed && this.#options.admitsOrigin?.(origin, host) !== true) return FORBIDDEN;
     return path === this.#options.path ? undefined : NOT_FOUND;

@@ -1,5 +1,5 @@
 /**
- * Which web pages may use a node, over WebSocket and over HTTP.
+ * Which web pages and proxies may use a node, over WebSocket and over HTTP.
  * @module
  */
 import type { Transport } from "../protocol/transport.ts";
@@ -14,6 +14,11 @@ export interface WebAccess {
   isKnownHost(host: string): boolean;
   /** Whether `origin` is listed in `origins`, or is that of the node itself as `host` names it. */
   admitsOrigin(origin: string, host: string): boolean;
+  /**
+   * Why a node that trusts every local caller refuses a request that may come from elsewhere. The names of the headers
+   * are in lower case. The text repeats nothing from the request.
+   */
+  remoteRefusal(host: string, headerNames: Iterable<string>): string | undefined;
 }
 
 interface Node {
@@ -22,17 +27,32 @@ interface Node {
   readonly advertise: string | undefined;
   readonly transport: Transport;
   readonly security?: Security | undefined;
+  readonly isLocalOnly?: boolean | undefined;
 }
 
-/** IP addresses and `localhost` need no DNS, so they cannot be rebound. */
-const FIXED_HOST = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[\da-f:.]+\]|(?:[a-z\d-]+\.)*localhost)$/;
+/**
+ * IP addresses and `localhost` need no DNS, so they cannot be rebound. Neither can the names under which Docker and
+ * Podman show a container its host, because `.internal` is not in the public DNS.
+ */
+const FIXED_HOST =
+  /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[\da-f:.]+\]|(?:[a-z\d-]+\.)*localhost\.?|host\.(?:docker|containers)\.internal)$/;
+const PROXY_HEADER = /^(?:forwarded$|x-forwarded-|x-real-ip$)/;
 
-export function webAccessOf({ cluster, listen, advertise, transport, security }: Node): WebAccess {
+const REMEDY = 'Give the nodes a secret, from "viewstamp secret", or set allowAnonymous to give everyone every right';
+const THROUGH_PROXY = `this node has no secret, so it refuses a request that a proxy has forwarded. ${REMEDY}`;
+const UNKNOWN_HOST = `this node has no secret, so it does not answer under this host name. Use its own address, or add the name to origins (--origins). ${REMEDY}`;
+
+export function webAccessOf({ cluster, listen, advertise, transport, security, isLocalOnly }: Node): WebAccess {
   const urls = [...cluster.map(({ url }) => url), listen, advertise ?? listen, ...(transport.origins?.listed ?? [])];
   const names = new Set(urls.map((url) => urlOf(url)?.hostname.toLowerCase()));
+  // Nearly every request has the host of the one before, and parsing it costs more than the rest of the checks.
+  let lastKnown: string | undefined;
   const isKnownHost = (host: string): boolean => {
+    if (host === lastKnown) return true;
     const name = urlOf(`http://${host}`)?.hostname;
-    return name !== undefined && (FIXED_HOST.test(name) || names.has(name));
+    if (name === undefined || !(FIXED_HOST.test(name) || names.has(name))) return false;
+    lastKnown = host;
+    return true;
   };
   const needsCredential = security?.allowAnonymous === false;
   // The scheme is not compared, because a proxy may have terminated TLS.
@@ -41,6 +61,11 @@ export function webAccessOf({ cluster, listen, advertise, transport, security }:
   return {
     isKnownHost,
     admitsOrigin: (origin, host) => transport.origins?.admits(origin) === true || isOwn(origin, host),
+    remoteRefusal(host, headerNames) {
+      if (isLocalOnly !== true) return undefined;
+      for (const name of headerNames) if (PROXY_HEADER.test(name)) return THROUGH_PROXY;
+      return isKnownHost(host) ? undefined : UNKNOWN_HOST;
+    },
   };
 }
 
