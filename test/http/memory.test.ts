@@ -138,4 +138,40 @@ test("past the share for requests a body is refused, an EventSource is told to r
   assert.is(await api.outcome("GET /v1/watch?after=x", { headers }), "400 InvalidInput");
 });
 
+async function filled(api: Api, count: number, value: (at: number) => string): Promise<object[]> {
+  const entries = [];
+  for (let at = 0; at < count; at++) {
+    const key = `r/${`${at}`.padStart(3, "0")}`;
+    entries.push({ key, value: value(at), ...(await api.ok(`PUT /v1/kv/${key}`, { body: value(at) })) });
+  }
+  return entries;
+}
+
+test("a listing whose JSON can never fit is refused with the remedy, on both routes, and its pages work", async () => {
+  const api = await nodeWithHeap(16);
+  await filled(api, 15, () => "\0".repeat(30_000));
+  for (const [route, body] of [["GET /v1/kv"], ["POST /v1/machines/kv/list", {}]]) {
+    const { status, json } = await api.send(route, { body });
+    assert.equal([status, json.code], [400, "InvalidInput"]);
+    assert.match(json.message, "in pages with limit and after");
+  }
+  assert.is((await api.ok("GET /v1/kv?limit=1")).entries.length, 1);
+});
+
+test("a large listing keeps its memory until its caller has read it, cancelled it or left", async () => {
+  const api = await nodeWithHeap(16);
+  const entries = await filled(api, 50, (at) => `"€${at}`.padEnd(30_000, "x"));
+  const left = new AbortController();
+  const ends = [(held) => held.arrayBuffer(), (held) => held.body.cancel(), () => left.abort()];
+  for (const end of ends) {
+    const held = await api.open("GET /v1/kv", { signal: left.signal });
+    assert.is(await api.outcome("GET /v1/kv"), "503 Overloaded");
+    await end(held);
+    assert.is(await api.outcome("HEAD /v1/kv"), "200");
+    const { json, bytes, headers } = await api.send("GET /v1/kv");
+    assert.is(JSON.stringify(json), JSON.stringify({ entries }));
+    assert.is(headers.get("Content-Length"), `${bytes.length}`);
+  }
+});
+
 test.run();

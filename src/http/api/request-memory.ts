@@ -12,19 +12,19 @@ export const REQUEST_BYTES: number = 24 * 1024;
 export const BODY_COPIES: number = 4;
 
 export class RequestMemory {
-  readonly #maxBytes: number;
+  readonly maxBytes: number;
   #bytes = 0;
 
   constructor(heapBytes: number) {
-    this.#maxBytes = Math.floor(heapBytes * HEAP_SHARES.bursts.httpRequests);
+    this.maxBytes = Math.floor(heapBytes * HEAP_SHARES.bursts.httpRequests);
   }
 
   /** @throws {ViewstampError} `Overloaded` */
   reserve(bytes: number): void {
-    if (this.#bytes + bytes > this.#maxBytes)
+    if (this.#bytes + bytes > this.maxBytes)
       throw new ViewstampError(
         "Overloaded",
-        `the HTTP requests on this node have reached their limit of ${this.#maxBytes} bytes: ask another node, or raise its heap limit`,
+        `the HTTP requests on this node have reached their limit of ${this.maxBytes} bytes: ask another node, or raise its heap limit`,
       );
     this.#bytes += bytes;
   }

@@ -67,29 +67,35 @@ export function wholeCalls(
   };
 }
 
-/** One page if the input has a limit, and otherwise all. `reserve` is told the size of each page, and may throw. */
-export async function listAll(
-  read: (input: KvList) => Promise<KvPage>,
-  input: KvList,
-  reserve?: (bytes: number) => void,
-): Promise<KvPage> {
+/** One page if the input has a limit, and otherwise all. */
+async function listAll(read: (input: KvList) => Promise<KvPage>, input: KvList): Promise<KvPage> {
   if (!lacksLimit(input)) return await read(input);
   const entries: KvEntry[] = [];
+  for await (const page of everyPage(read, input)) entries.push(...page);
+  return { entries };
+}
+
+/** The entries of a listing without a limit. */
+export async function* everyPage(
+  read: (input: KvList) => Promise<KvPage>,
+  input: KvList,
+): AsyncGenerator<readonly KvEntry[], void, undefined> {
   let wanted = { ...input, limit: MAX_PAGE_ENTRIES };
   for (let total = 0; ; ) {
-    const page = await read(wanted);
-    const bytes = page.entries.reduce((sum, { key, value }) => sum + entryBytes(key, value), 0);
-    total += bytes;
-    if (total > MAX_LISTING_BYTES)
-      throw new ViewstampError(
-        "InvalidInput",
-        `the listing has more than ${MAX_LISTING_BYTES} bytes: read it with entriesOf from viewstamp/kv, or in pages with limit and after`,
-      );
-    reserve?.(bytes);
-    entries.push(...page.entries);
-    if (page.next === undefined) return { entries };
-    wanted = { ...wanted, after: page.next };
+    const { entries, next } = await read(wanted);
+    total += entries.reduce((sum, { key, value }) => sum + entryBytes(key, value), 0);
+    if (total > MAX_LISTING_BYTES) throw tooLargeListing(`${MAX_LISTING_BYTES} bytes`);
+    yield entries;
+    if (next === undefined) return;
+    wanted = { ...wanted, after: next };
   }
+}
+
+export function tooLargeListing(limit: string): ViewstampError {
+  return new ViewstampError(
+    "InvalidInput",
+    `the listing has more than ${limit}: read it with entriesOf from viewstamp/kv, or in pages with limit and after`,
+  );
 }
 
 /** Repeats a batch until nothing is left. */
@@ -107,7 +113,7 @@ export async function deleteAll(batch: (step: number) => Promise<KvDeleted>): Pr
 }
 
 /** Any other input goes to the schema as it is. */
-function lacksLimit(input: KvList): boolean {
+export function lacksLimit(input: KvList): boolean {
   return Object.prototype.toString.call(input) === "[object Object]" && input.limit === undefined;
 }
 
