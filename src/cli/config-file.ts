@@ -5,11 +5,11 @@
 import { closeSync, openSync, readSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { getNodeValue, type Node, parseTree } from "jsonc-parser";
+import { jsonMistake } from "../http/api/json-mistake.ts";
 import { variableOf } from "../protocol/option-checks.ts";
 import { readTextFile } from "../setup/text-file.ts";
 import { kebab, nearest } from "../util/spelling.ts";
 import { UsageError } from "./exit-codes.ts";
-import { lineOfSyntaxError } from "./json-syntax.ts";
 import { type OptionSpec, type OptionSpecs, type Setting, type Settings, specOf } from "./option-spec.ts";
 
 /** @throws {UsageError} */
@@ -55,12 +55,12 @@ function settingOf(value: unknown, spec: OptionSpec, label: string, directory: s
 
 /** JSON with comments and trailing commas, as editors accept it in `tsconfig.json`. */
 function parseObject(text: string, path: string): object {
-  const syntax = { allowTrailingComma: true };
   const expected = 'it must hold one JSON object, such as {"id": "a", "data": "/var/lib/viewstamp"}';
-  const line = lineOfSyntaxError(text, syntax);
+  // The mistake is not quoted, because the file may hold a secret.
+  const line = jsonMistake(text.trimEnd(), "jsonc")?.line;
   if (line !== undefined)
     throw new UsageError(`the config file ${path} is not valid JSON on line ${line}; ${expected}`);
-  const root = parseTree(text, [], syntax);
+  const root = parseTree(text, [], { allowTrailingComma: true });
   if (root?.type !== "object") throw new UsageError(`the config file ${path} has the wrong form; ${expected}`);
   refuseRepeatedKeys(root, path);
   return getNodeValue(root);

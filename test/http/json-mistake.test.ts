@@ -1,5 +1,6 @@
 // The position of a mistake in JSON.
 import fc from "fast-check";
+import { parse } from "jsonc-parser";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { jsonMistake } from "../../src/http/api/json-mistake.ts";
@@ -15,11 +16,30 @@ test("a text has a mistake exactly if JSON.parse refuses it", () => {
   fc.assert(law, { seed: 1, numRuns: 3000 });
 });
 
+test("a text with comments and trailing commas has a mistake exactly if jsonc-parser finds one", () => {
+  const inserted = fc.constantFrom("", ...'{}[],:"/* \n', "//a\n", "/*,*/", "/*", "//", ",]", ",}");
+  const edits = fc.array(fc.tuple(fc.nat(), fc.nat(1), inserted), { maxLength: 3 });
+  const law = fc.property(fc.json({ maxDepth: 3 }), edits, (json, edits) => {
+    const edited = edits.reduce((before, [place, removed, text]) => {
+      const at = place % (before.length + 1);
+      return before.slice(0, at) + text + before.slice(at + removed);
+    }, json);
+    const errors = [];
+    parse(edited, errors, { allowTrailingComma: true });
+    assert.is(jsonMistake(edited, "jsonc") === undefined, errors.length === 0, edited);
+  });
+  fc.assert(law, { seed: 1, numRuns: 3000 });
+});
+
 test("a mistake is named with its line and column", () => {
-  assert.is(jsonMistake('{"a":1,}'), 'at line 1, column 8, expected a name in double quotes but found "}"');
-  assert.is(jsonMistake('{\n "a": [1]'), 'at line 2, column 10, expected "," or "}" but found the end');
-  assert.match(jsonMistake("ada")!, "column 1, expected a value, such as a string in double quotes,");
-  assert.match(jsonMistake("[".repeat(200_000))!, "column 200001");
+  assert.equal(jsonMistake('{"a":1,}'), {
+    line: 1,
+    column: 8,
+    problem: 'expected a name in double quotes but found "}"',
+  });
+  assert.equal(jsonMistake('{\n "a": [1]'), { line: 2, column: 10, problem: 'expected "," or "}" but found the end' });
+  assert.match(jsonMistake("ada")!.problem, "expected a value, such as a string in double quotes,");
+  for (const syntax of ["json", "jsonc"] as const) assert.is(jsonMistake("[".repeat(200_000), syntax)!.column, 200_001);
 });
 
 test.run();
