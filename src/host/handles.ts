@@ -106,8 +106,8 @@ async function connectHandle(
     },
   };
   try {
-    // A client may close during a takeover, before its session has ended. The next node needs the note then,
-    // and also for a session that outlasts its handle.
+    // The file that `noteSession` writes tells the next node which process owns a session. Only a running node removes
+    // it, because a session can outlast its handle, or a client that closes during a takeover.
     const onSession: DirectoryNode["onSession"] = (change) => {
       if (change.type === "opened" || (handle.role === "node" && !hasLeft)) noteSession(settings.data, change);
     };

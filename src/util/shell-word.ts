@@ -1,5 +1,5 @@
 /**
- * Quotes an argument of a command that a message advises.
+ * Quotes text for a shell, so that a user can paste the command that an error message suggests.
  * @module
  */
 

@@ -72,19 +72,19 @@ async function coversAll(store): Promise<void> {
   assert.is((await store.getWithTtl("other")).expiresInMs, undefined);
 }
 
-test("openTest", async () => {
+test("the kv of openTest covers every key", async () => {
   await using app = await openTest();
   await coversAll(app.kv);
 });
 
-test("a client and the edge client", async () => {
+test("a client and the edge client cover every key", async () => {
   const { urls } = await Cluster.ready(["a"]);
   await using client = await connect({ cluster: urls, machine: kv });
   await coversAll(client);
   await coversAll(edgeClient({ cluster: urls }).kv);
 });
 
-test("the routes of HTTP", async () => {
+test("HTTP lists every key, and refuses a conditional write that does not state the key's lifetime", async () => {
   const { urls } = await Cluster.ready(["a"]);
   await using client = await connect({ cluster: urls, machine: kv });
   const api = new Api(urls[0]!);

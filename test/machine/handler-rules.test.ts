@@ -15,6 +15,9 @@ import { collectGarbage } from "../harness/garbage.ts";
 import { drain, Host, hostAt } from "./support.ts";
 
 const DATE = 1_900_000_000_000;
+const globals = () => [Date, Date.now, Date.prototype.constructor, Math.random, structuredClone];
+/** Read before any handler has run, so that a replacement that an earlier test has leaked is no part of it. */
+const GLOBALS_AT_LOAD = globals();
 const tables = () => ({ rows: new Table([0, 1, 2].map((key) => [key, { list: [] }])), log: new Table() });
 const box = (handler, more = {}) =>
   defineMachine({
@@ -124,15 +127,14 @@ test("level 5, and a check that is turned off, keep the host's clock and randomn
 });
 
 test("every global is restored before a fault is reported, and one that a handler keeps gives real values", () => {
-  const globals = () => [Date, Date.now, Date.prototype.constructor, Math.random, structuredClone];
-  const before = globals();
   let [kept, inListener] = [[], []];
   const failing = () => {
     kept = globals();
     throw new Error("a bug");
   };
   hostAt(box(failing, { init: Object }), 6, { trace: () => (inListener = globals()) }).run("box", "run");
-  assert.equal([inListener, globals()], [before, before]);
+  for (const restored of [inListener, globals()])
+    for (const [at, real] of GLOBALS_AT_LOAD.entries()) assert.is(restored[at], real);
   const start = Date.now();
   assert.ok(new kept[0]().getTime() >= start && kept[1]() >= start);
 });
@@ -293,7 +295,7 @@ test("a new row may hold parts of a row that is changed and stored afterwards, b
     }
 });
 
-test("reversed begins at a prefix's last row, except in the entries of level 5", () => {
+test("reversed begins at a prefix's last row, and replays older entries from before its first row", () => {
   const keys = [["a", 1], ["b"], ["b", 1], ["b", "z"], ["b", "z", 1n], ["c", 1]];
   const init = () => ({ rows: new Table(keys.map((key, at) => [key, at])) });
   const first = ({ rows }) =>

@@ -8,12 +8,13 @@ import type { EndGrantsReply, GrantsToEnd } from "./messages.ts";
 import { revoke } from "./revocation.ts";
 import { isUncached, type LockStep, type LockTable } from "./state.ts";
 
-export function endGrants(table: LockTable, { name, tokens, isLast }: GrantsToEnd, at: LockStep): EndGrantsReply {
+export function endGrants(table: LockTable, input: GrantsToEnd, at: LockStep): EndGrantsReply {
+  const { name, tokens, isLast: skipsCachingClient } = input;
   const lock = table.get(name);
   const { first } = lock.holders;
   if (first === undefined || first.permits > 0) return [];
   // Only its client knows with which token a cached lock is in use.
-  if (!isUncached(first) && !isLast && tokens.some((token) => token >= first.token)) {
+  if (!isUncached(first) && !skipsCachingClient && tokens.some((token) => token >= first.token)) {
     if (!first.asked) table.put(name, { ...lock, holders: revoke(name, lock.holders, "query", at) });
     return "asked";
   }

@@ -133,7 +133,10 @@ export interface GrantsToEnd {
   readonly name: string;
   /** The fencing tokens of the grants. */
   readonly tokens: readonly bigint[];
-  /** Whether a caching client has had its time to answer. Its grant then ends if its listed token is named. */
+  /**
+   * Whether to stop waiting for a client that has cached the lock to report which token it is using. The cached grant
+   * then ends if `tokens` has the token that `list` shows for it. Stored logs hold this field's name.
+   */
   readonly isLast: boolean;
 }
 

@@ -10,8 +10,8 @@ export const AGREEMENT_MS = 2000;
 export const TOLERANCE_MS = 100;
 
 /**
- * How long an outage has at least lasted, by the calendar's offsets before and after it. Each offset may come from
- * another clock of those that agree.
+ * The shortest time that an outage can have lasted, given the calendar's offsets before and after it. The two offsets
+ * may come from different nodes, whose clocks can be `AGREEMENT_MS` apart.
  */
 export function outageBetween(before: number, after: number): number {
   return Math.max(0, after - before - AGREEMENT_MS - TOLERANCE_MS);
