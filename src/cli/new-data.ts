@@ -13,7 +13,6 @@ import {
   copyFile,
   lchown,
   lstat,
-  open,
   readdir,
   realpath,
   rename,
@@ -28,7 +27,7 @@ import type { DurableState } from "../protocol/storage.ts";
 import type { ClusterId, Member } from "../protocol/view.ts";
 import { systemEnvironment } from "../setup/environment.ts";
 import { retrying } from "../storage/exhaustion.ts";
-import { isOpenElsewhere } from "../storage/file/calls.ts";
+import { isOpenElsewhere, syncDirectory } from "../storage/file/calls.ts";
 import { MUTEX_NAME } from "../storage/file/kernel-lock.ts";
 import { recordedGuard, recordGuard } from "../storage/file/secured.ts";
 import { userOf } from "../storage/file/user.ts";
@@ -271,12 +270,5 @@ async function renameDirectory(from: string, to: string, renamed: () => void = (
     if (code !== "EBUSY" && code !== "EXDEV") throw error;
     throw mountError(path, error);
   }
-  if (process.platform === "win32") return;
-  const parent = await open(dirname(resolve(to)), "r");
-  try {
-    await parent.sync();
-  } finally {
-    // Recent versions of Node crash if the garbage collector has to close a file handle.
-    await parent.close();
-  }
+  await syncDirectory(dirname(resolve(to)));
 }

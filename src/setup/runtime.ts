@@ -34,18 +34,6 @@ export function checkRuntimeForNode(url: string, { bun }: Versions = processVers
   );
 }
 
-/** `undefined` if a flush reaches the drive on this runtime. */
-export function flushWarning(
-  platform: string | undefined = globalThis.process?.platform,
-  { bun }: Versions = processVersions(),
-): string | undefined {
-  if (platform !== "darwin" || bun === undefined) return undefined;
-  return (
-    "Bun on macOS does not flush the drive's cache, so a power failure can lose acknowledged writes; " +
-    "run the node on Node.js if that matters"
-  );
-}
-
 function isOlder(version: string, than: string): boolean {
   const needed = than.split(".").map(Number);
   const differences = version.split(".", 3).map((part, index) => Number.parseInt(part, 10) - needed[index]!);

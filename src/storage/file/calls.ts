@@ -9,6 +9,7 @@ import process from "node:process";
 import type { Callback } from "../disk.ts";
 import { codeIn, isGone } from "../errors.ts";
 import { isOutOfDescriptors, retrying } from "../exhaustion.ts";
+import { flushDriveCache } from "./drive-cache.ts";
 import { queueMicrotask } from "./timers.ts";
 
 /** Non-blocking, so that opening a named pipe fails at once instead of waiting for a writer. */
@@ -81,7 +82,7 @@ export async function syncDirectory(path: string): Promise<void> {
   const descriptor = await openFile(path, READ);
   await closeAfter(
     descriptor,
-    fsCall((done) => fs.fsync(descriptor, done)),
+    fsCall((done) => fs.fsync(descriptor, done)).then(() => flushDriveCache(descriptor)),
   );
 }
 

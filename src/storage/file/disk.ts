@@ -29,6 +29,7 @@ import {
   syncDirectory,
   syncUpwards,
 } from "./calls.ts";
+import { flushDriveCache } from "./drive-cache.ts";
 import { type CallDisk, onEventLoop, onThreadPool } from "./inline-calls.ts";
 import type { LockTimes } from "./lease.ts";
 import { type DirectoryLock, lockDirectory } from "./lock.ts";
@@ -313,7 +314,10 @@ class FileOnDisk implements DiskFile {
     call(
       () => fs.fdatasyncSync(this.#descriptor),
       (ended) => fs.fdatasync(this.#descriptor, ended),
-      done,
+      (error) => {
+        if (error === undefined) flushDriveCache(this.#descriptor);
+        done(error);
+      },
     );
   }
 
