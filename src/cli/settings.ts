@@ -4,7 +4,7 @@
  */
 
 import { refuseHiddenVariables, variableOf, variableSwitch, variableText } from "../protocol/option-checks.ts";
-import { refuseUnexpanded } from "../storage/file/unexpanded.ts";
+import { refuseDoomedPath } from "../storage/file/doomed-paths.ts";
 import { readConfigFile } from "./config-file.ts";
 import { UsageError } from "./exit-codes.ts";
 import type { OptionSpecs, Setting, Settings, Variables } from "./option-spec.ts";
@@ -19,7 +19,7 @@ export function combineSettings(flags: Settings, specs: OptionSpecs, variables: 
   const all = [...file.filter(([name]) => !isDecided(name, direct, specs)), ...direct];
   const settings = new Map(all.filter(([, { value }]) => value !== false));
   for (const [name, { label, value }] of settings) {
-    if (specs[name]?.value === "DIR") refuseUnexpanded(String(value), label);
+    if (specs[name]?.value === "DIR") refuseDoomedPath(String(value), label);
     const other = settings.get(specs[name]?.replaces ?? "");
     if (other !== undefined) throw new UsageError(`${label} and ${other.label} cannot be used together; remove one`);
   }

@@ -44,6 +44,7 @@ test("both refuse the same values, name the variable, and show no secret", async
     ["secret-file", newDirectory(), /does not exist/],
     ["tls-ca", fileWith("ca.der", "no"), /in PEM format/],
     ["data", join(newDirectory(), "~", "data"), /"~" is not expanded/],
+    ["data", join(newDirectory(), ".next", "standalone", "data"), /the next build of Next.js deletes/],
     ["id", "a b", /"a b"/],
     ["listen", "70000", /from 0 to 65535/],
     ["suspect-ms", "5s", /must be a whole number/],

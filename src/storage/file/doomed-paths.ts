@@ -1,9 +1,10 @@
 /**
- * Refuses a new data directory whose path a shell would have changed. The data would land beside the program, where the
- * next deploy removes it.
+ * Refuses a new data directory that the next build or deploy would remove: one in the output of Next.js, or one whose
+ * path a shell would have changed, which lands beside the program.
  * @module
  */
 import { readdirSync } from "node:fs";
+import { resolve } from "node:path";
 import { invalidOption } from "../../protocol/option-checks.ts";
 import { unlessThrown } from "../../util/unless-thrown.ts";
 
@@ -15,10 +16,21 @@ const MISTAKES: readonly (readonly [pattern: RegExp, cause: string])[] = [
 ];
 
 /** @throws {ViewstampError} `InvalidOptions` */
-export function refuseUnexpanded(path: string, label: string = "data"): void {
+export function refuseDoomedPath(path: string, label: string = "data"): void {
   for (const [pattern, cause] of MISTAKES) {
     const directory = pattern.exec(path)?.[0];
-    if (directory !== undefined && !unlessThrown(() => readdirSync(directory))?.length)
+    if (directory !== undefined && isNew(directory))
       throw invalidOption("data", `${label} is read as "${path}", because ${cause}: write the path out`);
   }
+  // Its standalone server changes into that folder, so a relative path leads there unnoticed.
+  const absolute = resolve(path);
+  if (/[\\/]\.next(?:[\\/]|$)/.test(absolute) && isNew(absolute))
+    throw invalidOption(
+      "data",
+      `${label} leads to ${absolute}, and the next build of Next.js deletes .next: give an absolute path outside it`,
+    );
+}
+
+function isNew(directory: string): boolean {
+  return !unlessThrown(() => readdirSync(directory))?.length;
 }
