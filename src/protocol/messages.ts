@@ -299,7 +299,7 @@ export interface SnapshotChunk {
 }
 
 /**
- * Primary of `vid` <-> member or located learner, only with the feature `resultChecks`. Each side sends it once per
+ * Primary of `vid` <-> member or located learner. Each side sends it once per
  * connection, and with each heartbeat while the view is inactive or the follower has diverged.
  */
 export interface Results {

@@ -15,7 +15,7 @@ import { isBug } from "../storage/errors.ts";
 import { type Call, call, type Steps } from "../storage/steps.ts";
 import type { CoreFactory, ReplicaSetup } from "./contract.ts";
 import { refuseForeign } from "./data-owner.ts";
-import { refuseData } from "./data-versions.ts";
+import { refuseData, refuseHold } from "./data-versions.ts";
 import { storageFailure } from "./failures.ts";
 
 /** What a node starts with. */
@@ -34,7 +34,7 @@ export interface Booted {
 
 interface Booting {
   readonly setup: ReplicaSetup;
-  readonly machine: Pick<ReplicatedMachine, "supported" | "history">;
+  readonly machine: Pick<ReplicatedMachine, "supported" | "versions" | "history">;
   readonly coreFactory: CoreFactory;
 }
 
@@ -48,6 +48,8 @@ export function* boot(run: Booting, { history, ...stored }: StoredData): Steps<B
   if (refusal !== undefined) throw refusal;
   const identity = stored.identity ?? (yield* createIdentity(setup, stored));
   const restorePauseMs = stored.snapshot === undefined ? 0 : yield* restore(run, stored.snapshot);
+  const held = refuseHold(setup.options, stored, upgrades, machine.versions);
+  if (held !== undefined) throw held;
   if (history !== undefined) machine.history?.recall(history);
   const isNew = stored.identity === undefined;
   const durable = isNew ? { ...stored, identity } : stored;

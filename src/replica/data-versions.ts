@@ -1,13 +1,16 @@
 /**
- * Keeps a build from starting on data that needs machine versions which the build lacks.
+ * Keeps a build from starting on data that needs machine versions which the build lacks, or that its options would
+ * keep in versions which no client can use.
  * @module
  */
 
 import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
-import type { ViewstampError } from "../protocol/errors.ts";
+import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion, SupportedVersions } from "../protocol/machine.ts";
-import { cannotRun, canRun, oldestOf, versionOf } from "../protocol/machine-versions.ts";
+import { cannotRun, canRun, newestOfBoth, oldestOf, SYSTEM_MACHINE, versionOf } from "../protocol/machine-versions.ts";
+import type { CoreOptions } from "../protocol/options.ts";
+import { ROLLBACK_FLOOR } from "../protocol/release.ts";
 import type { DurableState } from "../protocol/storage.ts";
 
 /**
@@ -19,7 +22,7 @@ export function refuseData(
   durable: DurableState,
   upgrades: readonly Entry[],
 ): ViewstampError | undefined {
-  const { identity, machines, snapshot, view, entries } = durable;
+  const { machines, snapshot, entries } = durable;
   const restored = snapshot?.at.seqno ?? 0;
   const { origin = [], promised = [] } = machines ?? {};
   if (promised.length > 0 && !canRun(supported, stillBinding(promised, supported))) {
@@ -27,8 +30,7 @@ export function refuseData(
   }
   // A member counts as a replica of all future entries, so it must support the versions that the log starts with even
   // while its log is empty.
-  const isMember = view?.members.some(({ incarnation }) => incarnation === identity?.incarnation) === true;
-  const isReplayed = snapshot === undefined && machines !== undefined && (isMember || entries.length > 0);
+  const isReplayed = snapshot === undefined && machines !== undefined && (isMember(durable) || entries.length > 0);
   if (isReplayed && !canRun(supported, origin)) return cannotRun(supported, origin, "the stored log begins with");
   for (const { seqno, body } of upgrades) {
     if (seqno <= restored) continue;
@@ -36,6 +38,33 @@ export function refuseData(
     if (!canRun(supported, to)) return cannotRun(supported, to, "the stored log upgrades to");
   }
   return undefined;
+}
+
+/**
+ * Refuses `upgradeAfterMs` on data from before the switch of `ROLLBACK_FLOOR`. Such data must switch at once, which
+ * would end the way back that the option asks for. `restored` are the versions of the snapshot, if there is one.
+ */
+export function refuseHold(
+  { upgradeAfterMs, floorVersions = [] }: CoreOptions,
+  durable: DurableState,
+  upgrades: readonly Entry[],
+  restored: readonly MachineVersion[],
+): ViewstampError | undefined {
+  // A learner without a snapshot knows only the versions with which its cluster once began.
+  if (!upgradeAfterMs || (durable.snapshot === undefined && !isMember(durable))) return undefined;
+  const { origin = [], promised = [] } = durable.machines ?? {};
+  const logged = upgrades.map(({ body }) => decodeUpgrade(body).to);
+  const stored = [promised, ...logged].reduce(newestOfBoth, durable.snapshot === undefined ? origin : restored);
+  const isOld = ({ name, version }: MachineVersion): boolean =>
+    versionOf(stored, name) < version && (name === SYSTEM_MACHINE || versionOf(stored, name) > 0);
+  if (!floorVersions.some(isOld)) return undefined;
+  const release = `viewstamp ${ROLLBACK_FLOOR.name}`;
+  const text = `upgradeAfterMs cannot hold this data, which has not switched to the versions of ${release} and must do so at once. Let ${release} switch first; or save a backup, which is then your only way back, and start once without upgradeAfterMs`;
+  return new ViewstampError("InvalidOptions", text, { data: { option: "upgradeAfterMs" } });
+}
+
+function isMember({ identity, view }: DurableState): boolean {
+  return view?.members.some(({ incarnation }) => incarnation === identity?.incarnation) === true;
 }
 
 /**

@@ -19,8 +19,7 @@ export function brokenInvariant(error: unknown): ViewstampError {
 
 /** Why the core has stopped the replica, with what its operator can do about it. */
 export function haltReason(error: ViewstampError): ViewstampError {
-  // An error about results carries the divergence as its data, and has its own advice.
-  if (error.code !== "Diverged" || "expectedRuntime" in error.data) return error;
+  if (error.code !== "Diverged") return error;
   return new ViewstampError(error.code, `${error.message}. ${AFTER_DIVERGENCE}`, { cause: error, data: error.data });
 }
 

@@ -13,7 +13,6 @@ import type { LogDurability } from "./log/durability.ts";
 import { ReplicatedLog } from "./log/replicated-log.ts";
 import { SlowQueries } from "./reads/slow-queries.ts";
 import { ResultCheck } from "./results/result-check.ts";
-import { ResultExchange } from "./results/result-exchange.ts";
 import { RowCheck } from "./results/row-check.ts";
 import { SnapshotManager } from "./snapshots/manager.ts";
 import { Applier } from "./state/applier.ts";
@@ -40,7 +39,6 @@ export interface Components extends Context {
   readonly machinesRecord: MachinesRecord;
   readonly results: ResultCheck;
   readonly rows: RowCheck;
-  readonly resultExchange: ResultExchange;
   readonly slowQueries: SlowQueries;
 }
 
@@ -91,7 +89,6 @@ export function createComponents(context: Context, stored: StoredNode, clock: Aw
     time: new ReplicatedTime(clock),
     slowQueries: new SlowQueries({ ...context, state }),
     wallClock,
-    resultExchange: new ResultExchange({ ...context, log, results, versions }),
   };
 }
 

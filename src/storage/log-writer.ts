@@ -5,7 +5,6 @@
  * @module
  */
 
-import { featureLevel } from "../protocol/machine-versions.ts";
 import type { Done } from "../protocol/storage.ts";
 import { Batch } from "./batch.ts";
 import type { Disk } from "./disk.ts";
@@ -95,22 +94,12 @@ export class LogWriter {
     return new PaddedFile(file, bytes, isPadded ? this.#options.paddingBytes : 0);
   }
 
-  /**
-   * Release 0.1.0 cannot read a padded segment, so no segment is padded while a node could still be rolled back to that
-   * release.
-   */
-  get #mayPad(): boolean {
-    const { paddingBytes, stored } = this.#options;
-    const { machines } = stored.facts;
-    const hasSwitched = machines !== undefined && featureLevel(machines.origin) + featureLevel(machines.promised) > 0;
-    return paddingBytes > 0 && (hasSwitched || this.#segment.isPadded);
-  }
-
   #next(): void {
     if (this.#isBusy || this.#failure !== undefined) return;
     const { segmentBytes, paddingBytes } = this.#options;
     // A segment that cannot be padded is ended early, once the log gets enough writes to benefit from padding.
-    const maxBytes = !this.#segment.isPadded && this.#mayPad ? Math.min(segmentBytes, paddingBytes / 8) : segmentBytes;
+    const maxBytes =
+      !this.#segment.isPadded && paddingBytes > 0 ? Math.min(segmentBytes, paddingBytes / 8) : segmentBytes;
     const isFull = this.#bytes - this.#segment.from >= maxBytes;
     if (this.#queue.length === 0) this.#becameIdle();
     else if (isFull) run(this.#roll(), this.#ended);
@@ -167,11 +156,11 @@ export class LogWriter {
    */
   *#roll(): Steps {
     this.#isBusy = true;
-    const { disk, stored, randomId } = this.#options;
+    const { disk, stored, randomId, paddingBytes } = this.#options;
     const old = this.#segment;
     const file = this.#file;
     const checkpoint = stored.checkpoint(old.number + 1, this.#bytes);
-    const made = yield* makeSegment(disk, old.number + 1, checkpoint, randomId(), this.#mayPad);
+    const made = yield* makeSegment(disk, old.number + 1, checkpoint, randomId(), paddingBytes > 0);
     this.#batch.add({ kind: "seal", next: made.number });
     const seal = this.#batch.finish(old.id, this.#bytes, this.#bytes);
     try {

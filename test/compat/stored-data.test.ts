@@ -18,6 +18,7 @@ import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
+import { ROLLBACK_FLOOR } from "../../src/protocol/release.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { memory } from "../../transports/memory.ts";
 import { HANG_MS, within } from "../harness/within.ts";
@@ -77,11 +78,12 @@ function testFixtureOf(release: ReleaseName): void {
     running: readonly string[],
     work: (transport: Transport) => Promise<void>,
     date = expected.writtenAt,
+    upgradeAfterMs?: number,
   ): Promise<void> {
     // Jobs come due and expire by the calendar, so the result must not depend on the day of the test.
     if (date !== undefined) Date.now = () => date + 60_000 + Math.round(performance.now());
     const transport = inMemory();
-    const options = { cluster: expected.urls, machines: builtInMachines, transport };
+    const options = { cluster: expected.urls, machines: builtInMachines, transport, upgradeAfterMs };
     const replicas = await Promise.all(
       running.map((id) => startReplica({ ...options, id, storage: fileStorage(join(folder, id)) })),
     );
@@ -253,6 +255,27 @@ function testFixtureOf(release: ReleaseName): void {
       await withNodes(running, hasEverything);
     });
   }
+
+  if (isAtLeast(release, ROLLBACK_FLOOR.name))
+    test(`${release}: upgradeAfterMs holds the switch`, async () => {
+      cpSync(fixture, folder, { recursive: true });
+      await withNodes(ids, hasEverything, undefined, Infinity);
+    });
+  else
+    test(`${release}: upgradeAfterMs is refused until the data has switched, which the first call waits for`, async () => {
+      cpSync(fixture, folder, { recursive: true });
+      const refusal = await withNodes(["a"], async () => {}, undefined, 1).catch((error) => error);
+      assert.is(refusal?.code, "InvalidOptions");
+      assert.match(refusal.message, `Let viewstamp ${ROLLBACK_FLOOR.name} switch first`);
+      await withNodes(ids, async (transport) => {
+        await using store = await connect({ cluster, transport, machine: kv });
+        const write = { key: "long", value: "kept", keep: true };
+        assert.is((await store.transact({ writes: [write] })).done, true);
+        await using jobs = await connectJobs({ cluster, transport });
+        await jobs.pause("new", { group: "needs version 6" });
+      });
+      await withNodes(ids, async () => {}, undefined, Infinity);
+    });
 
   test(`${release}: the backup file restores whole`, () => restoresWhole(join(fixture, "state.backup")));
 

@@ -239,13 +239,13 @@ test("a primary reports `active` only when the view's first correction is execut
   assert.equal(reports, [true]);
 });
 
-test("a cluster without such a machine, or with an older release, polls no clock and logs no offset", () => {
+test("a cluster without such a machine, or below feature level 2, polls no clock and logs no offset", () => {
   for (const setup of [{ machine: plain }, { level: 1 }]) {
-    const { world, run, status } = cluster(setup);
+    const { world, run } = cluster(setup);
     world.run(3000);
     assert.not(world.sent.some(({ message }) => message.type === "askClock"));
     assert.is(world.node("a").core.state.calendarOffset, undefined);
-    if (setup.level === 1) assert.equal([run("time"), status().notes?.length], ["CalendarNotReady", 1]);
+    if (setup.level === 1) assert.is(run("time"), "CalendarNotReady");
     else assert.is(run("time").date, undefined);
   }
 });

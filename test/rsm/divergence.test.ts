@@ -337,14 +337,4 @@ test("digests show a difference that no reply showed, but not one in how snapsho
   assert.match(answer(world, "b", "declined").text, "has passed that log index");
 });
 
-test("before the switch no results are sent, and a digest is refused", () => {
-  const world = new CoreCluster(IDS);
-  world.run(500);
-  world.client("a", { type: "askDigest", xid: 5, endOf: open(world, "a") });
-  assert.match(answer(world, "a", "declined").text, "finish the rolling upgrade");
-  world.kill("a");
-  world.run(1000);
-  assert.not(world.sent.some(({ message }) => message.type === "results"));
-});
-
 test.run();

@@ -447,14 +447,14 @@ test("a request that cannot be committed is answered within suspectMs, its outco
   assert.ok(refused.outcomeUnknown);
 });
 
-test("a backup whose state differs from its primary's stops while older releases may be members", () => {
+test("a backup whose state differs from its primary's is repaired, also in data without a feature level", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   (world.node("c").machine.commands as string[]).push("nobody said this");
   request(world, "a", session, 1);
   world.run(300);
-  assert.match(world.node("c").halted?.message ?? "", "computes other results than the cluster served");
-  assert.is(world.node("b").halted, undefined);
+  world.until("c is repaired", () => world.node("c").core.status().divergence?.repaired === true, 5000);
+  assert.equal(world.node("c").machine.commands, world.node("a").machine.commands);
 });
 
 test("a member that would need a snapshot has lost data, and quarantines the rest", () => {

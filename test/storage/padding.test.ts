@@ -3,7 +3,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { type Verification, verify } from "../../src/offline/verification.ts";
-import { SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
 import type { DiskReader } from "../../src/storage/disk.ts";
 import { runAsync } from "../../src/storage/steps.ts";
 import { CrashDisk } from "./crash-disk.ts";
@@ -95,13 +94,11 @@ test("a block that is read wrongly once, and then rightly, costs none of the ent
   assert.ok(flips > 0);
 });
 
-test("a new directory has format 2 until it is known to be of a cluster that has no way back", async () => {
-  const { storage, append, formats } = await started(new CrashDisk());
-  await write(storage, { kind: "identity", incarnation: "0123456789abcdef", clusterId: undefined });
-  await append(20);
-  assert.equal(formats(), [2]);
-  await write(storage, { kind: "machines", origin: [{ name: SYSTEM_MACHINE, version: 1 }], promised: [] });
+test("a new directory has format 2 until its log gets enough writes", async () => {
+  const { append, formats } = await started(new CrashDisk());
   await append();
+  assert.equal(formats(), [2]);
+  await append(20);
   assert.equal(formats(), [2, 3]);
 });
 
@@ -115,17 +112,12 @@ test("a disk without space for the padding still takes the log", async () => {
   assert.is(await entriesIn(disk.afterKill()), 3);
 });
 
-test("data of format 2 stays in it until the cluster has left the first release behind, and loses nothing", async () => {
-  const origin = [{ name: "kv", version: 1 }];
+test("data of format 2 goes on in format 3, and loses nothing", async () => {
   const old = await started(new CrashDisk(), 300, 0);
-  await write(old.storage, { kind: "machines", origin, promised: [] });
   await old.append(2);
   await close(old.storage);
-  const { disk, storage, append, formats } = await started(old.disk, 300);
-  await append(10);
-  assert.ok(formats().length > 2 && formats().every((format) => format === 2));
-  await write(storage, { kind: "machines", origin, promised: [...origin, { name: SYSTEM_MACHINE, version: 1 }] });
-  await append(10);
+  const { disk, append, formats } = await started(old.disk, 300);
+  await append(20);
   assert.is(formats().at(-1), 3);
   assert.is(await entriesIn(disk.afterKill()), 22);
 });

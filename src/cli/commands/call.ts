@@ -88,7 +88,7 @@ async function inputOf(json: string): Promise<unknown> {
   }
 }
 
-/** Conditional writes to keys are sent as the clients send them, so that they also work before feature level 6. */
+/** Conditional writes are sent as the clients send them, so that they also work on a machine that extends `kv`. */
 function execute(core: ClientCore, { machine, name, input }: Call): Promise<unknown> {
   const send = (sent: unknown): Promise<unknown> => core.execute(machine, name, sent);
   const isConditional = machine === "kv" && (name === "compareAndSet" || name === "transact");

@@ -169,7 +169,6 @@ function noteOf(queue: QueueInfo): string | undefined {
   if (queue.isPaused) return "paused";
   if (jobsWithoutWorker(queue) > 0) return "no worker";
   if (queue.isHeldBack) return "held back for lack of room";
-  if (queue.needNewerWorker) return "needs a newer worker";
   return queue.pausedGroups ? `paused groups: ${queue.pausedGroups}` : undefined;
 }
 

@@ -5,7 +5,6 @@
 import { connectLocks } from "../../entry/locks.ts";
 import type { LockClient } from "../../locks/client/client.ts";
 import type { LockInfo } from "../../locks/client/types.ts";
-import { hasCode } from "../../protocol/errors.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
@@ -40,7 +39,7 @@ export const steal: Command = {
       terminal.message(`viewstamp: ${note ?? `nobody holds ${JSON.stringify(name)}${hint}`}`);
       return exitCode.notFound;
     }
-    const robbed = await stealFrom(locks, name, held, token, timeoutMs);
+    const robbed = await stealFrom(locks, name, held, token);
     if (robbed.length === 0) {
       const why = token === undefined ? "was released meanwhile" : `is not held with token ${token}`;
       terminal.message(`viewstamp: ${JSON.stringify(name)} ${why}, so nothing was stolen; see viewstamp locks`);
@@ -62,16 +61,8 @@ async function stealFrom(
   name: string,
   held: readonly LockInfo[],
   token: bigint | undefined,
-  timeoutMs: number,
 ): Promise<readonly LockInfo[]> {
   const tokens = held.map((one) => one.token!).filter((one) => token === undefined || one === token);
-  try {
-    const ended = new Set(await locks.steal(name, tokens));
-    return held.filter((one) => ended.has(one.token!));
-  } catch (error) {
-    // An operator must be able to free a lock during the upgrade to feature level 6 too.
-    if (token !== undefined || !hasCode(error, "WrongMachine")) throw error;
-    await locks.request(name, { steal: true, timeoutMs }, () => {});
-    return held;
-  }
+  const ended = new Set(await locks.steal(name, tokens));
+  return held.filter((one) => ended.has(one.token!));
 }

@@ -210,8 +210,6 @@ export interface QueueDetail {
   /** Absent if the queue does not exist yet. */
   readonly info?: QueueInfo | undefined;
   readonly mayWrite: boolean;
-  /** Whether the running version of the machine can list workers, and select and pause groups. */
-  readonly servesTenants: boolean;
 }
 
 export interface QueuePage extends Page<QueueInfo, string> {

@@ -48,10 +48,7 @@ export async function* allQueues(caller: Caller): AsyncGenerator<QueueInfo> {
 export async function readQueue(caller: Caller, queue: string): Promise<QueueDetail> {
   caller.require(queueRight("read", queue));
   const mayWrite = caller.may(queueRight("write", queue));
-  const servesTenants = caller.node.local
-    .versions()
-    .some(({ name, version }) => name === MACHINE && version >= TENANTS_VERSION);
-  return { mayWrite, servesTenants, info: await caller.query(MACHINE, "queue", queue, 2) };
+  return { mayWrite, info: await caller.query(MACHINE, "queue", queue, 2) };
 }
 
 export async function listWorkers(caller: Caller, page: Calls["workers"][0]): Promise<Calls["workers"][1]> {

@@ -95,7 +95,7 @@ export async function writeKey(caller: Caller, { key, version, value }: KeyWrite
       if (!hasCode(error, "InvalidInput", "WrongMachine")) throw error;
     });
     if (kept !== undefined) return kept;
-    // A cluster below feature level 6 lacks `keep`, and so does a machine that extends `kv`.
+    // A machine that extends `kv` lacks `keep`.
     const found = (await core.ask("kv", "getWithTtl", key)) as KvExpiring | undefined;
     if (found?.expiresInMs === undefined) return await isDone("compareAndSet", { key, version, value });
     const ttlMs = Math.max(1, Math.ceil(found.expiresInMs));

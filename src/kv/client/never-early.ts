@@ -1,6 +1,6 @@
 /**
- * Lets `neverEarly` work before feature level 6, so that a program can have it by the time of the switch. Such a
- * cluster refuses the field, but ends no TTL early. The same holds for a machine that extends `kv`.
+ * Lets the conditional writes take `neverEarly` on a machine that extends `kv`, which refuses the field but ends no TTL
+ * early.
  * @module
  */
 import { hasCode } from "../../protocol/errors.ts";

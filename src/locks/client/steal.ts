@@ -4,7 +4,6 @@
  */
 import { sleep } from "../../client/aborts.ts";
 import type { Environment } from "../../protocol/environment.ts";
-import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { type EndGrantsReply, type GrantsToEnd, MAX_ENDED } from "../machine/messages.ts";
 
 /** A caching client gets a second to answer. Attempts are counted, so a retry over HTTP repeats them exactly. */
@@ -21,7 +20,7 @@ export async function stealGrants(
   for (let from = 0, attempts = 0; from < tokens.length; ) {
     const pauseMs = PAUSES_MS[attempts];
     const input = { name, tokens: tokens.slice(from, from + MAX_ENDED), isLast: pauseMs === undefined };
-    const reply = (await send(input).catch(explainLevel)) as EndGrantsReply;
+    const reply = (await send(input)) as EndGrantsReply;
     if (reply === "asked") await sleep(environment, PAUSES_MS[attempts++]!);
     else {
       ended.push(...reply);
@@ -29,11 +28,4 @@ export async function stealGrants(
     }
   }
   return ended;
-}
-
-function explainLevel(cause: unknown): never {
-  if (!hasCode(cause, "UnknownCommand")) throw cause;
-  const text =
-    "a steal by token needs feature level 6: finish the cluster's upgrade, or run viewstamp steal without a token";
-  throw new ViewstampError("WrongMachine", text, { cause });
 }

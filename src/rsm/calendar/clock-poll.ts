@@ -4,11 +4,10 @@
  * or one whose handlers may call `Date.now()`, or keys count outages by the date.
  * @module
  */
-import { FEATURE_LEVELS, hasFeature, SYSTEM_MACHINE, versionOf, versionsOf } from "../../protocol/machine-versions.ts";
+import { hasFeature, versionOf } from "../../protocol/machine-versions.ts";
 import type { Clock } from "../../protocol/messages.ts";
 import { type Identity, includesIdentity, type NodeId, quorumOf, type View } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
-import type { Progress } from "../primary/progress.ts";
 import { AGREEMENT_MS, agreeingGroups, correctionOf, type Reading, TOLERANCE_MS } from "./agreement.ts";
 
 type Dependencies = Uses<"log" | "state" | "time" | "versions" | "wallClock">;
@@ -27,16 +26,14 @@ interface Sample extends Reading {
 export class ClockPoll {
   readonly #node: Dependencies;
   readonly #view: View;
-  readonly #progressOf: (peer: Identity) => Progress | undefined;
   readonly #beganAt: number;
   readonly #samples: Map<NodeId, Sample> = new Map();
   #askedAt = Number.NEGATIVE_INFINITY;
   #hasNewSamples = false;
 
-  constructor(node: Dependencies, view: View, progressOf: (peer: Identity) => Progress | undefined, now: number) {
+  constructor(node: Dependencies, view: View, now: number) {
     this.#node = node;
     this.#view = view;
-    this.#progressOf = progressOf;
     this.#beganAt = now;
   }
 
@@ -58,8 +55,7 @@ export class ClockPoll {
     for (const acceptor of this.#view.acceptors) {
       if (monotonic - (this.#samples.get(acceptor.id)?.takenAt ?? Number.NEGATIVE_INFINITY) < pollMs) continue;
       if (acceptor.id === config.self.id) this.#record(acceptor.id, { ms: skewMs, errorMs: 0, takenAt: monotonic });
-      else if (this.#understands(acceptor))
-        output.send(acceptor.id, { type: "askClock", vid: this.#view.vid, askedAt: monotonic }, config.viewWrite);
+      else output.send(acceptor.id, { type: "askClock", vid: this.#view.vid, askedAt: monotonic }, config.viewWrite);
     }
   }
 
@@ -109,9 +105,7 @@ export class ClockPoll {
   /** What an operator should know about the clocks. The view must be active. */
   notes(now: number): string[] {
     const { state, options } = this.#node;
-    if (!this.#needsDate) return [];
-    if (!this.#isEnabled)
-      return ["machines with calendar: true must wait until every member runs viewstamp 0.3.0 or later"];
+    if (!this.#needsDate || !this.#isEnabled) return [];
     const { calendarOffset: offset } = state;
     const notes: string[] = [];
     if (!this.hasAgreement && now - this.#beganAt >= options.suspectMs) {
@@ -152,13 +146,6 @@ export class ClockPoll {
 
   get hasAgreement(): boolean {
     return agreeingGroups([...this.#samples.values()], quorumOf(this.#view)).length > 0;
-  }
-
-  /** An acceptor that is not a member may run an older release, unless it has reported its versions as a learner. */
-  #understands(acceptor: Identity): boolean {
-    if (includesIdentity(this.#view.members, acceptor)) return true;
-    const supported = this.#progressOf(acceptor)?.connection.supported ?? [];
-    return versionsOf(supported, SYSTEM_MACHINE).includes(FEATURE_LEVELS.calendarTime);
   }
 
   /** Converts a sample, which is relative to the monotonic time, into an offset from the replicated time. */

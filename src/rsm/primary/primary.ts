@@ -23,7 +23,7 @@ export class Primary {
   constructor(node: Components, view: View, exports: StateExports, now: number) {
     this.#node = node;
     this.leadership = new Leadership(node, view, now);
-    this.clocks = new ClockPoll(node, view, (peer) => this.leadership.progressOf(peer), now);
+    this.clocks = new ClockPoll(node, view, now);
     this.serving = new Serving(node, this.leadership, this.clocks, exports);
   }
 

@@ -9,7 +9,7 @@ import { sameViewstamp } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
 import { StateDigest } from "../state/state-chunks.ts";
 
-type Dependencies = Uses<"state" | "results" | "resultExchange">;
+type Dependencies = Uses<"state" | "results">;
 
 /** Bounded, because each digest in progress retains the old values of whatever changes meanwhile. */
 const MAX_DIGESTS = 2;
@@ -29,10 +29,7 @@ export class Digests {
 
   asked(client: number, asked: AskDigest): void {
     this.#forget(client);
-    if (!this.#node.resultExchange.canRepair) {
-      const text = "states can be compared once every member runs this release; finish the rolling upgrade";
-      this.#decline(client, asked, "INVALID", text);
-    } else if (this.#byClient.size >= MAX_DIGESTS) {
+    if (this.#byClient.size >= MAX_DIGESTS) {
       this.#decline(client, asked, "OVERLOADED", `${MAX_DIGESTS} comparisons are already in progress; try again later`);
     } else {
       this.#byClient.set(client, { asked });

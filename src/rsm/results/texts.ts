@@ -3,7 +3,6 @@
  * @module
  */
 
-import { REPLACE_THE_DATA } from "../../protocol/advice.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
 import type { Divergence } from "../../protocol/results.ts";
 
@@ -36,14 +35,6 @@ export function noLeaderText(divergence: Divergence, end: number, versions: read
       : "After that fault no build repeats the results, so copy the data directory and accept the new ones. Otherwise start") +
     " a node with the build and runtime that served them. To accept the new results instead, which changes what clients " +
     `were told, restart a member with --accept-results-through ${end} (the option acceptResultsThrough)`
-  );
-}
-
-export function beyondRepairText(divergence: Divergence): string {
-  return (
-    `${difference(divergence)}. Replicas are repaired only once every member runs this release. Start this node with the build and runtime that ` +
-    `served the results. Or ${REPLACE_THE_DATA}. ` +
-    `If every node stops like this, you can accept the new results with --accept-results-through ${divergence.seqno} (the option acceptResultsThrough)`
   );
 }
 

@@ -14,7 +14,6 @@ import {
   NOTHING_COUNTED,
   VISIT_WORK,
 } from "../../protocol/machine-memory.ts";
-import { hasFeature } from "../../protocol/machine-versions.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { NodeId, View } from "../../protocol/view.ts";
 import { freeForWrites, type Usage, usageOf } from "../../quota/free-quota.ts";
@@ -60,7 +59,6 @@ export class StateMeter {
   #last: Measurement | undefined;
   /** Cached until the next entry or measurement. */
   #usage: Usage | undefined;
-  #hasOutsideBudget = false;
   #isAwaited = false;
   #running: Measurement | undefined;
   /** Whether the state has changed only by commands since the last measurement. */
@@ -96,11 +94,9 @@ export class StateMeter {
     return this.#usage;
   }
 
-  /** Until the cluster has upgraded, a node of an older release may join, which has no such budget. */
   #outsideQuota(view: View | undefined): number | undefined {
     let quota = this.#ownOutsideQuota;
-    if (quota === undefined || !(this.#hasOutsideBudget ||= hasFeature(this.#state.versions, "outsideBudget")))
-      return undefined;
+    if (quota === undefined) return undefined;
     for (const { id } of view?.acceptors ?? []) {
       const peer = this.#peerQuotas.get(id);
       quota = Math.min(quota, peer?.maxOutsideBytes ?? peer?.maxStateBytes ?? quota);

@@ -5,7 +5,7 @@
  */
 import { type Call, decodeCall } from "../../protocol/calls.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
-import { SYSTEM_MACHINE, versionOf } from "../../protocol/machine-versions.ts";
+import { featureLevel, SYSTEM_MACHINE, versionOf } from "../../protocol/machine-versions.ts";
 import type { Uses } from "../components.ts";
 
 export const UPGRADING = "the cluster is upgrading to the machine version that this call needs";
@@ -16,6 +16,9 @@ export function awaitsUpgrade(
   coming: readonly MachineVersion[] | undefined,
 ): boolean {
   if (coming === undefined) return false;
+  // Clients rely on the features of the floor, to which older data switches at once.
+  const floor = featureLevel(options.floorVersions ?? []);
+  if (featureLevel(state.versions) < floor && floor <= featureLevel(coming)) return true;
   const outer = callIn(body);
   // The HTTP API wraps a call in one of the system machine, which would store the failure under the idempotency key.
   const wrapped: unknown = outer?.machine === SYSTEM_MACHINE && Object(outer.input).body;

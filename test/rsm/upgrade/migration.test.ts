@@ -258,15 +258,15 @@ test("a state that was fixed since the last snapshot can be migrated after a res
   world.until("all switched", () => IDS.every((id) => versionAt(world, id) === 2), 5000);
 });
 
+const hasDiverged = (world, id: string) => world.node(id).core.status().divergence !== undefined;
+
 test("replicas detect divergence if only some can migrate", () => {
   const world = start(IDS);
   for (const id of ["c", "b"]) upgrade(world, id);
   world.broken = 1;
   replace(world, "a");
   world.run(5000);
-  const halted = IDS.filter((id) => world.node(id).halted !== undefined);
-  assert.ok(halted.length > 0);
-  for (const id of halted) assert.is((world.node(id).halted as ViewstampError).code, "Diverged");
+  assert.ok(IDS.some((id) => hasDiverged(world, id)));
 });
 
 test("a diverged replica detects that again after starting from its snapshot, even without requests", () => {
@@ -277,8 +277,10 @@ test("a diverged replica detects that again after starting from its snapshot, ev
     // It has the time for its snapshot.
     if (id === "a")
       world.intercept = (to, event) => {
-        if (to !== "c" || event.type !== "message" || event.message.type !== "heartbeat") return false;
-        world.feed(to, { ...event, message: { ...event.message, applied: 0, hash: 0 } });
+        if (to !== "c" || event.type !== "message") return false;
+        const hidden = { heartbeat: { applied: 0, hash: 0 }, results: { served: undefined } }[event.message.type];
+        if (hidden === undefined) return false;
+        world.feed(to, { ...event, message: { ...event.message, ...hidden } });
         return true;
       };
     replace(world, id);
@@ -288,7 +290,7 @@ test("a diverged replica detects that again after starting from its snapshot, ev
   world.intercept = () => false;
   replace(world, "c");
   world.run(3000);
-  assert.is((world.node("c").halted as ViewstampError | undefined)?.code, "Diverged");
+  assert.ok(hasDiverged(world, "c"));
 });
 
 test.run();

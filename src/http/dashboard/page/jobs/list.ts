@@ -52,7 +52,8 @@ export function Jobs({ queue, state, filter: linked, detail, changes }: ListProp
     el(
       "div.toolbar",
       searchBox,
-      detail?.servesTenants && [groupBox, keyBox],
+      groupBox,
+      keyBox,
       checkbox("Newest first", newestFirst, setNewestFirst),
       mayChangeAll &&
         changes.offer(`${verb} all…`, () => changeAll(verb, { queue, state, filter }, counts?.[state]), { disabled }),

@@ -8,7 +8,7 @@ import type { QueueInfo, WorkerInfo } from "../../../../jobs/machine/calls.ts";
 import { type LimitKind, QUEUE_LIMITS } from "../../../../jobs/machine/controls.ts";
 import { call, usePoll } from "../api-client.ts";
 import { bytes, count, duration, plural } from "../format.ts";
-import { badge, el, elWith, NONE, notice, panel, userName, userText, type View } from "../html.ts";
+import { badge, el, elWith, NONE, panel, userName, userText, type View } from "../html.ts";
 import { type Column, listing, table, usePaging } from "../table.ts";
 import { type Change, type Changes, useChanges } from "./changes.ts";
 import { age, breadcrumbs, facts, filterLink, noWorkerNotice, queueLink } from "./common.ts";
@@ -19,10 +19,9 @@ export function QueuePage(selection: Selection): View {
   const { queue } = selection;
   const changes = useChanges();
   const { data: detail } = usePoll("listing", changes.count, () => call("queue", { queue }));
-  const { info, mayWrite = false, servesTenants } = detail ?? {};
+  const { info, mayWrite = false } = detail ?? {};
   return [
     info && noWorkerNotice(info),
-    !!info?.needNewerWorker && notice("warn", `A newer worker is needed for ${plural(info.needNewerWorker, "job")}.`),
     elWith(
       "section.panel",
       { "aria-label": "Queue" },
@@ -32,7 +31,7 @@ export function QueuePage(selection: Selection): View {
         info?.isPaused && badge("warn", "paused"),
         mayWrite && [
           changes.offer(info?.isPaused ? "Resume queue…" : "Pause queue…", () => togglePause(queue, info)),
-          servesTenants && changes.offer("Pause group…", () => pauseGroup(queue)),
+          changes.offer("Pause group…", () => pauseGroup(queue)),
           changes.offer("Edit limits…", () => editLimits(queue, info?.limits ?? {})),
           changes.offer("Add job…", () => addJob(queue)),
           changes.offer("Add many…", () => addJobs(queue)),
@@ -43,7 +42,7 @@ export function QueuePage(selection: Selection): View {
     ),
     !!info?.pausedGroups && h(PausedGroups, { queue, changes, mayWrite }),
     h(Jobs, { ...selection, detail, changes }),
-    servesTenants && !!info?.workers && h(Workers, { queue }),
+    !!info?.workers && h(Workers, { queue }),
     changes.dialog,
   ];
 }

@@ -59,10 +59,9 @@ function Queues({ readable }: { readonly readable: string }): View {
 }
 
 function conditionOf(queue: QueueInfo): View {
-  const { isPaused, needNewerWorker, pausedGroups, limits } = queue;
+  const { isPaused, pausedGroups, limits } = queue;
   if (jobsWithoutWorker(queue) > 0) return badge("warn", "no worker");
   if (isPaused) return badge("warn", "paused");
-  if (needNewerWorker) return badge("warn", "old workers");
   if (pausedGroups) return badge("warn", `${plural(pausedGroups, "group")} paused`);
   return (
     (limits?.concurrency ?? limits?.rate ?? limits?.groupConcurrency ?? limits?.groupRate) && badge("plain", "limited")
