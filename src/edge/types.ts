@@ -8,16 +8,20 @@ import type { ClusterAddresses } from "../client/connection/cluster-list.ts";
 import type { CallOptions } from "../client/contract.ts";
 import type { ClientCredential } from "../client/options.ts";
 import type { Commit, Committed } from "../jobs/client/commit-types.ts";
-import type { AddOptions, PauseOptions, QueueName, UntypedQueues } from "../jobs/client/types.ts";
+import type { AddOptions, PauseOptions, QueueName, ScheduleOptions, UntypedQueues } from "../jobs/client/types.ts";
 import type {
   Added,
   FinishedState,
+  JobCounts,
   JobFilter,
   JobInfo,
   JobPage,
   JobState,
   ListOptions,
+  QueueInfo,
   QueueLimits,
+  ScheduleInfo,
+  WorkerInfo,
 } from "../jobs/machine/calls.ts";
 import type { KvCommands, KvQueries } from "../kv/calls.ts";
 import type { Lock, LockOptions } from "../locks/client/types.ts";
@@ -148,6 +152,40 @@ export interface EdgeJobControl<Queues extends object = UntypedQueues> {
   ): Promise<boolean>;
 }
 
+/** The other calls of jobs that need no session. Each does what that of `connectJobs` does. */
+export interface EdgeJobCalls<Queues extends object = UntypedQueues> {
+  /** Adds up to 1024 jobs in one command, all or none. Together they must fit the cluster's `maxBodyBytes`. */
+  addMany<Queue extends QueueName<Queues>>(
+    queue: Queue,
+    jobs: readonly ({ readonly data: Queues[Queue] } & Omit<AddOptions, keyof CallOptions>)[],
+    options?: CallOptions,
+  ): Promise<Added[]>;
+  /** Sends a message to a job's `waitFor`. */
+  send(queue: QueueName<Queues>, id: string, name: string, value?: unknown, options?: CallOptions): Promise<boolean>;
+  /** Deletes the finished jobs of one state, and returns how many. */
+  prune(queue: QueueName<Queues>, state: FinishedState, options?: CallOptions): Promise<number>;
+  /** The number of a queue's jobs in each state. */
+  counts(queue: QueueName<Queues>, options?: CallOptions): Promise<JobCounts>;
+  /** The queues that the caller may read. */
+  queues(options?: CallOptions): Promise<QueueInfo[]>;
+  /** The workers of a queue. */
+  workers(queue: QueueName<Queues>, options?: CallOptions): Promise<WorkerInfo[]>;
+  /** The names of a queue's paused groups. */
+  pausedGroups(queue: QueueName<Queues>, options?: CallOptions): Promise<string[]>;
+  /** Declares a schedule, or changes the one of this name. */
+  schedule(
+    name: string,
+    schedule: ScheduleOptions<Queues>,
+    options?: CallOptions,
+  ): Promise<{ readonly nextAt: number }>;
+  /** Adds a job of a schedule now. Returns `undefined` if there is no such schedule. */
+  runSchedule(name: string, options?: CallOptions): Promise<Added | undefined>;
+  /** Deletes a schedule, and returns whether there was one. */
+  unschedule(name: string, options?: CallOptions): Promise<boolean>;
+  /** The schedules of the queues that the caller may read. */
+  schedules(options?: CallOptions): Promise<ScheduleInfo[]>;
+}
+
 /** What the client cannot know about a machine of which it has only the type. */
 export interface EdgeMachineOptions<Of extends AnyMachine> {
   /** Calls reject with `WrongMachine` while the cluster runs an older version. Default: any version will do. */
@@ -178,17 +216,7 @@ export interface EdgeClient<Queues extends object = UntypedQueues> {
 /** What `edgeClient` returns. Programs implement {@link EdgeClient} in their fakes, so that type gains no calls. */
 export interface EdgeApp<Queues extends object = UntypedQueues> extends EdgeClient<Queues> {
   /** The job queues. */
-  readonly jobs: EdgeJobs<Queues> &
-    EdgeJobControl<Queues> & {
-      /** Sends a message to a job's `waitFor`, as `send` of `connectJobs` does. */
-      send(
-        queue: QueueName<Queues>,
-        id: string,
-        name: string,
-        value?: unknown,
-        options?: CallOptions,
-      ): Promise<boolean>;
-    };
+  readonly jobs: EdgeJobs<Queues> & EdgeJobControl<Queues> & EdgeJobCalls<Queues>;
   /**
    * Writes keys, adds jobs and releases locks, all or nothing.
    * @throws {ViewstampError} `Fenced` if a lock in `holding` is no longer held

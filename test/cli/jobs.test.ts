@@ -2,10 +2,9 @@
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { connect, memoryStorage, startReplica } from "../../mod.ts";
+import { connect } from "../../mod.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { until } from "../harness/until.ts";
-import { jobsVersion } from "../jobs/versions.ts";
 import { cleanUp, piped, saysOnly, serve, viewstampWith } from "./support.ts";
 
 let url = "";
@@ -160,16 +159,6 @@ test("status counts the jobs that only a newer worker can run", async () => {
   // A worker of 0.3.0 gives no host.
   await client.work({ queue: "old", worker: 1, outcomes: [], take: 1 });
   assert.match((await viewstampWith({ VIEWSTAMP_CLUSTER: url }, "status")).out, "a worker of a newer release: 1");
-});
-
-test("on version 1 of the machine the released actions work, and the others ask for an upgrade", async () => {
-  const options = { id: "a", cluster: { a: "ws://127.0.0.1:0" }, storage: memoryStorage() };
-  await using node = await startReplica({ ...options, machine: jobsVersion(1) });
-  const old = (line: string) => jobs(...line.split(" "), "--cluster", node.url);
-  for (const line of ["add q --id a", "list q", "queues", "schedule s q --every-ms 1000", "schedules", "cancel q a"])
-    assert.is((await old(line)).code, 0, line);
-  for (const line of ["pause q", "add q --priority 1", "list q --search a"])
-    assert.match((await old(line)).err, /upgrade/i);
 });
 
 test.after(cleanUp);

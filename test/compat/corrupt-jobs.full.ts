@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
-import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { viewstampWith } from "../cli/support.ts";
 import { freePorts } from "../harness/ports.ts";
@@ -36,9 +35,10 @@ async function start(ids: string[], flags: string[] = []) {
   await Promise.all([...nodes.values()].map(serving));
   const options = { cluster: Object.values(urls), sessionTtlMs: 60_000, timeoutMs: TIMEOUT_MS };
   const [machine, store, jobs]: Loose[] = await Promise.all([
-    connect({ ...options, machine: viewstampJobs }),
+    // Today's clients do not work with version 3.
+    released.connect({ ...options, machine: released.viewstampJobs }),
     connect({ ...options, machine: kv }),
-    connectJobs(options),
+    released.connectJobs!(options),
   ]);
   for (const client of [machine, store, jobs]) afterwards(() => client.close());
   const cli = (...words: string[]) => viewstampWith({ VIEWSTAMP_CLUSTER: options.cluster.join() }, ...words);

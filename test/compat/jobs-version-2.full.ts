@@ -12,6 +12,9 @@ import { extractRelease } from "./release.ts";
 
 const released = await import(pathToFileURL(join(extractRelease("0.4.0"), "src/jobs/machine/machine.ts")).href);
 
+/** Queries are in no log, so every version explains its jobs as the newest does. */
+const withoutReasons = ({ jobs, next }) => ({ jobs: jobs.map(({ heldBy, host, ...job }) => job), next });
+
 test("generated calls give the replies, notices, account and snapshot bytes of 0.4.0", () => {
   for (let run = 0; run < Number(process.argv[2] ?? 100); run++) {
     const old = new Replica(released.viewstampJobs);
@@ -25,7 +28,7 @@ test("generated calls give the replies, notices, account and snapshot bytes of 0
         notices: replica.notices.splice(0),
         deadline: replica.deadline,
         account: [replica.state.bytes, replica.state.backlogBytes, replica.state.droppableBytes],
-        shown: seed % 50 === 0 && [replica.ask("queues"), listings(replica), replica.snapshot()],
+        shown: seed % 50 === 0 && [listings(replica).map(withoutReasons), replica.snapshot()],
       }));
       deepStrictEqual(actual, expected);
       deepStrictEqual(encodeValue(actual), encodeValue(expected), `the order of fields in step ${seed}`);

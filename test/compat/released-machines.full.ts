@@ -25,6 +25,7 @@ for (const release of RELEASE_NAMES.filter((name) => isAtLeast(name, "0.5.0")))
       const [released, current] = builds.map((build) => new Replica(buildFor(build, seed)));
       generate(released.build, seed, (entry) => {
         const expected = released.execute(entry);
+        if (current.isObsoleteQuery(entry)) return expected;
         same(
           comparable(entry, current.execute(entry)),
           comparable(entry, expected),

@@ -143,30 +143,10 @@ test("metrics name a bounded number of readable queues, and still show a hung or
   assert.ok(value('last_failure_timestamp_seconds{queue=""}') > 1e9);
 });
 
-test("on version 1 of the machine the released calls work, and the others ask for an upgrade", async () => {
-  const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(1)] });
-  const api = new Api(cluster.urls[0]!);
-  await api.ok("POST /v1/jobs/q");
-  await api.ok("PUT /v1/schedules/s", { body: { queue: "q", cron: "0 0 1 1 *" } });
-  await edgeClient({ cluster: cluster.urls }).jobs.add("q", 1);
-  assert.match(await api.outcome("POST /v1/jobs/q", { body: { group: "g" } }), "WrongMachine");
-  assert.match(await api.outcome(`${CALLS}/pause?version=2`, { body: '"q"' }), "WrongMachine");
-  assert.is(seriesOf((await cluster.get("a", "/metrics")).text)['viewstamp_queue_jobs{queue="q",state="waiting"}'], 2);
-});
-
-test("on version 5 of the machine the edge client sends no new field, and a new option asks for an upgrade", async () => {
+test("on version 5 of the machine every call asks for an upgrade", async () => {
   const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(5)] });
-  // A node of 0.13.0 refuses the field even without a value.
-  const bodies: unknown[] = [];
-  const recording = (url: string, init: RequestInit) => {
-    bodies.push(init.body);
-    return fetch(url, init);
-  };
-  const { jobs } = edgeClient({ cluster: cluster.urls, fetch: recording });
-  await jobs.add("q", 1, { priority: 1, jitter: undefined });
-  assert.not.match(bodies.join(), "jitter");
-  await rejection(jobs.add("q", 1, { jitter: 0.5 }), "WrongMachine");
-  await rejection(jobs.pause("q", { group: "acme" }), "WrongMachine");
+  assert.is(await new Api(cluster.urls[0]!).outcome("POST /v1/jobs/q"), "501 WrongMachine");
+  await rejection(edgeClient({ cluster: cluster.urls }).jobs.counts("q"), "WrongMachine");
 });
 
 test.run();

@@ -7,7 +7,6 @@ import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { openApi } from "../../src/http/api/openapi.ts";
 import { until } from "../harness/until.ts";
 import { gate } from "../jobs/support.ts";
-import { jobsVersion } from "../jobs/versions.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster, seriesOf } from "./cluster.ts";
@@ -135,12 +134,6 @@ test("a stream whose client has left frees its subscription", async () => {
   await until("the stream waits", async () => (await cluster.subscriptions("a")) === 1);
   stream.close();
   await until("the subscription ends", async () => (await cluster.subscriptions("a")) === 0);
-});
-
-test("on version 5 of the machine a stream asks for an upgrade", async () => {
-  const { api } = await started({ machines: [jobsVersion(5)] });
-  await api.ok("POST /v1/jobs/q", { body: { id: "a" } });
-  assert.is(await api.outcome(`GET ${WATCH}`), "501 WrongMachine");
 });
 
 test("OpenAPI lets a jitter be a fraction", () => {

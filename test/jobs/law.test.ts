@@ -33,11 +33,11 @@ law(
     let runs = 0;
     for (let at = +seed; at < +seed + +handlers; at++) {
       const program = moves.generate(at);
-      const version = [7, 6, 5, 4][at % 4];
+      const version = [7, 7, 6][at % 3];
       const run = (movesAt) => moves.run(program, jobsVersion(version), movesAt);
       const steady = await run(() => false);
       const where = `seed ${at} on version ${version}`;
-      if (version >= 6) assert.not.ok(steady.versions.has(1), `${where}: a new job got version 1`);
+      assert.not.ok(steady.versions.has(1), `${where}: a new job got version 1`);
       if (steady.outcome.end === undefined) continue;
       for (const point of ["each", ...Array(steady.points).keys()]) {
         const { outcome } = await run((reached) => point === "each" || reached === point);

@@ -3,7 +3,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { historyNameOf } from "../../src/jobs/machine/journal/notes.ts";
-import { addManySchema2, followSchema, SCHEMAS } from "../../src/jobs/machine/schemas.ts";
+import { schemaOf } from "../../src/jobs/machine/schemas.ts";
 import { parseInFull, parseInput } from "../../src/machine/input.ts";
 import { done, Replica } from "./support.ts";
 
@@ -89,12 +89,12 @@ test("the shortcuts accept only what their schemas accept", () => {
     ];
   }
   for (const [schema, input] of [
-    [SCHEMAS[3].journal, steps],
-    [SCHEMAS[4].journal, steps],
-    [SCHEMAS[4].add, { queue, data: 1 }],
-    [addManySchema2, { queue, jobs: [{ data: 1 }] }],
-    [followSchema, { queue, ids: [id], maxBytes }],
-    [SCHEMAS[4].work, { queue, worker: 0, outcomes, take: 1, maxBytes, host: "h", level: 4 }],
+    [schemaOf("journal", 3), steps],
+    [schemaOf("journal", 4), steps],
+    [schemaOf("add", 4), { queue, data: 1 }],
+    [schemaOf("addMany", 2), { queue, jobs: [{ data: 1 }] }],
+    [schemaOf("follow", 1), { queue, ids: [id], maxBytes }],
+    [schemaOf("work", 4), { queue, worker: 0, outcomes, take: 1, maxBytes, host: "h", level: 4 }],
   ]) {
     assert.is(parseInput(schema, input).value, input);
     for (const each of variantsOf(input)) assert.equal(parseInput(schema, each), parseInFull(schema, each));

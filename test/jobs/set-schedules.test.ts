@@ -9,7 +9,6 @@ import { open } from "../../src/entry/app.ts";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { setSchedules } from "../../src/jobs/client/declaring.ts";
-import { scheduleInputOf } from "../../src/jobs/client/timings.ts";
 import { MAX_SCHEDULES } from "../../src/jobs/machine/limits.ts";
 import { rejection } from "../harness/rejection.ts";
 import { start, story } from "./cluster.ts";
@@ -164,13 +163,6 @@ story("a schedule that version 5 stored is adopted if the call names it, and oth
   assert.equal(await namesOf(jobs), ["stored/customer"]);
   assert.is(warnings.length, 1);
   assert.match(warnings[0], '"customer"');
-});
-
-test("version 5 gets no field that it lacks, and is given a due slot as the first of the new cron", () => {
-  const spec = { name: "s", queue: "q", cron: "0 10 * * *", timeZone: "UTC", madeBy: "schedule" };
-  const { madeBy, ...plain } = spec;
-  const found = { date: 9.5 * HOUR, schedule: { ...plain, cron: "0 9 * * *", nextAt: 9 * HOUR } };
-  assert.equal(scheduleInputOf(spec, found), { ...plain, nextAt: 9 * HOUR, replaces: "q" });
 });
 
 test("the entries are read when the call is made", async () => {

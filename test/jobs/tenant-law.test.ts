@@ -3,7 +3,8 @@
 import { isDeepStrictEqual } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { changeAll, listJobs } from "../../src/jobs/client/managing.ts";
+import { changeAll } from "../../src/jobs/client/bulk.ts";
+import { listJobs } from "../../src/jobs/client/managing.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { done, failed, type Loose, Replica } from "./support.ts";
 
@@ -237,23 +238,6 @@ test("a new rate reaches any number of groups before a job starts", () => {
   setRate(2);
   replica.advance(0);
   assert.is(take("2.1"), 600);
-});
-
-test("each new call and option is sent in version 6, which an older cluster refuses", () => {
-  const versionOf = (name: string, input: object) => new Replica().machine.client.lowestVersion(name, input).version;
-  const options = ["groupRate", "groupMaxWaiting", "attempts", "backoffMs", "maxBackoffMs", "jitter", "failedHoldsKey"];
-  const versions = [
-    ...options.map((name) => versionOf("configure", { [name]: null })),
-    ...["pauseGroup", "resumeGroup", "retryMatching", "cancelMatching", "workers", "watch"].map((name) =>
-      versionOf(name, {}),
-    ),
-    versionOf("list", { key: "k" }),
-    versionOf("add", { jitter: 0 }),
-    versionOf("addMany", { jobs: [{ maxBackoffMs: 1 }] }),
-    versionOf("journal", { records: [{ job: { jitter: 0 } }] }),
-  ];
-  assert.equal(new Set(versions), new Set([6]));
-  assert.equal([versionOf("configure", { attempts: undefined }), versionOf("list", { key: undefined })], [2, 1]);
 });
 
 test.run();

@@ -8,9 +8,9 @@ import { KV_SIGNATURE } from "../../src/kv/signature.ts";
 import { chainOf } from "../../src/machine/chain.ts";
 import { handlersOf } from "../../src/machine/revisions.ts";
 
-for (const [machine, signature] of [
-  [kv, KV_SIGNATURE],
-  [viewstampJobs, JOBS_SIGNATURE],
+for (const [machine, signature, oldest] of [
+  [kv, KV_SIGNATURE, 1],
+  [viewstampJobs, JOBS_SIGNATURE, 6],
 ]) {
   test(`the signature of ${machine.name} has the machine's version, calls, schemas and client parts`, () => {
     for (const field of ["name", "version", "client"]) assert.equal(signature[field], machine[field]);
@@ -25,7 +25,7 @@ for (const [machine, signature] of [
   test(`a call of ${machine.name} without later fields is sent in the first version that has it`, () => {
     for (const name of Object.keys({ ...machine.commands, ...machine.queries })) {
       const first = chainOf(machine).find(({ commands, queries }) => name in commands || name in queries);
-      assert.is(signature.client.lowestVersion(name, {}).version, first.version, name);
+      assert.is(signature.client.lowestVersion(name, {}).version, Math.max(first.version, oldest), name);
     }
   });
 }

@@ -119,7 +119,8 @@ export class Law {
     const { client } = chain.at(-1);
     if (reply.type === "ok") {
       this.#options.inputs?.succeeded(callKey(machine, version, kind, name), input);
-      if (client?.lowestVersion(name, input).version > version)
+      // Clients do not work with the oldest versions of the jobs.
+      if (client?.lowestVersion(name, input).version > Math.max(version, client?.lowestVersion("", undefined).version))
         throw new Error(`version ${version} has this call, but a client would send it in a later one`);
     } else if (reply.type === "refused") {
       const errorOf = machine === SYSTEM ? build.commitErrorOf : client?.errorOf;

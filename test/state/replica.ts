@@ -1,6 +1,7 @@
 // The built-in machines of one build, executing log entries as a node would.
 import { inspect } from "node:util";
 import * as v from "valibot";
+import { OLDEST_VERSION } from "../../src/jobs/machine/lowest-version.ts";
 import { decodeValue } from "../../src/protocol/codec/values.ts";
 import type { Loose } from "../jobs/support.ts";
 
@@ -91,6 +92,14 @@ export class Replica {
       deadline: this.machine.nextDeadline(entry.calendarOffset),
       account: account && [account.bytes(state), counted.backlogBytes, account.drop && counted.droppableBytes],
     };
+  }
+
+  /** Queries are in no real log, so a version of the jobs that no client works with may answer as the newest does. */
+  isObsoleteQuery({ kind, body }: Entry): boolean {
+    if (kind !== "query") return false;
+    const [machine, , input] = decodeValue(body!) as Loose[];
+    if (machine === SYSTEM && input?.body) return this.isObsoleteQuery({ kind, body: input.body } as Entry);
+    return machine === JOBS && this.router.find(JOBS).version < OLDEST_VERSION;
   }
 
   snapshot(): Uint8Array[] {

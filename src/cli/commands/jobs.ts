@@ -189,7 +189,7 @@ async function list(context: Context, queue: string): Promise<undefined> {
   const filter = { state, search: textOf(args, "search"), newestFirst: args.has("newest-first") || undefined };
   let after: string | undefined;
   do {
-    const page = await client.list(queue, { ...filter, ...filterOf(args), after, limit: MAX_BATCH });
+    const page = await client.list(queue, { ...filter, ...defined(filterOf(args)), after, limit: MAX_BATCH });
     const head = after === undefined ? ["ID", "STATE", "ATTEMPT", "TIME", "KEY", "ERROR", "NOTE", "DATA"] : undefined;
     print(context, head, page.jobs, cellsOf);
     after = page.next;

@@ -5,16 +5,15 @@
 
 import { STATUSES } from "../../client/http/statuses.ts";
 import { MAX_COMMIT_ITEMS } from "../../commit/calls.ts";
+import { type CallName, JOB_CALLS } from "../../jobs/machine/call-table.ts";
 import { BULK_STATES, OBSTACLES } from "../../jobs/machine/controls.ts";
 import { JOB_STATES, MAX_BATCH } from "../../jobs/machine/limits.ts";
-import { viewstampJobs } from "../../jobs/machine/machine.ts";
 import { JOB_OPTIONS, type JobOption, SCHEDULE_FIELDS } from "../../jobs/machine/options.ts";
+import { NEWEST_VERSION } from "../../jobs/machine/rules.ts";
+import { schemaOf } from "../../jobs/machine/schemas.ts";
 import { ANY_VALUE, type Json, jsonSchemaOf } from "./json-schema.ts";
 import { DEFAULT_TTL_MS, LOCK_OPTIONS } from "./leases.ts";
 import { DEFAULT_LIMIT, MAX_LIMIT } from "./lock-list.ts";
-
-type JobsCommand = keyof typeof viewstampJobs.commands;
-type JobsQuery = keyof typeof viewstampJobs.queries;
 
 const TEXT = { type: "string" };
 const WHOLE = { type: "integer", format: "int64", minimum: 0 };
@@ -66,7 +65,7 @@ export function openApi(): Json {
     // Relative to this document, so it also holds under the path of a node's address.
     servers: [{ url: ".." }],
     security: [{ credential: [] }, {}],
-    paths: { ...keyPaths(), ...lockPaths(), ...jobPaths(), ...controlPaths(), ...inspectionPaths(), ...callPaths() },
+    paths: { ...keyPaths(), ...lockPaths(), ...jobPaths(), ...jobCallPaths(), ...callPaths() },
     components: {
       securitySchemes: { credential: { type: "http", scheme: "bearer", bearerFormat: "JWT" } },
       schemas: {
@@ -203,7 +202,6 @@ function jobPaths(): Json {
   const at = { oneOf: [WHOLE, { ...TEXT, format: "date-time" }], ...OPTION_NOTES.at };
   const fields = { ...fieldsOf("add", ["data", ...JOB_OPTIONS]), at };
   const job = { type: "object", properties: fields, additionalProperties: false };
-  const batch = { type: "array", items: { ...job, properties: { ...fields, at: WHOLE } }, maxItems: MAX_BATCH };
   const list = (items: Json, description: string): Json => ({
     type: "array",
     items,
@@ -244,18 +242,6 @@ function jobPaths(): Json {
         ok: json(ADDED),
       }),
     },
-    ...jobsCommand(
-      "addMany",
-      "Add jobs, all or none",
-      { type: "array", items: ADDED },
-      object({ queue: TEXT, jobs: batch }),
-    ),
-  };
-}
-
-function controlPaths(): Json {
-  const matched = object({ changed: WHOLE, skipped: WHOLE }, { next: NEXT });
-  return {
     "/v1/schedules/{name}": {
       parameters: [parameter("path", "name", TEXT, "The schedule's name. It may contain slashes.")],
       put: operation("putSchedule", "Declare a schedule, with cron or everyMs", [408, 409, 413, 415, 507], {
@@ -266,50 +252,6 @@ function controlPaths(): Json {
         ok: json(object({ nextAt: WHOLE })),
       }),
     },
-    ...jobsCommand("configure", "Set limits; null removes one", inputOf("configure", "queue")),
-    ...jobsCommand("pause", "Pause the queue of this name", FLAG),
-    ...jobsCommand("resume", "Resume the queue of this name", FLAG),
-    ...jobsCommand("pauseGroup", "Pause one group of a queue", FLAG),
-    ...jobsCommand("resumeGroup", "Resume one group of a queue", FLAG),
-    ...jobsCommand("retry", "Retry a failed or cancelled job", FLAG),
-    ...jobsCommand("cancel", "Cancel an unfinished job", FLAG),
-    ...jobsCommand("remove", "Delete a finished job, which frees its id and key", FLAG),
-    ...jobsCommand("reschedule", "Move the next run of a job, or the next try of its steps", FLAG),
-    ...jobsCommand("retryAll", "Retry a batch of jobs", WHOLE),
-    ...jobsCommand("cancelAll", "Cancel a batch of jobs", WHOLE),
-    ...jobsCommand("retryMatching", "Retry a batch of the jobs of a group or key", matched),
-    ...jobsCommand("cancelMatching", "Cancel a batch of the jobs of a group or key", matched),
-    ...jobsCommand("send", "Send a message to a job", FLAG),
-    ...jobsCommand("runSchedule", "Add a job of a schedule now", { ...ADDED, nullable: true }),
-    ...jobsCommand("unschedule", "Delete a schedule", FLAG),
-  };
-}
-
-function inspectionPaths(): Json {
-  const job = { $ref: "#/components/schemas/Job" };
-  const page = (field: string, items: Json): Json => object({ [field]: { type: "array", items } }, { next: NEXT });
-  const countsOf = (states: readonly string[]): Json => object(Object.fromEntries(states.map((one) => [one, WHOLE])));
-  const queue = object(
-    { name: TEXT, counts: countsOf(JOB_STATES), workers: WHOLE, oldestDueMs: WHOLE },
-    {
-      isPaused: FLAG,
-      pausedGroups: WHOLE,
-      failedAttempts: WHOLE,
-      finished: countsOf(BULK_STATES.prune),
-      limits: inputOf("configure", "queue"),
-    },
-  );
-  const worker = object({ name: TEXT, session: TEXT, running: WHOLE }, { host: TEXT });
-  return {
-    ...jobsQuery("get", "Read a job; null if there is none", { ...jobSchema(), nullable: true }),
-    ...jobsQuery("list", "List jobs, a page at a time", page("jobs", job)),
-    ...jobsQuery("queue", "Read the queue of this name; null if there is none", { ...queue, nullable: true }),
-    ...jobsQuery("workers", "List a queue's workers, a page at a time", page("items", worker)),
-    ...jobsQuery(
-      "pausedGroups",
-      "List a queue's paused groups, a page at a time",
-      page("items", object({ name: TEXT })),
-    ),
     "/v1/watch/job": {
       get: operation("watchJob", "Follow a job to its end, as the server-sent events job and error", [], {
         parameters: [
@@ -319,6 +261,84 @@ function inspectionPaths(): Json {
         ok: { description: "Each job event has a Job.", content: { "text/event-stream": { schema: TEXT } } },
       }),
     },
+  };
+}
+
+/** The cases of `callMachine` for jobs, with their types. */
+function jobCallPaths(): Json {
+  const descriptions = jobCallDescriptions();
+  const job = {
+    type: "object",
+    properties: { ...fieldsOf("add", ["data", ...JOB_OPTIONS]), at: WHOLE },
+    additionalProperties: false,
+  };
+  const batch = object({ queue: TEXT, jobs: { type: "array", items: job, maxItems: MAX_BATCH } });
+  const paths = Object.entries(JOB_CALLS).flatMap(([name, { kind }]) => {
+    const description = descriptions[name as CallName];
+    if (description === null) return [];
+    const [summary, reply] = description;
+    const details = { requestBody: json(name === "addMany" ? batch : inputOf(name as CallName)), ok: json(reply) };
+    const post =
+      kind === "query"
+        ? operation(`jobs_${name}`, summary, [408, 413, 415], details)
+        : operation(`jobs_${name}`, summary, [...WRITE_ERRORS, 409, 413, 507], {
+            parameters: retryParameters(),
+            ...details,
+          });
+    return [[`/v1/machines/viewstampJobs/${name}`, { post }]];
+  });
+  return Object.fromEntries(paths);
+}
+
+/** `null` is for a call that has a route of its own, or that only clients and workers make. */
+function jobCallDescriptions(): Record<CallName, readonly [summary: string, reply: Json] | null> {
+  const page = (field: string, items: Json): Json => object({ [field]: { type: "array", items } }, { next: NEXT });
+  const countsOf = (states: readonly string[]): Json => object(Object.fromEntries(states.map((one) => [one, WHOLE])));
+  const limits = inputOf("configure", "queue");
+  const queue = object(
+    { name: TEXT, counts: countsOf(JOB_STATES), workers: WHOLE, oldestDueMs: WHOLE },
+    { isPaused: FLAG, pausedGroups: WHOLE, failedAttempts: WHOLE, finished: countsOf(BULK_STATES.prune), limits },
+  );
+  const schedule = object({ name: TEXT, queue: TEXT, nextAt: WHOLE }, fieldsOf("schedule", SCHEDULE_FIELDS));
+  const matched = object({ changed: WHOLE, skipped: WHOLE }, { next: NEXT });
+  const worker = object({ name: TEXT, session: TEXT, running: WHOLE }, { host: TEXT });
+  return {
+    add: null,
+    addMany: ["Add jobs, all or none", { type: "array", items: ADDED }],
+    send: ["Send a message to a job", FLAG],
+    retry: ["Retry a failed or cancelled job", FLAG],
+    cancel: ["Cancel an unfinished job", FLAG],
+    remove: ["Delete a finished job, which frees its id and key", FLAG],
+    reschedule: ["Move the next run of a job, or the next try of its steps", FLAG],
+    retryAll: ["Retry a batch of jobs", WHOLE],
+    cancelAll: ["Cancel a batch of jobs", WHOLE],
+    prune: ["Delete a batch of finished jobs", WHOLE],
+    retryMatching: ["Retry a batch of the jobs of a group or key", matched],
+    cancelMatching: ["Cancel a batch of the jobs of a group or key", matched],
+    configure: ["Set limits; null removes one", limits],
+    pause: ["Pause the queue of this name", FLAG],
+    resume: ["Resume the queue of this name", FLAG],
+    pauseGroup: ["Pause one group of a queue", FLAG],
+    resumeGroup: ["Resume one group of a queue", FLAG],
+    schedule: null,
+    runSchedule: ["Add a job of a schedule now", { ...ADDED, nullable: true }],
+    unschedule: ["Delete a schedule", FLAG],
+    work: null,
+    journal: null,
+    step: null,
+    fire: null,
+    follow: null,
+    get: ["Read a job; null if there is none", { ...jobSchema(), nullable: true }],
+    list: ["List jobs, a page at a time", page("jobs", { $ref: "#/components/schemas/Job" })],
+    counts: ["Count the jobs of the queue of this name", countsOf(JOB_STATES)],
+    queue: ["Read the queue of this name; null if there is none", { ...queue, nullable: true }],
+    queues: ["List queues, a page at a time", page("items", queue)],
+    workers: ["List a queue's workers, a page at a time", page("items", worker)],
+    pausedGroups: ["List a queue's paused groups, a page at a time", page("items", object({ name: TEXT }))],
+    schedules: ["List schedules, a page at a time", page("items", schedule)],
+    getSchedule: null,
+    stepResult: null,
+    watch: null,
   };
 }
 
@@ -336,24 +356,11 @@ function jobSchema(): Json {
   );
 }
 
-function jobsQuery(name: JobsQuery, summary: string, result: Json): Json {
-  const details = { requestBody: json(jsonSchemaOf(viewstampJobs.queries[name].schema)), ok: json(result) };
-  const post = operation(`jobs_${name}`, summary, [408, 413, 415], details);
-  return { [`/v1/machines/viewstampJobs/${name}`]: { post } };
+function inputOf(name: CallName, ...hidden: string[]): Json {
+  return jsonSchemaOf(schemaOf(name, NEWEST_VERSION), ["buffers", ...hidden]);
 }
 
-/** One case of `callMachine`, with its types. */
-function jobsCommand(name: JobsCommand, summary: string, result: Json, input: Json = inputOf(name)): Json {
-  const details = { parameters: retryParameters(), requestBody: json(input), ok: json(result) };
-  const post = operation(`jobs_${name}`, summary, [...WRITE_ERRORS, 409, 413, 507], details);
-  return { [`/v1/machines/viewstampJobs/${name}`]: { post } };
-}
-
-function inputOf(name: JobsCommand, ...hidden: string[]): Json {
-  return jsonSchemaOf(viewstampJobs.commands[name].schema, ["buffers", ...hidden]);
-}
-
-function fieldsOf(command: JobsCommand, names: readonly string[]): Json {
+function fieldsOf(command: CallName, names: readonly string[]): Json {
   return withNotes(inputOf(command)["properties"] as Json, OPTION_NOTES, names);
 }
 

@@ -5,8 +5,9 @@
 import type { GenericSchema } from "valibot";
 import { type MachineClient, typedClient } from "../../client/connect.ts";
 import { commit } from "../../commit/client.ts";
+import { changeSelected, type Send } from "../../jobs/client/bulk.ts";
 import { JobClient } from "../../jobs/client/client.ts";
-import { changeSelected, type Send, setPaused } from "../../jobs/client/managing.ts";
+import { setPaused } from "../../jobs/client/managing.ts";
 import type { FoundSchedule, ScheduleInput } from "../../jobs/machine/calls.ts";
 import { type JobsMachine, viewstampJobs } from "../../jobs/machine/machine.ts";
 import { parsedSchedule, withDate } from "../api/jobs.ts";

@@ -1,28 +1,71 @@
 /**
- * The calls that take several commands or pages, for `JobClient` and the edge client.
+ * The methods that need no session, for `JobClient` and the edge client. The table of calls gives their parameters.
  * @module
  */
 import { invalidOption } from "../../protocol/option-checks.ts";
-import { printable } from "../../util/printable.ts";
-import type { JobCounts, JobFilter, JobPage, JobState, ListInput, NamePage, NamePageInput } from "../machine/calls.ts";
-import type { MatchingReply } from "../machine/control-calls.ts";
-import { DEFAULT_PAGE_JOBS, MAX_BATCH } from "../machine/limits.ts";
+import { type CallName, FILTER_FIELDS, JOB_CALLS } from "../machine/call-table.ts";
+import type { FoundSchedule, JobPage, ListInput, NamePage } from "../machine/calls.ts";
+import { DEFAULT_PAGE_JOBS } from "../machine/limits.ts";
+import { changeAll, isFiltered, prune, type Send } from "./bulk.ts";
 
-/** Sends one command or query of the jobs machine, with the caller's options. */
-export type Send = (name: string, input: unknown) => Promise<unknown>;
+// biome-ignore lint/suspicious/noExplicitAny: each method knows its own fields, and the machine's schema checks them
+type Fields = any;
+type Method = (send: Send, name: Fields, fields: Fields) => Promise<unknown>;
 
-type Selection = JobFilter & { readonly queue: string; readonly state: JobState };
+const pausing: Method = (send, name, { queue, group }) => setPaused(send, name, queue, group);
 
-const MATCHING = { retryAll: "retryMatching", cancelAll: "cancelMatching" } as const;
+/** The command names the schedule's queue, since the rights are checked against that. */
+const bySchedule =
+  (ifMissing?: false): Method =>
+  async (send, call, { name }) => {
+    const { schedule } = (await send("getSchedule", name)) as FoundSchedule;
+    return schedule === undefined ? ifMissing : send(call, { name, queue: schedule.queue });
+  };
 
-export const FILTER_FIELDS: readonly string[] = ["group", "key"];
-export const LIST_FIELDS: readonly string[] = ["state", "after", "limit", "newestFirst", "search", ...FILTER_FIELDS];
+/** The methods that do more than send their fields as one call. */
+const METHODS: Readonly<Partial<Record<CallName, Method>>> = {
+  configure: (send, name, { queue, limits }) => send(name, { ...limits, queue }),
+  counts: (send, name, { queue }) => send(name, queue),
+  pause: pausing,
+  resume: pausing,
+  retryAll: changeAll,
+  cancelAll: changeAll,
+  prune: (send, _, selection) => prune(send, selection),
+  runSchedule: bySchedule(),
+  unschedule: bySchedule(false),
+  list: (send, _, input) => listJobs(send, input),
+  queues: allPages,
+  schedules: allPages,
+  workers: allPages,
+  pausedGroups: async (...call) => (await allPages(...call)).map(({ name }) => name),
+};
 
-/** A tenant that was not found must not stand for the whole queue. */
-export function checkFilter(filter: JobFilter): void {
-  for (const name of FILTER_FIELDS)
-    if (name in filter && filter[name as "key"] === undefined)
-      throw invalidOption(name, `${name} is undefined; leave it out to select the whole queue`);
+/**
+ * Runs a method with the arguments of its caller. `senderOf` gets the options that are no fields of the input. The
+ * caller has checked the names of the options.
+ */
+export function runMethod(
+  name: CallName,
+  given: readonly unknown[],
+  senderOf: (options: object) => Send,
+): Promise<never> {
+  const { args = [], options = [] } = JOB_CALLS[name];
+  const rest: Fields = { ...(given[args.length] as object) };
+  const fields: Fields = Object.fromEntries(args.map((field, index) => [field, given[index]]));
+  for (const field of options) {
+    if (!(field in rest)) continue;
+    // A tenant that was not found must not stand for the whole queue.
+    if (rest[field] === undefined && name !== "add" && FILTER_FIELDS.includes(field))
+      throw invalidOption(field, `${field} is undefined; leave it out to select the whole queue`);
+    fields[field] = rest[field];
+    delete rest[field];
+  }
+  const send = senderOf(rest);
+  return (METHODS[name]?.(send, name, fields) ?? send(name, withDateInMs(fields))) as Promise<never>;
+}
+
+export function withDateInMs(fields: Fields): unknown {
+  return fields?.at instanceof Date ? { ...fields, at: fields.at.getTime() } : fields;
 }
 
 export function setPaused(send: Send, command: "pause" | "resume", queue: string, group?: string): Promise<boolean> {
@@ -42,64 +85,11 @@ export async function listJobs(send: Send, input: ListInput): Promise<JobPage> {
   return { jobs, next: page.next };
 }
 
-/** Returns how many jobs it has changed. */
-export async function changeAll(send: Send, command: keyof typeof MATCHING, selection: Selection): Promise<number> {
-  const { changed, skipped } = await changeSelected(send, command, selection);
-  if (command === "retryAll" && skipped > 0) warnOfSkipped(selection, skipped);
-  return changed;
-}
-
-type Change = (...call: Parameters<typeof changeAll>) => Promise<Omit<MatchingReply, "next">>;
-
-/** Like `changeAll`, for a caller that reports the skipped jobs itself. */
-export const changeSelected: Change = (send, command, selection) =>
-  (isFiltered(selection) ? changeMatching : changeState)(send, command, selection);
-
-const changeMatching: Change = async (send, command, selection) => {
-  const total = { changed: 0, skipped: 0 };
+async function allPages(send: Send, name: string, fields: Fields): Promise<{ readonly name: string }[]> {
+  const items = [];
   let after: string | undefined;
   do {
-    const reply = (await send(MATCHING[command], { ...selection, after })) as MatchingReply;
-    total.changed += reply.changed;
-    total.skipped += reply.skipped;
-    after = reply.next;
-  } while (after !== undefined);
-  return total;
-};
-
-/** Jobs may enter the state as fast as they leave it, so this stops at the number that it found. */
-const changeState: Change = async (send, command, { queue, state }) => {
-  const count = async (): Promise<number> => ((await send("counts", queue)) as JobCounts)[state];
-  const found = await count();
-  let changed = 0;
-  // The command is sent even for no job, so that a state which it does not take is refused.
-  do {
-    const limit = Math.min(MAX_BATCH, found - changed || 1);
-    const more = (await send(command, { queue, state, limit })) as number;
-    if (more === 0) break;
-    changed += more;
-  } while (changed < found);
-  if (command === "cancelAll" || changed >= found) return { changed, skipped: 0 };
-  // A job may have been retried with its parent, or by another client. A failed count must not fail the call.
-  return { changed, skipped: Math.min(found - changed, await count().catch(() => Infinity)) };
-};
-
-function warnOfSkipped({ queue, state }: Selection, left: number): void {
-  console.warn(
-    `viewstamp: ${left} ${state} ${left === 1 ? "job remains" : "jobs remain"} in queue ${printable(JSON.stringify(queue))}. ` +
-      'retryAll skips sagas that could repeat a step, their children, and jobs without data. Use "retry" on each or its parent',
-  );
-}
-
-function isFiltered({ group, key }: JobFilter): boolean {
-  return group !== undefined || key !== undefined;
-}
-
-export async function allPages<Item>(read: (input: NamePageInput) => Promise<NamePage<Item>>): Promise<Item[]> {
-  const items: Item[] = [];
-  let after: string | undefined;
-  do {
-    const page = await read({ after });
+    const page = (await send(name, { ...fields, after })) as NamePage<{ readonly name: string }>;
     items.push(...page.items);
     after = page.next;
   } while (after !== undefined);

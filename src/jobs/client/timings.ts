@@ -4,7 +4,6 @@
  */
 import { invalidOption } from "../../protocol/option-checks.ts";
 import type { FoundSchedule, ScheduleInput, Timing } from "../machine/calls.ts";
-import { MISSED_AFTER_MS } from "../machine/limits.ts";
 import { firstSlot } from "./slots.ts";
 import { warnOnce } from "./warn-once.ts";
 
@@ -12,17 +11,11 @@ import { warnOnce } from "./warn-once.ts";
 const AMBIGUOUS_ZONE = /^(?!GMT|UCT|[CEMW]ET)[A-Z]{2}T$|^Etc\/GMT[+-][1-9]/i;
 
 /**
- * The input of `schedule`, for the machine version that has answered `getSchedule`.
+ * The input of `schedule`, after the answer of `getSchedule`.
  * @throws {ViewstampError} `InvalidOptions`
  */
-export function scheduleInputOf({ madeBy, ...spec }: ScheduleInput, found: FoundSchedule): ScheduleInput {
-  const { date, schedule: old } = found;
-  const input = { ...spec, nextAt: checkedFirstSlot(spec, date), replaces: old?.queue };
-  if (found.tracksSchedules) return { ...input, madeBy };
-  // An earlier version drops a slot that is due, unless it is given as the new cron's first.
-  const isKept =
-    old !== undefined && old.nextAt <= date && (spec.missed !== "skip" || date - old.nextAt <= MISSED_AFTER_MS);
-  return isKept && spec.cron !== undefined ? { ...input, nextAt: old.nextAt } : input;
+export function scheduleInputOf(spec: ScheduleInput, { date, schedule: old }: FoundSchedule): ScheduleInput {
+  return { ...spec, nextAt: checkedFirstSlot(spec, date), replaces: old?.queue };
 }
 
 /**

@@ -1,5 +1,5 @@
 /**
- * The inputs of the calls that control queues, record steps and deliver messages. All need version 2 of the machine.
+ * The inputs of the calls that control queues, record steps and deliver messages.
  * @module
  */
 import type {
@@ -32,7 +32,7 @@ export interface BulkInput {
   readonly limit?: number | undefined;
 }
 
-/** Input of `retryMatching` and `cancelMatching`, from version 6. */
+/** Input of `retryMatching` and `cancelMatching`. */
 export interface MatchingInput extends JobFilter {
   readonly queue: string;
   readonly state: JobState;
@@ -49,28 +49,28 @@ export interface MatchingReply {
   readonly next: string | undefined;
 }
 
-/** Input of `pauseGroup` and `resumeGroup`, from version 6. */
+/** Input of `pauseGroup` and `resumeGroup`. */
 export interface GroupRef {
   readonly queue: string;
   readonly group: string;
 }
 
-/** Input of `workers` and `pausedGroups`, from version 6. */
+/** Input of `workers` and `pausedGroups`. */
 export type QueuePageInput = NamePageInput & { readonly queue: string };
 
-/** The result of `watch`, from version 6. A job that retention has just deleted still has its outcome. */
+/** The result of `watch`. A job that retention has just deleted still has its outcome. */
 export interface Watched {
   readonly job?: JobInfo | undefined;
   readonly outcome?: JobOutcome | undefined;
 }
 
-/** Input of `cancel`. `undo` needs version 4. */
+/** Input of `cancel`. */
 export type CancelInput = JobRef & { readonly undo?: boolean | undefined };
 
-/** Input of `retry`. `failedSteps` needs version 4. */
+/** Input of `retry`. */
 export type RetryInput = JobRef & { readonly failedSteps?: boolean | undefined };
 
-/** Input of `reschedule`, from version 4. */
+/** Input of `reschedule`. */
 export type RescheduleInput = JobRef & Pick<AddInput, "at" | "delayMs">;
 
 /** Names one attempt. */

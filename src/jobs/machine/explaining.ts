@@ -8,8 +8,7 @@ import { defined, hasBegun, type Job, keyOf, levelNeededBy } from "./state/rows.
 import type { Tables } from "./state/tables.ts";
 import { throttledUntil } from "./workers/rate.ts";
 
-export function explanationOf(tables: Tables, job: Job): Pick<JobInfo, "heldBy" | "host"> | undefined {
-  if (!tables.rules.explainsJobs) return undefined;
+export function explanationOf(tables: Tables, job: Job): Pick<JobInfo, "heldBy" | "host"> {
   return defined({ heldBy: obstacleOf(tables, job), host: job.holder && tables.workers.get(job.holder.worker)?.host });
 }
 

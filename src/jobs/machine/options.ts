@@ -1,38 +1,31 @@
 /**
- * The options of a job. Every other list of them derives from these tables, or is a `Record` over their keys, so the
+ * The options of a job. Every other list of them derives from this table, or is a `Record` over its keys, so the
  * compiler names the places that a new option needs. The schemas do not derive from them, because released ones must
  * not change.
  * @module
  */
 import type { AddInput, RunOptions } from "./calls.ts";
-import type { JobsVersion } from "./rules.ts";
 
 export type JobOption = Exclude<keyof AddInput, "queue" | "data" | "buffers" | "trace">;
 
-/** The version of the machine that added each option. */
-const SINCE: Readonly<Record<JobOption, JobsVersion>> = {
-  id: 1,
-  delayMs: 1,
-  at: 1,
-  debounce: 2,
-  key: 1,
-  attempts: 1,
-  backoffMs: 1,
-  priority: 2,
-  group: 2,
-  timeLimitMs: 2,
-  maxBackoffMs: 6,
-  jitter: 6,
-};
-const NOT_IN_SCHEDULES: Readonly<Record<Exclude<JobOption, keyof RunOptions>, true>> = {
-  id: true,
-  delayMs: true,
-  at: true,
-  debounce: true,
+/** Whether a schedule has the option too. */
+const IS_RUN_OPTION: { readonly [Name in JobOption]: Name extends keyof RunOptions ? true : false } = {
+  id: false,
+  delayMs: false,
+  at: false,
+  debounce: false,
+  key: true,
+  attempts: true,
+  backoffMs: true,
+  priority: true,
+  group: true,
+  timeLimitMs: true,
+  maxBackoffMs: true,
+  jitter: true,
 };
 
-export const JOB_OPTIONS: readonly string[] = Object.keys(SINCE);
-export const RUN_OPTIONS: readonly string[] = /* @__PURE__ */ JOB_OPTIONS.filter((name) => !(name in NOT_IN_SCHEDULES));
+export const JOB_OPTIONS: readonly string[] = Object.keys(IS_RUN_OPTION);
+const RUN_OPTIONS: readonly string[] = /* @__PURE__ */ JOB_OPTIONS.filter((name) => IS_RUN_OPTION[name as JobOption]);
 export const SCHEDULE_FIELDS: readonly string[] = /* @__PURE__ */ [
   "queue",
   "data",
@@ -42,8 +35,3 @@ export const SCHEDULE_FIELDS: readonly string[] = /* @__PURE__ */ [
   "missed",
   "overlap",
 ].concat(RUN_OPTIONS);
-
-/** Those of `JOB_OPTIONS` or `RUN_OPTIONS` that are new in a version. */
-export function addedIn(version: JobsVersion, options: readonly string[]): string[] {
-  return options.filter((name) => SINCE[name as JobOption] === version);
-}

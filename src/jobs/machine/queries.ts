@@ -38,7 +38,6 @@ import {
 import { matches, searchCostOf } from "./matching.ts";
 import { isHeldBack } from "./quota/thresholds.ts";
 import { attemptsOf } from "./retry-policy.ts";
-import type { JobsRules } from "./rules.ts";
 import { dueSlotsOf } from "./schedules.ts";
 import { decode } from "./state/encoded.ts";
 import { firstOf } from "./state/indexes.ts";
@@ -61,7 +60,7 @@ export function findJob(
   const job = tables.job(queue, id);
   if (job === undefined) return undefined;
   const info = { ...infoOf(tables, job), ...journalInfoOf(tables, job) };
-  return tables.rules.keepsJournals ? withTimeline(tables, job, info, maxReplyBytes) : info;
+  return withTimeline(tables, job, info, maxReplyBytes);
 }
 
 /** Runs again only when the job is written, so it leaves out `heldBy`, which other jobs change. */
@@ -90,9 +89,7 @@ function infoOf(tables: Tables, job: Job): JobInfo {
 /** A due slot counts as waiting, or a worker that stops at an empty queue would never see its job. */
 export function countsOf(tables: Tables, name: string, date: number): JobCounts {
   const counts = byState((state) => tables.queues.get(name)?.jobs[state].size ?? 0);
-  return tables.rules.tracksSchedules
-    ? { ...counts, waiting: counts.waiting + dueSlotsOf(tables, name, date) }
-    : counts;
+  return { ...counts, waiting: counts.waiting + dueSlotsOf(tables, name, date) };
 }
 
 /** A cursor is `STATE:AT:ORDER` of the first job of the next page, with the state's index in `JOB_STATES`. */
@@ -146,19 +143,10 @@ export function listPausedGroups(
   return pageOf(groups, after, (_, name) => [{ name }, NAME_BYTES + 3 * name.length]);
 }
 
-export function listQueues(
-  tables: Tables,
-  input: NamePageInput | undefined,
-  ctx: QueryContext,
-  rules: JobsRules,
-): NamePage<QueueInfo> {
-  const date = wholeDateOf(ctx);
-  return pageOf(tables.queues, input?.after, (queue, name) => {
-    if (ctx.mayRead?.(name) === false) return undefined;
-    return !rules.describesQueues
-      ? [summaryOf(tables, queue, name, date), QUEUE_BYTES]
-      : [findQueue(tables, name, ctx)!, (rules.controlsGroups ? 2 : 1.5) * QUEUE_BYTES];
-  });
+export function listQueues(tables: Tables, input: NamePageInput | undefined, ctx: QueryContext): NamePage<QueueInfo> {
+  return pageOf(tables.queues, input?.after, (_, name) =>
+    ctx.mayRead?.(name) === false ? undefined : [findQueue(tables, name, ctx)!, 2 * QUEUE_BYTES],
+  );
 }
 
 export function findQueue(tables: Tables, name: string, ctx: QueryContext): QueueInfo | undefined {
@@ -167,11 +155,14 @@ export function findQueue(tables: Tables, name: string, ctx: QueryContext): Queu
   const date = wholeDateOf(ctx);
   const ageOf = (job: Job | undefined): number => Math.max(0, date - (job?.at ?? date));
   return {
-    ...summaryOf(tables, queue, name, date),
+    name,
+    counts: countsOf(tables, name, date),
+    workers: workersOf(queue),
+    oldestDueMs: Math.max(0, date - oldestDueAt(queue)),
     oldestRunningMs: ageOf(queue.jobs.running.firstJob()),
     oldestBlockedMs: ageOf(queue.jobs.blocked.firstJob()),
     failedAttempts: tables.failedAttempts.get(name) ?? 0,
-    ...(tables.rules.countsFinished && { finished: tables.finished.get(name) ?? NONE_FINISHED }),
+    finished: tables.finished.get(name) ?? NONE_FINISHED,
     ...(queue.pausedGroups !== undefined && { pausedGroups: queue.pausedGroups.size }),
     lastFailedAt: queue.jobs.failed.lastJob()?.at,
     needNewerWorker: needNewerWorker(queue),
@@ -180,11 +171,6 @@ export function findQueue(tables: Tables, name: string, ctx: QueryContext): Queu
     limits: queue.settings?.limits ?? {},
     ...(isHeldBack(tables, queue) && { isHeldBack: true }),
   };
-}
-
-function summaryOf(tables: Tables, queue: JobQueue, name: string, date: number): QueueInfo {
-  const oldestDueMs = Math.max(0, date - oldestDueAt(queue));
-  return { name, counts: countsOf(tables, name, date), workers: workersOf(queue), oldestDueMs };
 }
 
 function workersOf({ workers }: JobQueue): number {
@@ -212,11 +198,11 @@ export function findSchedule(tables: Tables, name: string, ctx: QueryContext): F
   return {
     date: wholeDateOf(ctx),
     schedule: isVisible ? scheduleInfoOf(row) : undefined,
-    ...(tables.rules.tracksSchedules && { tracksSchedules: true }),
+    tracksSchedules: true,
   };
 }
 
-export function gaugesOf(tables: Tables, date: number | undefined, rules: JobsRules): Gauge[] {
+export function gaugesOf(tables: Tables, date: number | undefined): Gauge[] {
   let oldest = Infinity;
   let awaitingNewerWorker = 0;
   for (const [, queue] of tables.queues) {
@@ -231,10 +217,8 @@ export function gaugesOf(tables: Tables, date: number | undefined, rules: JobsRu
     { name: "schedules", value: tables.schedules.size, limit: MAX_SCHEDULES },
     { name: "dropped", value: tables.dropped },
     { name: "need_newer_worker", value: awaitingNewerWorker },
-    ...(rules.remembersLastMinute
-      ? [{ name: "finished_last_minute", value: finishedRecently(tables.finishCounts, date ?? 0) }]
-      : []),
-    ...(rules.keepsUntilExpiry ? [{ name: "projected_id_bytes", value: projectedIdBytes(tables, date ?? 0) }] : []),
+    { name: "finished_last_minute", value: finishedRecently(tables.finishCounts, date ?? 0) },
+    { name: "projected_id_bytes", value: projectedIdBytes(tables, date ?? 0) },
   ];
 }
 

@@ -216,7 +216,7 @@ inBrowser("shows hostile names as text", async () => {
   await row(page, "WWW").waitFor({ state: "detached" });
 });
 
-for (const machine of [viewstampJobs, jobsVersion(5)]) {
+for (const machine of [viewstampJobs, jobsVersion(6)]) {
   inBrowser(`leads from the overview to a failed job and retries it, on version ${machine.version}`, async () => {
     const cluster = await Cluster.ready(["a"], { ...CALM, machines: [machine] });
     const jobs = await jobsOf(cluster);
