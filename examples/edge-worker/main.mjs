@@ -53,7 +53,13 @@ async function primaryKnownTo(id) {
   return (await (await fetch(`http://${nodes[id]}/status`)).json()).primary;
 }
 
+async function writeMany(when) {
+  const { writes, subrequests } = await (await fetch(`http://${worker}/many`, { method: "POST" })).json();
+  return `${when}, ${writes} writes together took ${subrequests} subrequests`;
+}
+
 let sent = 0;
+let duringKill;
 async function sendRequests(primary) {
   while (sent < REQUESTS) {
     sent++;
@@ -61,7 +67,10 @@ async function sendRequests(primary) {
     if (!response.ok) throw new Error(`the Worker answered with ${response.status}`);
     const { count, token } = await response.json();
     if (count % 25 === 0) console.log(`the Worker wrote ${count}, holding the lock with fencing token ${token}`);
-    if (count === REQUESTS / 2 && children[primary].kill("SIGKILL")) console.log(`the primary ${primary} is killed`);
+    if (count !== REQUESTS / 2) continue;
+    duringKill = writeMany("through the kill");
+    children[primary].kill("SIGKILL");
+    console.log(`the primary ${primary} is killed`);
   }
 }
 
@@ -69,13 +78,17 @@ try {
   await untilAnswered("workerd", `http://${worker}`, 405);
   for (const id of Object.keys(nodes)) await untilAnswered(id, `http://${nodes[id]}/readyz`, 200);
   const primary = await primaryKnownTo("a");
+  const beforeKill = await writeMany("before the kill");
   console.log(`sending ${REQUESTS} requests to the Worker, ${AT_ONCE} at a time`);
   await Promise.all(Array.from({ length: AT_ONCE }, () => sendRequests(primary)));
+  console.log(`${beforeKill}\n${await duringKill}`);
 
-  const count = Number((await edgeClient({ cluster }).kv.get("counter")).value);
+  const found = await edgeClient({ cluster }).kv.getMany(["counter", "many"]);
+  const [count, many] = found.map(({ value }) => Number(value));
+  const isRight = count === REQUESTS && many === 400;
   console.log(`the primary is now ${await primaryKnownTo(primary === "a" ? "b" : "a")}`);
-  console.log(`the counter is ${count}: ${count === REQUESTS ? "no update was lost" : "that is wrong"}`);
-  process.exitCode = count === REQUESTS ? 0 : 1;
+  console.log(`the counter is ${count}: ${isRight ? "no update was lost" : "that is wrong"}`);
+  process.exitCode = isRight ? 0 : 1;
 } finally {
   for (const child of Object.values(children)) child.kill("SIGKILL");
   await Promise.all(exits);

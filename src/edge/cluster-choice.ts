@@ -15,6 +15,7 @@ import { acceptCluster, acceptNodes } from "../client/http/wanted-cluster.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
+import type { ReplyHeaders } from "./responses.ts";
 
 /** The settings that a survey needs. */
 export interface Network {
@@ -57,9 +58,9 @@ export class ClusterChoice {
   }
 
   /** A node has accepted a request. */
-  served(node: number, headers: Headers): void {
+  served(node: number, headers: ReplyHeaders): void {
     this.#id ??= headers.get("viewstamp-cluster") ?? undefined;
-    if (headers.has("viewstamp-primary")) this.primary = node;
+    if (headers.get("viewstamp-primary")) this.primary = node;
     else this.avoid(node);
   }
 

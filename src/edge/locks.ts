@@ -78,7 +78,8 @@ export async function requestLock(
       granted = answer;
       const lease = leaseOf(answer);
       // A retry may get a stored answer of any age, and a wait uses up the time for which the grant can be trusted.
-      let isStale = answer.wasRetried || answer.headers.has("viewstamp-waited") || answer.sinceSent() > ttlMs / 10;
+      let isStale =
+        answer.wasRetried || answer.headers.get("viewstamp-waited") !== null || answer.sinceSent() > ttlMs / 10;
       while (isStale) {
         answer = await sendLease(settings, "PUT", lease, answer.node, signal, limitMs());
         isStale = answer.refusal === undefined && trustedMs(lease, answer) < ttlMs / 4;

@@ -10,6 +10,9 @@ import { isCertificateError } from "../protocol/certificate-errors.ts";
 import { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
 import { lacksPermission } from "../protocol/permission-errors.ts";
 
+/** The names are in lower case. */
+export type ReplyHeaders = Pick<Headers, "get">;
+
 export interface Answered {
   readonly value: unknown;
   /** The two refusals that the lock client expects. Every other one is thrown. */
@@ -26,7 +29,7 @@ export type Failure = { readonly reason: string; readonly mayHaveRun: boolean } 
 
 /** An answer or a refusal is stored under the idempotency key, so it also settles the other attempts. */
 export type Verdict =
-  | { readonly type: "answer"; readonly answer: Answered; readonly headers: Headers }
+  | { readonly type: "answer"; readonly answer: Answered; readonly headers: ReplyHeaders }
   | { readonly type: "refusal"; readonly error: Error }
   | Failure;
 
@@ -45,8 +48,14 @@ const CODES: Readonly<Record<string, ErrorCode>> = {
   NotFound: "InvalidOptions",
 };
 const MAX_REASON_LENGTH = 300;
+/** What workerd and Chromium, Firefox, and Safari throw for a method that is called without its object. */
+const UNBOUND = /illegal invocation|does not implement interface|can only call/i;
 
 export function classifyResponse({ status, headers }: Pick<Response, "status" | "headers">, text: string): Verdict {
+  return classifyJson(status, headers, () => JSON.parse(text));
+}
+
+export function classifyJson(status: number, headers: ReplyHeaders, parse: () => unknown): Verdict {
   const answer = (value: unknown, refusal?: Answered["refusal"]): Verdict => ({
     type: "answer",
     answer: { value, refusal },
@@ -54,8 +63,8 @@ export function classifyResponse({ status, headers }: Pick<Response, "status" | 
   });
   let body: ErrorBody = {};
   try {
-    const value = fromJson(JSON.parse(text));
-    if (status === 200) return answer(headers.has("viewstamp-result") ? undefined : value);
+    const value = fromJson(parse());
+    if (status === 200) return answer(headers.get("viewstamp-result") ? undefined : value);
     body = Object(value);
   } catch {
     // The answer does not come from a node. A proxy may have sent it, for example.
@@ -88,9 +97,12 @@ export function classifyFetchError(error: unknown, target: string, url: string):
   const { cause = error } = Object(error);
   const reason = shortened(String(cause?.code ?? cause).replaceAll(target, url));
   if (lacksPermission(reason)) return { type: "error", code: "InvalidOptions", reason, mayHaveRun: false };
+  const isUnbound = UNBOUND.test(reason);
   // A Cloudflare Worker that has reached its limit can send nothing more.
-  if (/too many subrequests/i.test(reason))
-    return { type: "error", code: "InvalidOptions", reason, cause: error, mayHaveRun: false };
+  if (isUnbound || /too many subrequests/i.test(reason)) {
+    const text = isUnbound ? `bind the fetch option to its object: ${reason}` : reason;
+    return { type: "error", code: "InvalidOptions", reason: text, cause: error, mayHaveRun: false };
+  }
   if (isCertificateError(reason)) return { type: "untrusted", reason, cause: error, mayHaveRun: false };
   return { type: "retry", reason, mayHaveRun: !/ECONNREFUSED|Connection ?refused/i.test(reason) };
 }

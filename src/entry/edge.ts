@@ -16,9 +16,11 @@ import { PendingAcks } from "../edge/acks.ts";
 import { kvCalls, machineCalls } from "../edge/calls.ts";
 import { checkOptions } from "../edge/checks.ts";
 import { ClusterChoice } from "../edge/cluster-choice.ts";
+import { Cohorts } from "../edge/cohort.ts";
 import { commit } from "../edge/commit.ts";
 import { jobCalls } from "../edge/jobs.ts";
 import { type LockCallback, requestLock } from "../edge/locks.ts";
+import { Requests } from "../edge/requests.ts";
 import type { Settings } from "../edge/send.ts";
 import type { EdgeApp, EdgeClientOptions, EdgeLockOptions } from "../edge/types.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
@@ -28,6 +30,7 @@ import { systemClock } from "../setup/clock.ts";
 /**
  * Creates a client of a cluster's HTTP API. It does no I/O until it is called, so it can be a module-level constant.
  * Each call fails over between the addresses, and is retried under an idempotency key so that it takes effect once.
+ * Calls that begin together share a request.
  * `Queues` maps the name of each job queue to the type of its data.
  *
  * @throws {ViewstampError} `InvalidOptions`
@@ -52,6 +55,8 @@ export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeC
     environment: systemClock,
     acks: new PendingAcks(),
     cluster: new ClusterChoice(urls),
+    cohorts: new Cohorts(),
+    requests: new Requests({ fetch, environment: systemClock }),
   };
   const request = (name: string, second: EdgeLockOptions | LockCallback, third: LockCallback): Promise<unknown> =>
     typeof second === "function"

@@ -31,6 +31,12 @@ export function clientOf(
   return { ...edgeClient({ cluster: cluster.urls, fetch: through, ...options }), sent };
 }
 
+export const isBatch = ({ url }: Sent): boolean => url.endsWith("/v1/batch");
+
+export function callsIn(request: Sent): { path: string; body: string }[] {
+  return isBatch(request) ? JSON.parse(request.body).calls : [{ path: request.url, body: request.body }];
+}
+
 export async function socketLocks(cluster: Cluster) {
   const locks = await connectLocks({ cluster: cluster.urls });
   afterwards(() => locks.close());

@@ -55,6 +55,8 @@ for (const runtime of ["Node", "Bun", "Deno"]) {
     const [story] = /^sending.*^the counter.*?\n/ms.exec(output);
     assert.ok(isShownBy(outputOn(page), story), output);
     assert.is.not(/primary (\w) is killed/.exec(story)[1], /primary is now (\w)/.exec(story)[1]);
+    const [before, during] = story.match(/\d+(?= subrequests)/g).map(Number);
+    assert.ok(before <= 10 && during <= 30, story);
   });
 
   onPosix(`the guide's commands serve a Worker that takes the lock, on ${runtime}`, async () => {

@@ -174,4 +174,23 @@ test("a large listing keeps its memory until its caller has read it, cancelled i
   }
 });
 
+test("the calls of a batch count as single requests do, reads give way to commands, and the memory comes back", async () => {
+  const api = await nodeWithHeap(8);
+  await api.ok("PUT /v1/kv/k", { body: "x".repeat(60_000) });
+  const outcomes = async (calls: object[]) => {
+    const lines = (await (await api.open("POST /v1/batch", { body: { calls } })).text()).trimEnd().split("\n");
+    return lines
+      .map((line) => JSON.parse(line))
+      .map(({ deferred, body }) => (deferred ? "deferred" : (body.code ?? "ok")));
+  };
+  const increment = { path: "machines/kv/increment", body: '{"key":"n"}' };
+  const get = { path: "machines/kv/get", body: '"k"' };
+  const served = async () => (await outcomes(Array(128).fill(increment))).filter((one) => one === "ok").length;
+  const before = await served();
+  assert.ok(before > 30 && before < 43, `${before} calls of 24 KiB fit into 1 MiB`);
+  assert.is(await api.ok("GET /v1/kv/n"), `${before}`);
+  assert.equal([...new Set(await outcomes([...Array(20).fill(get), increment]))].sort(), ["deferred", "ok"]);
+  await until("the memory is back", async () => (await served()) === before);
+});
+
 test.run();

@@ -8,7 +8,8 @@ import { everyPage, lacksLimit, tooLargeListing } from "../../kv/client/whole.ts
 import type { KvList, KvPage } from "../../kv/pages.ts";
 import type { Call } from "../../protocol/calls.ts";
 import { type HttpReply, jsonReply } from "../../protocol/http.ts";
-import { type ApiCaller, cancelledError } from "./caller.ts";
+import type { ApiCaller } from "./caller.ts";
+import { countedStream } from "./counted-stream.ts";
 import { concatenated } from "./request.ts";
 
 const UTF_8 = new TextEncoder();
@@ -43,23 +44,9 @@ export async function listingReply(caller: ApiCaller, call: Call): Promise<HttpR
 }
 
 function streamOf(pieces: Uint8Array[], caller: ApiCaller): ReadableStream<Uint8Array> {
-  const { signal } = caller.request;
-  let release: (() => void) | undefined = caller.hold();
-  const end = (): void => {
-    signal.removeEventListener("abort", end);
-    pieces.length = 0;
-    release?.();
-    release = undefined;
-  };
-  signal.addEventListener("abort", end);
-  if (signal.aborted) end();
-  const pull = (controller: ReadableStreamDefaultController<Uint8Array>): void => {
-    const piece = pieces.shift();
-    if (piece === undefined) return controller.error(cancelledError());
-    controller.enqueue(piece);
-    if (pieces.length > 0) return;
-    end();
-    controller.close();
-  };
-  return new ReadableStream({ pull, cancel: end }, { highWaterMark: 0 });
+  return countedStream(caller, {
+    next: () => pieces.shift() as Uint8Array,
+    isOver: () => pieces.length === 0,
+    drop: () => void pieces.splice(0),
+  });
 }

@@ -3,6 +3,7 @@
  * @module
  */
 
+import { BATCH_REPLY_TYPE, MAX_BATCH_CALLS } from "../../client/http/batches.ts";
 import { STATUSES } from "../../client/http/statuses.ts";
 import { MAX_COMMIT_ITEMS } from "../../commit/calls.ts";
 import { type CallName, JOB_CALLS } from "../../jobs/machine/call-table.ts";
@@ -389,7 +390,25 @@ function callPaths(): Json {
         ok: { ...json(ANY_VALUE), headers },
       }),
     },
+    "/v1/batch": { post: batchOperation() },
   };
+}
+
+function batchOperation(): Json {
+  const headers = { type: "object", additionalProperties: TEXT };
+  const call = object(
+    { path: { ...TEXT, description: "machines/MACHINE/CALL or commit, with the query." } },
+    {
+      headers: { ...headers, description: "idempotency-key, idempotency-ttl-ms and idempotency-ack." },
+      body: { ...TEXT, description: "The call's input as JSON text." },
+    },
+  );
+  const deferred = { ...FLAG, description: "The reply of this read did not fit. Send the call again." };
+  const line = object({ index: WHOLE }, { status: WHOLE, headers, body: ANY_VALUE, deferred });
+  return operation("batch", "Make several calls; the reply has a line for each, in any order", [408, 409, 413, 415], {
+    requestBody: json(object({ calls: { type: "array", items: call, minItems: 1, maxItems: MAX_BATCH_CALLS } })),
+    ok: { content: { [BATCH_REPLY_TYPE]: { schema: line } } },
+  });
 }
 
 function pageParameters(limitDefault: Json = { default: DEFAULT_LIMIT }): Json[] {

@@ -1,0 +1,22 @@
+/**
+ * What the edge client and the route `/v1/batch` agree on (docs/reference/http-api.md#batches).
+ * @module
+ */
+
+export const MAX_BATCH_CALLS = 128;
+export const MAX_BATCH_BYTES: number = 1024 * 1024;
+/** The reply has one line of JSON for each call. */
+export const BATCH_REPLY_TYPE = "application/x-ndjson";
+
+export interface BatchedCall {
+  /** The part after `/v1/`, with the query. */
+  readonly path: string;
+  /** The idempotency headers, with names in lower case. */
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+  readonly body?: string | undefined;
+}
+
+export type BatchLine = { readonly index: number } & (
+  | { readonly status: number; readonly headers: Readonly<Record<string, string>>; readonly body: unknown }
+  | { readonly deferred: true }
+);
