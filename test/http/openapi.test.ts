@@ -20,8 +20,7 @@ test("the document only adds to the released one", () => {
   const released = JSON.parse(readFileSync(join(root, "test/compat/released-openapi.json"), "utf8"));
   // A job's retry options have no default, because a generated client would send it and override the queue's policy.
   const found = breaks(released, openApi()).filter((path) => !/\.(attempts|backoffMs)\.default$/.test(path));
-  // A listing without a limit has all keys.
-  assert.equal(found, [".paths./v1/kv.get.parameters.2.schema.default"]);
+  assert.equal(found, []);
 });
 
 test("a removed field, a changed type and a new requirement are reported", () => {
