@@ -25,9 +25,14 @@ interface Storage {
   run<Result>(scopes: readonly Scope[], callback: () => Result): Result;
 }
 
-const runtime = globalThis as {
-  readonly process?: { getBuiltinModule?(name: string): { AsyncLocalStorage: new () => Storage } | undefined };
-};
+/** Runs a callback in the async context in which it was made. */
+export type AsyncContext = <Result>(callback: () => Result) => Result;
+
+interface AsyncHooks {
+  readonly AsyncLocalStorage: { new (): Storage; snapshot(): AsyncContext };
+}
+
+const runtime = globalThis as { readonly process?: { getBuiltinModule?(name: string): AsyncHooks | undefined } };
 
 let storage: Storage | undefined;
 let lastOrder = 0;
@@ -63,6 +68,11 @@ export function inScope<Result>(
 ): Result {
   storage ??= new (runtime.process?.getBuiltinModule?.("node:async_hooks")?.AsyncLocalStorage ?? SynchronousStorage)();
   return storage.run([...outer, scope], callback);
+}
+
+/** The stores of every `AsyncLocalStorage`, including the application's. */
+export function currentContext(): AsyncContext | undefined {
+  return runtime.process?.getBuiltinModule?.("node:async_hooks")?.AsyncLocalStorage.snapshot();
 }
 
 /** For browsers and Node before 20.16. A scope then reaches only as far as its first `await`. */

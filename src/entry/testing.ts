@@ -50,6 +50,11 @@ export interface TestOptions<Machines extends readonly AnyMachine[] = readonly A
    * Default 30 000.
    */
   readonly timeoutMs?: number | undefined;
+  /**
+   * Replays a job's handler after each step that succeeds, as a crash at that point would. This finds what a replay
+   * loses, but calls the mocks outside steps several times. Default false.
+   */
+  readonly replay?: boolean | undefined;
 }
 
 /** The handle of `open`, with control over time. By default, `close` gives jobs and lock callbacks no grace. */
@@ -93,8 +98,8 @@ export async function openTest<
   Returns extends object = Record<never, never>,
   const Machines extends readonly AnyMachine[] = readonly [],
 >(options: TestOptions<Machines> = {}): Promise<TestApp<Queues, Returns, Machines>> {
-  refuseUnknown(options, ["now", "machines", "handlerWaitMs", "timeoutMs"], "openTest");
-  const { now = Date.now(), machines = [], handlerWaitMs = 1000, timeoutMs = 30_000 } = options;
+  refuseUnknown(options, ["now", "machines", "handlerWaitMs", "timeoutMs", "replay"], "openTest");
+  const { now = Date.now(), machines = [], handlerWaitMs = 1000, timeoutMs = 30_000, replay = false } = options;
   // A fake `Date`, or one of another realm, fails `instanceof`.
   const date = now?.valueOf();
   checkOption(
@@ -105,6 +110,7 @@ export async function openTest<
   );
   checkNumber("handlerWaitMs", handlerWaitMs, 0, MAX_TIMEOUT_MS);
   checkNumber("timeoutMs", timeoutMs, 1, MAX_TIMEOUT_MS);
+  checkOption(typeof replay === "boolean", "replay", "true or false", replay);
   const called = { machines: calledMachines(machines), reservedSlots };
 
   const { maxBodyBytes } = CORE_DEFAULTS;
@@ -127,7 +133,7 @@ export async function openTest<
   const app = appOn(core, {
     machines,
     lockOptions: { cache: false },
-    jobOptions: { keyPrefix: `${real.randomId().slice(0, 8)}-` },
+    jobOptions: { keyPrefix: `${real.randomId().slice(0, 8)}-`, replaysSteps: replay },
     node: undefined,
     defaultGraceMs: 0,
   });

@@ -1,12 +1,17 @@
-// What a job's end waits for, and what a replay could not repeat: a change to its data, or a lock.
+// What a job's end waits for, and the locks that a replay could not repeat.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { DAY, fail, flaky, hang, rule } from "./journal-support.ts";
+import { fail, flaky, hang, rule } from "./journal-support.ts";
 import { gate } from "./support.ts";
 
 const MINUTE = 60_000;
 const check = (name: string, body) => rule(name, body, { handlerWaitMs: 0 });
-const ENDINGS = { return: () => 1, commit: (job) => job.commit({ result: 1 }) };
+const ENDINGS: Record<string, (job, after?: unknown) => unknown> = {
+  return: () => 1,
+  commit: (job) => job.commit({ result: 1 }),
+};
+const nothing = () => {};
+const codesOf = (errors) => errors.map(({ code }) => code);
 
 for (const [how, end] of Object.entries(ENDINGS)) {
   check(`a ${how} waits for a step without await, whose error fails the attempt`, async ({ app, run, errors }) => {
@@ -60,7 +65,6 @@ for (const [how, end] of Object.entries(ENDINGS))
     },
   );
 
-// The worker cannot tell this loser from the healthy step of the next test.
 check("the time limit of a hung step behind an async function lets its job end", async ({ app, run }) => {
   const wrapped = async (job) => await job.step("hung", hang, { timeLimitMs: 20 * MINUTE });
   const handler = (job) => Promise.race([wrapped(job), Promise.resolve(1)]);
@@ -69,13 +73,60 @@ check("the time limit of a hung step behind an async function lets its job end",
   assert.is((await app.jobs.get("q", "j")).result, 1);
 });
 
-check("a job waits for a long step behind an async function without await", async ({ app, run }) => {
+check("a job waits for a long step whose promise nothing has used", async ({ app, run }) => {
   const upload = gate();
-  const wrapped = async (job) => await job.step("upload", () => upload.then(() => {}));
-  assert.is((await run((job) => void wrapped(job), {}, 60 * MINUTE)).state, "running");
+  assert.is(
+    (await run((job) => void job.step("upload", () => upload.then(() => {})), {}, 60 * MINUTE)).state,
+    "running",
+  );
   upload.open();
   await app.advance(MINUTE);
   assert.is((await app.jobs.get("q", "j")).state, "done");
+});
+
+/** Each lets the handler get past a step that has not ended. */
+const WRAPPERS = {
+  "a call of then": (step) => void step.then(nothing, nothing),
+  await: (step) => void (async () => await step)().catch(nothing),
+  race: (step) => Promise.race([step, Promise.resolve()]),
+};
+
+for (const [wrapper, wrap] of Object.entries(WRAPPERS))
+  for (const [how, end] of Object.entries(ENDINGS)) {
+    check(`a ${how} gives a hung step behind ${wrapper} five minutes, and reports it`, async ({ app, run, errors }) => {
+      const handler = async (job) => end(job, await wrap(job.step("hung", hang)));
+      assert.is((await run(handler, { key: "k" }, 5 * MINUTE - 1)).state, "running");
+      await app.advance(1);
+      assert.is((await app.jobs.get("q", "j")).result, 1);
+      assert.equal(codesOf(errors), ["Timeout"]);
+    });
+
+    check(`a ${how} leaves a hung step behind ${wrapper} its retries`, async ({ run, errors }) => {
+      let tries = 0;
+      const step = () => (++tries < 3 ? hang() : undefined);
+      const { result } = await run(async (job) => end(job, await wrap(job.step("hung", step, { attempts: 4 }))));
+      assert.equal([result, tries, errors], [1, 3, []]);
+    });
+
+    check(`a ${how} gives a step behind ${wrapper} its own time limit`, async ({ app, run, errors }) => {
+      const handler = async (job) => end(job, await wrap(job.step("hung", hang, { timeLimitMs: 20 * MINUTE })));
+      assert.is((await run(handler, {}, 19 * MINUTE)).state, "running");
+      await app.advance(MINUTE);
+      assert.is((await app.jobs.get("q", "j")).result, 1);
+      assert.equal(codesOf(errors), ["Timeout"]);
+    });
+  }
+
+check("a long step is not cut off after a commit has failed", async ({ app, run, errors }) => {
+  const [upload, check] = [gate<number>(), { key: "k", version: 7 }];
+  const handler = async (job) => {
+    await job.commit({ checks: [check] }).catch(nothing);
+    return job.step("upload", () => upload.then((bytes) => bytes));
+  };
+  await run(handler, {}, 60 * MINUTE);
+  upload.open(9);
+  await app.advance(MINUTE);
+  assert.equal([(await app.jobs.get("q", "j")).result, errors], [9, []]);
 });
 
 check("steps in a Promise.all without await keep their retries", async ({ run }) => {
@@ -103,181 +154,6 @@ check("a commit whose check fails rejects with Conflict, and writes nothing", as
   assert.equal([state, errors.map(({ code }) => code)], ["failed", ["Conflict", "Conflict"]]);
   assert.is(await app.kv.get("k"), undefined);
 });
-
-const newData = () => ({ n: 1, list: [{ n: 1 }], map: new Map([[1, 1]]), at: new Date(1), bytes: Uint8Array.of(1) });
-
-for (const [what, change] of Object.entries({
-  "a field": (data) => data.n++,
-  "the set of fields": (data) => delete data.n,
-  "a nested field": (data) => data.list[0].n++,
-  "an array": (data) => data.list.pop(),
-  "a Map": (data) => data.map.set(1, 2),
-  "a Date": (data) => data.at.setTime(2),
-  "a byte": (data) => data.bytes[0]++,
-}))
-  check(`a step that changes ${what} in job.data fails, and the change is taken back`, async ({ app }) => {
-    const seen: unknown[] = [];
-    app.jobs.work("q", async (job) => {
-      const step = job.step("edit", async () => void change(await job.data));
-      seen.push([await step.catch(({ code }) => code), structuredClone(job.data)]);
-      await job.sleep("rest", MINUTE);
-    });
-    await app.jobs.add("q", newData());
-    await app.advance(DAY);
-    assert.equal(seen, Array(2).fill(["InvalidInput", newData()]));
-  });
-
-for (const [what, options] of Object.entries({ steps: {}, "steps with an undo": { undo() {} } }))
-  check(`a handler may change job.data as it begins ${what}`, async ({ app }) => {
-    app.jobs.work("q", async (job) => {
-      const steps: unknown[] = [];
-      for (const { todo } = job.data; todo.length > 0; todo.shift())
-        steps.push(job.step(todo[0], async () => await 1, options));
-      await Promise.all(steps);
-      await job.sleep("rest", MINUTE);
-      return job.data;
-    });
-    await app.jobs.add("q", { todo: ["a", "b"] }, { id: "j" });
-    await app.advance(2 * MINUTE);
-    assert.equal((await app.jobs.get("q", "j")).result, { todo: [] });
-  });
-
-check("a step that fails for changing job.data is undone with its result", async ({ app }) => {
-  const undone: unknown[] = [];
-  const undo = (id) => void undone.push(id);
-  app.jobs.work("q", (job) => job.step("insert", () => (job.data.id = 7), { undo }), { onError() {} });
-  await app.jobs.add("q", {}, { id: "j" });
-  await app.advance(MINUTE);
-  const { state, error } = await app.jobs.get("q", "j");
-  assert.equal([state, undone], ["failed", [7]]);
-  assert.not.match(error, "not undone");
-});
-
-check("a handler may put the results of parallel steps into job.data", async ({ app }) => {
-  const answer = gate();
-  app.jobs.work("q", async (job) => {
-    await Promise.all([
-      job.step("a", () => 1).then((a) => (job.data.a = a)),
-      job.step("b", () => answer.then(() => 2)).then((b) => (job.data.b = b)),
-    ]);
-    await job.sleep("rest", MINUTE);
-    return job.data;
-  });
-  await app.jobs.add("q", {}, { id: "j" });
-  await app.advance(MINUTE);
-  answer.open();
-  await app.advance(2 * MINUTE);
-  assert.equal((await app.jobs.get("q", "j")).result, { a: 1, b: 2 });
-});
-
-async function microtasks(count: number) {
-  while (count-- > 0) await undefined;
-}
-
-check("a step's change to job.data fails the job, whenever another step begins", async ({ app }) => {
-  const [input, answer] = [gate(), gate()];
-  const handler = async (job) => {
-    const { changeAfter, beginAfter, hasInput } = job.data;
-    const wait = async (count) => {
-      if (hasInput) await input;
-      await microtasks(count);
-    };
-    const edit = async () => {
-      await wait(changeAfter);
-      job.data.n++;
-      await answer;
-    };
-    await Promise.all([
-      job.step("edit", edit),
-      wait(beginAfter).then(() => job.step("other", () => answer.then(() => {}))),
-    ]);
-  };
-  app.jobs.work("q", handler, { concurrency: 50, onError() {} });
-  for (const hasInput of [false, true])
-    for (let n = 0; n < 25; n++)
-      await app.jobs.add("q", { n: 0, changeAfter: n % 5, beginAfter: Math.floor(n / 5), hasInput });
-  for (const next of [input, answer]) await app.advance(MINUTE).then(() => next.open());
-  await app.advance(MINUTE);
-  const { done, failed } = await app.jobs.counts("q");
-  assert.equal({ done, failed }, { done: 0, failed: 50 });
-});
-
-for (const [what, call] of Object.entries({
-  "another step": (job) => job.step("first", () => 1),
-  "a promise derived from a step": (job) => job.step("first", () => 1).then((n) => n),
-  "a message": (job) => job.waitFor("go"),
-}))
-  check(`a step that awaits ${what} and then changes job.data fails`, async ({ app }) => {
-    const answer = gate();
-    const handler = async (job) => {
-      const first = call(job);
-      await job.step("edit", async () => {
-        job.data.n = await first;
-        await answer;
-      });
-    };
-    app.jobs.work("q", handler, { onError() {} });
-    await app.jobs.add("q", {}, { id: "j" });
-    await app.advance(MINUTE);
-    await app.jobs.send("q", "j", "go", 1);
-    await app.advance(MINUTE);
-    answer.open();
-    await app.advance(MINUTE);
-    assert.match((await app.jobs.get("q", "j")).error, /"edit".*job\.data changed/);
-  });
-
-check("a change to job.data fails the job even if its step has lost a race", async ({ app }) => {
-  const [input, answer] = [gate(), gate()];
-  const handler = async (job) => {
-    await Promise.race([job.step("slow", () => answer.then(() => {})), job.step("quick", () => {})]);
-    await input;
-    job.data.n++;
-    return job.data;
-  };
-  app.jobs.work("q", handler, { onError() {} });
-  await app.jobs.add("q", { n: 0 }, { id: "j" });
-  for (const next of [input, answer]) await app.advance(MINUTE).then(() => next.open());
-  await app.advance(MINUTE);
-  const { state, error, result } = await app.jobs.get("q", "j");
-  assert.equal([state, result], ["failed", undefined]);
-  assert.match(error, /"slow".*job\.data changed/);
-});
-
-check("a branch that changes job.data beside a step is named as a cause", async ({ app }) => {
-  const [input, answer] = [gate(), gate()];
-  const handler = (job) => Promise.all([job.step("slow", () => answer.then(() => {})), input.then(() => job.data.n++)]);
-  app.jobs.work("q", handler, { onError() {} });
-  await app.jobs.add("q", { n: 0 }, { id: "j" });
-  for (const next of [input, answer]) await app.advance(MINUTE).then(() => next.open());
-  await app.advance(MINUTE);
-  assert.match((await app.jobs.get("q", "j")).error, /job\.data changed.*parallel branch/);
-});
-
-for (const [what, options] of Object.entries({ steps: {}, "steps with an undo": { undo() {} } }))
-  check(`parallel branches may change job.data between their ${what}`, async ({ app }) => {
-    const answer = gate();
-    app.jobs.work("q", async (job) => {
-      const branch = async (item, index) => {
-        await microtasks(2);
-        for (const name of ["a", "b"]) {
-          item.last = name;
-          item[name] = await job.step(name + index, () => (index === 0 ? answer.then(() => 0) : index), options);
-          await microtasks(index);
-        }
-      };
-      await Promise.all(job.data.map(branch));
-      await job.sleep("rest", MINUTE);
-      return job.data;
-    });
-    await app.jobs.add("q", [{}, {}, {}], { id: "j" });
-    await app.advance(MINUTE);
-    answer.open();
-    await app.advance(2 * MINUTE);
-    assert.equal(
-      (await app.jobs.get("q", "j")).result,
-      [0, 1, 2].map((n) => ({ last: "b", a: n, b: n })),
-    );
-  });
 
 for (const [what, call] of Object.entries({
   "a sleep": (job) => job.sleep("rest", MINUTE),

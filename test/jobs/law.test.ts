@@ -1,9 +1,10 @@
 // Generated handlers against a plain reference. A longer run: --handlers 20000. One seed: --seed N --handlers 1.
-// One law: --law replay, --law moves or --law undo.
+// One law: --law replay, --law moves, --law undo or --law changes.
 
 import { parseArgs } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { checkChanges, FAMILIES } from "./law/changes.ts";
 import { checkLaw } from "./law/check.ts";
 import * as moves from "./law/moves.ts";
 import { checkSagas } from "./law/sagas.ts";
@@ -40,8 +41,13 @@ law(
       assert.not.ok(steady.versions.has(1), `${where}: a new job got version 1`);
       if (steady.outcome.end === undefined) continue;
       for (const point of ["each", ...Array(steady.points).keys()]) {
-        const { outcome } = await run((reached) => point === "each" || reached === point);
-        assert.equal(outcome, steady.outcome, `${where}, moved at point ${point}`);
+        const { outcome, lacksChange } = await run((reached) => point === "each" || reached === point);
+        const moved = `${where}, moved at point ${point}`;
+        if (lacksChange) {
+          const forward = ({ effects }) => effects.filter((effect) => !effect.startsWith("undo"));
+          assert.match(JSON.stringify(program), '"changesData":true', moved);
+          assert.equal(forward(outcome), forward(steady.outcome).slice(0, forward(outcome).length), moved);
+        } else assert.equal(outcome, steady.outcome, moved);
         runs++;
       }
     }
@@ -57,6 +63,19 @@ law("undo", "a job ends done with nothing undone, or with each recorded step und
   });
   assert.ok(violation === undefined, violation);
   console.log(`${handlers} sagas keep the law in ${runs} runs, with ${undos} tries of undos and ${retried} retries`);
+});
+
+law("changes", "a job whose data changes ends as plain JavaScript does, or fails and names the change", async () => {
+  const total = { right: 0, refused: 0 };
+  const families = Object.keys(FAMILIES);
+  for (const [index, family] of families.entries()) {
+    const seeds = Array.from({ length: +handlers }, (_, n) => +seed + n).filter((n) => n % families.length === index);
+    const { breaches, right, refused } = await checkChanges(family, seeds);
+    assert.equal(breaches, [], family);
+    total.right += right;
+    total.refused += refused;
+  }
+  console.log(`${handlers} handlers end right in ${total.right} runs, and are refused in ${total.refused}`);
 });
 
 test.run();

@@ -1,5 +1,5 @@
 /**
- * Reads, copies and refills the objects that plain data is made of. Nothing here checks a value: an instance of a
+ * Reads and copies the objects that plain data is made of. Nothing here checks a value: an instance of a
  * class is passed on as it is, for the codec to refuse.
  * @module
  */
@@ -16,7 +16,7 @@ const EMPTY: Readonly<Record<string, (value: never) => object>> = {
 };
 
 /** Unlike `instanceof`, this also recognises values from another realm. */
-const typeOf = (value: object): string =>
+export const typeOf = (value: object): string =>
   Object.getPrototypeOf(value) === Object.prototype ? "Object" : Object.prototype.toString.call(value).slice(8, -1);
 
 export function isContainer(value: unknown): value is object {
@@ -39,15 +39,11 @@ export function contentsOf(value: object): readonly unknown[] {
   return contents;
 }
 
-/** Replaces the contents in place. A frozen object stays as it is. */
-export function fill(value: object, contents: readonly unknown[]): void {
-  if (Object.isFrozen(value)) return;
+/** Gives an empty container its contents. */
+function fill(value: object, contents: readonly unknown[]): void {
   const type = typeOf(value);
   if (type === "Date") return void (value as Date).setTime(contents[0] as number);
-  if (type === "Array" || type === "Uint8Array")
-    return void Object.assign(value, contents, type === "Array" && { length: contents.length });
-  if (type === "Object") for (const key of Object.keys(value)) Reflect.deleteProperty(value, key);
-  else (value as Set<unknown>).clear();
+  if (type === "Array") return void Object.assign(value, contents, { length: contents.length });
   for (let index = 0; index < contents.length; index += type === "Set" ? 1 : 2) {
     const [key, part] = [contents[index], contents[index + 1]];
     if (type === "Set") (value as Set<unknown>).add(key);

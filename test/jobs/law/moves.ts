@@ -1,4 +1,5 @@
 // The law: a handler sees the same values and errors, and has the same effects, wherever its job changes its worker.
+// Only a replay that lacks a step's change to the data may end otherwise, by failing before any further effect.
 import { PermanentError, RetryAfter } from "../../../src/jobs/client/failures.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import { Random } from "../../../src/simulator/world/random.ts";
@@ -127,13 +128,15 @@ export async function run(program, machine, movesAt: (point: number) => boolean)
   };
   const work = () => jobs.work("q", handler, { onError() {} });
   let worker = work();
+  let lacksChange = false;
   const ended = async () => {
     await jobs.add("q", { list: [] }, { id: "j", attempts: 4 });
     // A handler that rethrows a recorded RetryAfter is postponed for ever.
     await Promise.race([jobs.result("q", "j").catch(() => {}), world.sleep(MAX_MS)]);
-    const { state, result } = (await jobs.get("q", "j"))!;
+    const { state, result, error } = (await jobs.get("q", "j"))!;
+    lacksChange = error?.includes("this replay lacks the change") === true;
     return ["done", "failed"].includes(state) ? { state, result } : undefined;
   };
   const { value } = await world.finish(ended(), engine);
-  return { outcome: { end: value, effects }, versions, points: reached.size };
+  return { outcome: { end: value, effects }, lacksChange, versions, points: reached.size };
 }

@@ -12,6 +12,7 @@ const ROWS = "src/jobs/machine/state/rows.ts";
 const REPLAY = "src/jobs/client/steps/replay.ts";
 const REHEARSAL = "src/jobs/client/steps/rehearsal.ts";
 const ENDINGS = "src/jobs/client/steps/endings.ts";
+const CHANGE_CHECK = "src/jobs/client/steps/changes/change-check.ts";
 const ATTEMPT = "src/jobs/client/attempt.ts";
 const ERRORS = "src/jobs/client/steps/stored-errors.ts";
 const FAILURES = "src/jobs/client/failures.ts";
@@ -199,7 +200,33 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
   ],
   endings: [
     ["a step without await fails in silence", ENDINGS, "failure === undefined", "true", "fails the attempt"],
-    ["a step's change to the data stays", TRIES, "this.#data.ended(one); const owner", "false; const owner", "a Map"],
+    ["a hung step holds its job", ENDINGS, "return call.promise.isUsed &&", "return false &&", "five minutes, and"],
+  ],
+  changes: [
+    [
+      "a step's change is not noted",
+      TRIES,
+      "if (mayBeFinal) owner.changes.notes.finished(name);",
+      ";",
+      "lacks a step's",
+    ],
+    ["a stale field can be read", CHANGE_CHECK, 'missing.use = "refused";', ";", "reads it"],
+    ["a stale field is returned", RUN, "check?.hasRefusedFields", "false", "returns it"],
+    [
+      "a step that runs again is held to its change",
+      CHANGE_CHECK,
+      "if (this.#mayStillCome(missing)) continue;",
+      "",
+      "its argument",
+    ],
+    [
+      "a reaction to a forgotten error is expected",
+      CHANGE_CHECK,
+      "isForgotten(note.after)",
+      "false",
+      "may note an error",
+    ],
+    ["a rehearsal gets the changed data", REHEARSAL, "copyOf(data)", "attempt.job.data", "rehearsal"],
   ],
   stragglers: [["a straggler frees its key", ATTEMPT, "this.taken.key !== undefined ||", "", "of a key"]],
   "step-errors": [
@@ -243,7 +270,7 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["a replay repeats its progress", CALLS, "!this.#run.isReplaying", "true", "progress"],
     ["attempts never renew", COMMAND, "job.attempt === 1", "true", "renew when"],
     ["any step renews attempts", COMMAND, "!historyOf(journal, step).renews", "false", "renews none"],
-    ["a replayed error has no status", ERRORS, "depth === 0 && plainFieldsOf", "false && plainFieldsOf", "top-level"],
+    ["a replayed error has no status", ERRORS, "isOutermost && plainFieldsOf", "false && plainFieldsOf", "top-level"],
     ["a stuck attempt says nothing", THROWN, "stuck.length > 0", "false", "only replays"],
     ["failedSteps does nothing", SUSPENSION, "failedSteps ? failedStepsOf", "false ? failedStepsOf", "only replays"],
     ["a sleeping job gets the new version", CALLS, "this.#run.hasPassed(name)", "false", "a version"],

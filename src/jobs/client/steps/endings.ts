@@ -3,7 +3,6 @@
  * @module
  */
 import type { Scope } from "../../../client/scopes.ts";
-import { TIMEOUTS } from "../timeouts.ts";
 import { type Call, hasLost, isNested } from "./delivery.ts";
 import { WatchedPromise } from "./races.ts";
 import type { Try } from "./step-tries.ts";
@@ -18,13 +17,9 @@ interface Ending {
 interface Failure {
   readonly call: Call;
   readonly error: unknown;
-  readonly hasChangedData: boolean;
 }
 
-/** The error of a race's loser does not matter, but the data that the handler has read meanwhile does. */
-function isUnseen({ call: { promise }, hasChangedData }: Failure): boolean {
-  return !promise.isUsed || (hasChangedData && WatchedPromise.mayHaveLost(promise));
-}
+const isUnseen = ({ call }: Failure): boolean => !call.promise.isUsed;
 
 export class Endings {
   readonly #pending: ReadonlyMap<string, Call>;
@@ -42,9 +37,12 @@ export class Endings {
     return this.#waiting.length > 0;
   }
 
-  /** Whether an ending waits only for steps that have lost a race, which get a bounded time. */
-  get awaitsLosers(): boolean {
-    return this.#waiting.some(({ scopes }) => this.#obstacleTo(scopes) === "losers");
+  /**
+   * Whether an ending waits for a try that the handler has got past, as when its own timer has won. Such a try may never
+   * end. One whose promise is unused was only started without `await`.
+   */
+  hasPassed({ call, scope }: Try): boolean {
+    return call.promise.isUsed && !isNested(call) && this.#waiting.some(({ scopes }) => !scopes.includes(scope));
   }
 
   /** See `Run.finish`. */
@@ -58,13 +56,13 @@ export class Endings {
   }
 
   /** Call when the handler has had every record. Returns whether an ending has settled. */
-  settle(idleMs: number): boolean {
+  settle(waitsForLosers: boolean): boolean {
     const waiting = this.#waiting;
     if (waiting.length === 0) return false;
     const failure = this.#unseen.find(isUnseen);
     this.#waiting = waiting.filter(({ scopes, resolve, reject }) => {
       const obstacle = this.#obstacleTo(scopes);
-      if (obstacle === "steps" || (obstacle === "losers" && idleMs < TIMEOUTS.stragglerMs)) return true;
+      if (obstacle === "steps" || (obstacle === "losers" && waitsForLosers)) return true;
       if (failure === undefined) resolve();
       else reject(failure.error);
       return false;

@@ -20,6 +20,15 @@ export const HAS_THROWN = "has thrown";
 /** `job.version` is recorded as a nested step. The prefix leaves its name free for another. */
 export const VERSION_PREFIX = "version of ";
 
+/**
+ * A worker's note of changes to a handler's data is a nested step too. It shares the prefix of versions, because the
+ * released machines already leave those out of a saga's steps.
+ */
+export const CHANGES_PREFIX: string = `${VERSION_PREFIX}\0changes `;
+
+export const isChangeNote = ({ name, isNested }: JournalRecord): boolean =>
+  isNested === true && name.startsWith(CHANGES_PREFIX);
+
 /** The value of the note that a forgotten step leaves behind. */
 export interface History {
   readonly errors: readonly string[];

@@ -11,7 +11,7 @@ import { defined, isFinished, isUndoing, type Job } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { FAULT_TEXTS, type JournalRecord } from "../workers/reports.ts";
 import { Journal } from "./journal.ts";
-import { callOf, type History } from "./notes.ts";
+import { callOf, type History, isChangeNote } from "./notes.ts";
 import { nextUndo } from "./undos.ts";
 
 const MAX_TIMELINE_BYTES = 24 * 1024;
@@ -25,8 +25,9 @@ export function journalInfoOf(tables: Tables, job: Job): Partial<JobInfo> | unde
   const journal = new Journal(tables, job);
   const steps = earlier.map(({ name, at }) => ({ name, at }));
   for (let index = Math.max(0, journal.length - 2 * SHOWN_STEPS); index < journal.length; index++) {
-    const { name, kind, state, at } = journal.head(index);
-    if (kind === "undo" || kind === "history") continue;
+    const record = journal.head(index);
+    const { name, kind, state, at } = record;
+    if (kind === "undo" || kind === "history" || isChangeNote(record)) continue;
     if (kind === "sleep" ? state === "open" : state === "done" || state === "timedOut") steps.push({ name, at });
   }
   const isSuspended = job.state === "delayed" && suspension?.token !== undefined;
@@ -73,6 +74,7 @@ function entriesOf(tables: Tables, job: Job): TimelineEntry[] {
   const endDates = journal.endDates();
   for (let index = 0; index < journal.length; index++) {
     const record = { ...journal.preview(index), ...defined({ until: endDates.get(index) }) };
+    if (isChangeNote(record)) continue;
     const { kind, state, at } = record;
     const name = callOf(record);
     const entry = entries.get(name);

@@ -1,0 +1,54 @@
+/**
+ * Tells the parts that deal with changes to a handler's data what its calls do.
+ * @module
+ */
+import { isChangeNote } from "../../../machine/journal/notes.ts";
+import type { JournalRecord } from "../../../machine/workers/reports.ts";
+import type { AttemptControl } from "../../attempt-control.ts";
+import type { Replay } from "../replay.ts";
+import { ChangeCheck } from "./change-check.ts";
+import { ChangeNotes } from "./change-notes.ts";
+import { WatchedData } from "./watched-data.ts";
+
+export class DataChanges {
+  readonly notes: ChangeNotes;
+  /** Only a run whose journal has notes has one. */
+  check: ChangeCheck | undefined;
+  readonly #data: WatchedData = new WatchedData();
+  readonly #replay: Replay;
+  /** Until the handler's first call. */
+  #job: AttemptControl["job"] | undefined;
+
+  constructor(attempt: AttemptControl, replay: Replay) {
+    this.notes = new ChangeNotes(this.#data, attempt);
+    this.#replay = replay;
+    this.#job = attempt.job;
+  }
+
+  /** Call for each record of the earlier runs, once the replay has it. */
+  inherit(record: JournalRecord): void {
+    if (isChangeNote(record)) {
+      this.check ??= new ChangeCheck(this.#data, this.#replay);
+      this.notes.inherit(record.value);
+    }
+    this.check?.inherit(record, this.#replay.length - 1);
+  }
+
+  asked(call: string, isStep: boolean): void {
+    if (this.#job !== undefined) {
+      this.#data.addJob(this.#job);
+      this.check?.begin(this.#job);
+      this.#job = undefined;
+    }
+    this.check?.asked(call, isStep);
+  }
+
+  /** Call before the handler gets the end of a call. A nested step's value goes only to the step around it. */
+  settled(call: string, value: unknown, isNested: boolean): void {
+    if (!isNested) this.notes.settling(call);
+    this.check?.settling(call);
+    if (isNested) return;
+    this.check?.received(call, value);
+    this.#data.addResult(call, value);
+  }
+}
