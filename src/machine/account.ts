@@ -14,7 +14,7 @@ export interface Account<State> {
   readonly bytes: (state: State) => number;
   /** How `bytes` divides. Execution depends on `droppableBytes`, so a change to it needs a new machine version. */
   readonly count?: (state: State) => Partial<Omit<Counted, "bytes">>;
-  /** One queue's part of `backlogBytes` and `failedBytes`. */
+  /** One queue's part of `wholeBacklogOf`. */
   readonly backlogOf?: (state: State, queue: string) => number;
   /** One queue's part of `idBytes`, without `failedBytes`. */
   readonly idBytesOf?: (state: State, queue: string) => number;

@@ -73,7 +73,10 @@ export function freeForAddedJobs(
 
 /** Jobs are counted and need no measurement, and waiting for one would hold up the handlers that share the session. */
 export function isRefusedAtOnce(kind: Kind, { counted, bytes }: Usage): boolean {
-  return kind === "firstRecord" || (kind === "jobs" && 2 * (counted.backlogBytes + counted.idBytes) > bytes);
+  return (
+    kind === "firstRecord" ||
+    (kind === "jobs" && 2 * (counted.backlogBytes + counted.idBytes + counted.rateBytes) > bytes)
+  );
 }
 
 /**

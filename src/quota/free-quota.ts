@@ -6,7 +6,7 @@
 import type { Reserve } from "../protocol/access.ts";
 import { RESERVES, SHORTAGE } from "../protocol/heap-shares.ts";
 import type { Gauge } from "../protocol/machine.ts";
-import type { Counted } from "../protocol/machine-memory.ts";
+import { type Counted, wholeBacklogOf } from "../protocol/machine-memory.ts";
 
 /** Long values get this much of the budget outside the heap. Watches and snapshots keep the overwritten ones alive. */
 export const LONG_VALUES_SHARE: number = 3 / 4;
@@ -35,7 +35,11 @@ export function usageOf(
   const bytes = counted.bytes + measured.bytes;
   const valueWeight = Math.min(1, outsideWeight / LONG_VALUES_SHARE);
   const charge = bytes - (1 - outsideWeight) * counted.outsideBytes - (1 - valueWeight) * counted.valueBytes;
-  const jobWeight = weightOf(counted.backlogBytes + counted.idBytes, counted.outsideBytes, outsideWeight);
+  const jobWeight = weightOf(
+    counted.backlogBytes + counted.idBytes + counted.rateBytes,
+    counted.outsideBytes,
+    outsideWeight,
+  );
   return { quota, bytes, lockBytes: counted.lockBytes + measured.lockBytes, charge, outsideWeight, jobWeight, counted };
 }
 
@@ -48,16 +52,16 @@ function weightOf(bytes: number, outsideBytes: number, outsideWeight: number): n
  * that have one, for which the caller gives `ownIdBytes`.
  */
 export function freeForJobs(usage: Usage, ownBacklogBytes: number, ownIdBytes?: number): number {
-  const { backlogBytes, idBytes, failedBytes } = usage.counted;
+  const { idBytes, failedBytes } = usage.counted;
   const ids = ownIdBytes === undefined ? 0 : idBytes - failedBytes + ownIdBytes;
-  const bytes = (backlogBytes + failedBytes + ownBacklogBytes + ids) / 2;
+  const bytes = (wholeBacklogOf(usage.counted) + ownBacklogBytes + ids) / 2;
   return freeForWrites(usage) - Math.ceil((bytes * usage.jobWeight) / SHORTAGE.backlogPerFree);
 }
 
 /** The free quota of a queue that had the whole backlog. No queue has less. */
 export function leastFreeForJobs(usage: Usage, keepsIds: boolean): number {
-  const { backlogBytes, idBytes, failedBytes } = usage.counted;
-  return freeForJobs(usage, backlogBytes + failedBytes, keepsIds ? idBytes - failedBytes : undefined);
+  const { idBytes, failedBytes } = usage.counted;
+  return freeForJobs(usage, wholeBacklogOf(usage.counted), keepsIds ? idBytes - failedBytes : undefined);
 }
 
 export function freeForWrites({ quota, charge }: Usage): number {
@@ -105,7 +109,7 @@ export function quotaGauges(usage: Usage, longestBacklogBytes: number, mostIdByt
     (free / jobWeight) * (SHORTAGE.backlogPerFree / (SHORTAGE.backlogPerFree + 1));
   const freeJobBytes = asJobs(freeForJobs(usage, longestBacklogBytes));
   const gauges = [
-    ...(work || backlogBytes > 0 ? within("backlog_bytes", backlogBytes + failedBytes, freeJobBytes) : []),
+    ...(work || backlogBytes > 0 ? within("backlog_bytes", wholeBacklogOf(usage.counted), freeJobBytes) : []),
     { name: "state_bytes", value: bytes, limit: charge === bytes ? quota : Math.round((quota * bytes) / charge) },
   ];
   if (work !== undefined) {
@@ -130,5 +134,5 @@ export function quotaGauges(usage: Usage, longestBacklogBytes: number, mostIdByt
 
 /** Whether the ids of finished jobs, rather than unfinished or failed jobs, are what keeps out a job with an id. */
 export function areIdsLarger({ counted }: Usage): boolean {
-  return counted.idBytes - counted.failedBytes > counted.backlogBytes + counted.failedBytes;
+  return counted.idBytes - counted.failedBytes > wholeBacklogOf(counted);
 }

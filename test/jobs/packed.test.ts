@@ -90,9 +90,13 @@ test("a backlog that comes due during a snapshot is held once, and is still dela
 test("workers cannot unpack the whole backlog of a full state, and other queues still run", () => {
   const replica = new Replica();
   for (const queue of "qqqqqr") replica.run("addMany", { queue, jobs: Array(1000).fill({}) });
-  replica.state.shortage = { freeBytes: 0, reserveBytes: 1e6, shareBytes: 5e5, maxBegunBytes: 1e6 };
-  for (let worker = 1; worker <= 6; worker++) replica.work("1.1", 1024, [], { worker });
-  assert.is(replica.ask("counts", "q").running, 4096);
+  const runningWith = (reserveBytes: number) => {
+    replica.state.shortage = { freeBytes: 0, reserveBytes, shareBytes: 5e5, maxBegunBytes: 1e6 };
+    for (let worker = 1; worker <= 6; worker++) replica.work("1.1", 1024, [], { worker });
+    return replica.ask("counts", "q").running;
+  };
+  assert.is(runningWith(1_200_000), 1000, "they fit into the reserve");
+  assert.is(runningWith(1e8), 4096);
   assert.is(replica.work("1.2", 1024, [], { queue: "r" }).jobs.length, 1);
 });
 

@@ -103,6 +103,42 @@ for (const end of ["awaits them", "returns", "commits"])
     await until("all children run", async () => (await jobs.counts("c")).done === 12, 60_000);
   });
 
+test("a full backlog that fails leaves keys their share, and its retry finishes every job", async () => {
+  const { jobs, store, ended } = await start(QUOTA / 4);
+  const batch = times(50, (user) => ({ data: { user }, attempts: 1 }));
+  let accepted = 0;
+  while ((await codeOf(jobs.addMany("q", batch))) !== "QuotaExceeded") accepted += batch.length;
+  let isDown = true;
+  const handler = () => (isDown ? Promise.reject(new Error(TEXT)) : store.put({ key: "last", value: "v" }));
+  jobs.work("q", handler, { concurrency: 50, onError() {} });
+  assert.is((await ended(accepted)).failed, accepted);
+  isDown = false;
+  assert.is(await jobs.retryAll("q", "failed"), accepted);
+  await until(
+    "all jobs have run again",
+    async () => {
+      const { waiting, running } = await jobs.counts("q");
+      return waiting + running === 0;
+    },
+    60_000,
+  );
+  assert.is((await jobs.counts("q")).failed, 0);
+});
+
+test("the rows of a groupRate keep out new jobs, and leave keys their share", async () => {
+  const { jobs, store } = await start(QUOTA / 4);
+  await jobs.configure("q", { groupRate: { limit: 5, perMs: 86_400_000 } });
+  jobs.work("q", () => {}, { concurrency: 10 });
+  let refusal: Error | undefined;
+  for (let n = 0; refusal === undefined; n++)
+    await jobs.add("q", 0, { group: `user/${n}` }).then(
+      ({ id }) => jobs.result("q", id),
+      (error) => (refusal = error),
+    );
+  assert.match(refusal.message, "groupRate");
+  for (let n = 0; n < 50; n++) await store.put({ key: `${n}`, value: "x".repeat(100) });
+});
+
 test("a backlog whose steps take six times the quota finishes, and no step runs twice", async () => {
   const { jobs, add, ended } = await start();
   await add(200);

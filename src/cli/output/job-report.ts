@@ -25,7 +25,10 @@ export function jobReport(job: JobInfo, now: number): string[] {
     ["Added", dateOf(job.addedAt)],
     [isFinished(state) ? "Ended" : state === "running" ? "Started" : "Due", at < MAX_DATE ? dateOf(at) : undefined],
     ["Finished steps", job.finishedSteps?.toString()],
-    ["Data", job.isDropped ? "(dropped to make room)" : previewOf(job.data, MAX_VALUE_LENGTH)],
+    [
+      "Data",
+      job.isDropped && job.data === undefined ? "(dropped to make room)" : previewOf(job.data, MAX_VALUE_LENGTH),
+    ],
     ["Progress", previewOf(job.progress, MAX_VALUE_LENGTH)],
     ["Result", previewOf(job.result, MAX_VALUE_LENGTH)],
     ...failures.map((one) => ["Failure", `attempt ${one.attempt} at ${dateOf(one.at)}: ${one.error}`]),

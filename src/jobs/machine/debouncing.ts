@@ -8,6 +8,7 @@ import { Journal } from "./journal/journal.ts";
 import { cancel, stateAt } from "./lifecycle.ts";
 import { DEBOUNCE_CAP_FACTOR } from "./limits.ts";
 import { withoutDiagnostics } from "./quota/costs.ts";
+import { prepaid } from "./quota/prepaid.ts";
 import type { Encoded } from "./state/encoded.ts";
 import { hasBegun, isFinished, isUndoing, type Job, keyOf, withExtras } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
@@ -37,7 +38,8 @@ export function mergeData(execution: Execution, input: AddInput, data: Encoded, 
   if (job === undefined) return undefined;
   const at = Math.min(dueAt, job.extras.debounceUntil as number);
   const state = job.state === "blocked" ? "blocked" : stateAt(at, date);
-  return tables.writeJob({ ...job, data, at, state, extras: withExtras(job.extras, { buffers, trace }) }).id;
+  const merged: Job = { ...job, data, at, state, extras: withExtras(job.extras, { buffers, trace }) };
+  return tables.writeJob(execution.rules.prepaysJobs ? prepaid(merged) : merged).id;
 }
 
 /** For a job that is suspended or begins a backoff. Data that came during its attempt must not wait for a retry. */

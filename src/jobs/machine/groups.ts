@@ -6,6 +6,7 @@
 import type { GroupRef } from "./control-calls.ts";
 import type { Execution } from "./execution.ts";
 import { SETTLED_PER_ENTRY } from "./limits.ts";
+import { mayRatesGrow } from "./quota/thresholds.ts";
 import { checkQueueLimit } from "./refusals.ts";
 import { type GroupState, type Job, jobKey } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
@@ -25,11 +26,15 @@ export function setGroupPaused(execution: Execution, ref: GroupRef, isPaused: bo
   return true;
 }
 
+export function hasGroupRate({ queues }: Tables, queue: string): boolean {
+  return Boolean(queues.get(queue)?.settings?.limits.groupRate);
+}
+
 export function countGroupStart(execution: Execution, { queue, extras: { group } }: Job): void {
   const { tables, date } = execution;
-  if (group === undefined || !tables.queues.get(queue)!.settings?.limits.groupRate) return;
+  if (group === undefined || !hasGroupRate(tables, queue)) return;
   const window = windowOf(tables, queue, tables.group({ queue, group })?.starts ?? []);
-  updateGroup(execution, { queue, group }, { starts: withStarts(window, date, 1).starts });
+  updateGroup(execution, { queue, group }, { starts: withStarts(window, date, 1, mayRatesGrow(tables, queue)).starts });
 }
 
 /** Also applies the queue's present `groupRate`, and forgets the starts that have left its window. */

@@ -31,6 +31,7 @@ export const SHORT_ERROR_LENGTH = 100;
 /** Short enough to outlast `drop`. */
 export const OUT_OF_QUOTA =
   "JobOutOfRoom: begun jobs have used up the quota and its reserve; store less in steps, or add memory";
+export const ERROR_DROPPED = "the error was dropped to free memory";
 export const MAX_PRIORITY = 1_000_000_000;
 /** The longest delay that a runtime's timer takes. */
 export const MAX_TIME_LIMIT_MS: number = 2 ** 31 - 1;

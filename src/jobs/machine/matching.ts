@@ -9,7 +9,7 @@ import type { Execution } from "./execution.ts";
 import { bulkRetryTest, cancel, retry } from "./lifecycle.ts";
 import { MAX_MATCHED_JOBS, MAX_SEARCHED_JOBS } from "./limits.ts";
 import { positionOf } from "./state/queue.ts";
-import { isFinished, isUndoing, type Job, type Position } from "./state/rows.ts";
+import { isDropped, isFinished, isUndoing, type Job, type Position } from "./state/rows.ts";
 import type { JobStore } from "./store/job-store.ts";
 import { GROUP, KEY } from "./store/packing.ts";
 import type { Handle } from "./store/records.ts";
@@ -34,7 +34,7 @@ export function matches(store: JobStore, handle: Handle, state: JobState, { grou
 
 export function retryMatching(execution: Execution, input: MatchingInput): MatchingReply {
   const isRetried = bulkRetryTest(execution);
-  return changeMatching(execution, input, (job) => job.data !== undefined && isRetried(job) && retry(execution, job));
+  return changeMatching(execution, input, (job) => !isDropped(job) && isRetried(job) && retry(execution, job));
 }
 
 export function cancelMatching(execution: Execution, input: MatchingInput): MatchingReply {

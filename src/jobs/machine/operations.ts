@@ -9,7 +9,7 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import { Additions } from "./adding.ts";
 import type { AddInput } from "./calls.ts";
 import { execute } from "./entry.ts";
-import { maxBacklogOfTicks } from "./quota/thresholds.ts";
+import { backlogOfMachines, maxBacklogOfTicks } from "./quota/thresholds.ts";
 import { checkResult } from "./refusals.ts";
 import type { JobsRules } from "./rules.ts";
 import type { Completion } from "./schemas.ts";
@@ -33,7 +33,7 @@ export function operationsOf(tables: Tables, rules: JobsRules): Operations["view
       return (ctx) => execute(tables, ctx, rules, (execution) => completeAttempt(execution, job, outcome));
     },
     maxBacklogBytes: () => (rules.heedsShortages ? maxBacklogOfTicks(tables) : undefined),
-    backlogBytes: (queue) => tables.queues.get(queue)?.backlogBytes ?? 0,
+    backlogBytes: (queue) => backlogOfMachines(tables, queue),
   };
 }
 

@@ -43,7 +43,7 @@ import { decode } from "./state/encoded.ts";
 import { firstOf } from "./state/indexes.ts";
 import { type JobQueue, positionOf } from "./state/queue.ts";
 import { finishedRecently } from "./state/recent.ts";
-import { byState, defined, type Job, type Schedule, sizeOf } from "./state/rows.ts";
+import { byState, defined, isDropped, type Job, type Schedule, sizeOf } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
 
 /** An upper bound on the encoded size of a queue, or of a schedule without its data. */
@@ -81,7 +81,7 @@ function infoOf(tables: Tables, job: Job): JobInfo {
   return {
     ...{ queue, id, state, data, key, attempt, attempts, addedAt, at, slot, result, error },
     ...defined({ priority, group, timeLimitMs, debounceId, progress, failures, steps, awaits, buffers, resultBuffers }),
-    ...(job.data === undefined && { isDropped: true, ...defined({ finishedSteps: extras.finishedSteps }) }),
+    ...(isDropped(job) && { isDropped: true, ...defined({ finishedSteps: extras.finishedSteps }) }),
     ...explanationOf(tables, job),
   };
 }

@@ -18,7 +18,8 @@ import {
   SHOWN_ERROR_LENGTH,
   UNDO_ATTEMPTS_AT_QUOTA,
 } from "./limits.ts";
-import { decode, encode } from "./state/encoded.ts";
+import { fittedError } from "./quota/texts.ts";
+import { cut } from "./state/encoded.ts";
 import { hasUndosLeft, type Job, type Undoing, withExtras } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
 import { FAULT_TEXTS, type JournalRecord } from "./workers/reports.ts";
@@ -26,9 +27,6 @@ import { FAULT_TEXTS, type JournalRecord } from "./workers/reports.ts";
 /** The names of the calls that were not undone leave the rest of the job's error to its cause. */
 const MAX_NAMES_LENGTH = 550;
 const SHORT_NAMES_LENGTH = 56;
-
-/** A slice would keep the whole text alive, so it is copied. */
-const cut = (text: string, length: number): string => decode(encode(text.slice(0, length))) as string;
 
 export function withUndoing(job: Job, changes: Partial<Undoing>): Job {
   return { ...job, extras: { ...job.extras, undoing: { ...job.extras.undoing!, ...changes } } };
@@ -48,7 +46,7 @@ export function afterFailedTry(
   const attempts =
     next?.type === "crowded" && rules.endsSagasAtQuota ? Math.min(planned, UNDO_ATTEMPTS_AT_QUOTA) : planned;
   const { count = 0, since = date } = job.extras.undoing!.tries ?? {};
-  const error = cut(outcome.error ?? "it asked to be tried later", SHOWN_ERROR_LENGTH);
+  const error = fittedError(tables, cut(outcome.error ?? "it asked to be tried later", SHOWN_ERROR_LENGTH));
   if (count + 1 < attempts && next?.type !== "fail") {
     const ms = next?.type === "retry" ? Math.ceil(next.ms) : backoffOf({ backoffMs, attempt: count + 1 });
     return withUndoing({ ...job, at: date + ms }, { tries: { count: count + 1, since, error } });
@@ -199,6 +197,7 @@ export function restarted({ tables }: Execution, job: Job): Job {
   if (job.extras.undoing?.hasUndone !== true) return { ...job, extras: withExtras(job.extras, { undoing: undefined }) };
   const records = {
     journal: undefined,
+    journalCharge: undefined,
     waits: undefined,
     steps: undefined,
     messages: undefined,

@@ -81,6 +81,22 @@ const SESSION_MAYBE_FULL: Refusal = {
   text: "the session may be near the machine's limit for one client, so its earlier commands must finish first",
 };
 
+/** Names what keeps new jobs out, and what to do about it. */
+function fullBacklogTexts(usage: Usage, keepsIds: boolean): [subject: string, advice: string] {
+  const { backlogBytes, failedBytes, rateBytes } = usage.counted;
+  if (keepsIds && areIdsLarger(usage)) return ["the ids of finished jobs have reached their", ID_ADVICE];
+  if (rateBytes > Math.max(backlogBytes, failedBytes))
+    return [
+      "the groups whose starts count towards a groupRate have reached their",
+      "use fewer groups or a shorter perMs",
+    ];
+  if (failedBytes <= backlogBytes) return ["the backlog of jobs has reached its", "run or cancel jobs"];
+  return [
+    "failed jobs have reached their",
+    `run them again with jobs.retryAll(queue, "failed"), or delete them with jobs.prune(queue, "failed") and, for later failures, ${ID_ADVICE}`,
+  ];
+}
+
 export class MemoryLimits {
   readonly #node: Dependencies;
   /** The commands that are appended and not yet executed. */
@@ -250,13 +266,10 @@ export class MemoryLimits {
     const isAutomatic = usage !== undefined && usage.outsideWeight < 1;
     const quota = isAutomatic ? "quota" : `quota of ${meter.quota(config.view)} bytes`;
     let cause = `${STATE_IS_FULL} ${quota}${reserve ? ` and the ${reserve === "work" ? "jobs" : "locks"}' reserve` : ""}: ${largest}; delete data`;
-    if (addsTo !== undefined && usage !== undefined && freeForWrites(usage) > 0)
-      cause =
-        keepsIds && areIdsLarger(usage)
-          ? `the ids of finished jobs have reached their part of the ${quota}: ${largest}; ${ID_ADVICE}`
-          : usage.counted.failedBytes > usage.counted.backlogBytes
-            ? `failed jobs have reached their part of the ${quota}: ${largest}; run them again with jobs.retryAll(queue, "failed"), or delete them with jobs.prune(queue, "failed") and, for later failures, ${ID_ADVICE}`
-            : `the backlog of jobs has reached its part of the ${quota}: ${largest}; run or cancel jobs`;
+    if (addsTo !== undefined && usage !== undefined && freeForWrites(usage) > 0) {
+      const [subject, advice] = fullBacklogTexts(usage, keepsIds === true);
+      cause = `${subject} part of the ${quota}: ${largest}; ${advice}`;
+    }
     const text = `${cause}, or raise ${isAutomatic ? "the memory" : "maxStateBytes (--max-state-bytes)"} and the heap limit on every node`;
     return { code: "QUOTA_EXCEEDED", text };
   }

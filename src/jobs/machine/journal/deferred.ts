@@ -1,10 +1,11 @@
 /**
- * The work on journals that can outlast an entry: passing a cancel or a retry on to children, and freeing records.
+ * The work that can outlast an entry: passing a cancel or a retry on to children, freeing records, and a migration.
  * @module
  */
 
 import { firstEntry } from "../../../util/versioned-map.ts";
 import type { Execution } from "../execution.ts";
+import { markOldFailures } from "../legacy/old-failures.ts";
 import { cancel, retry } from "../lifecycle.ts";
 import { ENTRY_BUDGET, JOB_WRITE_COST } from "../limits.ts";
 import { type Cascade, isFinished, isUndoing, type JournalRef } from "../state/rows.ts";
@@ -19,6 +20,7 @@ export function continueDeferredWork(execution: Execution): void {
   const { tables } = execution;
   while (tables.cascades.size > 0 && execution.budget > 0) advance(execution, ...firstEntry(tables.cascades)!);
   freeJournals(tables);
+  if (tables.oldFailures !== undefined) markOldFailures(execution, tables.oldFailures);
 }
 
 /** Visits one record. The parent's row may be gone by now, but its journal stays until the cascade has ended. */

@@ -3,6 +3,7 @@
  * @module
  */
 
+import { utf8Length } from "../../../protocol/codec/bytes.ts";
 import type { JobRef } from "../calls.ts";
 import type { Execution } from "../execution.ts";
 import {
@@ -16,9 +17,11 @@ import {
   RECHECK_MS,
   RESERVED_RESULT_BYTES,
 } from "../limits.ts";
+import { withValuePaid } from "../quota/prepaid.ts";
+import { stockErrorFor } from "../quota/texts.ts";
 import { hasQuotaForUndoable, isOutOfQuota, resumeAt } from "../quota/thresholds.ts";
 import { decode, lengthOf } from "../state/encoded.ts";
-import { defined, holderOf, isFinished, isUndoing, type Job, withExtras } from "../state/rows.ts";
+import { defined, holderOf, isDropped, isFinished, isUndoing, type Job, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import type { JournalRecord, Suspend } from "../workers/reports.ts";
 import { wake, wakeForJobs } from "../workers/waking.ts";
@@ -148,7 +151,7 @@ export function childOf(
   { name, child }: Pick<JournalRecord, "name" | "child">,
 ): Job | undefined {
   const row = child && tables.job(child.queue, child.id);
-  const link = row?.extras.parent;
+  const link = row === undefined || isDropped(row) ? undefined : row.extras.parent;
   return link?.queue === parent.queue && link.id === parent.id && link.name === name ? row : undefined;
 }
 
@@ -196,10 +199,13 @@ export function endChild(execution: Execution, link: ParentLink, ref: JobRef, ch
     (hasUndo
       ? !hasQuotaForUndoable(tables, parent.queue, bytes)
       : bytes > smallBytes && isOutOfQuota(tables, parent.queue));
-  const ending = endingOf(isTooLarge ? { ...child, error: OUT_OF_QUOTA } : child, date);
+  const ending = endingOf(
+    child && { ...child, error: isTooLarge ? OUT_OF_QUOTA : errorForParent(tables, parent, child) },
+    date,
+  );
   journal.end(open, ending.fault === undefined ? ending : { ...ending, child: open.child });
   if (hasUndo) endCall(journal, link.name, date, child);
-  let { extras } = parent;
+  let { extras } = withValuePaid(parent, (isTooLarge ? 0 : bytes) + utf8Length(ending.error ?? ""));
   // The handler has never seen this failure, so retrying the parent retries the child.
   if ((isFinished(parent.state) || isUndoing(parent)) && child?.state !== "done") {
     const index = journal.indexOf(link.name)!;
@@ -219,6 +225,10 @@ export function endChild(execution: Execution, link: ParentLink, ref: JobRef, ch
 function wakeDelayOf({ waits }: Journal, ageMs: number): number {
   if (waits.children < FAN_OUT || waits.endedChildren <= PROMPT_CHILDREN) return 0;
   return Math.min(MAX_FAN_OUT_DELAY_MS, Math.max(MIN_FAN_OUT_DELAY_MS, Math.ceil(ageMs / 4)));
+}
+
+function errorForParent(tables: Tables, parent: Job, { error }: Job): string | undefined {
+  return tables.rules.prepaysJobs && isOutOfQuota(tables, parent.queue) ? stockErrorFor(error) : error;
 }
 
 function endingOf(child: Job | undefined, at: number): Omit<JournalRecord, "name" | "kind"> {

@@ -5,11 +5,13 @@
 import type { JobsRules, JobsVersion } from "../rules.ts";
 import { restoration, snapshotOf } from "../state/snapshot.ts";
 import type { Tables } from "../state/tables.ts";
+import { findOldFailures } from "./old-failures.ts";
 
 /** The only version that can corrupt its indexes. */
 const CORRUPTING_VERSION: JobsVersion = 3;
 
 export function migrate(old: Tables, rules: JobsRules): Tables {
+  if (rules.prepaysJobs && !old.rules.prepaysJobs) old.oldFailures = findOldFailures(old);
   if (rules.version !== CORRUPTING_VERSION + 1) return old.migrate(rules);
   // Intact indexes equal rebuilt ones already, so a full node need not pause for them.
   const tables = (old.hasCorruptIndexes ? rebuilt(old) : old).migrate(rules);

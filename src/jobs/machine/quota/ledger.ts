@@ -4,11 +4,12 @@
  * @module
  */
 
+import type { GroupRef } from "../control-calls.ts";
 import type { JobsRules } from "../rules.ts";
-import { isRetained, type Job, type Position } from "../state/rows.ts";
+import { type GroupState, isDropped, isRetained, type Job, type Position } from "../state/rows.ts";
 import { JobIndex, type JobStore } from "../store/job-store.ts";
 import type { Handle } from "../store/records.ts";
-import { type CostModel, hasGeneratedId } from "./costs.ts";
+import { type Charge, type CostModel, groupStateMemory, hasGeneratedId } from "./costs.ts";
 
 /** The account of one queue, or of all. */
 export class Balance {
@@ -21,11 +22,22 @@ export class Balance {
   failedBytes = 0;
   /** What stays of finished jobs, with `failedBytes`. */
   idBytes = 0;
+  /** The rows of the groups whose starts count towards a `groupRate`. */
+  rateBytes = 0;
+}
+
+/** What a group is charged for. */
+class GroupUse {
+  unfinished = 0;
+  /** The prepaid jobs that wait for a retry. */
+  failed = 0;
+  /** The jobs of those two kinds that have `paysForRate`. */
+  payers = 0;
+  rowBytes = 0;
 }
 
 class QueueBalance extends Balance {
-  /** The number of unfinished jobs in each group that the cost model charges for. */
-  groups: Map<string, number> | undefined;
+  groups: Map<string, GroupUse> | undefined;
 }
 
 const EMPTY: Readonly<Balance> = /* @__PURE__ */ new Balance();
@@ -38,31 +50,41 @@ export class Ledger extends Balance {
   outsideBytes = 0;
   droppableBytes = 0;
   droppableOutsideBytes = 0;
-  /** What the unfinished children of each queue's jobs take in other queues. */
+  /** What the children of each queue's jobs count as begun in other queues. */
   readonly childBytes: Map<string, number> = new Map();
   readonly #costs: CostModel;
   readonly #store: JobStore;
   readonly #queues: Map<string, QueueBalance> = new Map();
-  /** Done and cancelled jobs give way first, then the diagnostics of unfinished jobs, and failed jobs last. */
+  /**
+   * Done and cancelled jobs give way first, then the diagnostics of unfinished jobs, then failed jobs, and last the
+   * errors that are all that a prepaid job has left to give.
+   */
   readonly #droppable: readonly JobIndex<Position>[];
   /** The done and cancelled jobs that have only their row left to give. */
   readonly #bareRows: JobIndex<Position>;
   /** What those can free, less what the other done and cancelled jobs can. */
   #bareSurplus = 0;
+  /** What all done and cancelled jobs can free. */
+  #payloadBytes = 0;
 
   constructor(store: JobStore, costs: CostModel) {
     super();
     this.#costs = costs;
     this.#store = store;
     this.#bareRows = new JobIndex(store, store.byDrop);
-    this.#droppable = [store.byDrop, store.byOrder, store.byDrop].map((order) => new JobIndex(store, order));
+    this.#droppable = [store.byDrop, store.byOrder, store.byDrop, store.byOrder].map(
+      (order) => new JobIndex(store, order),
+    );
   }
 
   of(queue: string): Readonly<Balance> {
     return this.#queues.get(queue) ?? EMPTY;
   }
 
-  nextToDrop({ keepsFailedJobs }: JobsRules): Job | undefined {
+  nextToDrop({ keepsFailedJobs, prepaysJobs }: JobsRules): Job | undefined {
+    // Errors stay for weeks, and would otherwise leave no space for the results that callers are about to ask for.
+    if (prepaysJobs && 4 * this.#payloadBytes < this.droppableBytes)
+      return this.#droppable.find(({ size }, rank) => rank > 0 && size > 0)!.firstJob();
     const [bare, whole] = [this.#bareRows.firstJob(), this.#droppable[0]!.firstJob()];
     // Payloads go first, but bare rows must leave space for the newest results. Earlier versions go by age alone.
     const isSpared = keepsFailedJobs && this.#bareSurplus < 0;
@@ -83,34 +105,40 @@ export class Ledger extends Balance {
     this.outsideBytes += signed(change, outside);
   }
 
+  countGroupRow(row: GroupState, change: 1 | -1): void {
+    const queue = this.#queue(row.queue);
+    const bytes = signed(change, groupStateMemory(row, row.starts.length));
+    this.#add(row.queue, queue, bytes + this.#changeGroup(queue, row, (use) => (use.rowBytes += bytes)));
+    if (row.starts.length === 0) return;
+    queue.rateBytes += bytes;
+    this.rateBytes += bytes;
+  }
+
   countJob(job: Job, handle: Handle, change: 1 | -1): void {
-    const { bytes, outside, droppable, begun, isWhole } = this.#costs.job(job, this.#store.packedLengthOf(handle));
+    const charge = this.#costs.job(job, this.#store.packedLengthOf(handle));
+    const { bytes, outside, droppable, begun, isWhole } = charge;
     const queue = this.#queue(job.queue);
-    const groupBytes = isRetained(job) ? 0 : this.#countGroup(queue, job, change);
-    this.#add(job.queue, queue, change * (bytes + groupBytes));
+    const mayRun = !isRetained(job) || (isWhole === true && job.prepaid !== undefined && !isDropped(job));
+    this.#add(job.queue, queue, change * bytes + (mayRun ? this.#countGroup(queue, job, change) : 0));
     this.outsideBytes += signed(change, outside);
-    if (droppable > 0) {
-      this.droppableBytes += change * droppable;
-      this.droppableOutsideBytes += signed(change, Math.min(droppable, outside));
-      const isBare = job.state !== "failed" && job.extras.droppedAt !== undefined;
-      if (job.state !== "failed" && isRetained(job)) this.#bareSurplus += (isBare ? change : -change) * droppable;
-      const index = isBare ? this.#bareRows : this.#droppable[job.state === "failed" ? 2 : isRetained(job) ? 0 : 1]!;
-      index.count({ at: 0, order: job.extras.droppedAt ?? job.order }, handle, change);
-    }
-    const kept = signed(change, bytes + groupBytes - droppable);
+    if (droppable > 0) this.#countDroppable(job, handle, charge, change);
     queue.begunBytes += signed(change, begun);
     this.begunBytes += signed(change, begun);
-    if (isRetained(job)) {
-      queue.idBytes += kept;
-      this.idBytes += kept;
-      if (!isWhole && !hasGeneratedId(job)) return;
-      queue.failedBytes += kept;
-      this.failedBytes += kept;
-    } else {
-      this.#countChild(job, signed(change, begun));
-      queue.backlogBytes += kept;
-      this.backlogBytes += kept;
-    }
+    if (!isRetained(job) || job.prepaid !== undefined) this.#countChild(job, signed(change, begun));
+    const part = !isRetained(job) ? "backlog" : isWhole || hasGeneratedId(job) ? "failed" : "ids";
+    this.#keep(queue, part, signed(change, bytes - droppable));
+  }
+
+  #countDroppable(job: Job, handle: Handle, { droppable, outside, isLastResort }: Charge, change: 1 | -1): void {
+    this.droppableBytes += change * droppable;
+    this.droppableOutsideBytes += signed(change, Math.min(droppable, outside));
+    const isPayload = job.state !== "failed" && isRetained(job) && !isLastResort;
+    const isBare = isPayload && isDropped(job);
+    if (isPayload) this.#payloadBytes += change * droppable;
+    if (isPayload) this.#bareSurplus += (isBare ? change : -change) * droppable;
+    const rank = isLastResort ? 3 : job.state === "failed" ? 2 : isRetained(job) ? 0 : 1;
+    const index = isBare ? this.#bareRows : this.#droppable[rank]!;
+    index.count({ at: 0, order: job.extras.droppedAt ?? job.order }, handle, change);
   }
 
   #countChild({ queue, extras: { parent } }: Job, bytes: number): void {
@@ -120,17 +148,44 @@ export class Ledger extends Balance {
     else this.childBytes.set(parent.queue, total);
   }
 
-  /**
-   * The group's bytes, if this is its first or last job. A delayed job counts, since nothing can refuse it when it is
-   * due.
-   */
+  /** A delayed job counts for its group, since nothing can refuse it when it is due. Nor can a failed job's retry. */
   #countGroup(queue: QueueBalance, job: Job, change: 1 | -1): number {
-    const { group } = job.extras;
+    const { group, paysForRate } = job.extras;
     if (group === undefined || this.#costs.group === undefined) return 0;
-    const before = (queue.groups ??= new Map()).get(group) ?? 0;
-    if (before + change === 0) queue.groups.delete(group);
-    else queue.groups.set(group, before + change);
-    return before === 0 || before + change === 0 ? this.#costs.group(job) : 0;
+    return this.#changeGroup(queue, { queue: job.queue, group }, (use) => {
+      use[isRetained(job) ? "failed" : "unfinished"] += change;
+      if (paysForRate) use.payers += change;
+    });
+  }
+
+  /** Returns by how much the group's charge has changed. The caller adds that to `bytes`. */
+  #changeGroup(queue: QueueBalance, ref: GroupRef, change: (use: GroupUse) => void): number {
+    const use = (queue.groups ??= new Map()).get(ref.group) ?? new GroupUse();
+    const count = (sign: 1 | -1): number => {
+      if (use.unfinished + use.failed === 0) return 0;
+      const row = use.payers === 0 ? 0 : Math.max(0, groupStateMemory(ref, 1) - use.rowBytes);
+      const bytes = signed(sign, this.#costs.group!(ref) + row);
+      this.#keep(queue, use.unfinished > 0 ? "backlog" : "failed", bytes);
+      return bytes;
+    };
+    const removed = count(-1);
+    change(use);
+    if (use.unfinished + use.failed + use.rowBytes === 0) queue.groups.delete(ref.group);
+    else queue.groups.set(ref.group, use);
+    return removed + count(1);
+  }
+
+  #keep(queue: QueueBalance, part: "backlog" | "failed" | "ids", bytes: number): void {
+    if (part === "backlog") {
+      queue.backlogBytes += bytes;
+      this.backlogBytes += bytes;
+      return;
+    }
+    queue.idBytes += bytes;
+    this.idBytes += bytes;
+    if (part === "ids") return;
+    queue.failedBytes += bytes;
+    this.failedBytes += bytes;
   }
 
   #queue(name: string): QueueBalance {

@@ -5,6 +5,7 @@
  */
 
 import { SHORTAGE } from "../../../protocol/heap-shares.ts";
+import { wholeBacklogOf } from "../../../protocol/machine-memory.ts";
 import { RESERVED_RESULT_BYTES } from "../limits.ts";
 import type { JobQueue } from "../state/queue.ts";
 import type { Job } from "../state/rows.ts";
@@ -12,6 +13,8 @@ import type { Tables } from "../state/tables.ts";
 
 /** Beyond this many in a full state, each queue runs only one job. */
 const MAX_RUNNING_WHEN_FULL = 4096;
+/** About what a job adds by being unpacked. */
+const RUNNING_MEMORY = 1200;
 
 /**
  * A queue stops while its begun jobs could still double in size. Jobs without steps store nothing, and never stop it.
@@ -19,6 +22,9 @@ const MAX_RUNNING_WHEN_FULL = 4096;
 export function holdsBackFreshJobs(tables: Tables, queue: JobQueue, running: number = queue.ready.held): boolean {
   const { shortage, rules, ledger } = tables;
   if (shortage === undefined) return false;
+  // Running jobs must leave free quota for their handlers' writes.
+  if (rules.prepaysJobs && running * RUNNING_MEMORY >= Math.max(shortage.freeBytes / 2, shortage.reserveBytes, 1))
+    return true;
   const { name, backlogBytes, begunBytes, jobs } = queue;
   // Each fresh parent may add a child from the reserve, so its queue answers for its children.
   const childBytes = rules.admitsChildren ? (ledger.childBytes.get(name) ?? 0) : 0;
@@ -41,6 +47,13 @@ export function isHeldBack(tables: Tables, queue: JobQueue): boolean {
 export function holdsBackAllJobs({ shortage, counts }: Tables, { ready }: JobQueue): boolean {
   if (shortage === undefined || shortage.freeBytes > shortage.reserveBytes * SHORTAGE.slack) return false;
   return counts.running >= MAX_RUNNING_WHEN_FULL && ready.held > 0;
+}
+
+/** Jobs have paid only for one date in their group's row. A queue far beyond its share counts its starts under that. */
+export function mayRatesGrow({ shortage, rules, ledger }: Tables, queue: string): boolean {
+  if (shortage === undefined || !rules.prepaysJobs) return true;
+  const maxBytes = Math.max(SHORTAGE.backlogPerFreeRunningSingly * shortage.freeBytes, shortage.reserveBytes);
+  return wholeBacklogOf(ledger.of(queue)) < maxBytes;
 }
 
 /** A queue within its share of the reserve goes on, because failing its jobs would not free what other queues hold. */
@@ -73,4 +86,9 @@ export function maxBacklogOfTicks({ shortage }: Tables): number {
   return shortage === undefined
     ? Infinity
     : Math.max(SHORTAGE.backlogPerFree * shortage.freeBytes, shortage.reserveBytes);
+}
+
+/** What counts against a machine that adds jobs unchecked. It could otherwise fill any memory with jobs that fail. */
+export function backlogOfMachines({ shortage, rules, ledger }: Tables, queue: string): number {
+  return shortage !== undefined && rules.prepaysJobs ? wholeBacklogOf(ledger.of(queue)) : ledger.of(queue).backlogBytes;
 }

@@ -38,6 +38,11 @@ export function decode(encoded: Encoded | undefined): unknown {
   return encoded === undefined ? undefined : unpackValue(encoded);
 }
 
+/** A slice would keep the whole text alive, so it is copied. */
+export function cut(text: string, length: number): string {
+  return decode(encode(text.slice(0, length))) as string;
+}
+
 export function lengthOf(value: Encoded | undefined): number {
   return value === undefined ? 0 : value.length;
 }

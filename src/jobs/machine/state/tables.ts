@@ -10,6 +10,7 @@ import type { SessionId } from "../../../protocol/session.ts";
 import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
 import type { FinishedState, JobRef, JobState } from "../calls.ts";
 import type { GroupRef } from "../control-calls.ts";
+import type { OldFailures } from "../legacy/old-failures.ts";
 import { MAX_DATE, SHORT_JOURNAL } from "../limits.ts";
 import {
   CASCADE_MEMORY,
@@ -21,10 +22,10 @@ import {
   SESSION_MEMORY,
   SETTINGS_MEMORY,
   scheduleMemory,
-  WHOLE_COSTS,
   workerMemory,
 } from "../quota/costs.ts";
 import { Ledger } from "../quota/ledger.ts";
+import { PREPAID_COSTS } from "../quota/prepaid.ts";
 import type { JobsRules } from "../rules.ts";
 import type { IdSet } from "../store/id-set.ts";
 import { JobIndex, JobStore } from "../store/job-store.ts";
@@ -125,6 +126,8 @@ export class Tables {
    * Set by the migration. Idle workers learn of the new version only from a reply, so the next tick makes them call.
    */
   owesResync = false;
+  /** Set by the migration to version 7, until ticks have marked these jobs. */
+  oldFailures: OldFailures | undefined;
   /** What the primary has last logged about the free quota. */
   shortage: SharedShortage | undefined;
 
@@ -139,7 +142,9 @@ export class Tables {
    * The first is that of the running version. An older version also keeps the later ledgers, so that its migration need
    * not read every job in one step.
    */
-  #ledgers: readonly Ledger[] = [OBJECT_COSTS, PACKED_COSTS, WHOLE_COSTS].map((costs) => new Ledger(this.store, costs));
+  #ledgers: readonly Ledger[] = [OBJECT_COSTS, PACKED_COSTS, PREPAID_COSTS].map(
+    (costs) => new Ledger(this.store, costs),
+  );
   /** The delayed and the retained jobs. */
   readonly #jobTimers: JobIndex<Position> = new JobIndex(this.store, this.store.byDate);
   /** All other timers. */
@@ -197,7 +202,7 @@ export class Tables {
   }
 
   get hasDeferredWork(): boolean {
-    return this.cascades.size > 0 || this.discardedJournals.size > 0;
+    return this.cascades.size > 0 || this.discardedJournals.size > 0 || this.oldFailures !== undefined;
   }
 
   nextOrder(): number {
@@ -399,9 +404,8 @@ export class Tables {
     const key = jobKey(name, group);
     const old = this.groups.get(key);
     const queue = this.#queue(name, old, row);
-    const [oldBytes, bytes] = [old ? groupStateMemory(old) : 0, row ? groupStateMemory(row) : 0];
-    this.#count(name, bytes - oldBytes);
-    this.pausedGroupBytes += (row?.isPaused ? bytes : 0) - (old?.isPaused ? oldBytes : 0);
+    if (row !== undefined) this.#countGroup(row, 1);
+    if (old !== undefined) this.#countGroup(old, -1);
     if (row === undefined) this.groups.delete(key);
     else this.groups.set(key, row);
     if (row?.isPaused) (queue.pausedGroups ??= new VersionedMap()).set(group, true);
@@ -412,6 +416,11 @@ export class Tables {
     const timer = { reviews: { queue: name, group }, order: (row ?? old)!.order };
     this.#clearTimer(old?.reviewAt, timer);
     this.#setTimer(row?.reviewAt, timer);
+  }
+
+  #countGroup(row: GroupState, change: 1 | -1): void {
+    for (const ledger of this.#ledgers) ledger.countGroupRow(row, change);
+    if (row.isPaused) this.pausedGroupBytes += change * groupStateMemory(row, row.starts.length);
   }
 
   /** Inserts the row with its first id, and deletes it with its last. */

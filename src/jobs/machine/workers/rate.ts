@@ -26,12 +26,17 @@ export function recentStarts({ limits: { rate }, starts }: RateWindow, date: num
   return rate ? starts.filter(([at]) => at + rate.perMs > date) : [];
 }
 
-export function withStarts<Limited extends RateWindow>(settings: Limited, date: number, count: number): Limited {
+export function withStarts<Limited extends RateWindow>(
+  settings: Limited,
+  date: number,
+  count: number,
+  mayGrow: boolean = true,
+): Limited {
   const starts = recentStarts(settings, date);
   const bucketOf = (at: number): number => Math.floor(at / (settings.limits.rate!.perMs / BUCKETS_PER_WINDOW));
   const [lastAt, lastCount] = starts.at(-1) ?? [-Infinity, 0];
   // The date may have stepped back, or the window may have been widened.
-  const joinsLast = bucketOf(date) <= bucketOf(lastAt) || starts.length > BUCKETS_PER_WINDOW;
+  const joinsLast = bucketOf(date) <= bucketOf(lastAt) || starts.length > (mayGrow ? BUCKETS_PER_WINDOW : 0);
   if (joinsLast) return { ...settings, starts: starts.with(-1, [Math.max(date, lastAt), lastCount + count]) };
   return { ...settings, starts: [...starts, [date, count]] };
 }
