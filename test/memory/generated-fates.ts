@@ -1,4 +1,5 @@
 // Seeded calls of today's clients and workers, which lead jobs through every way to wait, fail, be undone and retried.
+import { TIME_LIMIT_EXCEEDED } from "../../src/jobs/machine/limits.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { done, failed, type Loose, type Replica } from "../jobs/support.ts";
 
@@ -58,6 +59,7 @@ export function meetFate(replica: Replica, seed: number): void {
     return pick(
       { ...done({ id, token }, maybe("r".repeat(300))), error: undefined },
       failure,
+      failed({ id, token }, `${TIME_LIMIT_EXCEEDED} of 1 ms`),
       { ...failure, forgets: indexes, cleanup: maybe(indexes.slice(0, 2)) },
       { ...failure, next: pick({ type: "fail" }, { type: "handBack" }, { type: "crowded", ms: 30 }) },
       { id, token, ok: false, next: { type: "suspend", seen: length, isUnsure: random.chance(0.3) } },

@@ -28,7 +28,10 @@ export function keepOnlyId({ tables }: Execution, job: Job): void {
       order: tables.nextOrder(),
       ids: new IdSet(tables.salt?.text ?? NO_SALT),
     };
-    tables.changeKeptIds(row, (ids) => ids.set(job.id, job.at));
+    tables.changeKeptIds(row, (ids) => {
+      ids.set(job.id, job.at);
+      for (const run of job.extras.sagaRuns ?? []) ids.set(idInRun(job.id, run), job.at);
+    });
   }
   tables.deleteJob(job);
 }
@@ -45,6 +48,18 @@ export function keeperOf({ tables, date }: Moment, { queue: name, id }: JobRef):
 
 export function isIdTaken(execution: Moment, ref: JobRef): boolean {
   return execution.tables.job(ref.queue, ref.id) !== undefined || keeperOf(execution, ref) !== undefined;
+}
+
+/** Whether a kept id is that of a job which had one of these `sagaRuns`. */
+export function wasKeptFor(execution: Moment, ref: JobRef, runs: () => readonly string[]): boolean {
+  const ids = keeperOf(execution, ref)?.ids;
+  // An entry with another date is left from an earlier job with this id.
+  return ids !== undefined && runs().some((run) => ids.dateOf(idInRun(ref.id, run)) === ids.dateOf(ref.id));
+}
+
+/** No id that a caller chooses begins with "@". */
+function idInRun(id: string, run: string): string {
+  return `@${run} ${id}`;
 }
 
 /** Returns whether the id was kept. */

@@ -31,6 +31,10 @@ export const SHORT_ERROR_LENGTH = 100;
 /** Short enough to outlast `drop`. */
 export const OUT_OF_QUOTA =
   "JobOutOfRoom: begun jobs have used up the quota and its reserve; store less in steps, or add memory";
+/** How a worker's report of a time limit begins. Released workers have no other way to say it. */
+export const TIME_LIMIT_EXCEEDED = "the attempt exceeded its time limit";
+/** How often a new step gives a job its attempts back after a lost worker or a time limit. */
+export const MAX_COMEBACKS = 10;
 export const ERROR_DROPPED = "the error was dropped to free memory";
 export const MAX_PRIORITY = 1_000_000_000;
 /** The longest delay that a runtime's timer takes. */

@@ -205,6 +205,8 @@ export function restarted({ tables }: Execution, job: Job): Job {
     hasStepsBelow: undefined,
     unseenFrom: undefined,
   };
+  const { count = 0, firstOrder = job.extras.keyOrder ?? job.order } = job.extras.freshStarts ?? {};
+  const freshStarts = tables.rules.replacesDescendants ? { count: count + 1, firstOrder } : undefined;
   const changes = { undos: NO_UNDOS, undoing: undefined, progress: undefined, keyOrder: tables.nextOrder() };
-  return { ...job, error: undefined, extras: withExtras(job.extras, { ...records, ...changes }) };
+  return { ...job, error: undefined, extras: withExtras(job.extras, { ...records, ...changes, freshStarts }) };
 }

@@ -269,7 +269,7 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ],
     ["a replay repeats its progress", CALLS, "!this.#run.isReplaying", "true", "progress"],
     ["attempts never renew", COMMAND, "job.attempt === 1", "true", "renew when"],
-    ["any step renews attempts", COMMAND, "!historyOf(journal, step).renews", "false", "renews none"],
+    ["any step renews attempts", COMMAND, "historyOf(journal, step).renews", "true", "renews none"],
     ["a replayed error has no status", ERRORS, "isOutermost && plainFieldsOf", "false && plainFieldsOf", "top-level"],
     ["a stuck attempt says nothing", THROWN, "stuck.length > 0", "false", "only replays"],
     ["failedSteps does nothing", SUSPENSION, "failedSteps ? failedStepsOf", "false ? failedStepsOf", "only replays"],

@@ -23,7 +23,10 @@ export const DETAIL_BYTES = 96;
 
 export function detailsOf(tables: Tables, job: Job): Partial<WorkReply["jobs"][number]> {
   const idempotencyKey = idempotencyKeyOf(tables, job);
-  if (!isUndoing(job)) return isLastAttempt(tables, job) ? { idempotencyKey, isLast: true } : { idempotencyKey };
+  if (!isUndoing(job))
+    return isLastAttempt(tables, job)
+      ? { idempotencyKey, isLast: true, ...defined({ wasCutOff: job.extras.wasCutOff }) }
+      : { idempotencyKey };
   const [, , attempt = job.attempt] = nextUndo(new Journal(tables, job))?.plan ?? [];
   return { idempotencyKey, attempt, isUndoing: true, ...defined({ suspendedAt: job.extras.undoing!.suspendedAt }) };
 }
