@@ -65,6 +65,41 @@ for (const terminal of ["stdout", undefined] as const)
     }
   });
 
+// `timeout` moves itself and its work to a process group of their own.
+const WORK = `trap 'echo told > "$FILE.told"; exit' TERM; echo $$ > "$FILE"; while :; do sleep 0.05; done`;
+const OTHER_GROUPS = {
+  "a shell that dies": `timeout 60 sh -c "$WORK"; echo never`,
+  "a shell whose trap waits for the work": `trap exit TERM; timeout 60 sh -c "$WORK"; echo never`,
+  "a parent that is gone": `(timeout 60 sh -c "$WORK" &); sleep 60`,
+};
+
+for (const [name, script] of Object.entries(OTHER_GROUPS))
+  for (const end of ["is killed", "loses its lock"])
+    test(`work in another process group gets SIGTERM when the holder ${end}, under ${name}`, async () => {
+      const file = join(folder, `${name}, ${end}`);
+      const program = `import { runChild } from "./src/cli/child/run.ts"; const lost = new AbortController();
+        const options = { env: {}, signal: lost.signal, graceMs: 3000, orphanGraceMs: 3000, print: console.error };
+        void runChild(["sh", "-c", process.env.SCRIPT], options);
+        process.once("message", () => (lost.abort(), process.disconnect())).send("watched");`;
+      const env = { ...process.env, FILE: file, SCRIPT: script, WORK };
+      const stdio = ["ignore", "ignore", "ignore", "ipc"] as const;
+      const holder = spawn("node", ["--import", "tsx", "--input-type=module", "-e", program], {
+        env,
+        cwd: root,
+        stdio,
+      });
+      await within(60_000, "the watchdog", new Promise((resolve) => holder.once("message", resolve)));
+      const pid = Number(await within(60_000, "the work", written(file)));
+      try {
+        if (end === "is killed") holder.kill("SIGKILL");
+        else holder.send("lost");
+        await until("the work has ended", () => !isAlive(pid), 20_000);
+        assert.is(readFileSync(`${file}.told`, "utf8"), "told\n");
+      } finally {
+        if (isAlive(pid)) process.kill(pid, "SIGKILL");
+      }
+    });
+
 test("a stopped command is over only when its descendants have exited", async () => {
   const file = join(folder, "last words");
   const worker = `trap 'sleep 0.3; echo last > "$FILE.last"; exit' TERM; echo ready > "$FILE"; while :; do sleep 0.05; done`;

@@ -35,6 +35,7 @@ export class PosixSupervisor implements Supervisor {
   #hasExited = false;
   #hasGivenUp = false;
   #escalation: Timer | undefined;
+  #halfway: Timer | undefined;
   #forgetting: Timer | undefined;
 
   constructor(child: SupervisedProcess) {
@@ -61,25 +62,34 @@ export class PosixSupervisor implements Supervisor {
     clearTimeout(this.#escalation);
     this.#sendToAll("SIGTERM");
     this.#escalation = setTimeout(() => this.#kill(), this.#child.graceMs);
+    // A shell with a trap waits for its foreground job, which `timeout` has moved to another group.
+    this.#halfway ??= setTimeout(() => this.#tellTheRest(), this.#child.graceMs / 2);
   }
 
   async exited(signal: NodeJS.Signals | null): Promise<void> {
     this.#hasExited = true;
+    clearTimeout(this.#halfway);
     clearTimeout(this.#forgetting);
     // A shell that dies of a signal that we passed on would leave its children running without the lock.
     const orphans = signal === null ? undefined : this.#passed.get(signal);
     if (orphans !== undefined) this.#findTree(orphans);
     if (this.#ending.length > 0) {
       this.#escalation ??= setTimeout(() => this.#kill(), this.#child.graceMs);
-      // Background jobs ignore Ctrl-C, and a process in its own group gets only what the command passed on.
       if (!this.#child.detached) this.#findTree();
-      const unaware = this.#ending.filter((pid) => !this.#signalled.has(pid));
-      sendTo(unaware, "SIGTERM");
+      this.#tellTheRest();
     }
     while (!this.#hasGivenUp && sendTo(this.#ending, 0) !== "gone" && isAnyRunning(this.#ending) !== false)
       await new Promise((resume) => setTimeout(resume, POLL_MS));
     clearTimeout(this.#escalation);
+    clearTimeout(this.#halfway);
     clearTimeout(this.#forgetting);
+  }
+
+  /** Background jobs ignore Ctrl-C, and a process in its own group gets only what the command passed on. */
+  #tellTheRest(): void {
+    const unaware = this.#ending.filter((pid) => !this.#signalled.has(pid));
+    for (const pid of unaware) this.#signalled.add(pid);
+    sendTo(unaware, "SIGTERM");
   }
 
   #askToEnd(name: NodeJS.Signals): void {

@@ -15,14 +15,16 @@ interface Row {
 
 /**
  * Returns `roots` and their descendants, with process groups as negative ids. The members of `group` are not listed
- * singly, because the group is signalled as a whole. On Linux, `marker` finds orphans by a string in their environment.
- * An orphan that has started its own session is a daemon, and is left out.
+ * singly, because the group is signalled as a whole. On Linux, orphans are found by the session that `group`
+ * leads, or else by `marker`, a string in their environment. An orphan that has started its own session is a daemon,
+ * and is left out.
  */
 export function treeOf(roots: readonly number[], group: number | undefined, marker: string): readonly number[] {
   const rows = running();
   const tree = new Set(roots);
   for (const row of rows)
-    if (row.group === group || (group === undefined && hasMarker(row.pid, marker))) tree.add(row.pid);
+    if (group === undefined ? hasMarker(row.pid, marker) : row.group === group || isInSession(row.pid, group))
+      tree.add(row.pid);
   for (const root of tree) for (const { pid, parent } of rows) if (parent === root) tree.add(pid);
   if (group === undefined) return [...tree];
   const apart = rows.filter((row) => tree.has(row.pid) && row.group !== group);
@@ -35,6 +37,10 @@ export function treeOf(roots: readonly number[], group: number | undefined, mark
 export function isAnyRunning(tree: readonly number[]): boolean | undefined {
   const rows = running();
   return rows.length === 0 ? undefined : rows.some(({ pid, group }) => tree.includes(pid) || tree.includes(-group));
+}
+
+function isInSession(pid: number, leader: number): boolean {
+  return unlessThrown(() => statOf(pid)[SESSION]) === `${leader}`;
 }
 
 /** Also `false` if the process has exited or belongs to another user, or this is not Linux. */

@@ -8,10 +8,11 @@ import type { SupervisedProcess } from "./posix.ts";
 
 /**
  * Finds the processes as `treeOf` does. `tree` lists the live ones, and forgets an id before the system can reuse it.
- * `ps` shows no environment, so only /proc reveals the orphans at a terminal.
+ * `ps` shows no environment or session, so only /proc reveals the orphans outside the command's group. The other groups
+ * get SIGTERM when `PosixSupervisor` would send it.
  */
 const SCRIPT = `
-command=$1 group=$2 marker=$3 seconds=$4 tree=$1
+command=$1 group=$2 marker=$3 half=$4 tree=$1
 read -r stat </proc/$PPID/stat && set -- \${stat##*) } && session=$4
 read -r _
 
@@ -22,6 +23,7 @@ processes() {
     set -- \${stat##*) }
     parent=$2
     [ "$4" = "$session" ] && grep -qF "$marker" "$folder/environ" && parent=marked
+    [ "$4" = "$group" ] && parent=marked
     echo "\${folder#/proc/} $parent $3 $1"
   done
 }
@@ -37,12 +39,26 @@ find_tree() {
   done
 }
 
+tell_other_groups() {
+  told=yes
+  echo "$table" | while read -r id _ its_group _; do
+    case " $tree " in *" $id "*) [ "$its_group" = "$group" ] || kill -s TERM "$id" ;; esac
+  done
+}
+
 find_tree
-if [ "$group" = "$command" ]; then kill -s TERM -- "-$group"; else kill -s TERM $tree; fi
-sleep "$seconds" &
-timer=$!
-while [ -n "$tree" ] && kill -0 $timer; do sleep 0.1; find_tree; done
-kill $timer
+if [ "$group" = "$command" ]; then told=; kill -s TERM -- "-$group"; else told=yes; kill -s TERM $tree; fi
+for _ in first second; do
+  sleep "$half" &
+  timer=$!
+  while [ -n "$tree" ] && kill -0 $timer; do
+    sleep 0.1
+    find_tree
+    case " $tree " in *" $command "*) ;; *) [ -n "$told" ] || tell_other_groups ;; esac
+  done
+  kill $timer
+  [ -n "$told" ] || tell_other_groups
+done
 [ -z "$tree" ] && exit
 [ "$group" = "$command" ] && kill -s KILL -- "-$group"
 kill -s KILL $tree
@@ -60,7 +76,7 @@ export function startWatchdog(
     `${pid}`,
     detached ? `${pid}` : "none",
     marker,
-    `${graceMs / 1000}`,
+    `${graceMs / 2000}`,
   ];
   try {
     // In a session of its own, the watchdog survives a kill of this process's whole group.
