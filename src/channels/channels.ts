@@ -2,6 +2,7 @@
  * Publish/subscribe on the key-value store (docs/guides/channels.md).
  * @module
  */
+import { writesOf } from "../client/accepting.ts";
 import type { KvPut } from "../kv/calls.ts";
 import { checkOption, refuseUnknown } from "../protocol/option-checks.ts";
 import { MAX_NAME_LENGTH, newPublisherId, writeOf } from "./messages.ts";
@@ -22,7 +23,7 @@ export function createChannels<Messages extends object = Record<string, unknown>
   const isPrefix = typeof prefix === "string" && prefix.length <= MAX_NAME_LENGTH;
   checkOption(isPrefix, "prefix", `a string of at most ${MAX_NAME_LENGTH} characters`, prefix);
   const publisherId = newPublisherId();
-  const outbox = new Outbox(store);
+  const outbox = new Outbox(store, writesOf(store));
   const closing = new AbortController();
   // This and `publish` work after `close` too, because jobs still run while their handle closes.
   const toWrite = (channel: string, message: unknown): KvPut => writeOf(prefix, publisherId, channel, message);

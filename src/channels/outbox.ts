@@ -2,6 +2,8 @@
  * Sends published messages in order, one transaction at a time, so that a burst takes only one of the handle's calls.
  * @module
  */
+import { accepted, type Cohort, type WriteCounter } from "../client/accepting.ts";
+import type { CallOptions } from "../client/contract.ts";
 import type { KvDelete, KvPut, KvTransaction } from "../kv/calls.ts";
 import { PAGE_BYTES } from "../kv/pages.ts";
 import { entryBytes } from "../kv/values.ts";
@@ -15,26 +17,30 @@ const OVERHEAD_BYTES = 128;
 type Write = KvPut | KvDelete;
 
 interface Store {
-  transact(input: KvTransaction): Promise<unknown>;
+  transact(input: KvTransaction, options?: CallOptions): Promise<unknown>;
 }
 
 interface Waiting {
   readonly write: Write;
   readonly bytes: number;
+  /** Set if the client's `close` sends this message. */
+  readonly cohort: Cohort | undefined;
   resolve(): void;
   reject(error: unknown): void;
 }
 
 export class Outbox {
   readonly #store: Store;
+  readonly #writes: WriteCounter | undefined;
   /** Oldest first, including the batch that is being sent. */
   readonly #waiting: Waiting[] = [];
   #bytes = 0;
   /** Resolves when nothing waits any more. */
   draining: Promise<void> | undefined;
 
-  constructor(store: Store) {
+  constructor(store: Store, writes: WriteCounter | undefined) {
     this.#store = store;
+    this.#writes = writes;
   }
 
   get isFull(): boolean {
@@ -54,7 +60,8 @@ export class Outbox {
     const bytes = bytesOf(write);
     this.#bytes += bytes;
     this.draining ??= Promise.resolve().then(() => this.#drain());
-    return new Promise((resolve, reject) => this.#waiting.push({ write, bytes, resolve, reject }));
+    const cohort = this.#writes?.accept();
+    return new Promise((resolve, reject) => this.#waiting.push({ write, bytes, cohort, resolve, reject }));
   }
 
   async #drain(): Promise<void> {
@@ -63,13 +70,13 @@ export class Outbox {
       const behind = this.#waiting.length - writes.length;
       maxCount *= 2;
       try {
-        await this.#store.transact({ writes: joined(writes) });
+        await this.#store.transact({ writes: joined(writes) }, this.#waiting[0]?.cohort && accepted({}));
         for (const { resolve } of this.#take(writes.length)) resolve();
       } catch (error) {
         // The batch had no effect. The next call waits for a new session, or times out.
         if (hasCode(error, "SessionExpired") && !error.outcomeUnknown) continue;
         if (mayPassInParts(writes, error)) maxCount = Math.ceil(writes.length / 2);
-        else for (const { reject } of this.#take(writes.length)) reject(withAdvice(error));
+        else for (const { reject } of this.#take(writes.length)) reject(error);
         if (!hasCode(error, "Timeout")) continue;
         // These have waited just as long. Otherwise an outage would cost one time limit for each batch.
         const unsent = new ViewstampError("Timeout", "the message timed out and was not sent", { cause: error.cause });
@@ -84,7 +91,9 @@ export class Outbox {
     const writes: Write[] = [];
     const keys = new Set<string>();
     let total = 0;
-    for (const { write, bytes } of this.#waiting) {
+    const isAccepted = this.#waiting[0]?.cohort !== undefined;
+    for (const { write, bytes, cohort } of this.#waiting) {
+      if (isAccepted && cohort === undefined) break;
       total += bytes;
       // A transaction takes each key once.
       if (keys.has(write.key)) break;
@@ -97,20 +106,16 @@ export class Outbox {
 
   #take(count: number): Waiting[] {
     const taken = this.#waiting.splice(0, count);
-    for (const { bytes } of taken) this.#bytes -= bytes;
+    for (const { bytes, cohort } of taken) {
+      this.#bytes -= bytes;
+      this.#writes?.settle(cohort);
+    }
     return taken;
   }
 }
 
 function bytesOf(write: Write): number {
   return entryBytes(write.key, "value" in write ? write.value : "") + OVERHEAD_BYTES;
-}
-
-function withAdvice(error: unknown): unknown {
-  if (!hasCode(error, "Closed")) return error;
-  const remedy = "await channels.close(), or io.close() with Socket.IO, before app.close()";
-  const details = { cause: error, outcomeUnknown: error.outcomeUnknown };
-  return new ViewstampError("Closed", `the client is closed, so the message may be lost; ${remedy}`, details);
 }
 
 /** Whether nothing was written, and the cause may be a single channel, or a size above the nodes' `maxBodyBytes`. */

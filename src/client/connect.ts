@@ -11,9 +11,11 @@ import type { Environment } from "../protocol/environment.ts";
 import { invalidOption, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Transport } from "../protocol/transport.ts";
+import { WRITES } from "./accepting.ts";
 import { explained } from "./argument-checks.ts";
 import type { CallOptions, ClientCore, CommandOptions, LiveOptions, QueryOptions, SessionChange } from "./contract.ts";
 import { connectCore } from "./core.ts";
+import { closeAfterWrites } from "./last-writes.ts";
 import { liveQuery } from "./live.ts";
 import {
   type ClientTuning,
@@ -72,8 +74,8 @@ export interface ClientMembers {
   /** Calls `handler` when a session opens or is lost. Returns a function that removes the handler. */
   onSession(handler: (change: SessionChange) => void): () => void;
   /**
-   * Ends the session and closes all connections, within `closeMs`. Calls in progress reject with `Closed`. It is safe
-   * to call `close` more than once.
+   * Sends the commands in progress, for up to 8 seconds. Then it ends the session and closes all connections, and the
+   * calls that are left reject with `Closed`. It is safe to call `close` more than once.
    */
   close(): Promise<void>;
   /** The same as `close`, for `await using`. */
@@ -159,7 +161,7 @@ export async function connectClient(
 export function typedClient(
   core: ClientCore,
   machines: Signature | readonly Signature[],
-  close: () => Promise<void> = () => core.close(),
+  close: () => Promise<void> = () => closeAfterWrites(core),
 ): ClientMembers {
   const members = new Members(core, close);
   return "commands" in machines ? clientOfOne(core, members, machines) : clientOfMany(core, members, machines);
@@ -232,7 +234,7 @@ type UntypedCaller = (input: unknown, options?: QueryOptions) => Promise<unknown
 function callsOf(core: ClientCore, given: Signature): Record<string, unknown> {
   const machine = given.signature ?? given;
   // A command or query overrides a built-in client method of the same name.
-  const calls: Record<string, unknown> = { ...machine.client?.methods?.(core as never) };
+  const calls: Record<string, unknown> = { ...machine.client?.methods?.(core as never), [WRITES]: core.writes };
   for (const name of Object.keys(machine.commands)) {
     calls[name] = checked(machine, "command", name, (input, options) =>
       core.execute(machine.name, name, input, options),

@@ -14,8 +14,10 @@
  */
 
 import { type App, appOn, calledMachines, reservedSlots } from "../app/app.ts";
+import { AcceptedWrites } from "../client/accepted-writes.ts";
 import { typedClient } from "../client/connect.ts";
 import { PromiseClient } from "../client/core.ts";
+import { numbersOf } from "../client/options.ts";
 import { withSystem } from "../gateway/system.ts";
 import { runningJobs } from "../jobs/client/client.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
@@ -126,8 +128,10 @@ export async function openTest<
   const real = systemEnvironment;
   const clock = new TestClock(real, date);
   const engine = new TestEngine(machine, clock, maxBodyBytes);
+  // The test's clock stands still during `close`, and could not end a wait.
+  const writes = new AcceptedWrites({ timers: real, silenceMs: numbersOf({}).closeMs, isCutOff: () => false, warn });
   const coreOn = (environment: TestClock): PromiseClient =>
-    new PromiseClient({ ...called, environment }, timeoutMs, (observer) => engine.observedBy(observer));
+    new PromiseClient({ ...called, environment }, timeoutMs, (observer) => engine.observedBy(observer), writes);
   // The lock cache yields to the event loop by the clock, which stands still here.
   const core = coreOn(clock);
   const app = appOn(core, {

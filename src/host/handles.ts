@@ -10,7 +10,7 @@ import type { Transport } from "../protocol/transport.ts";
 import { type AppOptions, type DirectoryNode, makeApp } from "../setup/app-client.ts";
 import type { AppNode } from "../setup/open-options.ts";
 import type { NodeSettings, RunningNode, Takeover } from "./contract.ts";
-import { waitForDrainingInstances } from "./leaving.ts";
+import { type Stop, waitForDrainingInstances } from "./leaving.ts";
 import { offerOf } from "./offer.ts";
 import { processWide } from "./process-wide.ts";
 import { credentialsFrom, routesOf } from "./reach.ts";
@@ -46,7 +46,7 @@ export async function exclusiveHandle(setup: HandleSetup): Promise<Handle | unde
   const handle = await connectHandle(setup, cluster, client, {
     clusterId: cluster && node.clusterId,
     gone: cluster === undefined ? node.stopped.then((error) => error && stoppedError(data, error)) : undefined,
-    stop: (graceMs) => release(share, settings, client, graceMs),
+    stop: (graceMs, isSignalled) => release(share, settings, client, { graceMs, isSignalled }),
   });
   // A node that has failed stays in the handle, because programs read `node.stopped` to learn why.
   void node.stopped.then((error) => error && Object.assign(handle, { role: "client" }));
@@ -80,7 +80,7 @@ export async function sharedHandle(setup: HandleSetup): Promise<Handle | undefin
   };
   const handle = await connectHandle(setup, cluster, client, {
     clusterId: cluster && address.clusterId,
-    stop: async (graceMs) => release(await sharing.leave(), settings, client, graceMs),
+    stop: async (graceMs, isSignalled) => release(await sharing.leave(), settings, client, { graceMs, isSignalled }),
   });
   return Object.defineProperties(handle, {
     role: { get: () => (sharing.node === undefined ? "client" : "node") },
@@ -99,10 +99,10 @@ async function connectHandle(
   const node: DirectoryNode = {
     ...given,
     mayUseOperatorSlot: () => countHandles(settings.data) <= FEW_HANDLES,
-    stop(graceMs) {
+    stop(graceMs, isSignalled) {
       hasLeft = true;
       countHandles(settings.data, -1);
-      return given.stop(graceMs);
+      return given.stop(graceMs, isSignalled);
     },
   };
   try {
@@ -133,13 +133,13 @@ async function release(
   share: NodeShare | undefined,
   { replica }: NodeSettings,
   client: AppOptions,
-  graceMs: number,
+  stop: Stop,
 ): Promise<void> {
   if (share === undefined || !share.release()) return;
   // A stopping node has one such handle, which must learn of draining instances even from a full primary.
   const node: DirectoryNode = { mayUseOperatorSlot: () => true, stop: async () => {} };
   const connect = (): App => makeApp({ ...client, onTrouble: () => {} }, node);
-  await waitForDrainingInstances(share.node, connect, graceMs, replica.suspectMs ?? CORE_DEFAULTS.suspectMs);
+  await waitForDrainingInstances(share.node, connect, stop, replica.suspectMs ?? CORE_DEFAULTS.suspectMs);
   await share.node.stop();
 }
 

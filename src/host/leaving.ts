@@ -1,6 +1,6 @@
 /**
- * Keeps a stopping node up while other instances drain, so that they can still record what their jobs did. Every
- * stopping node waits: two that each saw a node to spare would end the majority together.
+ * Keeps a stopping node up while other instances drain, so that their last requests and jobs still find a majority.
+ * Every stopping node waits: two that each saw a node to spare would end the majority together.
  * @module
  */
 import type { App } from "../app/app.ts";
@@ -15,10 +15,16 @@ const POLL_MS = 50;
 /** A cluster that is silent for this many times `suspectMs` may have lost its majority. */
 const SILENT_TIMEOUTS = 3;
 
+export interface Stop {
+  readonly graceMs: number;
+  /** Whether a signal has caused the stop, so that the other instances may be getting theirs. */
+  readonly isSignalled?: boolean | undefined;
+}
+
 export async function waitForDrainingInstances(
   node: Pick<RunningNode, "url" | "status">,
   connect: () => App,
-  graceMs: number,
+  { graceMs, isSignalled }: Stop,
   suspectMs: number,
   clock: typeof systemClock = systemClock,
 ): Promise<void> {
@@ -34,8 +40,10 @@ export async function waitForDrainingInstances(
       const polledAt = clock.now();
       const haveAllAsked = polledAt - servingSince >= SKEW_MS;
       const { sessions, viewstamp, applied, acceptors } = await node.status();
-      // An instance that drains has a session, but a backup may not have executed its opening yet.
-      if (sessions === 0 && applied === viewstamp.seqno) return;
+      // An instance that drains has a session, but a backup may not have executed its opening yet. An instance that has
+      // only read so far opens its session when it gets its signal.
+      const mayOpenSessions = isSignalled === true && acceptors.length > 1 && !haveAllAsked;
+      if (sessions === 0 && applied === viewstamp.seqno && !mayOpenSessions) return;
       if (haveAllAsked) lastRequest = Math.min(lastRequest, viewstamp.seqno);
       const timeoutMs = Math.max(1, Math.min(leftMs(), SILENT_TIMEOUTS * suspectMs));
       const answer = await app.locks

@@ -15,7 +15,7 @@ export function replaceHandle(target: string, start: () => Promise<Handle>, clos
   const retired = latest.get(target)?.then(async (old) => {
     // The old handle may have opened just now. Its caller then starts workers, which a closing handle would refuse.
     await new Promise<void>((resolve) => systemEnvironment.afterIteration(resolve));
-    await old.close({ graceMs: 0, drainLocks: false });
+    await old.close({ graceMs: 0, drainLocks: "release" });
   });
   const opening = retired?.then(start, start) ?? start();
   latest.set(target, opening);

@@ -11,11 +11,14 @@ import { PARTS } from "../simulation/scenarios/visitor.ts";
 
 const machine = () => replicated(withSystem([...builtInMachines, tally]));
 const machines = calledMachines([tally]);
+/** What the clients have warned of. */
+export const warnings: string[] = [];
 const connect = (transport, environment, cluster) =>
-  startCore({ cluster, transport, environment, machines, reservedSlots });
+  startCore({ cluster, transport, environment, machines, reservedSlots, warn: (text) => warnings.push(text) });
 const parts = { ...PARTS, machine, replay: machine, connect, rules: () => [] };
 
 export function startStage(seed = 1, nodes = 1) {
+  warnings.length = 0;
   const stage = new Stage(seed, { nodes, core: nodes === 1 ? { minCopies: 1 } : {} }, false, parts);
   for (const id of stage.ids) stage.restart(id);
   return stage;
@@ -25,7 +28,13 @@ export function startStage(seed = 1, nodes = 1) {
 export function instanceOn(stage, { graceMs = 8000, cache = {}, node = undefined } = {}) {
   const visitor = stage.visitor();
   const shutdown = new AppShutdown(visitor.core.environment);
-  const app = appOn(visitor.core, { machines: [], lockOptions: { cache }, node, shutdown, defaultGraceMs: graceMs });
+  const app = appOn(visitor.core, {
+    machines: [tally],
+    lockOptions: { cache },
+    node,
+    shutdown,
+    defaultGraceMs: graceMs,
+  });
   return { app, signal: () => shutdown.stopServing(graceMs), die: () => visitor.die() };
 }
 

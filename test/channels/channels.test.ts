@@ -140,22 +140,19 @@ test("closing stops a listener at once, and sends what still waits", async () =>
   assert.is(lists[2].length, 1001, "closing the handle is no error");
 });
 
-test("messages that wait when the handle closes fail with the remedy", async () => {
+test("messages that wait when the client closes are sent, and later ones are refused", async () => {
   await using cluster = await new VirtualCluster().start();
   const { client, delay } = await cluster.connect();
   const channels = createChannels(client);
   await cluster.run(channels.publish("a", 0));
   delay(100);
-  const sent = rejection(channels.publish("a", 1), "Closed");
+  const underWay = outcomeOf(channels.publish("a", 1));
   await cluster.clock.advance(10);
-  const unsent = rejection(channels.publish("a", 2), "Closed");
-  await cluster.run(client.close());
-  const errors = await Promise.all([sent, unsent]);
-  for (const { message } of errors) assert.match(message, /await channels\.close\(\).* before app\.close\(\)/);
-  assert.equal(
-    errors.map(({ outcomeUnknown }) => outcomeUnknown),
-    [true, false],
-  );
+  const waiting = outcomeOf(channels.publish("a", 2));
+  const closed = client.close();
+  const later = outcomeOf(channels.publish("a", 3));
+  await cluster.run(closed);
+  assert.equal(await cluster.run(Promise.all([underWay, waiting, later])), ["sent", "sent", "Closed"]);
 });
 
 test("an edge client cannot subscribe, and is told which client can", async () => {

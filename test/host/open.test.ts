@@ -177,7 +177,12 @@ test("a stopping node stays for an instance whose session and request for the lo
     const real = await node.status();
     return polls < 15 ? { ...real, applied: 0, sessions: 0 } : real;
   };
-  await waitForDrainingInstances({ ...node, status }, () => makeApp({ cluster: node.url }), 30_000, 10_000);
+  await waitForDrainingInstances(
+    { ...node, status },
+    () => makeApp({ cluster: node.url }),
+    { graceMs: 30_000 },
+    10_000,
+  );
   assert.ok(polls >= 18, `it left after ${polls} polls`);
 });
 

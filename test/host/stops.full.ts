@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { DEFAULT_GRACE_MS } from "../../src/client/shutdown.ts";
+import { DEFAULT_GRACE_MS } from "../../src/client/last-writes.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";

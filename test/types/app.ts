@@ -31,6 +31,7 @@ compiles("one annotation types the queues and machines of open and openTest", as
   const plain: App = await openTest({ machines: [stock] });
   await plain.close({ graceMs: 0 });
   await plain.close({ drainLocks: true });
+  await plain.close({ drainLocks: "release" });
   await plain.locks.close({ drainLocks: true, graceMs: 0 });
   await Promise.resolve("SIGTERM").then(plain.locks.close.bind(plain.locks));
   await plain.locks.close.call(plain.locks);

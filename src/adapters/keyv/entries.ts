@@ -2,13 +2,17 @@
  * Reads and writes values that may still be stored under the key of an older layout.
  * @module
  */
+import { asOneWrite, writesOf } from "../../client/accepting.ts";
 import type { CallsOf } from "../../client/connect.ts";
+import type { CallOptions } from "../../client/contract.ts";
 import type { KvDelete, KvEntry, KvValue, KvVersioned, kv } from "../../kv/machine.ts";
 import { MAX_KEY_LENGTH } from "../../kv/values.ts";
 import { hasCode } from "../../protocol/errors.ts";
 import { type Throttle, throttleOf } from "./throttle.ts";
 
 type Calls = CallsOf<typeof kv>;
+/** Every call of one write gets the same, so that the client's `close` lets the write finish. */
+type Options = CallOptions | undefined;
 type Client = Pick<Calls, "get" | "put" | "delete" | "deletePrefix" | "list"> & Partial<Pick<Calls, "transact">>;
 
 /** The key that is written, followed by the old keys of the same value. The first that exists counts. */
@@ -45,23 +49,30 @@ export class Entries {
     return (current ?? old)?.value;
   }
 
-  async set([key, ...oldKeys]: Keys, value: KvValue, ttlMs: number | undefined): Promise<void> {
+  set(keys: Keys, value: KvValue, ttlMs: number | undefined): Promise<void> {
+    return this.#write((options) => this.#set(keys, value, ttlMs, options));
+  }
+
+  async #set([key, ...oldKeys]: Keys, value: KvValue, ttlMs: number | undefined, options: Options): Promise<void> {
     await this.#deletes.get(key);
     const put = { key, value, ttlMs };
     if (oldKeys.length > 0 && this.#client.transact !== undefined) {
       const writes = [{ key, value, ttlMs: ttlMs ?? null }, ...oldKeys.map(deletionOf)];
-      const written = this.#throttle.run(() => this.#client.transact!({ writes }));
+      const written = this.#throttle.run(() => this.#client.transact!({ writes }, options));
       // A machine that extends `kv` refuses `null`. If the input is invalid in another way, `put` says so.
       if (await written.catch((error) => (hasCode(error, "InvalidInput") ? false : ignoreForbidden(error)))) return;
     }
-    await this.#throttle.run(() => this.#client.put(put));
-    for (const old of oldKeys) await this.#remove(old).catch(ignoreForbidden);
+    await this.#throttle.run(() => this.#client.put(put, options));
+    for (const old of oldKeys) await this.#remove(old, options).catch(ignoreForbidden);
   }
 
   /** Of several concurrent deletes of one value, one returns `true`. */
   async delete(keys: Keys): Promise<boolean> {
     const [key] = keys;
-    const deleted = Promise.resolve(this.#deletes.get(key)).then(() => this.#deleteAll(keys));
+    const deleted = this.#write(async (options) => {
+      await this.#deletes.get(key);
+      return this.#deleteAll(keys, options);
+    });
     const settled = deleted.catch(() => {});
     this.#deletes.set(key, settled);
     await settled;
@@ -70,9 +81,12 @@ export class Entries {
   }
 
   /** Deletes the old keys first, so that an interruption uncovers no outdated value. */
-  async clear(layout: Layout): Promise<void> {
-    for await (const page of this.#oldPages(layout)) await Promise.all(page.map(({ key }) => this.#remove(key)));
-    await this.#throttle.run(() => this.#client.deletePrefix(layout.prefix));
+  clear(layout: Layout): Promise<void> {
+    return this.#write(async (options) => {
+      for await (const page of this.#oldPages(layout, options))
+        await Promise.all(page.map(({ key }) => this.#remove(key, options)));
+      await this.#throttle.run(() => this.#client.deletePrefix(layout.prefix, options));
+    });
   }
 
   /** Yields each key once, without its prefix. */
@@ -87,46 +101,50 @@ export class Entries {
     }
   }
 
-  async #deleteAll([key, ...oldKeys]: Keys): Promise<boolean> {
+  #write<Result>(send: (options: Options) => Promise<Result>): Promise<Result> {
+    return asOneWrite<Options, Result>(writesOf(this.#client), undefined, send);
+  }
+
+  async #deleteAll([key, ...oldKeys]: Keys, options: Options): Promise<boolean> {
     for (;;) {
-      const checks = (await this.#readOld(oldKeys)).map((old) => ({ key: old.key, version: old.version }));
+      const checks = (await this.#readOld(oldKeys, options)).map((old) => ({ key: old.key, version: old.version }));
       const keys = [...checks.map((old) => old.key), key];
       if (checks.length === 0 || this.#client.transact === undefined) {
         let existed = false;
-        for (const one of keys) existed = (await this.#remove(one)) || existed;
+        for (const one of keys) existed = (await this.#remove(one, options)) || existed;
         return existed;
       }
       const writes = keys.map(deletionOf);
-      if ((await this.#throttle.run(() => this.#client.transact!({ checks, writes }))).done) return true;
+      if ((await this.#throttle.run(() => this.#client.transact!({ checks, writes }, options))).done) return true;
     }
   }
 
-  async *#oldPages({ oldPrefix, foreignMark }: Layout): AsyncGenerator<readonly KvEntry[]> {
+  async *#oldPages({ oldPrefix, foreignMark }: Layout, options?: Options): AsyncGenerator<readonly KvEntry[]> {
     if (oldPrefix === undefined) return;
-    for await (const page of this.#pages(oldPrefix))
+    for await (const page of this.#pages(oldPrefix, options))
       yield page.filter(({ key }) => foreignMark === undefined || !key.includes(foreignMark, oldPrefix.length));
   }
 
-  async *#pages(prefix: string): AsyncGenerator<readonly KvEntry[]> {
+  async *#pages(prefix: string, options?: Options): AsyncGenerator<readonly KvEntry[]> {
     let after: string | undefined;
     do {
-      const page = await this.#throttle.run(() => this.#client.list({ prefix, after, limit: 1000 }));
+      const page = await this.#throttle.run(() => this.#client.list({ prefix, after, limit: 1000 }, options));
       yield page.entries;
       after = page.next;
     } while (after !== undefined);
   }
 
-  async #readOld(keys: readonly string[]): Promise<KvEntry[]> {
-    const found = await Promise.all(keys.map((key) => this.#read(key).catch(ignoreForbidden)));
+  async #readOld(keys: readonly string[], options?: Options): Promise<KvEntry[]> {
+    const found = await Promise.all(keys.map((key) => this.#read(key, options).catch(ignoreForbidden)));
     return found.flatMap((entry, at) => (entry === undefined ? [] : { ...entry, key: keys[at]! }));
   }
 
-  #read(key: string): Promise<KvVersioned | undefined> {
-    return this.#throttle.run(() => this.#client.get(key));
+  #read(key: string, options?: Options): Promise<KvVersioned | undefined> {
+    return this.#throttle.run(() => this.#client.get(key, options));
   }
 
-  #remove(key: string): Promise<boolean> {
-    return this.#throttle.run(() => this.#client.delete(key));
+  #remove(key: string, options: Options): Promise<boolean> {
+    return this.#throttle.run(() => this.#client.delete(key, options));
   }
 }
 

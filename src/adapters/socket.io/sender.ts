@@ -6,6 +6,8 @@
 import { newPublisherId, writeOf } from "../../channels/messages.ts";
 import { Outbox } from "../../channels/outbox.ts";
 import type { ChannelStore } from "../../channels/types.ts";
+import { writesOf } from "../../client/accepting.ts";
+import type { CallOptions } from "../../client/contract.ts";
 import type { KvDelete, KvPut, KvTransacted, KvTransaction } from "../../kv/calls.ts";
 import { hasCode } from "../../protocol/errors.ts";
 import { partsOf } from "./parts.ts";
@@ -18,13 +20,14 @@ export class Sender {
   readonly #prefix: string;
   readonly #report: (error: unknown) => void;
   readonly #publisherId = newPublisherId();
-  readonly #outbox = new Outbox({ transact: (input) => this.#untilStored(input) });
+  readonly #outbox: Outbox;
   #lastSerial = 0;
 
   constructor(store: ChannelStore, prefix: string, report: (error: unknown) => void) {
     this.#store = store;
     this.#prefix = prefix;
     this.#report = report;
+    this.#outbox = new Outbox({ transact: (input, options) => this.#untilStored(input, options) }, writesOf(store));
   }
 
   get isFull(): boolean {
@@ -46,10 +49,10 @@ export class Sender {
     return Promise.all(writes.map((write) => this.#outbox.add(write)));
   }
 
-  async #untilStored(input: KvTransaction): Promise<KvTransacted> {
+  async #untilStored(input: KvTransaction, options: CallOptions | undefined): Promise<KvTransacted> {
     for (let tries = 1; ; tries++) {
       try {
-        return await this.#store.transact(input, { timeoutMs: Number.POSITIVE_INFINITY });
+        return await this.#store.transact(input, { ...options, timeoutMs: Number.POSITIVE_INFINITY });
       } catch (error) {
         if (!hasCode(error, "QuotaExceeded", "Overloaded", "SessionExpired")) throw error;
         if (tries === 1 && error.code !== "SessionExpired") this.#report(error);

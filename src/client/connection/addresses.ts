@@ -144,6 +144,11 @@ export class Addresses {
     for (const known of this.#known.values()) known.rejection = undefined;
   }
 
+  /** Whether the last dial of every address has failed. */
+  get areAllMissing(): boolean {
+    return [...this.#known.values()].every(({ failure }) => failure !== undefined);
+  }
+
   /** The addresses whose last dial failed, and why. */
   missing(): { readonly url: string; readonly reason: string }[] {
     const missing: { url: string; reason: string }[] = [];

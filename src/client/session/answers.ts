@@ -142,7 +142,7 @@ export class Answers {
     const pending = requests?.find(number);
     if (requests === undefined || pending === undefined) return;
     if (code === "SESSION_EXPIRED") {
-      this.#keeper.lose("the cluster has ended it");
+      this.#keeper.expire("the cluster has ended it");
       return;
     }
     // A skip (the no-op for an abandoned command) needs no right. So this refusal means that the session belongs to
@@ -167,7 +167,7 @@ export class Answers {
       this.#keeper.detach(text)?.requests.failAll(refused);
       this.#opening.failAll(refused);
     } else if (session?.live !== undefined && code === "SESSION_EXPIRED") {
-      this.#keeper.lose("the cluster has ended it");
+      this.#keeper.expire("the cluster has ended it");
     } else if (code === "FORBIDDEN") {
       this.#keeper.lose(text);
     } else {

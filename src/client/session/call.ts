@@ -35,6 +35,8 @@ export class Call implements HasDeadline {
   readonly what: string;
   readonly timeoutMs: number;
   holder: Holder | undefined;
+  /** Whether the command may go on in the next session, provided that it was never sent. */
+  mayOutliveSession: (() => boolean) | undefined;
   readonly #owner: CallOwner;
   readonly #signal: AbortSignal | undefined;
   readonly #resolve: Resolve;

@@ -39,16 +39,20 @@ class Pending implements Holder {
   replyBytes = 0;
   /** Whether an earlier attempt may have reached the log. */
   #inDoubt = false;
+  /** Whether the number can only ever run as a skip. */
+  isEmpty: boolean;
 
   constructor(number: number, body: Uint8Array, call: Call | undefined) {
     this.number = number;
     this.body = body;
     this.call = call;
+    this.isEmpty = call === undefined;
   }
 
   abandon(): boolean {
     this.call = undefined;
     this.body = NOTHING;
+    this.isEmpty ||= !this.mayBeDone;
     return this.mayBeDone;
   }
 
@@ -208,6 +212,21 @@ export class Requests {
       if (pending !== undefined) list.push(pending);
     }
     return list;
+  }
+
+  /**
+   * Moves the commands that may outlive this session to the next one, in order. None passes a command that may have
+   * run, because its caller could not tell whether it had followed that one.
+   */
+  handOver(next: Requests): void {
+    for (const pending of this.unanswered()) {
+      if (pending.isEmpty) continue;
+      if (pending.mayBeDone) return;
+      const { call, body } = pending;
+      if (call?.mayOutliveSession?.() !== true) continue;
+      pending.abandon();
+      next.add(body, call);
+    }
   }
 
   /** Rejects every waiting call. The commands keep their numbers and are sent as skips. */

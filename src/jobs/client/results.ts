@@ -109,9 +109,7 @@ export class Results {
     let answers: readonly FollowAnswer[] = [];
     try {
       const input = { queue, ids, maxBytes: batchBytes };
-      answers = await this.#calls.call({ timeoutMs: Infinity }, (options) => unchecked.follow(input, options), 0, [
-        queue,
-      ]);
+      answers = await this.#calls.ask({ timeoutMs: Infinity }, (options) => unchecked.follow(input, options), [queue]);
       awaited.retries = 0;
     } catch (error) {
       if (isWorthRetry(error)) await backOff(this.#connection, awaited.retries++, closed);

@@ -2,6 +2,7 @@
  * Makes `list` and `deletePrefix` cover all keys. One query or command covers only some, so that no call stalls a node.
  * @module
  */
+import { asOneWrite } from "../../client/accepting.ts";
 import type { CallOptions, ClientCore, LiveOptions, QueryOptions } from "../../client/contract.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { KvDeleted } from "../calls.ts";
@@ -40,10 +41,11 @@ export function wholeCalls(
   };
   const repeated =
     (call: Calls["deletePrefix"]): Calls["deletePrefix"] =>
-    (prefix, options) => {
-      const left = sharing(options);
-      return deleteAll(() => call(prefix, left()));
-    };
+    (prefix, given) =>
+      asOneWrite(core.writes, given, (options) => {
+        const left = sharing(options);
+        return deleteAll(() => call(prefix, left()));
+      });
   const writing =
     (call: Calls["compareAndSet"]): Calls["compareAndSet"] =>
     (input, options) => {

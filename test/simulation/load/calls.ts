@@ -5,7 +5,7 @@
 import { type App, appOn, calledMachines, type OwnNode, reservedSlots } from "../../../src/app/app.ts";
 import type { ClientCore } from "../../../src/client/contract.ts";
 import { startCore } from "../../../src/client/core.ts";
-import { DEFAULT_GRACE_MS } from "../../../src/client/shutdown.ts";
+import { DEFAULT_GRACE_MS } from "../../../src/client/last-writes.ts";
 import { PermanentError } from "../../../src/jobs/client/failures.ts";
 import type { DurableJob } from "../../../src/jobs/client/work-types.ts";
 import { hasCode } from "../../../src/protocol/errors.ts";

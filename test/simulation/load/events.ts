@@ -4,7 +4,7 @@
  */
 
 import { ClientLink } from "../../../src/client/connection/link.ts";
-import { DEFAULT_GRACE_MS } from "../../../src/client/shutdown.ts";
+import { DEFAULT_GRACE_MS } from "../../../src/client/last-writes.ts";
 import { waitForDrainingInstances } from "../../../src/host/leaving.ts";
 import { encodeCall } from "../../../src/protocol/calls.ts";
 import { hasCode } from "../../../src/protocol/errors.ts";
@@ -161,7 +161,13 @@ async function closing(stretch: Stretch): Promise<void> {
             }),
           ),
       };
-      await waitForDrainingInstances(own, () => appOf(stretch.connect(proc)), graceMs, plan.options.suspectMs, proc);
+      await waitForDrainingInstances(
+        own,
+        () => appOf(stretch.connect(proc)),
+        { graceMs },
+        plan.options.suspectMs,
+        proc,
+      );
       node.autoRestart = false;
       node.stop();
     };

@@ -1,0 +1,126 @@
+/**
+ * Counts the application's writes from their call to their outcome, wherever they wait, so that `close` can send them.
+ * @module
+ */
+import type { Environment, Timer } from "../protocol/environment.ts";
+import { ACCEPTED, type Cohort, type WriteCounter } from "./accepting.ts";
+import type { CallOptions } from "./contract.ts";
+
+/** Silence is counted in ticks, so a blocked event loop adds only one. */
+const TICK_MS = 50;
+
+interface WritesSetup {
+  readonly timers: Pick<Environment, "now" | "setTimer">;
+  /** How long a wait lasts without a reply. */
+  readonly silenceMs: number;
+  readonly isCutOff: () => boolean;
+  readonly warn: ((text: string) => void) | undefined;
+}
+
+interface Wait {
+  readonly cohorts: readonly Cohort[];
+  readonly until: number;
+  readonly end: () => void;
+}
+
+export class AcceptedWrites implements WriteCounter {
+  readonly #setup: WritesSetup;
+  readonly #waits: Set<Wait> = new Set();
+  #phase: "accepting" | "sending" | "closed" = "accepting";
+  /** Each wait ends a cohort, so that later writes cannot prolong the wait. */
+  #earlier: readonly Cohort[] = [];
+  #current: Cohort = { open: 0 };
+  #open = 0;
+  #silentMs = 0;
+  #timer: Timer | undefined;
+
+  constructor(setup: WritesSetup) {
+    this.#setup = setup;
+  }
+
+  get areOpen(): boolean {
+    return this.#open > 0;
+  }
+
+  /** How long `close` has already waited for a reply in vain. */
+  get silentMs(): number {
+    return this.#silentMs;
+  }
+
+  accept(): Cohort | undefined {
+    if (this.#phase !== "accepting") return undefined;
+    this.#open++;
+    this.#current.open++;
+    return this.#current;
+  }
+
+  settle(cohort: Cohort | undefined): void {
+    if (cohort === undefined) return;
+    if (--this.#open === 0 && this.#phase !== "closed") this.#silentMs = 0;
+    if (--cohort.open === 0) this.check();
+  }
+
+  /** Whether a call is part of an accepted write, and so passes although the client refuses new calls. */
+  admits(options: CallOptions): boolean {
+    return ACCEPTED in options && this.#phase !== "closed";
+  }
+
+  /** The cluster has answered a call that a write may have waited for. */
+  replied(): void {
+    this.#silentMs = 0;
+  }
+
+  /** Call when the client begins to refuse calls. */
+  stopAccepting(): void {
+    if (this.#phase === "accepting") this.#phase = "sending";
+  }
+
+  /**
+   * Waits for the writes that have been accepted so far: for at most `ms`, and only while the cluster answers. Returns
+   * `undefined` if there is nothing to wait for.
+   */
+  flush(ms: number): Promise<void> | undefined {
+    if (this.#open === 0 || ms <= 0 || this.#isHopeless) return undefined;
+    const cohorts = [...this.#earlier, this.#current].filter(({ open }) => open > 0);
+    this.#earlier = cohorts;
+    this.#current = { open: 0 };
+    this.#timer ??= this.#setup.timers.setTimer(TICK_MS, this.#tick);
+    return new Promise((end) => this.#waits.add({ cohorts, until: this.#setup.timers.now() + ms, end }));
+  }
+
+  /** Ends the waits that are done or in vain. */
+  check(): void {
+    if (this.#waits.size === 0) return;
+    const [now, isHopeless] = [this.#setup.timers.now(), this.#isHopeless];
+    for (const wait of this.#waits) {
+      if (!isHopeless && now < wait.until && wait.cohorts.some(({ open }) => open > 0)) continue;
+      this.#waits.delete(wait);
+      wait.end();
+    }
+    if (this.#waits.size > 0) return;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  /** Reports the writes that are left. Their calls reject too, but a stopping program ignores `Closed`. */
+  close(trouble: Error | undefined): void {
+    if (this.#phase === "closed") return;
+    this.#phase = "closed";
+    this.check();
+    if (this.#open === 0) return;
+    const count = this.#open === 1 ? "1 write" : `${this.#open} writes`;
+    const isSilent = this.#silentMs > 0 && this.#silentMs >= this.#setup.silenceMs;
+    const cause = trouble?.message ?? (isSilent ? "the cluster has not answered" : "the grace period is over");
+    this.#setup.warn?.(`close has given up ${count}, which may be lost: ${cause}`);
+  }
+
+  get #isHopeless(): boolean {
+    return this.#phase === "closed" || this.#silentMs >= this.#setup.silenceMs || this.#setup.isCutOff();
+  }
+
+  readonly #tick = (): void => {
+    this.#silentMs += TICK_MS;
+    this.#timer = this.#setup.timers.setTimer(TICK_MS, this.#tick);
+    this.check();
+  };
+}
