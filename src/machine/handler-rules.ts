@@ -7,6 +7,8 @@ import { FEATURE_LEVELS } from "../protocol/machine-versions.ts";
 export interface HandlerRules {
   /** A handler gets the cluster's clock and random numbers, and a failed command leaves a plain state unchanged. */
   readonly isStrict: boolean;
+  /** A stored value reads back as the kind that it was, or the command fails, and any graph can be saved. */
+  readonly keepsKinds: boolean;
 }
 
 const BY_LEVEL: HandlerRules[] = [];
@@ -15,6 +17,7 @@ const BY_LEVEL: HandlerRules[] = [];
 export function rulesAt(level: number): HandlerRules {
   return (BY_LEVEL[level] ??= {
     isStrict: level >= FEATURE_LEVELS.strictHandlers,
+    keepsKinds: level >= FEATURE_LEVELS.keptKinds,
   });
 }
 

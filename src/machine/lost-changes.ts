@@ -2,9 +2,10 @@
  * Finds a row that one run of a handler changed in place, and did not store afterwards.
  * @module
  */
-import { encodeShortLived, STATE_DEPTH } from "../protocol/codec/values.ts";
-import { fill, isObject, kindOf, shellOf } from "./plain/data.ts";
-import type { RowObserver } from "./running-handler.ts";
+import { encodeStored } from "../protocol/codec/stored.ts";
+import { STATE_DEPTH } from "../protocol/codec/values.ts";
+import { exactShellOf, fill, isObject, kindOf, shellOf } from "./plain/data.ts";
+import { type RowObserver, runningHandler } from "./running-handler.ts";
 import { type Key, type Packed, unpack } from "./table-rows.ts";
 import { tableNames } from "./table-state.ts";
 
@@ -143,7 +144,7 @@ export class LostChanges implements RowObserver {
       if (!isObject(value) || kind === undefined || levels === 0) return value;
       if (isStoredLater(value)) return old;
       const oldChildren = childrenOf(old).values();
-      return fill(shellOf(value, kind), value, kind, (child) =>
+      return fill(exactShellOf(value, kind), value, kind, (child) =>
         withOldParts(child, oldChildren.next().value, levels - 1),
       );
     };
@@ -175,7 +176,7 @@ function childrenOf(value: unknown): unknown[] {
 function isStored({ row, stored }: Use): boolean {
   let bytes: Uint8Array;
   try {
-    bytes = encodeShortLived(row, STATE_DEPTH);
+    bytes = encodeStored(row, runningHandler().keepsKinds);
   } catch {
     return false;
   }

@@ -13,9 +13,11 @@ import {
   type MemoryUse,
   measureEncoded,
   NOTHING_COUNTED,
+  type Overhead,
 } from "../protocol/machine-memory.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { type InterceptingMachine, tryDecodeCall } from "./interceptor.ts";
+import { GUARD_BYTES, PlainState } from "./plain/plain-state.ts";
 import type { Router } from "./router.ts";
 import { measureState } from "./runner/gauges.ts";
 
@@ -87,10 +89,17 @@ export class CombinedMemory implements MachineMemory {
 
   expectedBytes(command: Uint8Array): number {
     const content = this.#contentOf(command);
-    if (typeof content === "number") return inputBytes(command) + content;
+    if (typeof content === "number") return inputBytes(command, this.#overheadOf(command)) + content;
     // Only one level of wrapping is executed.
     const inner = this.#contentOf(content);
-    return inputBytes(command) + inputBytes(content) + (typeof inner === "number" ? inner : 0);
+    return (
+      inputBytes(command) + inputBytes(content, this.#overheadOf(content)) + (typeof inner === "number" ? inner : 0)
+    );
+  }
+
+  #overheadOf(command: Uint8Array): Overhead | undefined {
+    const callee = calleeOf(command);
+    return callee && this.#router.find(callee.machine)?.state instanceof PlainState ? GUARD_BYTES : undefined;
   }
 
   claimOf(command: Uint8Array, session: SessionId): Claim | undefined {
@@ -142,9 +151,9 @@ function largestFirst(a: MemoryUse, b: MemoryUse): number {
   return b.bytes - a.bytes;
 }
 
-function inputBytes(body: Uint8Array): number {
+function inputBytes(body: Uint8Array, overhead?: Overhead): number {
   try {
-    return measureEncoded(body);
+    return measureEncoded(body, overhead);
   } catch {
     // A body that does not decode is never executed, and so adds nothing.
     return 0;

@@ -15,6 +15,8 @@ export interface RunningHandler {
   rows: RowObserver | undefined;
   /** The handler runs under the rules from before feature level 6. */
   isLenient: boolean;
+  /** See `HandlerRules.keepsKinds`. */
+  keepsKinds: boolean;
 }
 
 const KEY = /* @__PURE__ */ Symbol.for("viewstamp.runningHandler");
@@ -23,6 +25,10 @@ let shared: RunningHandler | undefined;
 
 /** One object for the whole realm, because a machine and its node may have loaded different copies of this package. */
 export function runningHandler(): RunningHandler {
-  shared ??= (globalThis as { [KEY]?: RunningHandler })[KEY] ??= { rows: undefined, isLenient: false };
+  shared ??= (globalThis as { [KEY]?: RunningHandler })[KEY] ??= {
+    rows: undefined,
+    isLenient: false,
+    keepsKinds: false,
+  };
   return shared;
 }

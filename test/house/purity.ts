@@ -13,6 +13,8 @@ const core = [
 const outsideCore = [
   // These replace the host's globals while a user's handler runs, and compute nothing from them.
   /^src\/machine\/(handler-globals|running-handler)\.ts$/,
+  // Every runtime of a node has `Buffer`.
+  /^src\/util\/buffers\.ts$/,
   /^mod\.ts$/,
   /^transports\//,
   /^src\/kv\/client\//,
@@ -83,7 +85,7 @@ const carriesDates = [
   "src/machine/definition.ts",
   "src/machine/job-outbox.ts",
   "src/machine/plain/data.ts",
-  "src/machine/plain/leaf-draft.ts",
+  "src/machine/plain/leaf-guard.ts",
   "src/machine/table.ts",
 ];
 

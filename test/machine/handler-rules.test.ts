@@ -1,7 +1,7 @@
 // From feature level 6, users' handlers get the cluster's clock and randomness, lose no change to a row, and report
 // what they wrote. Before that level they run as their entries were written.
 import { inspect, isDeepStrictEqual, types } from "node:util";
-import { serialize } from "node:v8";
+import { deserialize, serialize } from "node:v8";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -15,7 +15,7 @@ import { collectGarbage } from "../harness/garbage.ts";
 import { drain, Host, hostAt } from "./support.ts";
 
 const DATE = 1_900_000_000_000;
-const globals = () => [Date, Date.now, Date.prototype.constructor, Math.random, structuredClone];
+const globals = () => [Date, Date.now, Date.prototype.constructor, Math.random, structuredClone, JSON.stringify];
 /** Read before any handler has run, so that a replacement that an earlier test has leaked is no part of it. */
 const GLOBALS_AT_LOAD = globals();
 const tables = () => ({ rows: new Table([0, 1, 2].map((key) => [key, { list: [] }])), log: new Table() });
@@ -355,7 +355,7 @@ test("a state that contains itself is measured", () => {
   assert.ok(host.machine.memory.bytes() > 5000 && host.machine.memory.bytes() < 10_000);
 });
 
-test("a draft prints, serializes and clones as the data that it stands for", () => {
+test("a proxy prints, serializes and clones as the data that it stands for", () => {
   const init = () => ({ list: [{ n: 1 }], map: new Map([[1, new Set([2])]]), at: new Date(0) });
   const show = (state) => {
     state.list[0].n++;
@@ -378,14 +378,15 @@ test("a collection is one for code that asks the engine, as Lodash does, and no 
   const init = () => ({ ...user("a"), a: user("a"), b: user("b") });
   const ask = ({ a, b, tags, scores }) => [
     [types.isSet(tags), types.isSet(a.tags), types.isMap(scores), types.isMap(a.scores), Object.keys(scores)],
-    // Bun compares natively.
-    "Bun" in globalThis || [b, user("a")].map((other) => isDeepStrictEqual(a, other)),
-    "Bun" in globalThis || isDeepStrictEqual(new Set(["a"]), tags),
+    [b, user("a")].map((other) => isDeepStrictEqual(a, other)),
+    isDeepStrictEqual(new Set(["a"]), tags),
+    deserialize(serialize(tags)),
   ];
   const { run } = runner(init);
   assert.equal([run(ask).value, run(ask).value], [ask(init()), ask(init())]);
   assert.is.not(run(({ a, b }) => isDeepStrictEqual(a, b)).value, true);
-  for (const misuse of [({ tags }) => serialize(tags), ({ scores }) => void (scores.total = 1)])
+  assert.is(runner(init, 6).run(({ tags }) => serialize(tags)).code, "MachineFailed");
+  for (const misuse of [({ scores }) => serialize(scores), ({ scores }) => void (scores.total = 1)])
     assert.is(run(misuse).code, "MachineFailed");
 });
 

@@ -19,7 +19,7 @@ test("a digest follows the rows through writes, rollbacks, copies and restores",
   const pick = (choices) => choices[Math.floor(random.next() * choices.length)];
   const digests = new Map<string, number>();
   for (const keys of KEYS) {
-    let state = new TableState({ table: new Table() });
+    let state = new TableState({ table: new Table() }, true);
     for (let step = 0; step < 500; step++) {
       const view = state.view();
       state.begin();

@@ -1,11 +1,12 @@
-// The law of the `state` check: a state draws a warning exactly if the codec would not bring it back as it is.
+// The law of the `state` check: a state draws a warning exactly if a snapshot would not bring it back as it is.
 import { runInNewContext } from "node:vm";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, Table } from "../../mod.ts";
 import { openTest } from "../../src/entry/testing.ts";
-import { decodeValue, encodeValue, MAX_HOLES, STATE_DEPTH } from "../../src/protocol/codec/values.ts";
+import { markOf, StoredReader } from "../../src/protocol/codec/stored.ts";
+import { encodeValue, MAX_HOLES, readValue, STATE_DEPTH } from "../../src/protocol/codec/values.ts";
 import { MachineChecks } from "../../src/replica/checks/machine-checks.ts";
 import { flawsOf, MAX_EXAMINED_VALUES } from "../../src/replica/checks/state-flaws.ts";
 import { Random } from "../../src/simulator/world/random.ts";
@@ -21,16 +22,17 @@ const hall = (init, change = (_state) => {}, more = {}) =>
 function described(value) {
   if (Object(value) !== value || value instanceof Date) return String(value);
   if ([Map, Set, Array, Uint8Array].some((type) => value instanceof type))
-    return [value.constructor.name, ...[...value].map(described)];
+    return [value.constructor.name, ...[...value].map(described), value.index];
   return Reflect.ownKeys(value).map((key) => {
     const field = Object.getOwnPropertyDescriptor(value, key);
     return [String(key), field.enumerable, "value" in field && described(field.value)];
   });
 }
 
-function survives(state): boolean {
+function survives(state, levels = STATE_DEPTH): boolean {
   try {
-    const copy = decodeValue(encodeValue(state, STATE_DEPTH), STATE_DEPTH);
+    const reader = new StoredReader(encodeValue(state, levels, markOf));
+    const copy = readValue(reader, levels);
     return JSON.stringify(described(copy)) === JSON.stringify(described(state));
   } catch {
     return false;
@@ -65,7 +67,12 @@ test("a generated state has a flaw exactly if it does not survive the codec", ()
     ...[withGetter(), { set a(_) {} }, Object.defineProperty({}, "a", { value: 1 }), { [Symbol("a")]: 1 }],
     ...[() => {}, Symbol("a"), /a/, new (class extends Map {})(), new Float64Array(1), 1n << 70_000n],
     ...[[new Table()], Object.create({ a: 1 }), nested(STATE_DEPTH - 2), nested(STATE_DEPTH - 3)],
-    ...[Buffer.from("ab"), new (class Digest extends Uint8Array {})(2), new (class Stack extends Array {})()],
+    ...[
+      Buffer.from("ab"),
+      /a/.exec("a"),
+      new (class Digest extends Uint8Array {})(2),
+      new (class Stack extends Array {})(),
+    ],
   ];
   const outcomes = new Set();
   for (let seed = 1; seed <= 2000; seed++) {
@@ -76,7 +83,8 @@ test("a generated state has a flaw exactly if it does not survive the codec", ()
       return random.pick([[a, b], { a, b }, new Map([[a, b]]), new Set([a, b])]);
     };
     const state = { field: value(3) };
-    assert.is(pathsOf(state).length === 0, survives(state), `seed ${seed}`);
+    assert.is(pathsOf({ ...state, rows: new Table() }).length === 0, survives(state), `seed ${seed}`);
+    assert.is(pathsOf(state).length === 0, survives(state, 2 * STATE_DEPTH), `seed ${seed}, without tables`);
     outcomes.add(survives(state));
   }
   assert.is(outcomes.size, 2);
@@ -94,7 +102,7 @@ test("the check names each flaw's path, and calls no getter", () => {
 
 test("tables and another realm's built-ins are accepted, and that realm's getter is reported", () => {
   const foreign = runInNewContext("({ a: [new Map([[1, {}]]), new Set([1]), new Date(0), new Uint8Array(1)] })");
-  assert.equal(pathsOf({ rows: new Table([[1, {}]]), foreign, match: /a/.exec("a") }), []);
+  assert.equal(pathsOf({ rows: new Table([[1, {}]]), foreign }), []);
   assert.equal(pathsOf(runInNewContext("new Map([[1, { get a() {} }]])")), ["state[1].a"]);
 });
 
@@ -139,10 +147,10 @@ test("the dry run of migrate warns of a getter, and the upgrade goes ahead", () 
   assert.is(warnings.length, 1);
 });
 
-test("a Buffer is reported with its class, and a hidden symbol, as on a module's namespace, is not", async () => {
+test("a subclass of bytes is reported by its name, and a hidden symbol, as on a module's namespace, is not", async () => {
   assert.equal(
-    [...flawsOf({ head: Buffer.from("ab") })],
-    ["state.head is an instance of Buffer, and comes back as a plain Uint8Array"],
+    [...flawsOf({ head: new (class Digest extends Uint8Array {})(2), hash: Buffer.from("ab") })],
+    ["state.head is an instance of Digest, and comes back as a plain Uint8Array"],
   );
   const source = "data:text/javascript,export const maxSeats = 5;";
   const table = Object.defineProperty({ port: 1 }, Symbol("type"), { value: Symbol("table") });

@@ -5,7 +5,7 @@
  */
 import { keyDigest, mixed } from "../../util/digests.ts";
 import { type Fields, setField } from "./data.ts";
-import type { Change, Draft } from "./draft.ts";
+import type { Change, Guard } from "./guard.ts";
 
 /** Reads and writes one kind of container. */
 export interface Storage<Base> {
@@ -45,9 +45,21 @@ export const SETS: Storage<Set<unknown>> = {
 
 const DELETED = /* @__PURE__ */ Symbol("deleted");
 
+type Write = readonly [key: unknown, value: unknown];
+
+/** @throws {TypeError} if the handler has returned */
+export function entriesToChange<Base extends object>(
+  guard: Guard<Base, Entries<Base>>,
+  storage: Storage<Base>,
+): Entries<Base> {
+  const draft = guard.openDraft();
+  if (draft.changes === undefined) guard.run.changing(guard);
+  return (draft.changes ??= new Entries(guard, storage));
+}
+
 /** Keys and values are unwrapped. */
 export class Entries<Base extends object> {
-  readonly #draft: Draft<Base>;
+  readonly #guard: Guard<Base>;
   readonly #storage: Storage<Base>;
   /** The new values of the base's keys, or `DELETED`. */
   #replaced: Map<unknown, unknown> | undefined;
@@ -58,9 +70,26 @@ export class Entries<Base extends object> {
   /** The base's keys as far as a loop has read them. Those before `first` are deleted, so no loop passes them again. */
   #order: { readonly keys: unknown[]; readonly rest: Iterator<unknown>; first: number } | undefined;
 
-  constructor(draft: Draft<Base>, storage: Storage<Base>) {
-    this.#draft = draft;
+  constructor(guard: Guard<Base>, storage: Storage<Base>) {
+    this.#guard = guard;
     this.#storage = storage;
+  }
+
+  get isCleared(): boolean {
+    return this.#isCleared;
+  }
+
+  get hasDeletions(): boolean {
+    return this.#deletions > 0;
+  }
+
+  /** The base's keys that were set or deleted. */
+  replacedKeys(): Iterable<unknown> {
+    return this.#replaced?.keys() ?? [];
+  }
+
+  appendedKeys(): Iterable<unknown> {
+    return this.#appended?.keys() ?? [];
   }
 
   sizeWith(baseSize: number): number {
@@ -73,16 +102,14 @@ export class Entries<Base extends object> {
 
   get(key: unknown): unknown {
     if (!this.#isInBase(key)) return this.#appended?.get(key);
-    return this.#replaced?.has(key) ? this.#replaced.get(key) : this.#storage.get(this.#draft.base, key);
+    return this.#replaced?.has(key) ? this.#replaced.get(key) : this.#storage.get(this.#guard.base, key);
   }
 
   set(key: unknown, value: unknown): void {
-    this.#draft.owner.changing(this.#draft);
     (this.#isInBase(key) ? (this.#replaced ??= new Map()) : (this.#appended ??= new Map())).set(key, value);
   }
 
   delete(key: unknown): boolean {
-    this.#draft.owner.changing(this.#draft);
     if (!this.#isInBase(key)) return this.#appended?.delete(key) === true;
     (this.#replaced ??= new Map()).set(key, DELETED);
     this.#deletions++;
@@ -90,21 +117,21 @@ export class Entries<Base extends object> {
   }
 
   clear(): void {
-    this.#draft.owner.changing(this.#draft);
     this.#isCleared = true;
     this.#replaced = undefined;
     this.#appended?.clear();
   }
 
-  /** Like the iterator of a `Map`, this sees the changes that its loop makes. */
-  *keys(): Generator<unknown, undefined> {
-    const order = (this.#order ??= { keys: [], rest: this.#storage.keys(this.#draft.base), first: 0 });
-    for (let at = order.first; !this.#isCleared; at++) {
-      if (at === order.keys.length) {
+  /** Like the iterator of a `Map`, this sees the changes that its loop makes. It skips `start` keys of the base. */
+  *keys(start = 0): Generator<unknown, undefined> {
+    const order = (this.#order ??= { keys: [], rest: this.#storage.keys(this.#guard.base), first: 0 });
+    for (let at = Math.max(start, order.first); !this.#isCleared; at++) {
+      while (at >= order.keys.length) {
         const { done, value } = order.rest.next();
         if (done === true) break;
         order.keys.push(value);
       }
+      if (at >= order.keys.length) break;
       const key = order.keys[at];
       if (this.#replaced?.get(key) !== DELETED) yield key;
       else if (at === order.first) order.first++;
@@ -113,18 +140,18 @@ export class Entries<Base extends object> {
   }
 
   #isInBase(key: unknown): boolean {
-    return !this.#isCleared && this.#storage.has(this.#draft.base, key) && this.#replaced?.get(key) !== DELETED;
+    return !this.#isCleared && this.#storage.has(this.#guard.base, key) && this.#replaced?.get(key) !== DELETED;
   }
 
   /** The digest depends on the order of the appended entries, as the container does, and on no other order. */
-  prepare(): Change | undefined {
-    const { base, owner } = this.#draft;
+  prepare(): (Change & { readonly stored: readonly Write[] }) | undefined {
+    const { base, run } = this.#guard;
     const storage = this.#storage;
-    const writes: [key: unknown, value: unknown][] = [];
+    const writes: Write[] = [];
     let digest = Number(this.#isCleared);
     const write = (key: unknown, value: unknown): number => {
-      writes.push([owner.adopt(key), value === DELETED ? value : owner.adopt(value)]);
-      return owner.takeDigest();
+      writes.push([run.adopt(key), value === DELETED ? value : run.adopt(value)]);
+      return run.takeDigest();
     };
     for (const [key, value] of this.#replaced ?? [])
       if (!Object.is(value, storage.get(base, key))) digest = (digest + write(key, value)) | 0;
@@ -137,6 +164,6 @@ export class Entries<Base extends object> {
         else storage.set(base, key, value);
       }
     };
-    return { digest: keyDigest(writes.length, digest), apply };
+    return { digest: keyDigest(writes.length, digest), apply, stored: writes.filter(([, value]) => value !== DELETED) };
   }
 }

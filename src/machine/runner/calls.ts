@@ -106,9 +106,9 @@ export class Calls {
     input: () => unknown,
     session: SessionId,
   ): unknown {
-    const { parts, state, faults } = this.#machine;
+    const { parts, faults } = this.#machine;
     const evaluate = parts.commands[name]?.[hint];
-    return evaluate && faults.guard(name, undefined, () => evaluate(state, input(), session));
+    return evaluate && faults.guard(name, undefined, () => evaluate(this.#machine.view(), input(), session));
   }
 
   /** Ends `run`. */
@@ -148,7 +148,7 @@ export class Calls {
       if (run !== undefined && isOkReply(reply)) run.commit(context);
       return reply;
     } catch (error) {
-      // A refusal's data may hold drafts, so it is encoded before their changes are discarded.
+      // A refusal's data may hold proxies, so it is encoded before their changes are discarded.
       run?.leave();
       return this.#refusal(name, error, context?.viewstamp);
     } finally {

@@ -5,6 +5,7 @@
 import type { Gauge } from "../../protocol/machine.ts";
 import { type Measured, measureValue } from "../../protocol/machine-memory.ts";
 import { queryContext } from "../access.ts";
+import { PlainState } from "../plain/plain-state.ts";
 import type { MachineInstance } from "./instance.ts";
 import { runReadingHook } from "./steps.ts";
 
@@ -25,6 +26,7 @@ export function gaugesOf(machine: MachineInstance, now: number, calendarOffset: 
 
 /** Measures the values that a snapshot would hold. @throws whatever the machine's `snapshot` throws */
 export function* measureState({ parts, state }: MachineInstance): Generator<Measured, undefined, undefined> {
+  if (state instanceof PlainState) return yield* state.measure();
   if (parts.snapshot === undefined) return yield* measureValue(state, new Set());
   const values = parts.snapshot(state);
   for (const value of { [Symbol.iterator]: () => values }) yield* measureValue(value);

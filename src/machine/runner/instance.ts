@@ -14,6 +14,7 @@ import type { HandlerRules } from "../handler-rules.ts";
 import type { Occasion } from "../handler-run.ts";
 import type { Participants } from "../participants.ts";
 import type { MachineHooks, Parts } from "../parts.ts";
+import { PlainState } from "../plain/plain-state.ts";
 import { type Building, emptyState } from "../state.ts";
 import { ReusableContext } from "../step-context.ts";
 import { TableState } from "../table-state.ts";
@@ -92,7 +93,7 @@ export class MachineInstance {
 
   /** The state as the machine's own code sees it. */
   view(): object {
-    return this.tables?.view() ?? this.state;
+    return this.state instanceof PlainState ? this.state.view() : (this.tables?.view() ?? this.state);
   }
 
   get account(): Account<object> | undefined {
@@ -138,6 +139,7 @@ export class MachineInstance {
   replaceState(version: number, state: object): void {
     this.#parts = this.partsOf(version);
     this.state = state;
+    if (state instanceof PlainState) state.takeEffect();
     this.faults.hooks.clear();
     this.#parts.checkFields?.(this.view(), "restore");
     if (this.missingTable !== undefined) this.faults.report("restore", undefined, this.missingTable);

@@ -6,7 +6,7 @@ import type { EntryContext } from "../../protocol/machine.ts";
 import { ORIGIN } from "../../protocol/view.ts";
 import { type HandlerRules, newestRules } from "../handler-rules.ts";
 import type { Parts } from "../parts.ts";
-import { asRestored, type Building, copying, emptyState, migratedState, watchSnapshot } from "../state.ts";
+import { type Building, copying, emptyState, migratedState, underRules, watchSnapshot } from "../state.ts";
 import type { MachineInstance } from "./instance.ts";
 import { occasionOf } from "./steps.ts";
 
@@ -30,15 +30,14 @@ export function upgradedState(
 ): object | undefined {
   const { parts, state } = machine;
   const how = machine.building(rules, context ? occasionOf(context) : machine.atOrigin);
-  const becomesStrict = machine.isUsers && rules.isStrict && !machine.rules.isStrict;
-  return migrate(machine, version, how, () => (becomesStrict ? asRestored(parts, state) : state));
+  return migrate(machine, version, how, () => (machine.isUsers ? underRules(parts, state, rules) : state));
 }
 
 /** The dry run for a machine that is not added yet: whether its first state can be created, saved and restored. */
 export function* dryRunOfInit(machine: MachineInstance): Generator<number, boolean> {
   const newest = machine.chain.at(-1) as Parts;
   const state = initialState(machine, newest.version, newestRules());
-  return state !== undefined && (yield* copyOf(machine, newest, state, newestRules(), "snapshot")) !== undefined;
+  return state !== undefined && (yield* copyOf(machine, newest, state, "snapshot")) !== undefined;
 }
 
 /**
@@ -49,7 +48,7 @@ export function* dryRunOfMigration(machine: MachineInstance): Generator<number, 
   const { parts } = machine;
   const newest = machine.chain.at(-1) as Parts;
   if (newest === parts) return true;
-  const copy = yield* copyOf(machine, parts, machine.state, machine.rules);
+  const copy = yield* copyOf(machine, parts, machine.state);
   if (copy === undefined) return false;
   let checkSnapshot = (): void => {};
   const migrated = migrate(machine, newest.version, machine.building(newestRules(), { viewstamp: ORIGIN }), () => {
@@ -62,17 +61,16 @@ export function* dryRunOfMigration(machine: MachineInstance): Generator<number, 
     return migrated;
   };
   if (machine.faults.guard("migrate", undefined, check) === undefined) return false;
-  return (yield* copyOf(machine, newest, migrated, newestRules())) !== undefined;
+  return (yield* copyOf(machine, newest, migrated)) !== undefined;
 }
 
 function* copyOf(
   { faults }: MachineInstance,
   parts: Parts,
   state: object,
-  rules: HandlerRules,
   where: string = "migrate",
 ): Generator<number, object | undefined> {
-  const copy = copying(parts, state, rules);
+  const copy = copying(parts, state);
   try {
     for (;;) {
       const next = faults.guard(where, undefined, () => copy.next());

@@ -2,22 +2,23 @@
  * Saves and restores one machine's state, and reports the exceptions of its `snapshot` and `restore`.
  * @module
  */
+import type { HandlerRules } from "../handler-rules.ts";
 import type { EncodedRestoration } from "../parts.ts";
-import { encodedState, restorationOf, stateOf } from "../state.ts";
+import { encodedState, isCopiedForMigrate, restorationOf, stateOf } from "../state.ts";
 import type { MachineInstance } from "./instance.ts";
 
 /**
  * The current state as encoded values.
  * @throws {ViewstampError} `MachineFailed`, also from `next`
  */
-export function snapshotOf({ parts, state, rules, faults }: MachineInstance): Iterator<Uint8Array> {
-  return encodedState(parts, state, rules, (part) => faults.must("snapshot", part));
+export function snapshotOf({ parts, state, isUsers, rules, faults }: MachineInstance): Iterator<Uint8Array> {
+  return encodedState(parts, state, isUsers && rules.keepsKinds, (part) => faults.must("snapshot", part));
 }
 
 /** @throws {ViewstampError} `MachineFailed` if the `restore` of the machine throws, also from `chunk` and `finish` */
-export function beginRestoration(machine: MachineInstance, version: number): EncodedRestoration {
+export function beginRestoration(machine: MachineInstance, version: number, rules: HandlerRules): EncodedRestoration {
   const parts = machine.partsOf(version);
-  if (parts.restore === undefined) return restorationOf(parts);
+  if (parts.restore === undefined) return restorationOf(parts, machine.isUsers ? rules : undefined);
   const must = <Result>(part: () => Result): Result => machine.faults.must("restore", part);
   const encoded = parts.restoreEncoded?.();
   const restoration = encoded ?? must(() => restorationOf(parts));
@@ -30,11 +31,13 @@ export function beginRestoration(machine: MachineInstance, version: number): Enc
 
 /**
  * Saves the state for `revertTo`, because `migrate` may modify it. Returns `undefined` if the state cannot be encoded;
- * the upgrade then goes ahead, because it may be the fix. Tables need no saving, because `migrate` gets copies.
+ * the upgrade then goes ahead, because it may be the fix.
  */
-export function saveState({ parts, state, tables, rules, faults }: MachineInstance): Iterator<Uint8Array> | undefined {
-  if (tables !== undefined) return undefined;
-  return faults.guard("snapshot", undefined, () => encodedState(parts, state, rules, (part) => part()));
+export function saveState({ parts, state, isUsers, rules, faults }: MachineInstance): Iterator<Uint8Array> | undefined {
+  if (isCopiedForMigrate(state)) return undefined;
+  return faults.guard("snapshot", undefined, () =>
+    encodedState(parts, state, isUsers && rules.keepsKinds, (part) => part()),
+  );
 }
 
 /** Restores what `saveState` returned. */

@@ -4,7 +4,7 @@
  * @module
  */
 import { Reader } from "./bytes.ts";
-import { decodeValue, readValue } from "./values.ts";
+import { readValue } from "./values.ts";
 
 export type Packed = string | Uint8Array;
 
@@ -23,10 +23,9 @@ export function packBytes(bytes: Uint8Array, maxStringBytes: number): Packed {
   return String.fromCharCode.apply(undefined, units);
 }
 
-export function unpackValue(packed: Packed, maxDepth?: number): unknown {
-  if (typeof packed !== "string") return decodeValue(packed, maxDepth);
-  for (let at = 0; at < packed.length; at++) scratch[at] = packed.charCodeAt(at);
-  const reader = new Reader(scratch, 0, packed.length);
+export function unpackValue(packed: Packed, maxDepth?: number, ReaderType: typeof Reader = Reader): unknown {
+  if (typeof packed === "string") for (let at = 0; at < packed.length; at++) scratch[at] = packed.charCodeAt(at);
+  const reader = new ReaderType(typeof packed === "string" ? scratch : packed, 0, packed.length);
   const value = readValue(reader, maxDepth);
   reader.finish();
   return value;

@@ -3,12 +3,16 @@
  * @module
  */
 import { rowsOf } from "../../machine/table.ts";
+import { hasTables } from "../../machine/table-state.ts";
 import { builtInName, encodeValue, isBytes, MAX_HOLES, STATE_DEPTH, stepName } from "../../protocol/codec/values.ts";
+import { isBuffer } from "../../util/buffers.ts";
 
 /** `migrate` runs in a serving node, which must not pause for long. */
 export const MAX_EXAMINED_VALUES = 10_000;
 /** Empty slots are cheap to pass, so this many count as one value. */
 const HOLES_PER_VALUE = 16;
+/** Finding the named fields of an array lists all its indexes. */
+const MAX_LISTED_ITEMS = 256;
 const MAX_PATH_LENGTH = 200;
 
 interface Place {
@@ -23,10 +27,13 @@ type Entry = readonly [key: unknown, value: unknown, flaw?: string];
 export function* flawsOf(state: unknown): Generator<string> {
   const queue: Place[] = [{ value: state }];
   const seen = new Set([state]);
+  // Only the fields beside tables are saved as a tree.
+  const isTree = typeof state === "object" && state !== null && hasTables(state);
   let examined = 0;
   for (const place of queue) {
     const entries = entriesOf(place.value);
-    const refusal = nestingFlaw(place) ?? (entries === undefined ? codecFlaw : subclassFlaw)(place.value);
+    const refusal =
+      (isTree ? nestingFlaw(place) : undefined) ?? (entries === undefined ? codecFlaw : subclassFlaw)(place.value);
     if (refusal !== undefined) yield `${pathOf(place)} ${refusal}`;
     if (refusal !== undefined || entries === undefined || examined >= MAX_EXAMINED_VALUES) continue;
     for (const [key, value, flaw] of entries) {
@@ -61,6 +68,9 @@ function* itemsOf(array: readonly unknown[]): Generator<Entry> {
     if (holes > MAX_HOLES)
       yield [index, undefined, `cannot be encoded: an array with more than ${MAX_HOLES} empty slots`];
   }
+  if (array.length > MAX_LISTED_ITEMS) return;
+  for (const key of Object.keys(array))
+    if (!/^(0|[1-9]\d*)$/.test(key)) yield [key, undefined, "is a named field of an array, and is not saved"];
 }
 
 function* fieldsOf(object: object): Generator<Entry> {
@@ -93,8 +103,9 @@ function nestingFlaw({ value, parent }: Place): string | undefined {
   return undefined;
 }
 
-/** The codec accepts any array and any bytes, but does not record their class. */
+/** The codec accepts any array and any bytes, but records no class besides `Buffer`. */
 function subclassFlaw(value: unknown): string | undefined {
+  if (isBuffer(value)) return undefined;
   const base = Array.isArray(value) ? "Array" : isBytes(value as object) ? "Uint8Array" : undefined;
   const prototype: object | null = Object.getPrototypeOf(value);
   if (base === undefined || prototype === null || builtInName(prototype) === base) return undefined;

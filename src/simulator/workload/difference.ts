@@ -14,17 +14,25 @@ export interface Difference {
 const MAX_TEXT_LENGTH = 120;
 
 /** `undefined` if the values are equal, including the order of keys and members. */
-export function differenceOf(one: unknown, other: unknown, at: string): Difference | undefined {
+export function differenceOf(
+  one: unknown,
+  other: unknown,
+  at: string,
+  compared: Map<unknown, Set<unknown>> = new Map(),
+): Difference | undefined {
+  // A state may contain itself.
+  if (compared.get(one)?.has(other)) return undefined;
   const [a, b] = [membersOf(one), membersOf(other)];
   if (a === undefined || b === undefined || a.kind !== b.kind) {
     const [left, right] = [shown(one), shown(other)];
     return a === undefined && b === undefined && isSame(one, other) ? undefined : { at, one: left, other: right };
   }
+  compared.set(one, (compared.get(one) ?? new Set()).add(other));
   for (let index = 0; index < Math.max(a.members.length, b.members.length); index++) {
     const [left, right] = [a.members[index], b.members[index]];
     if (left === undefined || right === undefined || left.path !== right.path)
       return { at: `${at}, in the order of its members`, one: restOf(a, index), other: restOf(b, index) };
-    const difference = differenceOf(left.value, right.value, `${at}${left.path}`);
+    const difference = differenceOf(left.value, right.value, `${at}${left.path}`, compared);
     if (difference !== undefined) return difference;
   }
   return undefined;

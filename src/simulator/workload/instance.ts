@@ -8,10 +8,10 @@ import { chainOf } from "../../machine/chain.ts";
 import { checkMachines } from "../../machine/combine.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import type { MachineFault, Parts } from "../../machine/parts.ts";
-import { valuesOf } from "../../machine/plain/aliases.ts";
 import { Combination } from "../../machine/replicated.ts";
 import { rowsOf } from "../../machine/table.ts";
 import { hasTables } from "../../machine/table-state.ts";
+import { encodeValue } from "../../protocol/codec/values.ts";
 
 export class Instance {
   readonly machine: Combination;
@@ -28,15 +28,25 @@ export class Instance {
 
   /** What a snapshot of each machine holds. */
   values(): unknown[][] {
-    return this.#definitions.map((definition) => {
-      const { name, snapshot } = this.#running(definition);
-      const state = this.machine.stateOf(name) as object;
-      if (snapshot === undefined) return hasTables(state) ? [withMaps(state)] : [...valuesOf(state)];
-      const values: unknown[] = [];
-      const slices = snapshot(state);
-      for (let next = slices.next(); next.done !== true; next = slices.next()) values.push(next.value);
-      return values;
+    return this.#definitions.map((definition) => this.#valuesOf(definition));
+  }
+
+  /** The encodings of those values. That of a plain state also tells which of its objects are the same. */
+  encoded(): Uint8Array[] {
+    return this.#definitions.flatMap((definition) => {
+      const plain = this.machine.plainStateOf(definition.name);
+      return plain ? [...plain.encoded()] : this.#valuesOf(definition).map((value) => encodeValue(value));
     });
+  }
+
+  #valuesOf(definition: AnyMachine): unknown[] {
+    const { name, snapshot } = this.#running(definition);
+    const state = this.machine.stateOf(name) as object;
+    if (snapshot === undefined) return [hasTables(state) ? withMaps(state) : state];
+    const values: unknown[] = [];
+    const slices = snapshot(state);
+    for (let next = slices.next(); next.done !== true; next = slices.next()) values.push(next.value);
+    return values;
   }
 
   /** The parts of the version that runs. */

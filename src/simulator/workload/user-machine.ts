@@ -6,7 +6,7 @@
 import type { AnyMachine } from "../../machine/definition.ts";
 import type { MachineFault } from "../../machine/parts.ts";
 import { decodeNotice, decodeReply } from "../../protocol/calls.ts";
-import { decodeValue, encodeValue } from "../../protocol/codec/values.ts";
+import { decodeValue } from "../../protocol/codec/values.ts";
 import type { Applied, ReplicatedMachine } from "../../protocol/machine.ts";
 import { isOlder, versionsText } from "../../protocol/machine-versions.ts";
 import type { NodeId } from "../../protocol/view.ts";
@@ -154,8 +154,7 @@ export class UserMachines {
   /** The encoded values of a snapshot of the instance. */
   encoded(instance: Instance): readonly Uint8Array[] {
     try {
-      const values = this.run(snapshotting, () => instance.values().flat());
-      const encoded = values.map((value) => encodeValue(value));
+      const encoded = this.run(snapshotting, () => instance.encoded());
       for (const bytes of encoded) this.#encodedBytes += bytes.length;
       return encoded;
     } catch (error) {
@@ -211,6 +210,8 @@ export class UserMachines {
   #compareState(name: string, instance: Instance, otherName = REPLAY, otherInstance = this.#replay): void {
     if (areEqual(this.encoded(instance), this.encoded(otherInstance))) return;
     const [own, expected] = [instance.values(), otherInstance.values()];
+    const after = this.#last === undefined ? "" : `after ${this.#last.what()} at ${this.#last.at}, `;
+    const report = (what: string): void => this.#report(10, `${after}${what}: ${this.#hintFor(name)}`);
     for (const [index, { name: machine }] of this.#newest.entries()) {
       // A machine without its own `snapshot` has one value, its state.
       const whole = own[index]?.length === 1 && expected[index]?.length === 1;
@@ -218,12 +219,9 @@ export class UserMachines {
       const difference = differenceOf(of(own[index]), of(expected[index]), whole ? "state" : "snapshot");
       if (difference === undefined) continue;
       const { at, one, other } = difference;
-      const after = this.#last === undefined ? "" : `after ${this.#last.what()} at ${this.#last.at}, `;
-      this.#report(
-        10,
-        `${after}machine "${machine}" differs at ${at}: ${one} on ${name}, ${other} in ${otherName}: ${this.#hintFor(name)}`,
-      );
+      return report(`machine "${machine}" differs at ${at}: ${one} on ${name}, ${other} in ${otherName}`);
     }
+    report(`the states on ${name} and in ${otherName} differ in which objects are the same, or in their classes`);
   }
 
   #compareResults(step: LogStep, source: string, result: StepResult, expected: StepResult): void {

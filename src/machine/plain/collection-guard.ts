@@ -1,0 +1,137 @@
+/**
+ * The guard of a `Map` or a `Set`. Lodash and `node:util` ask the engine whether a value is one, and would take a proxy
+ * for an empty object. So the handler gets a real collection, the *facade*.
+ *
+ * Native code, such as Bun's deep comparison, reads the facade's real entries. From feature level 7 those *mirror* the
+ * collection. Before that level they cannot be read, so that native code fails rather than find the facade empty.
+ * @module
+ */
+import { isObject } from "./data.ts";
+import { type Entries, entriesToChange, MAPS, SETS } from "./entries.ts";
+import { type Collection, newFacade } from "./facade.ts";
+import { type Change, Guard, stored, unwrap } from "./guard.ts";
+
+/** A deleted entry returns to the end of a mirror. Up to this size, an undo restores the order too. */
+const MAX_REORDERED = 4096;
+
+function refuse(): never {
+  throw new TypeError("a native function cannot read a Map or a Set of the state; pass it a structuredClone");
+}
+
+const REFUSING: ProxyHandler<object> = { get: refuse, ownKeys: refuse, getPrototypeOf: refuse };
+
+/** A mirror finds an entry by the identity of its key. */
+const twinsOfKeys: WeakMap<Guard, object> = /* @__PURE__ */ new WeakMap();
+
+function twinOfKey(key: unknown): unknown {
+  if (!(key instanceof Guard)) return key;
+  return twinsOfKeys.get(key) ?? twinsOfKeys.set(key, key.newTwin()).get(key);
+}
+
+export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
+  #facade: Collection | undefined;
+  #isMirrored: boolean;
+
+  /** A mirror begins empty. */
+  constructor(base: Collection, isMirrored: boolean) {
+    super(base);
+    this.#isMirrored = isMirrored;
+  }
+
+  get isMap(): boolean {
+    return this.base instanceof Map;
+  }
+
+  get shown(): Collection {
+    if (this.#facade !== undefined) return this.#facade;
+    this.#facade = newFacade(this);
+    if (!this.#isMirrored) {
+      const unreadable = new Proxy({}, REFUSING);
+      this.#putInFacade(unreadable, unreadable);
+    }
+    return this.#facade;
+  }
+
+  newTwin(): object {
+    return this.shown;
+  }
+
+  /** Makes the facade a mirror of the base. */
+  mirror(): void {
+    this.#isMirrored = true;
+    this.#clearMirror();
+    this.base.forEach((value, key) => void this.#reflect(key, value));
+  }
+
+  #reflect(key: unknown, value: unknown): void {
+    this.#putInFacade(twinOfKey(key), this.isMap && value instanceof Guard ? value.newTwin() : value);
+  }
+
+  #putInFacade(key: unknown, value: unknown): void {
+    if (this.isMap) Map.prototype.set.call(this.shown, key, value);
+    else Set.prototype.add.call(this.shown, key);
+  }
+
+  #unreflect(key: unknown): void {
+    (this.isMap ? Map : Set).prototype.delete.call(this.shown, twinOfKey(key));
+  }
+
+  #clearMirror(): void {
+    (this.isMap ? Map : Set).prototype.clear.call(this.shown);
+  }
+
+  /** Adds an entry of a snapshot. */
+  load(key: unknown, value: unknown): void {
+    (this.isMap ? MAPS : SETS).set(this.base as never, key, value);
+    this.#reflect(key, value);
+  }
+
+  #toChange(): Entries<Collection> {
+    return entriesToChange<Collection>(this, this.isMap ? MAPS : SETS);
+  }
+
+  set(key: unknown, value: unknown): void {
+    const ownKey = stored(unwrap(key));
+    const ownValue = stored(unwrap(value));
+    this.#toChange().set(ownKey, ownValue);
+    if (this.#isMirrored) this.#reflect(ownKey, ownValue);
+  }
+
+  delete(key: unknown): boolean {
+    const ownKey = unwrap(key);
+    const wasPresent = this.#toChange().delete(ownKey);
+    if (wasPresent && this.#isMirrored) this.#unreflect(ownKey);
+    return wasPresent;
+  }
+
+  clear(): void {
+    this.#toChange().clear();
+    if (this.#isMirrored) this.#clearMirror();
+  }
+
+  toJSON(): unknown {
+    return {};
+  }
+
+  prepare(): Change | undefined {
+    const entries = this.draft!.changes!;
+    const change = entries.prepare();
+    if (change === undefined || !this.#isMirrored) return change;
+    const apply = (): void => {
+      change.apply();
+      // The copy of a new object replaces it as a key, so the appended entries are added again in their order.
+      const appended = [...entries.appendedKeys()];
+      if (appended.some(isObject)) for (const key of appended) this.#unreflect(key);
+      for (const [key, value] of change.stored) this.#reflect(key, value);
+    };
+    return { digest: change.digest, apply };
+  }
+
+  override undo(): void {
+    if (!this.#isMirrored) return;
+    const entries = this.draft!.changes!;
+    if (entries.isCleared || (entries.hasDeletions && this.base.size <= MAX_REORDERED)) return this.mirror();
+    for (const key of entries.appendedKeys()) this.#unreflect(key);
+    for (const key of entries.replacedKeys()) this.#reflect(key, (this.base as Map<unknown, unknown>).get?.(key));
+  }
+}

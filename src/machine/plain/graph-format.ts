@@ -1,0 +1,67 @@
+/**
+ * The snapshot of a plain state from feature level 7 (docs/internals/disk-format.md#plain-states). It has no limit of
+ * depth, and is loaded in slices.
+ * @module
+ */
+import { Writer } from "../../protocol/codec/bytes.ts";
+import { markOf } from "../../protocol/codec/stored.ts";
+import { STATE_DEPTH, writeValue } from "../../protocol/codec/values.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { Guard } from "./guard.ts";
+import { dataOf, Walk } from "./guarding.ts";
+import { LeafGuard } from "./leaf-guard.ts";
+
+/** The first value of such a snapshot. Its slices follow. */
+export const GRAPH_FORMAT: string = "graph 1";
+
+const SLICE_BYTES = 16 * 1024;
+
+// The codec begins no value with these bytes.
+export const OBJECT = 0xd8;
+export const OBJECT_WITHOUT_PROTOTYPE = 0xd9;
+export const ARRAY = 0xda;
+export const MAP = 0xdb;
+export const SET = 0xdc;
+export const LINK = 0xdd;
+
+/** The state must not change until the last slice has been taken. @throws if it holds what is not plain data */
+export function* slicesOf(root: object): Generator<Uint8Array, undefined> {
+  const slice = new Writer();
+  for (const walk = new Walk(root); walk.step(); ) {
+    const { value, repeats } = walk;
+    if (repeats !== undefined) {
+      slice.u8(LINK);
+      slice.varuint(repeats);
+    } else if (!(value instanceof Guard)) writeUnguarded(slice, walk);
+    else if (value instanceof LeafGuard) writeValue(slice, dataOf(value), STATE_DEPTH, markOf);
+    else writeHead(slice, value.base);
+    if (slice.length < SLICE_BYTES) continue;
+    yield slice.finish();
+    slice.reset();
+  }
+  yield slice.finish();
+}
+
+function writeUnguarded(slice: Writer, walk: Walk): void {
+  try {
+    writeValue(slice, walk.value);
+  } catch (error) {
+    throw new ViewstampError(
+      "InvalidInput",
+      (error as Error).message.replace(/^value/, () => `value${walk.path}`),
+    );
+  }
+}
+
+function writeHead(slice: Writer, base: object): void {
+  if (Array.isArray(base)) {
+    slice.u8(ARRAY);
+    slice.varuint(base.length);
+  } else if (base instanceof Map || base instanceof Set) {
+    slice.u8(base instanceof Map ? MAP : SET);
+    slice.varuint(base.size);
+  } else {
+    slice.u8(Object.getPrototypeOf(base) === null ? OBJECT_WITHOUT_PROTOTYPE : OBJECT);
+    slice.varuint(Object.keys(base).length);
+  }
+}

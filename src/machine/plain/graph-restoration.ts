@@ -1,0 +1,82 @@
+/**
+ * Loads a snapshot of `graph-format.ts`. Each slice becomes guards at once, so no step takes longer than its slice.
+ * @module
+ */
+import { badMessage } from "../../protocol/codec/bytes.ts";
+import { StoredReader } from "../../protocol/codec/stored.ts";
+import { readValue } from "../../protocol/codec/values.ts";
+import { CollectionGuard } from "./collection-guard.ts";
+import { FEW_ITEMS, type Fields, isObject, type Kind, kindOf, setField, withoutPrototype } from "./data.ts";
+import { ARRAY, LINK, MAP, OBJECT, OBJECT_WITHOUT_PROTOTYPE, SET } from "./graph-format.ts";
+import type { Guard } from "./guard.ts";
+import { newGuard } from "./guarding.ts";
+import { PlainState } from "./plain-state.ts";
+
+/** A container whose contents are being read. */
+interface Unfilled {
+  readonly guard: Guard;
+  readonly kind: Kind;
+  /** Keys count as values. */
+  readonly count: number;
+  taken: number;
+  key: unknown;
+}
+
+/** Takes the values of a snapshot that follow `GRAPH_FORMAT`. */
+export class GraphRestoration {
+  /** By their numbers. */
+  readonly #guards: Guard[] = [];
+  readonly #path: Unfilled[] = [];
+
+  chunk(slice: unknown): void {
+    if (!(slice instanceof Uint8Array)) throw badMessage("a slice of a state's snapshot is malformed");
+    for (const reader = new StoredReader(slice); reader.left > 0; ) this.#read(reader);
+  }
+
+  finish(): PlainState {
+    if (this.#guards.length === 0 || this.#path.length > 0) throw badMessage("the snapshot has no whole state");
+    return new PlainState(this.#guards[0]!, true, true);
+  }
+
+  #read(reader: StoredReader): void {
+    const tag = reader.u8();
+    if (tag === LINK) {
+      const guard = this.#guards[reader.varuint()];
+      if (guard === undefined) throw badMessage("a link of the snapshot leads to no object");
+      guard.isShared = true;
+      this.#place(guard);
+    } else if (tag === ARRAY) {
+      const count = reader.varuint();
+      this.#open(new Array(Math.min(count, FEW_ITEMS)), "Array", count);
+    } else if (tag === MAP) this.#open(new Map(), "Map", 2 * reader.varuint());
+    else if (tag === SET) this.#open(new Set(), "Set", reader.varuint());
+    else if (tag === OBJECT) this.#open({}, "Object", 2 * reader.varuint());
+    else if (tag === OBJECT_WITHOUT_PROTOTYPE) this.#open(withoutPrototype(), "Object", 2 * reader.varuint());
+    else {
+      reader.offset--;
+      // Without levels, the codec reads no container.
+      const value = readValue(reader, 0);
+      if (isObject(value)) this.#open(value, kindOf(value)!, 0);
+      else this.#place(value);
+    }
+  }
+
+  #open(base: object, kind: Kind, count: number): void {
+    const guard = newGuard(base, kind, true);
+    if (this.#guards.push(guard) > 1) this.#place(guard);
+    if (count > 0) this.#path.push({ guard, kind, count, taken: 0, key: undefined });
+  }
+
+  #place(value: unknown): void {
+    const holder = this.#path.at(-1);
+    if (holder === undefined) throw badMessage("the snapshot has more than one state");
+    const { guard, kind, key } = holder;
+    const index = holder.taken++;
+    if (holder.taken === holder.count) this.#path.pop();
+    if (kind === "Array") (guard.base as unknown[])[index] = value;
+    else if (kind !== "Set" && index % 2 === 0) holder.key = value;
+    else if (guard instanceof CollectionGuard) guard.load(kind === "Set" ? value : key, value);
+    else if (typeof key === "string") setField(guard.base as Fields, key, value);
+    else throw badMessage("a key that is no string");
+  }
+}

@@ -1,0 +1,197 @@
+/**
+ * A plain state is a graph of *guards*, one for each of its objects (docs/internals/divergence.md#guards). A guard is
+ * made when its object is stored, so reading allocates nothing that lasts.
+ * @module
+ */
+import { StandIn } from "../../protocol/codec/values.ts";
+import { keyDigest } from "../../util/digests.ts";
+import { isObject } from "./data.ts";
+
+/** What a guard shows answers this key with a `GuardLink`. */
+export const GUARD: unique symbol = /* @__PURE__ */ Symbol("guard");
+
+export const INSPECT: unique symbol = /* @__PURE__ */ Symbol.for("nodejs.util.inspect.custom");
+
+export interface GuardLink {
+  readonly guard: Guard;
+}
+
+/** What guards need of the running handler's transaction. */
+export interface Run {
+  /** The guard of a value that this run has read, and any other value as it is. */
+  unwrap(value: unknown): unknown;
+  /** Has the guard released when the run ends. */
+  hold(guard: Guard): void;
+  /** Like `hold`, for a date or bytes, whose changes only a comparison finds. */
+  watch(leaf: Guard): void;
+  /** Called before the first change of a container. */
+  changing(guard: Guard): void;
+  /** What the state keeps for an unwrapped value. @throws if it is not plain data */
+  adopt(value: unknown): unknown;
+  /** The digest of the values that were adopted since the last call. */
+  takeDigest(): number;
+  /** Discards whatever was not committed. */
+  end(): void;
+}
+
+/** The checked changes of one guard. `apply` cannot fail. */
+export interface Change {
+  readonly digest: number;
+  apply(): void;
+}
+
+/** What one run has done to a guard. */
+export class Draft<Changes> {
+  place: number | undefined;
+  changes: Changes | undefined;
+  /** The target of a proxy that the handler has frozen or sealed. */
+  lockedTarget: object | undefined;
+}
+
+const NO_RUN = -1;
+/** Engines keep integers up to this one unboxed. */
+const LAST_RUN = 2 ** 30 - 1;
+
+/** Handlers are synchronous, so at most one runs at a time. */
+let run: Run | undefined;
+let runNumber = NO_RUN;
+let lastRunNumber = 0;
+
+/** A listener of a handler's fault may ask for the gauges, so the last run may not have ended yet. */
+export function beginRun(begun: Run): void {
+  run?.end();
+  run = begun;
+  runNumber = lastRunNumber = (lastRunNumber % LAST_RUN) + 1;
+}
+
+export function isRunning(one: Run): boolean {
+  return run === one;
+}
+
+export function endRun(): void {
+  run = undefined;
+  runNumber = NO_RUN;
+}
+
+export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
+  /** The data, with a guard in place of each object inside it. No handler gets it. */
+  base: Base;
+  /** Where a handler last read this object. */
+  parent: Guard | undefined;
+  key: unknown;
+  /** The number of the run that last read this object. */
+  readIn = 0;
+  /** False only if a single place has ever held this object. Replicas may differ in it, so no result depends on it. */
+  isShared = false;
+  draft: Draft<Changes> | undefined;
+
+  constructor(base: Base) {
+    super();
+    this.base = base;
+  }
+
+  /** What a handler gets. */
+  abstract get shown(): object;
+
+  /** What the facade of a collection holds for this object. It stays true for as long as the guard lives. */
+  abstract newTwin(): object;
+
+  /** `undefined` if nothing has changed after all. Changes nothing. @throws like `adopt` */
+  abstract prepare(): Change | undefined;
+
+  /** Lets `JSON.stringify` walk the guards, which is several times faster than through their proxies. */
+  abstract toJSON(): unknown;
+
+  get data(): unknown {
+    return this.base;
+  }
+
+  /** Whether the running handler has read this object, and has not just kept it from an earlier run. */
+  get isOpen(): boolean {
+    return this.readIn === runNumber;
+  }
+
+  /** @throws {TypeError} unless the guard is open */
+  get run(): Run {
+    if (!this.isOpen) throw new TypeError("a part of the state was changed after its handler had returned");
+    return run!;
+  }
+
+  /** What the handler gets for a value that this object holds under `key`. */
+  show(value: unknown, key: unknown): unknown {
+    if (!(value instanceof Guard)) return value;
+    return this.isOpen ? value.read(this, key) : value.shown;
+  }
+
+  read(parent: Guard | undefined, key: unknown): object {
+    if (this.readIn !== runNumber) {
+      this.readIn = runNumber;
+      this.open();
+    }
+    this.parent = parent;
+    this.key = key;
+    return this.shown;
+  }
+
+  /** Called when a run first reads this object. */
+  protected open(): void {
+    if (this.isShared) run!.hold(this);
+  }
+
+  openDraft(): Draft<Changes> {
+    if (this.draft === undefined) this.run.hold(this);
+    return (this.draft ??= new Draft());
+  }
+
+  /** A digest of the path to this object. The first call in a run fixes it, so that later reads do not affect it. */
+  fixPlace(): number {
+    const known = this.draft?.place;
+    if (known !== undefined) return known;
+    const path: Guard[] = [];
+    let outer: Guard | undefined = this;
+    for (; outer !== undefined && outer.draft?.place === undefined; outer = outer.parent) {
+      // In a state that contains itself, the path may lead back here.
+      outer.openDraft().place = 0;
+      path.push(outer);
+    }
+    let place = outer?.draft?.place;
+    for (let guard = path.pop(); guard !== undefined; guard = path.pop())
+      place = guard.draft!.place = keyDigest(isObject(guard.key) ? undefined : guard.key, place);
+    return place!;
+  }
+
+  /** Takes back what a run that is not committed has done outside its draft. */
+  undo(): void {}
+
+  /** Forgets the run. It may be called more than once. */
+  release(): void {
+    this.draft = undefined;
+    // The place of the last read may leave the state while another place holds the object.
+    if (this.isShared) this.parent = this.key = undefined;
+  }
+}
+
+/** The guard of a proxy or a facade. */
+export function guardBehind(value: unknown): Guard | undefined {
+  const guard = isObject(value) ? (value as { [GUARD]?: GuardLink })[GUARD]?.guard : undefined;
+  // An object may have a proxy as its prototype.
+  return guard?.shown === value ? guard : undefined;
+}
+
+/** See `Run.unwrap`. */
+export function unwrap(value: unknown): unknown {
+  return run === undefined || !isObject(value) ? value : run.unwrap(value);
+}
+
+/** Call this with each unwrapped value that a handler stores. */
+export function stored<Value>(value: Value): Value {
+  if (!(value instanceof Guard)) return value;
+  value.fixPlace();
+  value.isShared = true;
+  return value;
+}
+
+/** The base class of iterators, which has their helpers on the runtimes that have any. */
+export const BaseIterator = /* @__PURE__ */ Object.assign(function BaseIterator() {}, {
+  prototype: /* @__PURE__ */ Object.getPrototypeOf(/* @__PURE__ */ Object.getPrototypeOf(/* @__PURE__ */ [].values())),
+}) as unknown as new () => Iterable<unknown>;

@@ -1,0 +1,149 @@
+/**
+ * Makes guards of plain data, and walks them.
+ * @module
+ */
+import { stepName } from "../../protocol/codec/values.ts";
+import { ArrayGuard } from "./array-guard.ts";
+import { CollectionGuard } from "./collection-guard.ts";
+import { FEW_ITEMS, type Fields, fill, isObject, type Kind, kindOf, setField, shellOf } from "./data.ts";
+import type { Collection } from "./facade.ts";
+import { Guard } from "./guard.ts";
+import { type Leaf, LeafGuard } from "./leaf-guard.ts";
+import { ObjectGuard } from "./object-guard.ts";
+
+const NAMED_STEPS = 8;
+
+/** The guard takes `base` over. With `isMirrored`, the caller fills a collection's mirror. */
+export function newGuard(base: object, kind: Kind, isMirrored: boolean): Guard {
+  if (kind === "Object") return new ObjectGuard(base as Fields);
+  if (kind === "Array") return new ArrayGuard(base as unknown[]);
+  if (kind === "Map" || kind === "Set") return new CollectionGuard(base as Collection, isMirrored);
+  return new LeafGuard(base as Leaf);
+}
+
+/**
+ * Turns data that nothing else holds into guards, in place, so that the heap never has two copies of it. An instance of
+ * a class, which only `migrate` or a command before feature level 6 can store, gets no guard.
+ */
+export function guarded(root: object, shape: "tree" | "graph"): object {
+  const known = shape === "graph" ? new Map<object, Guard>() : undefined;
+  const unfilled: Guard[] = [];
+  const guardOf = (value: unknown): unknown => {
+    if (!isObject(value)) return value;
+    const first = known?.get(value);
+    if (first !== undefined) return Object.assign(first, { isShared: true });
+    const kind = kindOf(value);
+    if (kind === undefined) return value;
+    const guard = newGuard(value, kind, false);
+    known?.set(value, guard);
+    if (!(guard instanceof LeafGuard)) unfilled.push(guard);
+    return guard;
+  };
+  const result = guardOf(root) as object;
+  for (let guard = unfilled.pop(); guard !== undefined; guard = unfilled.pop())
+    guard.base = withGuards(guard.base as object, guardOf);
+  return result;
+}
+
+function withGuards(base: object, guardOf: (value: unknown) => unknown): object {
+  if (Array.isArray(base)) {
+    base.forEach((item, index) => void (base[index] = guardOf(item)));
+    // The copy has no spare slots.
+    return base.length <= FEW_ITEMS ? base.slice() : base;
+  }
+  if (base instanceof Map || base instanceof Set) {
+    const kind = base instanceof Map ? "Map" : "Set";
+    for (const key of base.keys()) if (isObject(key)) return fill(shellOf(base, kind), base, kind, guardOf);
+    if (base instanceof Map) base.forEach((value, key) => void (isObject(value) && base.set(key, guardOf(value))));
+    return base;
+  }
+  const fields = base as Fields;
+  for (const key of Object.keys(fields)) if (isObject(fields[key])) setField(fields, key, guardOf(fields[key]));
+  return base;
+}
+
+/** The data of a guard, with guards inside it. Any other object stands for itself. */
+export function dataOf(value: object): object {
+  return value instanceof Guard ? (value.data as object) : value;
+}
+
+/**
+ * Visits each value of a state, keys included, in the order of the codec and to any depth. The state may change between
+ * two steps, which only makes the walk less exact.
+ */
+export class Walk {
+  /** The value of the last step. */
+  value: unknown;
+  /** If that value is a guard which the walk has met before: its number. Guards are numbered as they are first met. */
+  repeats: number | undefined;
+  readonly #path: Level[];
+  readonly #sharedNumbers: Map<Guard, number> = new Map();
+  #guards = 0;
+
+  constructor(root: object) {
+    this.#path = [new Level([root])];
+  }
+
+  /** The first steps from the root to `value`, such as `.rooms[0]`. */
+  get path(): string {
+    return this.#path
+      .slice(1, 1 + NAMED_STEPS)
+      .map((level) => stepName(level.key))
+      .join("");
+  }
+
+  /** Returns false at the end. */
+  step(): boolean {
+    const path = this.#path;
+    while (path.length > 0 && !path[path.length - 1]!.step()) path.pop();
+    if (path.length === 0) return false;
+    const { value } = path[path.length - 1]!;
+    this.value = value;
+    this.repeats = value instanceof Guard && value.isShared ? this.#sharedNumbers.get(value) : undefined;
+    if (!(value instanceof Guard) || this.repeats !== undefined) return true;
+    if (value.isShared) this.#sharedNumbers.set(value, this.#guards);
+    this.#guards++;
+    if (!(value instanceof LeafGuard)) path.push(new Level(value.base));
+    return true;
+  }
+}
+
+/** The place of a walk in one container. The keys and values of an object or a `Map` alternate. */
+class Level {
+  value: unknown;
+  /** The key or the index of `value`. */
+  key: unknown;
+  readonly #base: object;
+  /** The items of an array, or the keys of an object. */
+  readonly #list: readonly unknown[] | undefined;
+  readonly #entries: Iterator<[unknown, unknown], undefined> | undefined;
+  #index = 0;
+  #isAtKey = false;
+  #valueOfKey: unknown;
+
+  constructor(base: object) {
+    this.#base = base;
+    if (base instanceof Map || base instanceof Set) this.#entries = base.entries();
+    else this.#list = Array.isArray(base) ? base : Object.keys(base);
+  }
+
+  step(): boolean {
+    if (this.#isAtKey) {
+      this.#isAtKey = false;
+      this.value = this.#valueOfKey;
+    } else if (this.#list === undefined) {
+      const entry = this.#entries!.next().value;
+      if (entry === undefined) return false;
+      this.key = this.value = entry[0];
+      this.#valueOfKey = entry[1];
+      this.#isAtKey = this.#base instanceof Map;
+    } else {
+      if (this.#index >= this.#list.length) return false;
+      this.value = this.#list[this.#index++];
+      this.#isAtKey = this.#list !== this.#base;
+      this.key = this.#isAtKey ? this.value : this.#index - 1;
+      if (this.#isAtKey) this.#valueOfKey = (this.#base as Fields)[this.value as string];
+    }
+    return true;
+  }
+}

@@ -1,0 +1,94 @@
+/**
+ * The guard of a date or of bytes. A handler gets a real copy, because native functions such as `TextDecoder` refuse a
+ * proxy, and the commit compares the copy with the base.
+ * @module
+ */
+import { crc32 } from "../../util/crc32.ts";
+import { keyDigest } from "../../util/digests.ts";
+import { exactShellOf } from "./data.ts";
+import { type Change, Guard } from "./guard.ts";
+
+export type Leaf = Date | Uint8Array;
+
+/** From this length on, comparing four bytes at a time is worth two more views. */
+const LONG_BYTES = 256;
+
+/** The base of a date is its time. */
+export class LeafGuard extends Guard<number | Uint8Array> {
+  /** A date serves all runs. Bytes may be long, so their copy lasts for one run. */
+  #copy: Leaf | undefined;
+
+  /** Nothing else may hold the leaf. */
+  constructor(leaf: Leaf) {
+    super(leaf instanceof Uint8Array ? leaf : leaf.getTime());
+    if (!(leaf instanceof Uint8Array)) this.#copy = leaf;
+  }
+
+  override get data(): Leaf {
+    return typeof this.base === "number" ? new Date(this.base) : this.base;
+  }
+
+  get shown(): Leaf {
+    return this.#copy ?? (exactShellOf(this.base as Uint8Array, "Bytes") as Leaf);
+  }
+
+  newTwin(): object {
+    return typeof this.base === "number" ? this.shown : this.base;
+  }
+
+  protected override open(): void {
+    this.run.watch(this);
+    if (typeof this.base !== "number") this.#copy = this.shown;
+    // A handler may have kept the date, and changed it since.
+    else if (!Object.is(timeOf(this.#copy as Date), this.base)) Date.prototype.setTime.call(this.#copy, this.base);
+  }
+
+  toJSON(): unknown {
+    const leaf: Leaf & { toJSON?: () => unknown } = this.isOpen ? this.shown : this.data;
+    return leaf.toJSON === undefined ? leaf : leaf.toJSON();
+  }
+
+  prepare(): Change | undefined {
+    const { base, shown } = this;
+    if (typeof base !== "number") {
+      const bytes = shown as Uint8Array;
+      return areEqual(bytes, base) ? undefined : { digest: leafDigest(bytes), apply: () => base.set(bytes) };
+    }
+    const time = timeOf(shown as Date);
+    return Object.is(time, base) ? undefined : { digest: keyDigest(time), apply: () => (this.base = time) };
+  }
+
+  override release(): void {
+    super.release();
+    if (typeof this.base !== "number") this.#copy = undefined;
+    else if (!isAsNew(this.#copy as Date)) this.#copy = new Date(this.base);
+    else if (!Object.is(timeOf(this.#copy as Date), this.base)) Date.prototype.setTime.call(this.#copy, this.base);
+  }
+}
+
+function timeOf(date: Date): number {
+  return Date.prototype.getTime.call(date);
+}
+
+/** A date that a handler has frozen, or given a field, would carry that into the next run. */
+function isAsNew(date: Date): boolean {
+  for (const _ in date) return false;
+  return Object.isExtensible(date);
+}
+
+export function leafDigest(leaf: Leaf): number {
+  return leaf instanceof Uint8Array ? crc32(leaf) : keyDigest(leaf.getTime());
+}
+
+/** Both arrays begin at the start of their buffers. `copy` is empty if the handler has transferred its buffer. */
+function areEqual(copy: Uint8Array, base: Uint8Array): boolean {
+  let at = 0;
+  if (copy.length >= LONG_BYTES) {
+    const count = Math.floor(copy.length / 4);
+    const [words, baseWords] = [new Int32Array(copy.buffer, 0, count), new Int32Array(base.buffer, 0, count)];
+    for (let word = 0; word < count; word++) if (words[word] !== baseWords[word]) return false;
+    at = 4 * count;
+  }
+  for (; at < copy.length; at++) if (copy[at] !== base[at]) return false;
+  return true;
+}

@@ -1,0 +1,70 @@
+/**
+ * The guard of a plain object.
+ * @module
+ */
+import { type Fields, notPlain, setField } from "./data.ts";
+import { type Entries, entriesToChange, OBJECTS } from "./entries.ts";
+import { type Change, stored, unwrap } from "./guard.ts";
+import { fieldOf, ProxyGuard } from "./proxy-guard.ts";
+
+export class ObjectGuard extends ProxyGuard<Fields, Entries<Fields>> {
+  #hasOwn(key: string | symbol): boolean {
+    return this.draft?.changes?.has(key) ?? Object.hasOwn(this.base, key);
+  }
+
+  #inherited(): Fields {
+    return this.getPrototypeOf() === null ? NOTHING : (Object.prototype as Fields);
+  }
+
+  get(_target: object, key: string | symbol): unknown {
+    const entries = this.draft?.changes;
+    let value: unknown;
+    if (entries === undefined) value = this.base[key as string];
+    else value = entries.has(key) ? entries.get(key) : Reflect.get(this.#inherited(), key, this.base);
+    if (typeof value === "object") return this.show(value, key);
+    return value === undefined ? this.missing(key) : value;
+  }
+
+  write(key: string | symbol, value: unknown): void {
+    if (typeof key === "symbol") throw notPlain("a field whose key is a symbol");
+    const item = stored(unwrap(value));
+    entriesToChange(this, OBJECTS).set(key, item);
+  }
+
+  remove(key: string | symbol): boolean {
+    entriesToChange(this, OBJECTS).delete(key);
+    return true;
+  }
+
+  has(_target: object, key: string | symbol): boolean {
+    return this.#hasOwn(key) || key in this.#inherited();
+  }
+
+  ownKeys(): string[] {
+    const entries = this.draft?.changes;
+    if (entries === undefined) return Object.keys(this.base);
+    // An object lists its integer keys first, wherever they were added.
+    const ordered: Fields = {};
+    for (const key of entries.keys()) setField(ordered, key as string, 0);
+    return Object.keys(ordered);
+  }
+
+  describe(target: object, key: string | symbol): PropertyDescriptor | undefined {
+    return this.#hasOwn(key) ? fieldOf(this.get(target, key)) : undefined;
+  }
+
+  shallowCopy(): object {
+    return Object.setPrototypeOf({ ...this.shown }, this.getPrototypeOf());
+  }
+
+  toJSON(): unknown {
+    const entries = this.draft?.changes;
+    return entries === undefined ? this.base : Object.fromEntries(this.ownKeys().map((key) => [key, entries.get(key)]));
+  }
+
+  prepare(): Change | undefined {
+    return this.draft?.changes?.prepare();
+  }
+}
+
+const NOTHING: Fields = /* @__PURE__ */ Object.create(null);

@@ -1,0 +1,87 @@
+/**
+ * A state without tables, from feature level 6.
+ * @module
+ */
+import { encodeValue, STATE_DEPTH } from "../../protocol/codec/values.ts";
+import { type Measured, measureLeaf, type Overhead, STEP_WORK, workOf } from "../../protocol/machine-memory.ts";
+import { valuesOf } from "./aliases.ts";
+import { CollectionGuard } from "./collection-guard.ts";
+import { deepCopy } from "./data.ts";
+import { GRAPH_FORMAT, slicesOf } from "./graph-format.ts";
+import { Guard } from "./guard.ts";
+import { dataOf, Walk } from "./guarding.ts";
+
+/**
+ * What guards add to the figures of `measureLeaf`, on a 64-bit V8. These include what a run holds for each object that
+ * it reads, so reading cannot take a state beyond its quota. A run's copy of long bytes lies outside the heap.
+ */
+export const GUARD_BYTES: Overhead = { object: 160, largeObject: 700 };
+/** An entry of a mirror, and the twin of an object in it. */
+const MIRRORED_BYTES = 40;
+const TWIN_BYTES = 32;
+
+export class PlainState {
+  /** A guard, unless the state is an instance of a class. */
+  readonly root: object;
+  /** Whether the rules of feature level 7 hold. */
+  readonly isExact: boolean;
+  #lacksMirrors: boolean;
+
+  constructor(root: object, isExact: boolean, hasMirrors: boolean = false) {
+    this.root = root;
+    this.isExact = isExact;
+    this.#lacksMirrors = isExact && !hasMirrors;
+  }
+
+  /** Call this before the first run. An upgrade may fail until then, and leave the guards to the earlier rules. */
+  takeEffect(): void {
+    if (!this.#lacksMirrors) return;
+    this.#lacksMirrors = false;
+    for (const walk = new Walk(this.root); walk.step(); )
+      if (walk.value instanceof CollectionGuard && walk.repeats === undefined) walk.value.mirror();
+  }
+
+  /** The state for reading outside a run. */
+  view(): object {
+    return this.root instanceof Guard ? this.root.shown : this.root;
+  }
+
+  /** Plain data, which may be changed freely. */
+  copy(): object {
+    return deepCopy(this.root, { sourceOf: dataOf });
+  }
+
+  /** The values of a snapshot. The state must not change until the last. @throws if the state cannot be saved */
+  *encoded(): Generator<Uint8Array, undefined> {
+    if (!this.isExact) for (const value of valuesOf(this.root)) yield encodeValue(value, STATE_DEPTH);
+    else {
+      yield encodeValue(GRAPH_FORMAT);
+      for (const slice of slicesOf(this.root)) yield encodeValue(slice);
+    }
+  }
+
+  /** Like `measureValue`, with the guards. */
+  *measure(): Generator<Measured, undefined, undefined> {
+    let bytes = 0;
+    let work = 0;
+    for (const walk = new Walk(this.root); walk.step(); ) {
+      const value = walk.repeats === undefined ? walk.value : undefined;
+      const own = value instanceof Guard ? bytesOf(value) : measureLeaf(value);
+      bytes += own;
+      work += workOf(value, own);
+      if (work < STEP_WORK) continue;
+      yield { bytes, work };
+      bytes = 0;
+      work = 0;
+    }
+    yield { bytes, work };
+    return undefined;
+  }
+}
+
+function bytesOf(guard: Guard): number {
+  const data = dataOf(guard);
+  if (!(guard instanceof CollectionGuard))
+    return measureLeaf(data) + (data instanceof Uint8Array ? GUARD_BYTES.largeObject / 2 : GUARD_BYTES.object);
+  return measureLeaf(data) + GUARD_BYTES.largeObject + guard.base.size * (MIRRORED_BYTES + TWIN_BYTES);
+}

@@ -1,0 +1,153 @@
+/**
+ * What the guards of objects and arrays share. Such a guard is also the handler of its proxy.
+ * @module
+ */
+import { notPlain } from "./data.ts";
+import { GUARD, Guard, type GuardLink, INSPECT } from "./guard.ts";
+
+const TWINS_OBJECT = {};
+const TWINS_ARRAY: unknown[] = [];
+
+let isStringifying = false;
+
+/** Calls `JSON.stringify` so that it walks the guards. A replacer would see those, so with one it walks the proxies. */
+export function stringified(stringify: typeof JSON.stringify, given: unknown[]): unknown {
+  const wasStringifying = isStringifying;
+  isStringifying = typeof given[1] !== "function";
+  try {
+    return Reflect.apply(stringify, JSON, given);
+  } finally {
+    isStringifying = wasStringifying;
+  }
+}
+
+function toJSON(this: { [GUARD]: GuardLink }): unknown {
+  return this[GUARD].guard.toJSON();
+}
+
+/**
+ * The proxy's target is empty, unless the handler freezes or seals the proxy, as Immer does. The engine then compares
+ * each answer with the target, which therefore gets the same fields and decides which changes are allowed. A target
+ * cannot be thawed, so the guard gets a new proxy when the run ends.
+ */
+export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Base, Changes> {
+  #proxy: object = this.#newProxy();
+
+  #newProxy(): object {
+    return new Proxy(Array.isArray(this.base) ? new ArrayTarget(this) : new Target(this), this);
+  }
+
+  get shown(): object {
+    return this.#proxy;
+  }
+
+  /** A second proxy, which no handler gets and so none freezes. */
+  newTwin(): object {
+    return new Proxy(Array.isArray(this.base) ? TWINS_ARRAY : TWINS_OBJECT, this);
+  }
+
+  /** A proxy does not list the key `GUARD`, so the guard can be its own link. */
+  get guard(): Guard {
+    return this;
+  }
+
+  abstract get(target: object, key: string | symbol): unknown;
+
+  /** What `get` gives for a key without a value. */
+  protected missing(key: string | symbol): unknown {
+    if (key === GUARD) return this;
+    return isStringifying && key === "toJSON" ? toJSON : undefined;
+  }
+
+  /** A real container with the same children. */
+  abstract shallowCopy(): object;
+
+  abstract write(key: string | symbol, value: unknown): void;
+
+  /** Returns whether the field can be deleted. */
+  abstract remove(key: string | symbol): boolean;
+
+  abstract describe(target: object, key: string | symbol): PropertyDescriptor | undefined;
+
+  #isLocked(target: object): boolean {
+    return this.draft?.lockedTarget === target;
+  }
+
+  set(target: object, key: string | symbol, value: unknown): boolean {
+    if (this.#isLocked(target) && !Reflect.set(target, key, value)) return false;
+    this.write(key, value);
+    return true;
+  }
+
+  deleteProperty(target: object, key: string | symbol): boolean {
+    return (!this.#isLocked(target) || Reflect.deleteProperty(target, key)) && this.remove(key);
+  }
+
+  getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
+    return this.#isLocked(target) ? Object.getOwnPropertyDescriptor(target, key) : this.describe(target, key);
+  }
+
+  defineProperty(target: object, key: string | symbol, field: PropertyDescriptor): boolean {
+    const isLocked = this.#isLocked(target);
+    const isRestricted = !("value" in field) || field.writable === false || field.configurable === false;
+    if ("get" in field || "set" in field || field.enumerable === false || (isRestricted && !isLocked))
+      throw notPlain("a getter, or a field that is hidden or read-only");
+    if (isLocked && !Reflect.defineProperty(target, key, field)) return false;
+    if ("value" in field) this.write(key, field.value);
+    return true;
+  }
+
+  getPrototypeOf(): object | null {
+    return Object.getPrototypeOf(this.base);
+  }
+
+  setPrototypeOf(): boolean {
+    throw notPlain("an object with a prototype of its own");
+  }
+
+  preventExtensions(target: object): boolean {
+    if (!Object.isExtensible(target)) return true;
+    if (target === TWINS_OBJECT || target === TWINS_ARRAY) return false;
+    const draft = this.openDraft();
+    Object.defineProperties(target, Object.getOwnPropertyDescriptors(this.shown));
+    draft.lockedTarget = target;
+    return Reflect.preventExtensions(Object.setPrototypeOf(target, this.getPrototypeOf()));
+  }
+
+  override release(): void {
+    if (this.draft?.lockedTarget !== undefined) this.#proxy = this.#newProxy();
+    super.release();
+  }
+}
+
+export function fieldOf(value: unknown): PropertyDescriptor {
+  return { value, writable: true, enumerable: true, configurable: true };
+}
+
+/** `console.log` looks at a proxy's target, and not through its traps. */
+class Target {
+  readonly #guard: ProxyGuard<object, unknown>;
+
+  constructor(guard: ProxyGuard<object, unknown>) {
+    this.#guard = guard;
+  }
+
+  get [INSPECT](): () => object {
+    return () => this.#guard.shallowCopy();
+  }
+}
+
+class ArrayTarget extends Array {
+  readonly #guard: ProxyGuard<object, unknown>;
+
+  constructor(guard: ProxyGuard<object, unknown>) {
+    super();
+    // This frees the slots that a new array reserves.
+    this.length = 0;
+    this.#guard = guard;
+  }
+
+  get [INSPECT](): () => object {
+    return () => this.#guard.shallowCopy();
+  }
+}

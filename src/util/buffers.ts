@@ -1,0 +1,14 @@
+/**
+ * Tells a `Buffer` from other bytes, and makes one. Browsers have none, so there all bytes stay a `Uint8Array`.
+ * @module
+ */
+const runtime = globalThis as { readonly Buffer?: { isBuffer(value: unknown): boolean; readonly prototype: object } };
+
+export function isBuffer(value: unknown): boolean {
+  return runtime.Buffer?.isBuffer(value) === true;
+}
+
+/** Changes the class of the bytes themselves. */
+export function turnIntoBuffer(bytes: Uint8Array): Uint8Array {
+  return runtime.Buffer === undefined ? bytes : Object.setPrototypeOf(bytes, runtime.Buffer.prototype);
+}
