@@ -8,6 +8,8 @@ import type { CallOptions } from "./contract.ts";
 export const WRITES: unique symbol = Symbol.for("viewstamp.writes");
 /** Marks the options of a call that is part of an accepted write. */
 export const ACCEPTED: unique symbol = Symbol.for("viewstamp.accepted");
+/** Marks the options of a call that only frees what its session holds. It passes for as long as that session lasts. */
+export const RELEASES: unique symbol = Symbol("viewstamp.releases");
 
 /** The writes that were accepted in one period, as the number of those without an outcome. */
 export interface Cohort {

@@ -156,11 +156,14 @@ for (const closed of ["worker", "client"])
     const [jobs, other] = [await world.connect({ closeMs: 10_000 }), await world.connect()];
     const started = gate<AbortSignal>();
     const added = await jobs.addMany("q", numbered(2, { key: "k", attempts: 1 }));
-    const worker = jobs.work("q", ({ signal }) => hold(signal, started).then(hang));
+    const end = gate();
+    const worker = jobs.work("q", ({ signal }) => hold(signal, started).then(() => end));
     const signal = await started;
     await (closed === "worker" ? worker : jobs).close({ graceMs: 5 });
     const runs: string[] = [];
     other.work("q", ({ data, attempt }) => runs.push(`${data}/${attempt}`));
+    await other.result("q", added[0]!.id);
+    end.open();
     await other.result("q", added[1]!.id);
     assert.equal([signal.reason.code, runs], ["Closed", ["0/1", "1/1"]]);
   });

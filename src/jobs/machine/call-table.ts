@@ -187,7 +187,7 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
   runSchedule: { kind: "command", since: 2, args: ["name"] },
   unschedule: { kind: "command", since: 1, args: ["name"] },
 
-  work: { kind: "command", since: 1 },
+  work: { kind: "command", since: 1, later: { keeps: 7 } },
   journal: { kind: "command", since: 3 },
   step: { kind: "command", since: 2 },
   fire: { kind: "command", since: 1 },

@@ -15,7 +15,13 @@ export function explanationOf(tables: Tables, job: Job): Pick<JobInfo, "heldBy" 
 /** Those that need an operator come before those that end by themselves. */
 function obstacleOf(tables: Tables, job: Job): HeldBy | undefined {
   const queue = tables.queueOf(job);
-  if (job.state === "blocked") return { key: job.key ?? job.extras.debounceId!, id: queue.firstOfKey(keyOf(job))!.id };
+  if (job.state === "blocked") {
+    const { id } = queue.firstOfKey(keyOf(job))!;
+    return {
+      key: job.key ?? job.extras.debounceId!,
+      id: id === job.id ? (queue.keeperOf(keyOf(job))?.jobId ?? id) : id,
+    };
+  }
   if (job.state !== "waiting") return undefined;
   const { settings, ready, workersByLevel } = queue;
   const { group } = job.extras;

@@ -90,6 +90,9 @@ export const MAX_QUEUES = 4096;
 export const MAX_SCHEDULES = 10_000;
 export const MAX_WORKERS_PER_SESSION = 256;
 export const MAX_CONCURRENCY = 1024;
+export const MAX_KEPT_KEYS_PER_SESSION = 1024;
+/** How long a key is kept for a handler that outlives its worker. */
+export const KEPT_KEY_MS = 300_000;
 /** The most outcomes or ids in one command, rows in one page, and timers in one tick. */
 export const MAX_BATCH = 1024;
 /** The most groups, and the most held keys, that one entry adapts to new limits or to the date. */

@@ -43,6 +43,8 @@ async function io(turns: number) {
 /** What a block is made of. Each call draws another. */
 interface Draws {
   commuting(): () => void;
+  /** Changes to different fields. If a step that runs again changes a field, it hides a later step's change to it. */
+  apart(): (() => void)[];
   any(): () => void;
   turns(): number;
   /** Attaches an object of the handler's own, and changes it through the handler's variable. */
@@ -133,7 +135,7 @@ const BY_STEPS = {
     ({ step, failOnce }) =>
       step("a", () => Promise.resolve(change()).then(failOnce)),
   "beside an error that is collected":
-    ({ commuting }, [change, other] = [commuting(), commuting()]) =>
+    ({ apart }, [change, other] = apart()) =>
     async ({ step, failOnce }) => {
       const errors: unknown[] = [];
       await step("a", () => Promise.resolve(failOnce()).then(change)).catch((error) => errors.push(error));
@@ -176,6 +178,7 @@ function handlerOf(family: string, seed: number, world: World) {
           void change(root, value, alias);
       const block = (index === 0 ? first : pick(others))({
         commuting: () => draw(COMMUTING),
+        apart: (first = pick(COMMUTING)) => [draw([first]), draw(COMMUTING.filter((other) => other !== first))],
         any: () => draw([...COMMUTING, ...ORDERED]),
         turns: () => pick([1, 6, 14]),
         own() {

@@ -16,6 +16,7 @@ import {
   CASCADE_MEMORY,
   groupStateMemory,
   KEPT_IDS_MEMORY,
+  keptKeyMemory,
   OBJECT_COSTS,
   PACKED_COSTS,
   QUEUE_MEMORY,
@@ -51,6 +52,7 @@ import {
   type JournalRef,
   jobKey,
   type KeptIds,
+  type KeptKey,
   type KeptState,
   levelOf,
   NO_FOLLOWERS,
@@ -64,7 +66,7 @@ import {
 } from "./rows.ts";
 
 /** A row that has something to do at a date. */
-export type Timer = Job | Worker | Schedule | Settings | KeptIds | GroupTimer;
+export type Timer = Job | Worker | Schedule | Settings | KeptIds | KeptKey | GroupTimer;
 
 interface GroupTimer {
   readonly reviews: GroupRef;
@@ -81,6 +83,7 @@ class SessionIndex {
   readonly followed: Set<string> = new Set();
   /** The held jobs whose previous attempt was lost. */
   readonly retriedLost: Set<Job> = new Set();
+  readonly keptKeys: Set<KeptKey> = new Set();
   /** The number of held jobs that run their undos. */
   undoRuns = 0;
 }
@@ -96,6 +99,8 @@ export class Tables {
   readonly journals: Journals = new Journals(this.records);
   /** By `workerKey`. */
   readonly workers: VersionedMap<string, Worker> = new VersionedMap();
+  /** By `order`. */
+  readonly keptKeys: VersionedMap<number, KeptKey> = new VersionedMap((a, b) => a - b);
   readonly schedules: VersionedMap<string, Schedule> = new VersionedMap();
   /** The sessions that have called `work` or `follow`, and so may have missed a notification. */
   readonly sessions: VersionedMap<SessionId, SessionIndex> = new VersionedMap();
@@ -362,6 +367,22 @@ export class Tables {
     this.session(session).workers.set(number, worker);
     queue.workers[worker.state].set(worker, worker);
     if (worker.state === "woken") this.#setTimer(worker.at, worker);
+  }
+
+  /** Inserts or deletes the row. */
+  countKeptKey(row: KeptKey, change: 1 | -1): void {
+    const queue = change === 1 ? this.#queue(row.queue, undefined, row) : this.#queue(row.queue, row, undefined);
+    this.#count(row.queue, change * keptKeyMemory(row));
+    queue.countKeptKey(row, change);
+    if (change === 1) {
+      this.keptKeys.set(row.order, row);
+      this.session(row.session).keptKeys.add(row);
+      this.#setTimer(row.at, row);
+    } else {
+      this.keptKeys.delete(row.order);
+      this.session(row.session).keptKeys.delete(row);
+      this.#clearTimer(row.at, row);
+    }
   }
 
   /** Inserts, replaces or deletes a schedule. */

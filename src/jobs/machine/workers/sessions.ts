@@ -44,6 +44,7 @@ import {
 import type { Tables } from "../state/tables.ts";
 import { beginAttempt, endAttempt, handBack, type Loss, loseAttempt } from "./attempts.ts";
 import { DETAIL_BYTES, detailsOf, takeUnreported } from "./hand-over.ts";
+import { freeKey, keepKeys, keptKeysOf } from "./kept-keys.ts";
 import { withStarts } from "./rate.ts";
 import { freeSlotsOf, nextJob } from "./starting.ts";
 import { wakeForJobs, wakeForLostAttempts } from "./waking.ts";
@@ -61,11 +62,12 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
   if (old !== undefined && old.queue !== queue) throw refusal({ code: "WorkerOfOtherQueue" });
 
   const retriedLost = tables.sessions.get(session)?.retriedLost.size ?? 0;
+  const kept = input.keeps && keepKeys(execution, session, input);
   const stale = record(execution, key, input);
   if (leave) {
     if (old !== undefined) removeWorker(execution, old, { error: "the worker closed before the attempt ended" });
     if (retriedLost > 0) wakeForLostAttempts(execution, session);
-    return { jobs: [], isIdle: false, stale, cancelled: [], due: [], date };
+    return { jobs: [], isIdle: false, stale, cancelled: [], due: [], date, ...(kept && { kept }) };
   }
   enrol(execution, session);
   if (input.salt !== undefined) tables.salt ??= { text: input.salt, afterOrder: tables.lastOrder };
@@ -268,6 +270,11 @@ export function clearSession(execution: Execution, session: SessionId, end: Sess
     execution.budget -= UNFOLLOW_COST;
     const job = tables.jobByKey(key) as Job;
     tables.writeJob({ ...job, followers: job.followers.filter((follower) => follower !== session) });
+  }
+  for (const row of keptKeysOf(tables, session)) {
+    if (execution.budget <= 0) return void tables.endedSessions.set(session, end);
+    execution.budget -= JOB_WRITE_COST;
+    freeKey(execution, row);
   }
   const error = end.isLost ? "the worker's session expired" : "the worker's client closed before the attempt ended";
   const suspects = end.isLost && execution.rules.isolatesLostAttempts ? end.held : undefined;
