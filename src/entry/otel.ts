@@ -195,6 +195,8 @@ function isInsideSpan(): boolean {
 
 function messaging(operation: "send" | "process", queue: string): Record<string, string> {
   return {
+    // The conventions have renamed this, but back ends still recognise a messaging span by the old name.
+    "messaging.system": "viewstamp",
     "messaging.system.name": "viewstamp",
     "messaging.operation.name": operation,
     "messaging.operation.type": operation,

@@ -33,6 +33,7 @@ const JOB_COMMANDS = {
   cancel: { queue, id: "j" },
   reschedule: { queue, id: "j", delayMs: 1 },
   retryAll: { queue, state: "failed" },
+  pruneBatch: { queue, state: "done" },
   cancelAll: { queue, state: "waiting" },
   send: { queue, id: "j", name: "m" },
   runSchedule: { queue, name: "s" },

@@ -49,6 +49,18 @@ test("one tenant's jobs are limited, paused, found, cancelled and retried", asyn
   assert.is(series['viewstamp_queue_finished_total{queue="q",state="cancelled"}'], 1);
 });
 
+test("a job that retention has deleted is watched to its outcome", async () => {
+  const { api, call } = await started();
+  await call("configure", { queue: "q", retention: { cancelled: { count: 0 } } });
+  await api.ok("POST /v1/jobs/q", { body: { id: "a" } });
+  await call("cancel", { queue: "q", id: "a" });
+  assert.is(await call("get", { queue: "q", id: "a" }), null);
+  assert.match(
+    await (await fetch(api.url + WATCH)).text(),
+    /event: job\ndata: {"queue":"q","id":"a",.*"state":"cancelled"/,
+  );
+});
+
 test("bad options are refused and change nothing", async () => {
   const { api, call } = await started();
   await api.ok("POST /v1/jobs/q", { body: { id: "a", group: "g" } });

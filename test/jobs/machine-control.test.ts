@@ -168,9 +168,12 @@ test("an old worker gets no job with a time limit or a message", () => {
 
 test("the last three failures are kept, a later retry is free, and a permanent one is final", () => {
   replica.add("a", { attempts: 9, backoffMs: 0 });
-  for (const next of [undefined, undefined, { type: "retry", ms: 0 }, undefined, { type: "fail" }])
+  for (const next of [undefined, undefined, { type: "retry", ms: 1 }, undefined, { type: "fail" }]) {
+    replica.advance(1);
     work(A, 0, [{ ...later(work(A, 1).jobs[0], next), detail: "at send" }]);
-  const failure = (attempt) => ({ attempt, at: replica.date, error: "boom", detail: "at send", host: "web-1" });
+  }
+  const dates = { 2: replica.date - 3, 3: replica.date - 1, 4: replica.date };
+  const failure = (attempt) => ({ attempt, at: dates[attempt], error: "boom", detail: "at send", host: "web-1" });
   assert.equal([get("a").state, get("a").failures], ["failed", [2, 3, 4].map(failure)]);
 });
 

@@ -85,7 +85,8 @@ async function interleave(client, jobs, sets, turns: Iterator<number>) {
   const inTurn = (send) => (options) =>
     new Promise((resolve) => onPause(waiting.push(resolve))).then(() => send(options));
   const connection = { client, timers: { wallNow: Date.now } };
-  const calls = { call: (options, send) => inTurn(send)(options) };
+  const call = (options, send) => inTurn(send)(options);
+  const calls = { call, ask: call };
   const list = inTurn(() => jobs.schedules());
   const results = [];
   for (const names of sets) {

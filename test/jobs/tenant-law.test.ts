@@ -8,7 +8,7 @@ import { listJobs } from "../../src/jobs/client/managing.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { done, failed, type Loose, Replica } from "./support.ts";
 
-const RUNS = Number(process.env.VIEWSTAMP_RUNS ?? 12);
+const RUNS = Number(process.env.VIEWSTAMP_RUNS ?? 18);
 const GROUPS = ["a", "b", "c"];
 const KEYS = ["k", "l"];
 const PER_MS = 1000;
@@ -54,7 +54,8 @@ class Reference {
     const of = (name: string, usual: number) => job[name] ?? this.limits[name] ?? usual;
     const max = job.maxBackoffMs ?? Math.max(this.limits.maxBackoffMs ?? Infinity, job.backoffMs ?? 0);
     const longestMs = Math.min(max, of("backoffMs", 1000) * 2 ** (job.attempt - 1));
-    return { attempts: of("attempts", 3), longestMs, shortestMs: longestMs * (1 - of("jitter", 0)) };
+    const attempts = job.state === "running" ? job.limit : of("attempts", 3);
+    return { attempts, longestMs, shortestMs: longestMs * (1 - of("jitter", 0)) };
   }
 
   finish(job, state: string): void {
@@ -77,20 +78,29 @@ async function check(seed: number): Promise<void> {
   let added = 0;
   const run = (name: string, input: object) => replica.run(name, { queue: "q", ...input });
   const get = ({ id }) => replica.ask("get", { queue: "q", id });
-  const send = async (name: string, input: Loose) => replica[name === "list" ? "ask" : "run"](name, input);
+  const send = async (name: string, input: Loose) =>
+    replica[name in replica.machine.queries ? "ask" : "run"](name, input);
   const jobIn = (...states: string[]) => pick(undefined, ...model.jobs.filter(({ state }) => states.includes(state)));
   const selection = (...states: Loose[]): [Loose, Loose[]] => {
     const [group, key, state] = [pick(...GROUPS), pick(...KEYS), pick(...states)];
-    const filter = pick<object>({ group }, { key }, { group, key });
+    const filter = pick<object>({ group }, { key }, { group, key }, {});
     const isWanted = (job) =>
       model.stateOf(job) === state && Object.entries(filter).every(([at, is]) => job[at] === is);
     return [{ queue: "q", state, ...filter }, model.jobs.filter(isWanted)];
   };
 
   function add() {
-    const own = maybe({ attempts: pick(1, 2) }, { backoffMs: 700 }, { maxBackoffMs: 150 }, { jitter: 1 }) as object;
+    const own = maybe(
+      { attempts: pick(1, 2) },
+      { backoffMs: pick(700, 1700) },
+      { maxBackoffMs: 150 },
+      { jitter: 1 },
+    ) as object;
     const job: Loose = { id: `${added++}`, group: maybe(...GROUPS) ?? maybe("a"), key: maybe(...KEYS), ...own };
-    if (job.group && model.count(job.group, "pending") >= (model.limits.groupMaxWaiting ?? Infinity))
+    const waiting = model.jobs.filter(
+      ({ group, state, parent }) => group === job.group && state === "pending" && !parent,
+    );
+    if (job.group && waiting.length >= (model.limits.groupMaxWaiting ?? Infinity))
       return assert.throws(
         () => run("add", job),
         ({ code }) => code === "QueueFull",
@@ -101,10 +111,12 @@ async function check(seed: number): Promise<void> {
   function take() {
     const wanted = pick(1, 2, 99);
     const { jobs } = replica.work("1.1", wanted, [], WORKER);
-    for (const { id, token } of jobs) {
+    for (const { id, token, isLast = false } of jobs) {
       const job = model.jobs.find((one) => one.id === id);
       assert.equal([model.stateOf(job), model.heldBy(job, PER_MS)], ["waiting", undefined], `${id} has started`);
-      Object.assign(job, { state: "running", attempt: job.attempt + 1, token });
+      const limit = Math.max(model.policyOf(job).attempts, job.attempt + 1);
+      Object.assign(job, { state: "running", attempt: job.attempt + 1, token, limit });
+      assert.is(isLast, job.attempt >= job.limit);
       if (model.limits.groupRate) model.starts.push([job.group, model.date]);
     }
     const left = model.jobs.filter((job) => model.stateOf(job) === "waiting" && !model.heldBy(job, LONGEST_WINDOW_MS));
@@ -119,6 +131,26 @@ async function check(seed: number): Promise<void> {
     Object.assign(job, { state: "pending", dueAt: get(job).at });
     const ms = job.dueAt - model.date;
     assert.ok(ms >= shortestMs && ms <= longestMs, `a backoff of ${ms} ms, not ${shortestMs} to ${longestMs}`);
+  }
+  function postpone(job = jobIn("running")) {
+    if (job === undefined) return;
+    const ms = pick(0, 0, 30);
+    replica.work("1.1", 0, [{ ...failed(job), next: { type: "retry", ms } }], WORKER);
+    const { shortestMs, longestMs } = model.policyOf({ ...job, attempt: 1 });
+    Object.assign(job, { state: "pending", attempt: job.attempt - 1, dueAt: get(job).at });
+    const waited = job.dueAt - model.date;
+    assert.ok(
+      waited >= (ms || Math.max(1000, shortestMs)) && waited <= (ms || Math.max(1000, longestMs)),
+      `${waited} ms`,
+    );
+  }
+  function addChild(parent = jobIn("running")) {
+    if (parent === undefined) return;
+    const job: Loose = { id: `${added++}`, ...pick<object>({}, {}, { group: undefined }, { group: pick(...GROUPS) }) };
+    const records = [{ kind: "child", name: job.id, job: { queue: "q", ...job } }];
+    run("journal", { id: parent.id, token: parent.token, from: 0, records });
+    model.jobs.push({ group: parent.group, ...job, parent, state: "pending", attempt: 0, dueAt: 0 });
+    assert.is(get(job).group, model.jobs.at(-1).group);
   }
   function configure() {
     const changes: Loose = pick<object>(
@@ -167,7 +199,9 @@ async function check(seed: number): Promise<void> {
 
   replica.work("1.1", 0, [], WORKER);
   const usual = [add, take, report, configure];
-  const actions = [...usual, ...usual, ...usual, report, pause, retry, remove, list, retryAll, cancelAll, wait, wait];
+  // Cancels and retries reach a job's children, which the laws of steps cover.
+  const controls = seed % 3 === 2 ? [addChild, addChild, addChild] : [retry, remove, retryAll, cancelAll];
+  const actions = [...usual, ...usual, ...usual, ...controls, report, postpone, pause, list, wait, wait];
   for (let step = 0, before = new Map(); step < 150; step++) {
     const { seqno } = replica;
     model.date = replica.date;

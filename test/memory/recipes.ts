@@ -217,6 +217,7 @@ export const RECIPES: Record<string, (d: Driver) => unknown> = {
   "viewstampJobs.retryAll": (d) => ({ queue: cancelled(d).queue, state: "cancelled" }),
   "viewstampJobs.remove": cancelled,
   "viewstampJobs.prune": (d) => ({ queue: cancelled(d).queue, state: "cancelled" }),
+  "viewstampJobs.pruneBatch": (d) => ({ queue: cancelled(d).queue, state: "cancelled" }),
   "viewstampJobs.configure": (d) => ({
     queue: d.text(256),
     rate: { limit: 1000, perMs: HOUR },

@@ -27,9 +27,9 @@ export async function streamJob(caller: ApiCaller): Promise<HttpReply> {
   if (queue === undefined || id === undefined) throw invalidInput("name the job with ?queue=QUEUE&id=ID");
   const ref = { queue, id };
   // A refusal needs an HTTP status, so the job is read once before the stream starts.
-  const { job } = (await caller.ask(jobsCall("watch", ref))) as Watched;
+  const { job, outcome } = (await caller.ask(jobsCall("watch", ref))) as Watched;
   if (request.headers.get("Last-Event-ID") === END) return { status: 204, headers: {}, body: null };
-  if (job === undefined) throw notFound(ref);
+  if ((job ?? outcome) === undefined) throw notFound(ref);
   return streamReply(request, () => new JobStream(caller, ref));
 }
 

@@ -228,6 +228,7 @@ export interface ScheduleRow extends Omit<ScheduleInfo, "data"> {
 export interface ScheduleDetail extends ScheduleRow {
   /** JSON. */
   readonly data: string | undefined;
+  readonly fingerprint: string | undefined;
 }
 
 export type JobAction = { readonly queue: string } & (
@@ -246,6 +247,8 @@ export type JobAction = { readonly queue: string } & (
       readonly name: string;
       readonly json?: string | undefined;
       readonly options: object;
+      /** That of the schedule with which the page has compared the edit. */
+      readonly ifFingerprint?: string | undefined;
     }
 );
 

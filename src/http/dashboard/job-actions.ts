@@ -10,6 +10,7 @@ import { JobClient } from "../../jobs/client/client.ts";
 import { setPaused } from "../../jobs/client/managing.ts";
 import type { FoundSchedule, ScheduleInput } from "../../jobs/machine/calls.ts";
 import { type JobsMachine, viewstampJobs } from "../../jobs/machine/machine.ts";
+import { MachineError } from "../../protocol/errors.ts";
 import { parsedSchedule, withDate } from "../api/jobs.ts";
 import { jsonOf } from "../api/request.ts";
 import { invalidInput } from "../errors.ts";
@@ -30,7 +31,7 @@ export async function actOnJobs(caller: Caller, input: JobAction): Promise<Calls
     if (!("state" in input)) return { isChanged: await perform(input, client, jobs), remaining: 0 };
     const { action, ...selection } = input;
     const { changed, skipped } = await changeSelected(senderOf(client), action, selection);
-    return { isChanged: changed > 0, remaining: action === "retryAll" ? skipped : 0 };
+    return { isChanged: changed > 0, remaining: skipped };
   } finally {
     await jobs.close();
   }
@@ -88,7 +89,10 @@ async function perform(
     case "editSchedule": {
       const found = await client.getSchedule(input.name);
       if (found.schedule?.queue !== queue) return false;
-      await client.schedule(editedSchedule(input, found));
+      const { ifFingerprint = found.fingerprint } = input;
+      await client
+        .schedule(valid("schedule", { ...editedSchedule(input, found), ifFingerprint }))
+        .catch(refuseStaleEdit);
       return true;
     }
     case "unschedule":
@@ -107,6 +111,11 @@ function editedSchedule({ name, queue, options, json }: Action<"editSchedule">, 
   // A stored expression goes on as it is, even if a new declaration of it would be refused as ambiguous.
   const keepsCron = spec.cron !== undefined && spec.cron === old.cron && spec.timeZone === old.timeZone;
   return keepsCron ? { ...spec, nextAt, replaces: queue } : parsedSchedule(spec, found);
+}
+
+function refuseStaleEdit(error: unknown): never {
+  const isStale = error instanceof MachineError && error.code === "ScheduleChanged";
+  throw isStale ? invalidInput("the schedule has just changed, so nothing was saved; save again") : error;
 }
 
 /** Parsing an expression takes the node's time, so its length is checked before its first slot is known. */

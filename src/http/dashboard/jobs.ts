@@ -23,7 +23,6 @@ import type { Caller } from "./caller.ts";
 import { findJobs } from "./job-search.ts";
 
 const MACHINE = viewstampJobs.name;
-const TENANTS_VERSION = 6;
 const SHOWN_UNATTENDED = 3;
 const SHOWN_FAILURES = 5;
 
@@ -61,7 +60,7 @@ export async function listPausedGroups(caller: Caller, page: Calls["paused"][0])
 
 async function pageOfQueue<Row>(caller: Caller, name: string, page: Calls["workers"][0]): Promise<Page<Row, string>> {
   caller.require(queueRight("read", page.queue));
-  const { items, next } = await caller.query<NamePage<Row>>(MACHINE, name, page, TENANTS_VERSION);
+  const { items, next } = await caller.query<NamePage<Row>>(MACHINE, name, page);
   return { rows: items, next };
 }
 
@@ -71,11 +70,11 @@ export async function listSchedules(caller: Caller, after: string | undefined): 
 }
 
 export async function readSchedule(caller: Caller, name: string): Promise<ScheduleDetail | null> {
-  const { schedule } = await caller.query<FoundSchedule>(MACHINE, "getSchedule", name);
+  const { schedule, fingerprint } = await caller.query<FoundSchedule>(MACHINE, "getSchedule", name);
   if (schedule === undefined) return null;
   // An edit begins with this text, so it must keep the properties that are `undefined`.
   const data = schedule.data === undefined ? undefined : JSON.stringify(toJson(schedule.data, "input"));
-  return { ...(await scheduleRowOf(caller, schedule)), data };
+  return { ...(await scheduleRowOf(caller, schedule)), data, fingerprint };
 }
 
 async function scheduleRowOf(caller: Caller, { data, ...row }: ScheduleInfo): Promise<ScheduleRow> {

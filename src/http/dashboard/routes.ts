@@ -130,6 +130,7 @@ export function dashboardRoutes(node: HttpNode): Hono {
       name,
       json: v.optional(v.string()),
       options: v.looseObject({}),
+      ifFingerprint: v.optional(v.string()),
     }),
   ]);
   call("act", action, actOnJobs);

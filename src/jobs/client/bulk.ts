@@ -2,6 +2,7 @@
  * Retries, cancels or deletes the jobs of a state, one batch after the other.
  * @module
  */
+import { hasCode } from "../../protocol/errors.ts";
 import { printable } from "../../util/printable.ts";
 import type { JobCounts, JobFilter, JobState } from "../machine/calls.ts";
 import type { MatchingReply } from "../machine/control-calls.ts";
@@ -12,49 +13,65 @@ export type Send = (name: string, input: unknown) => Promise<unknown>;
 
 type Selection = JobFilter & { readonly queue: string; readonly state: JobState };
 
-const MATCHING = { retryAll: "retryMatching", cancelAll: "cancelMatching" } as const;
+const BATCHES = { retryAll: "retryMatching", cancelAll: "cancelMatching", prune: "pruneBatch" } as const;
 
-/** Returns how many jobs it has changed. */
-export async function changeAll(send: Send, command: keyof typeof MATCHING, selection: Selection): Promise<number> {
+/** Changes the jobs that are selected when it begins, unless they leave the state first. Returns how many. */
+export async function changeAll(send: Send, command: keyof typeof BATCHES, selection: Selection): Promise<number> {
   const { changed, skipped } = await changeSelected(send, command, selection);
-  if (command === "retryAll" && skipped > 0) warnOfSkipped(selection, skipped);
+  if (skipped > 0) warnOfSkipped(selection, skipped);
   return changed;
 }
 
 type Change = (...call: Parameters<typeof changeAll>) => Promise<Omit<MatchingReply, "next">>;
 
-/** Like `changeAll`, for a caller that reports the skipped jobs itself. */
-export const changeSelected: Change = (send, command, selection) =>
-  (isFiltered(selection) ? changeMatching : changeState)(send, command, selection);
+/** Like `changeAll`, for a caller that itself reports the jobs that a retry has skipped. */
+export const changeSelected: Change = async (send, command, selection) => {
+  const total = await changeInBatches(send, command, selection).catch((error: unknown) => {
+    if (hasCode(error, "WrongMachine") && !isFiltered(selection)) return changeByCount(send, command, selection);
+    throw error;
+  });
+  if (command !== "retryAll" || total.skipped === 0) return { ...total, skipped: 0 };
+  // A job may have been retried with its parent, or by another client. A failed count must not fail the call.
+  return { ...total, skipped: Math.min(total.skipped, await countOf(send, selection).catch(() => Infinity)) };
+};
 
-const changeMatching: Change = async (send, command, selection) => {
+const changeInBatches: Change = async (send, command, selection) => {
+  // With a limit the call needs version 7. Version 6 would go on to cancel every job that its cancels unblock.
+  const input = isFiltered(selection) || command === "prune" ? selection : { ...selection, limit: MAX_BATCH };
+  // These states are sorted by a date that can be brought forward, which moves a job behind the cursor.
+  const mayMiss = selection.state === "delayed" || selection.state === "blocked";
   const total = { changed: 0, skipped: 0 };
   let after: string | undefined;
+  let changedBeforePass = -1;
   do {
-    const reply = (await send(MATCHING[command], { ...selection, after })) as MatchingReply;
+    const reply = (await send(BATCHES[command], { ...input, after })) as MatchingReply;
     total.changed += reply.changed;
     total.skipped += reply.skipped;
-    after = reply.next;
+    if (reply.next === undefined && mayMiss && total.changed > changedBeforePass) {
+      changedBeforePass = total.changed;
+      after = after?.replace(/^\d+:\d+/, "0:0");
+    } else after = reply.next;
   } while (after !== undefined);
   return total;
 };
 
-/** Jobs may enter the state as fast as they leave it, so this stops at the number that it found. */
-const changeState: Change = async (send, command, { queue, state }) => {
-  const count = async (): Promise<number> => ((await send("counts", queue)) as JobCounts)[state];
-  const found = await count();
+/** For version 6. Jobs may enter the state as fast as they leave it, so this stops at the number that it found. */
+const changeByCount: Change = async (send, command, selection) => {
+  const found = await countOf(send, selection);
   let changed = 0;
   // The command is sent even for no job, so that a state which it does not take is refused.
   do {
     const limit = Math.min(MAX_BATCH, found - changed || 1);
-    const more = (await send(command, { queue, state, limit })) as number;
+    const more = (await send(command, command === "prune" ? selection : { ...selection, limit })) as number;
     if (more === 0) break;
     changed += more;
   } while (changed < found);
-  if (command === "cancelAll" || changed >= found) return { changed, skipped: 0 };
-  // A job may have been retried with its parent, or by another client. A failed count must not fail the call.
-  return { changed, skipped: Math.min(found - changed, await count().catch(() => Infinity)) };
+  return { changed, skipped: Math.max(0, found - changed) };
 };
+
+async function countOf(send: Send, { queue, state }: Selection): Promise<number> {
+  return ((await send("counts", queue)) as JobCounts)[state];
+}
 
 function warnOfSkipped({ queue, state }: Selection, left: number): void {
   console.warn(
@@ -65,12 +82,4 @@ function warnOfSkipped({ queue, state }: Selection, left: number): void {
 
 export function isFiltered({ group, key }: JobFilter): boolean {
   return group !== undefined || key !== undefined;
-}
-
-export async function prune(send: Send, selection: Selection): Promise<number> {
-  for (let total = 0; ; ) {
-    const deleted = (await send("prune", selection)) as number;
-    total += deleted;
-    if (deleted < MAX_BATCH) return total;
-  }
 }

@@ -50,7 +50,7 @@ export class RetryAfter extends Error {
   /** The delay in milliseconds. */
   readonly ms: number;
 
-  /** A negative delay, such as the time until a date that has passed, counts as 0. */
+  /** A delay of 0 or less, as from a missing header, waits the first backoff of the job or step, and at least 1 s. */
   constructor(ms: number) {
     super(`the job is to run again after ${ms} ms`);
     this.ms = delayOf("ms", ms);

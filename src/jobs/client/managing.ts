@@ -6,7 +6,7 @@ import { invalidOption } from "../../protocol/option-checks.ts";
 import { type CallName, FILTER_FIELDS, JOB_CALLS } from "../machine/call-table.ts";
 import type { FoundSchedule, JobPage, ListInput, NamePage } from "../machine/calls.ts";
 import { DEFAULT_PAGE_JOBS } from "../machine/limits.ts";
-import { changeAll, isFiltered, prune, type Send } from "./bulk.ts";
+import { changeAll, isFiltered, type Send } from "./bulk.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: each method knows its own fields, and the machine's schema checks them
 type Fields = any;
@@ -30,7 +30,7 @@ const METHODS: Readonly<Partial<Record<CallName, Method>>> = {
   resume: pausing,
   retryAll: changeAll,
   cancelAll: changeAll,
-  prune: (send, _, selection) => prune(send, selection),
+  prune: changeAll,
   runSchedule: bySchedule(),
   unschedule: bySchedule(false),
   list: (send, _, input) => listJobs(send, input),

@@ -44,3 +44,9 @@ export interface PauseOptions extends CallOptions {
   /** Only this group of the queue. */
   readonly group?: string | undefined;
 }
+
+/** Options of `job.child`. */
+export interface ChildOptions extends Omit<AddOptions, "debounce" | "group" | "signal" | "timeoutMs"> {
+  /** Default: the parent's group. With `null` the child has none. */
+  readonly group?: string | null | undefined;
+}

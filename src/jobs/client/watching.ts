@@ -21,9 +21,10 @@ export function watchJob(
     let last: JobInfo | undefined;
     for (let known = ""; last === undefined || !["done", "failed", "cancelled"].includes(last.state); ) {
       const { value, body } = await pull("watch", ref, { known });
-      const { job, outcome } = value as Watched;
+      const { job, outcome, remains } = value as Watched;
       known = fingerprintOf(body);
-      last = job ?? (last && outcome && ended(last, outcome));
+      const rest = last ? { ...last, at: remains?.at ?? last.at } : remains;
+      last = job ?? (rest && outcome && ended(rest, outcome));
       if (last === undefined) throw errorOf(refusal({ code: "JobNotFound", ...ref }));
       yield revived(last);
     }
@@ -32,7 +33,15 @@ export function watchJob(
 
 /** For a job that retention has deleted as it finished. */
 function ended(
-  { host, buffers, awaits, isSuspended, isUndoing, openWaits, ...last }: JobInfo,
+  {
+    host,
+    buffers,
+    awaits,
+    isSuspended,
+    isUndoing,
+    openWaits,
+    ...last
+  }: Omit<JobInfo, "state" | "attempt" | "result" | "error" | "isDropped">,
   { buffers: resultBuffers, ...outcome }: JobOutcome,
 ): JobInfo {
   return { ...last, ...outcome, ...(resultBuffers && { resultBuffers }) };

@@ -37,6 +37,7 @@ import type {
   JournalPage,
   MatchingInput,
   MatchingReply,
+  PruneBatchInput,
   QueuePageInput,
   RescheduleInput,
   StepValue,
@@ -115,10 +116,12 @@ export type ControlCommands = {
   readonly pauseGroup: Command<object, GroupRef, boolean>;
   /** Ends the pause of a group, and returns whether there was one. */
   readonly resumeGroup: Command<object, GroupRef, boolean>;
-  /** Retries some jobs of a group or key. */
+  /** Retries some of the jobs that matched at the first call. */
   readonly retryMatching: Command<object, MatchingInput, MatchingReply>;
-  /** Cancels some jobs of a group or key. */
+  /** Cancels some of the jobs that matched at the first call. */
   readonly cancelMatching: Command<object, MatchingInput, MatchingReply>;
+  /** Deletes some of the jobs that had ended in a state at the first call. */
+  readonly pruneBatch: Command<object, PruneBatchInput, MatchingReply>;
   /** Gives a job a message. Returns false if it comes too late, or is not the first of its name. */
   readonly send: Command<object, JobRef & StepValue, boolean>;
 };
@@ -151,7 +154,7 @@ export interface CallDeclaration {
    * The fields that versions after `OLDEST_VERSION` have added. A path such as `outcomes.next.ms` leads through arrays.
    */
   readonly later?: Readonly<Record<string, JobsVersion>>;
-  /** The parameters of the clients' method, by the names of the input's fields. Without them, the call has no method. */
+  /** The parameters of the clients' method, as names of the input's fields. Without them, there is no method. */
   readonly args?: readonly string[];
   /** The fields that the method takes among its options. */
   readonly options?: readonly string[];
@@ -174,8 +177,9 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
   retryAll: { kind: "command", since: 2, args: STATE, options: FILTER_FIELDS },
   cancelAll: { kind: "command", since: 2, args: STATE, options: FILTER_FIELDS },
   prune: { kind: "command", since: 1, args: STATE },
-  retryMatching: { kind: "command", since: 6 },
-  cancelMatching: { kind: "command", since: 6 },
+  retryMatching: { kind: "command", since: 6, later: { limit: 7 } },
+  cancelMatching: { kind: "command", since: 6, later: { limit: 7 } },
+  pruneBatch: { kind: "command", since: 7 },
 
   configure: { kind: "command", since: 2, args: ["queue", "limits"] },
   pause: { kind: "command", since: 2, args: QUEUE, options: ["group"] },
@@ -183,7 +187,7 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
   pauseGroup: { kind: "command", since: 6 },
   resumeGroup: { kind: "command", since: 6 },
 
-  schedule: { kind: "command", since: 1, args: ["name", "schedule"] },
+  schedule: { kind: "command", since: 1, later: { ifFingerprint: 7 }, args: ["name", "schedule"] },
   runSchedule: { kind: "command", since: 2, args: ["name"] },
   unschedule: { kind: "command", since: 1, args: ["name"] },
 

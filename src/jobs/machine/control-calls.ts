@@ -38,7 +38,12 @@ export interface MatchingInput extends JobFilter {
   readonly state: JobState;
   /** The `next` of the previous call. */
   readonly after?: string | undefined;
+  /** From version 7. The most jobs to change or skip, up to 1024. Default 256. */
+  readonly limit?: number | undefined;
 }
+
+/** Input of `pruneBatch`. */
+export type PruneBatchInput = Pick<MatchingInput, "queue" | "state" | "after">;
 
 /** What one such call has done. */
 export interface MatchingReply {
@@ -62,6 +67,8 @@ export type QueuePageInput = NamePageInput & { readonly queue: string };
 export interface Watched {
   readonly job?: JobInfo | undefined;
   readonly outcome?: JobOutcome | undefined;
+  /** From version 7. With `outcome`, for a caller that has not seen the job. */
+  readonly remains?: Omit<JobInfo, keyof JobOutcome> | undefined;
 }
 
 /** Input of `cancel`. */

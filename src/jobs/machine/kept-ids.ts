@@ -3,7 +3,7 @@
  * a shorter one frees their memory even while new jobs are refused.
  * @module
  */
-import type { JobRef } from "./calls.ts";
+import type { JobRef, JobState } from "./calls.ts";
 import type { Execution } from "./execution.ts";
 import { MAX_BATCH } from "./limits.ts";
 import { hasGeneratedId } from "./quota/costs.ts";
@@ -67,6 +67,11 @@ export function freeId(execution: Execution, ref: JobRef): boolean {
   const row = keeperOf(execution, ref);
   if (row !== undefined) execution.tables.changeKeptIds(row, (ids) => ids.delete(ref.id));
   return row !== undefined;
+}
+
+export function freeKeptIds(tables: Tables, queue: string, state: JobState): void {
+  const row = tables.queues.get(queue)?.keptIds?.get(state as KeptState);
+  if (row !== undefined) tables.deleteKeptIds(row);
 }
 
 /** Frees one batch of the ids that are beyond the retention's time or count. */

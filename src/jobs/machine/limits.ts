@@ -156,6 +156,11 @@ export function backoffOf(backoff: Backoff & { readonly attempt: number }, chanc
   return ms - Math.floor(ms * jitter * chance);
 }
 
+/** The delay of a `RetryAfter`. A missing header gives 0, which must not call the service again and again. */
+export function postponementOf(ms: number, firstBackoffMs: number): number {
+  return ms > 0 ? ms : Math.max(DEFAULT_BACKOFF_MS, firstBackoffMs);
+}
+
 /** In the order in which `list` shows them. */
 export const JOB_STATES: readonly JobState[] = [
   "running",

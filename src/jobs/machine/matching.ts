@@ -1,21 +1,24 @@
 /**
- * Finds, retries and cancels the jobs of one group or key. No index has them by state, so each call looks at a bounded
+ * Finds, retries, cancels and deletes the jobs of a state, or those of one group or key. Each call looks at a bounded
  * number of jobs, and says where the next one goes on.
  * @module
  */
 import type { JobFilter, JobState } from "./calls.ts";
-import type { MatchingInput, MatchingReply } from "./control-calls.ts";
+import type { MatchingInput, MatchingReply, PruneBatchInput } from "./control-calls.ts";
 import type { Execution } from "./execution.ts";
-import { bulkRetryTest, cancel, retry } from "./lifecycle.ts";
-import { MAX_MATCHED_JOBS, MAX_SEARCHED_JOBS } from "./limits.ts";
+import { freeKeptIds } from "./kept-ids.ts";
+import { bulkRetryTest, cancel, deleteFinished, retry } from "./lifecycle.ts";
+import { MAX_BATCH, MAX_MATCHED_JOBS, MAX_SEARCHED_JOBS } from "./limits.ts";
 import { positionOf } from "./state/queue.ts";
-import { isDropped, isFinished, isUndoing, type Job, type Position } from "./state/rows.ts";
+import { isDropped, isFinished, isRetained, isUndoing, type Job, type Position } from "./state/rows.ts";
 import type { JobStore } from "./store/job-store.ts";
 import { GROUP, KEY } from "./store/packing.ts";
 import type { Handle } from "./store/records.ts";
 
 /** A finished job's group is not among its sort fields, and decoding the job costs this many comparisons. */
 const DECODING_COST = 8;
+/** A cancel counts as open for this long after each of its batches, since its caller may never come back. */
+const OPEN_CANCEL_MS = 600_000;
 
 /** What one job counts towards `MAX_SEARCHED_JOBS`. */
 export function searchCostOf(state: JobState, { group }: JobFilter): number {
@@ -37,13 +40,31 @@ export function retryMatching(execution: Execution, input: MatchingInput): Match
   return changeMatching(execution, input, (job) => !isDropped(job) && isRetried(job) && retry(execution, job));
 }
 
+/** A job keeps its order between unfinished states, so the queue notes such changes while a cancel is open. */
 export function cancelMatching(execution: Execution, input: MatchingInput): MatchingReply {
-  return changeMatching(execution, input, (job) => !isUndoing(job) && cancel(execution, job));
+  const { tables, date, rules } = execution;
+  const wasOpen = tables.openCancels.has(input.queue);
+  if (rules.notesEntries && tables.queues.has(input.queue)) tables.openCancels.set(input.queue, date + OPEN_CANCEL_MS);
+  const reply = changeMatching(execution, input, (job) => !isUndoing(job) && cancel(execution, job));
+  if (!wasOpen && reply.next === undefined) tables.openCancels.delete(input.queue);
+  return reply;
+}
+
+export function pruneBatch(execution: Execution, input: PruneBatchInput): MatchingReply {
+  if (input.after === undefined) freeKeptIds(execution.tables, input.queue, input.state);
+  const jobs: Job[] = [];
+  const reply = changeMatching(
+    execution,
+    { ...input, limit: MAX_BATCH },
+    (job) => isRetained(job) && jobs.push(job) > 0,
+  );
+  deleteFinished(execution, input.queue, jobs);
+  return reply;
 }
 
 /**
- * A cursor is `AT:ORDER:NEWEST`: the position of the next job, and the last order at the first call. Newer jobs are
- * left alone, so the calls end even if jobs enter the state as fast as they leave it.
+ * A cursor is `AT:ORDER:NEWEST`: the position of the next job, and the last order at the first call. Jobs that have
+ * entered the state since are left alone, so the calls end even if jobs enter it as fast as they leave it.
  */
 function changeMatching(execution: Execution, input: MatchingInput, change: (job: Job) => boolean): MatchingReply {
   const { tables } = execution;
@@ -68,14 +89,16 @@ function findMatching(
   from: Position,
   newest: number,
 ): [jobs: Job[], rest: Position | undefined] {
-  const { queue, state } = input;
+  const { queue, state, limit = MAX_MATCHED_JOBS } = input;
   const jobs: Job[] = [];
   let searched = 0;
   for (const handle of queues.get(queue)?.jobs[state].ascending(from) ?? []) {
-    if (searched >= MAX_SEARCHED_JOBS || jobs.length === MAX_MATCHED_JOBS)
-      return [jobs, positionOf(store.read(handle))];
+    if (searched >= MAX_SEARCHED_JOBS || jobs.length === limit) return [jobs, positionOf(store.read(handle))];
     searched += searchCostOf(state, input);
-    if (store.fieldsOf(handle).order <= newest && matches(store, handle, state, input)) jobs.push(store.read(handle));
+    if (store.fieldsOf(handle).order > newest || !matches(store, handle, state, input)) continue;
+    const job = store.read(handle);
+    if ((job.extras.enteredAt ?? 0) <= newest) jobs.push(job);
+    else searched += DECODING_COST;
   }
   return [jobs, undefined];
 }

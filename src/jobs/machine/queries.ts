@@ -37,8 +37,9 @@ import {
 } from "./limits.ts";
 import { matches, searchCostOf } from "./matching.ts";
 import { isHeldBack } from "./quota/thresholds.ts";
+import { outcomeOfDeleted } from "./retention.ts";
 import { attemptsOf } from "./retry-policy.ts";
-import { dueSlotsOf } from "./schedules.ts";
+import { declarationFingerprintOf, dueSlotsOf } from "./schedules.ts";
 import { decode } from "./state/encoded.ts";
 import { firstOf } from "./state/indexes.ts";
 import { type JobQueue, positionOf } from "./state/queue.ts";
@@ -66,9 +67,19 @@ export function findJob(
 /** Runs again only when the job is written, so it leaves out `heldBy`, which other jobs change. */
 export function watchJob(tables: Tables, ref: JobRef, ctx: QueryContext): Watched {
   const found = findJob(tables, ref, ctx);
-  if (found === undefined) return { outcome: tables.recentOutcomes.find(ref.queue, ref.id)?.outcome };
+  if (found === undefined) return watchDeleted(tables, ref, wholeDateOf(ctx));
   const { heldBy, ...job } = found;
   return { job };
+}
+
+function watchDeleted(tables: Tables, { queue, id }: JobRef, date: number): Watched {
+  if (!tables.rules.remembersJobs) return { outcome: tables.recentOutcomes.find(queue, id)?.outcome };
+  const found = outcomeOfDeleted({ tables, date }, { queue, id });
+  if (found === undefined) return {};
+  const { outcome, remains } = found;
+  const at = Math.min(found.at, date);
+  const unknown = { data: undefined, key: undefined, slot: undefined, attempts: outcome.attempt, addedAt: at, at };
+  return { outcome, remains: { queue, id, ...unknown, ...remains } };
 }
 
 function infoOf(tables: Tables, job: Job): JobInfo {
@@ -198,6 +209,7 @@ export function findSchedule(tables: Tables, name: string, ctx: QueryContext): F
   return {
     date: wholeDateOf(ctx),
     schedule: isVisible ? scheduleInfoOf(row) : undefined,
+    ...(isVisible && tables.rules.checksEdits && { fingerprint: declarationFingerprintOf(row) }),
     tracksSchedules: true,
   };
 }

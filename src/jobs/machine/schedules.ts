@@ -6,11 +6,15 @@
  * first call for a revision wins.
  * @module
  */
+import { encodeShortLived } from "../../protocol/codec/values.ts";
+import { fingerprintOf } from "../../protocol/fingerprint.ts";
 import { insert } from "./adding.ts";
 import type { Added, DueSchedule, FireInput, ScheduleInput, ScheduleRef, Timing } from "./calls.ts";
 import type { Execution } from "./execution.ts";
 import { FIRE_TIMEOUT_MS, MAX_SCHEDULES, MISSED_AFTER_MS, WAKE_TIMEOUT_MS } from "./limits.ts";
+import { SCHEDULE_FIELDS } from "./options.ts";
 import { checkData, checkQueueLimit, refusal } from "./refusals.ts";
+import { decode } from "./state/encoded.ts";
 import { firstOf, firstRows } from "./state/indexes.ts";
 import { defined, isRetained, type Schedule } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
@@ -30,7 +34,8 @@ export function schedule(execution: Execution, input: ScheduleInput): number {
   // The rights and the quota were checked against the input's description of the old row, so that description must be
   // true.
   const isAsExpected = old?.queue === input.replaces && (input.fits !== true || dataBytes <= (old?.dataBytes ?? -1));
-  if (!isAsExpected) throw refusal({ code: "ScheduleChanged" });
+  const isStale = input.ifFingerprint !== undefined && input.ifFingerprint !== (old && declarationFingerprintOf(old));
+  if (!isAsExpected || isStale) throw refusal({ code: "ScheduleChanged" });
   if (old === undefined && tables.schedules.size >= MAX_SCHEDULES)
     throw refusal({ code: "TooManySchedules", max: MAX_SCHEDULES });
   checkQueueLimit(tables, queue);
@@ -62,6 +67,12 @@ export function schedule(execution: Execution, input: ScheduleInput): number {
     }),
   });
   return nextAt;
+}
+
+export function declarationFingerprintOf(row: Schedule): string {
+  const declared: Readonly<Record<string, unknown>> = { ...row, data: undefined };
+  const options = encodeShortLived([row.buffers, ...SCHEDULE_FIELDS.map((field) => declared[field])]);
+  return `${fingerprintOf(options)}.${fingerprintOf(encodeShortLived(decode(row.data)))}`;
 }
 
 /** A slot that is skipped anyway would make the next one count as missed too. */

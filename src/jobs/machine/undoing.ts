@@ -14,6 +14,7 @@ import { latestUndos, NO_UNDOS, nextUndo, noteUndo, remainsOf, reopenFailedUndos
 import {
   backoffOf,
   MAX_ERROR_LENGTH,
+  postponementOf,
   SHORT_ERROR_LENGTH,
   SHOWN_ERROR_LENGTH,
   UNDO_ATTEMPTS_AT_QUOTA,
@@ -48,7 +49,8 @@ export function afterFailedTry(
   const { count = 0, since = date } = job.extras.undoing!.tries ?? {};
   const error = fittedError(tables, cut(outcome.error ?? "it asked to be tried later", SHOWN_ERROR_LENGTH));
   if (count + 1 < attempts && next?.type !== "fail") {
-    const ms = next?.type === "retry" ? Math.ceil(next.ms) : backoffOf({ backoffMs, attempt: count + 1 });
+    let ms = next?.type === "retry" ? Math.ceil(next.ms) : backoffOf({ backoffMs, attempt: count + 1 });
+    if (next?.type === "retry" && rules.delaysRetries) ms = postponementOf(ms, backoffMs);
     return withUndoing({ ...job, at: date + ms }, { tries: { count: count + 1, since, error } });
   }
   const ended = endUndo(journal, job, callOf(note), { state: "failed", at: date, error });

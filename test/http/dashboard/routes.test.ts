@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../mod.ts";
 import { PermanentError, viewstampJobs } from "../../../src/entry/jobs.ts";
 import { until } from "../../harness/until.ts";
+import { jobsVersion } from "../../jobs/versions.ts";
 import { Cluster } from "../cluster.ts";
 import { closeAll, failOrders, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
@@ -322,6 +323,46 @@ test("invalid requests are refused", async () => {
   ])
     assert.is((await refused).code, "InvalidInput");
   assert.is((await call("steal", { name: "a", newestToken: "1" }, { Origin: "https://other.example" })).status, 403);
+});
+
+for (const machine of [viewstampJobs, jobsVersion(6)])
+  test(`a schedule is edited in version ${machine.version}`, async () => {
+    const cluster = await Cluster.ready(["a"], { machines: [machine] });
+    const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+    await jobs.schedule("s", { queue: "q", everyMs: 1e9, data: 1 });
+    const edit = { action: "editSchedule", queue: "q", name: "s", options: { priority: 5 } };
+    assert.is((await call("act", edit)).isChanged, true);
+    assert.is((await jobs.schedules())[0].priority, 5);
+  });
+
+test("an edit never overwrites a declaration that the page has not seen", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  const declare = (data: number) => jobs.schedule("s", { queue: "q", everyMs: 1e9, data });
+  const edit = { action: "editSchedule", queue: "q", name: "s", options: { priority: 5 } };
+  await declare(0);
+  const { fingerprint } = await call("schedule", { name: "s" });
+  await declare(1);
+  const { code, message } = await call("act", { ...edit, json: "7", ifFingerprint: fingerprint });
+  assert.equal([code, message], ["InvalidInput", "the schedule has just changed, so nothing was saved; save again"]);
+  assert.is((await jobs.schedules())[0].data, 1);
+  for (let data = 2; data < 12; data++) {
+    await Promise.all([call("act", edit), declare(data)]);
+    assert.is((await jobs.schedules())[0].data, data);
+  }
+});
+
+test("an empty group or key never selects every job", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  await jobs.add("q", 1, { group: "acme", key: "k" });
+  for (const filter of [{ group: "" }, { key: "" }, { group: null }]) {
+    assert.is((await call("jobs", { queue: "q", search: "", ...filter })).code, "InvalidInput");
+    assert.is(
+      (await call("act", { action: "cancelAll", queue: "q", state: "waiting", ...filter })).code,
+      "InvalidInput",
+    );
+  }
 });
 
 test("jobs are shown with the right to read their queue, and cancelled with the right to write it", async () => {

@@ -255,7 +255,9 @@ export function jobCalls(g: Generator) {
       fits: maybe(true, false),
     };
     run("schedule", { ...input, replaces: seldom("q") ?? ask("getSchedule", input.name)?.schedule?.queue });
-    if (chance(0.2)) run("schedule", { ...input, replaces: input.queue });
+    const edit = () =>
+      g.versions[JOBS] >= 7 && { ifFingerprint: seldom("old") ?? ask("getSchedule", input.name)?.fingerprint };
+    if (chance(0.2)) run("schedule", { ...input, replaces: input.queue, ...edit() });
   };
   const get = () => {
     const ref = anyJob();
@@ -274,7 +276,12 @@ export function jobCalls(g: Generator) {
   };
   const bulk = (...states) => ({ queue: queue(), state: pick(...states), limit: maybe(2) });
   const changeMatching = (command: string, ...states) => {
-    const input = { queue: queue(), state: pick(...states), ...filter() };
+    const batch = g.versions[JOBS] >= 7 && pick({}, { limit: 1 }, { limit: 2 });
+    const input = {
+      queue: queue(),
+      state: pick(...states),
+      ...(command !== "pruneBatch" && { ...filter(), ...batch }),
+    };
     const after = run(command, input)?.next;
     run(command, { ...input, after: after ?? seldom(`0:0:${g.seqno}`) });
   };
@@ -313,6 +320,7 @@ export function jobCalls(g: Generator) {
     pause: [1, () => run(pick("pause", "resume", "resume", "resume", "resume"), queue())],
     retryMatching: [1, () => changeMatching("retryMatching", "failed", "cancelled")],
     cancelMatching: [0.5, () => changeMatching("cancelMatching", ...UNFINISHED)],
+    pruneBatch: [0.3, () => changeMatching("pruneBatch", ...FINISHED)],
     pauseGroup: [
       1.5,
       () => run(pick("pauseGroup", "resumeGroup", "resumeGroup"), { queue: queue(), group: pick("g", "h") }),

@@ -5,11 +5,11 @@
  */
 
 import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
-import type { JobOutcome, JobRef } from "../calls.ts";
+import type { JobInfo, JobOutcome, JobRef } from "../calls.ts";
 import { MAX_VALUE_DEPTH } from "../limits.ts";
 import type { JobsRules } from "../rules.ts";
 import { decode, type Encoded, encode } from "./encoded.ts";
-import { type Job, jobKey } from "./rows.ts";
+import { defined, type Job, jobKey } from "./rows.ts";
 
 export const RECENT_MS = 60_000;
 export const MAX_RECENT_OUTCOME_BYTES: number = 8 * 1024 * 1024;
@@ -25,6 +25,18 @@ export interface RecentOutcome {
   readonly outcome: Encoded;
 }
 
+/** What `watch` shows of a deleted job besides its outcome. */
+export type Remains = Pick<JobInfo, "attempts" | "addedAt" | "at" | "key" | "slot" | "group">;
+
+export interface FoundOutcome {
+  readonly outcome: JobOutcome;
+  readonly bytes: number;
+  /** When the job ended, to within a few seconds. */
+  readonly at: number;
+  /** From version 7. */
+  readonly remains?: Remains | undefined;
+}
+
 export class RecentOutcomes {
   /** In the order in which their jobs finished. */
   readonly rows: VersionedMap<number, RecentOutcome> = new VersionedMap((a, b) => a - b);
@@ -36,13 +48,19 @@ export class RecentOutcomes {
     return this.#oldest?.expiresAt ?? Infinity;
   }
 
-  find(queue: string, id: string): { readonly outcome: JobOutcome; readonly bytes: number } | undefined {
+  find(queue: string, id: string): FoundOutcome | undefined {
     const row = this.#byKey.get(jobKey(queue, id));
-    return row && { outcome: decode(row.outcome) as JobOutcome, bytes: row.outcome.length };
+    if (row === undefined) return undefined;
+    const { remains, ...outcome } = decode(row.outcome) as JobOutcome & Pick<FoundOutcome, "remains">;
+    return { outcome, remains, bytes: row.outcome.length, at: row.expiresAt - RECENT_MS };
   }
 
-  keep(job: Job, outcome: JobOutcome, { remembersDeepResults }: JobsRules): void {
-    const encoded = encode(outcome, MAX_VALUE_DEPTH + (remembersDeepResults ? 1 : 0));
+  keep(job: Job, outcome: JobOutcome, attempts: number, { remembersDeepResults, remembersJobs }: JobsRules): void {
+    const { addedAt, at, key, slot, extras } = job;
+    const kept = remembersJobs
+      ? { ...outcome, remains: defined({ attempts, addedAt, at, key, slot, group: extras.group }) }
+      : outcome;
+    const encoded = encode(kept, MAX_VALUE_DEPTH + (remembersDeepResults ? 1 : 0));
     const expiresAt = Math.ceil((job.at + RECENT_MS) / EXPIRY_STEP_MS) * EXPIRY_STEP_MS;
     this.insert({ key: jobKey(job.queue, job.id), order: job.order, expiresAt, outcome: encoded });
     this.shrinkTo(MAX_RECENT_OUTCOME_BYTES);

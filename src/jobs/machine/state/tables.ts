@@ -45,6 +45,7 @@ import {
   expiryOf,
   type GroupState,
   holdsKeyAfterFailure,
+  isFinished,
   isRetained,
   isStopping,
   isUndoing,
@@ -62,6 +63,7 @@ import {
   type Settings,
   sessionOfWorker,
   type Worker,
+  withExtras,
   workerKey,
 } from "./rows.ts";
 
@@ -112,6 +114,8 @@ export class Tables {
   readonly turns: VersionedMap<string, number> = new VersionedMap();
   /** By queue, while that exists. */
   readonly failedAttempts: VersionedMap<string, number> = new VersionedMap();
+  /** By queue, the date until which a cancel in several batches may go on. */
+  readonly openCancels: VersionedMap<string, number> = new VersionedMap();
   /** By queue, while that exists. */
   readonly finished: VersionedMap<string, Readonly<Record<FinishedState, number>>> = new VersionedMap();
   /** By the `jobKey` of queue and group. */
@@ -281,9 +285,16 @@ export class Tables {
   }
 
   /** Replaces the job of this queue and id. A journal that the job no longer has is deleted. */
-  writeJob(job: Job): Job {
+  writeJob(given: Job): Job {
+    const job = this.openCancels.size === 0 && given.extras.enteredAt === undefined ? given : this.#withEntry(given);
     this.#replaceJob(job, job);
     return job;
+  }
+
+  #withEntry(job: Job): Job {
+    const old = this.openCancels.has(job.queue) && !isFinished(job.state) ? this.job(job.queue, job.id) : undefined;
+    const enteredAt = old && (old.state === job.state ? old.extras.enteredAt : this.nextOrder());
+    return { ...job, extras: withExtras(job.extras, { enteredAt }) };
   }
 
   /** A quicker `writeJob` for a held job whose followers or journal have grown. No index sorts by those. */
@@ -486,6 +497,7 @@ export class Tables {
     if (row === undefined && --queue.rows === 0) {
       this.queues.delete(name);
       this.failedAttempts.delete(name);
+      this.openCancels.delete(name);
       this.finished.delete(name);
       this.#count(name, -QUEUE_MEMORY);
     }

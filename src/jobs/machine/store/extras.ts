@@ -95,6 +95,7 @@ export const EXTRAS: FieldCodec<Extras> = fields<Extras>({
   forgets: value(),
   hasFailed: FLAG,
   wasCutOff: FLAG,
+  enteredAt: COUNT,
   group: value(),
   priority: COUNT,
   paysForRate: FLAG,

@@ -23,7 +23,7 @@ import {
 } from "../limits.ts";
 import { isHeldBack } from "../quota/thresholds.ts";
 import { checkQueueLimit, refusal } from "../refusals.ts";
-import { outcomeOf, outcomeOfKeptId } from "../retention.ts";
+import { outcomeOf, outcomeOfDeleted } from "../retention.ts";
 import { offerSchedules } from "../schedules.ts";
 import { decode, lengthOf, tryEncode } from "../state/encoded.ts";
 import type { JobQueue } from "../state/queue.ts";
@@ -61,6 +61,7 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
   // The caller's rights were checked against `queue` only, so we refuse a worker of another queue.
   if (old !== undefined && old.queue !== queue) throw refusal({ code: "WorkerOfOtherQueue" });
 
+  if (tables.openCancels.size > 0 && (tables.openCancels.get(queue) ?? date) < date) tables.openCancels.delete(queue);
   const retriedLost = tables.sessions.get(session)?.retriedLost.size ?? 0;
   const kept = input.keeps && keepKeys(execution, session, input);
   const stale = record(execution, key, input);
@@ -212,7 +213,7 @@ export function follow(execution: Execution, session: SessionId, input: FollowIn
     }
     const found = job
       ? { outcome: outcomeOf(job), bytes: sizeOf(job) - lengthOf(job.data) }
-      : (tables.recentOutcomes.find(input.queue, id) ?? outcomeOfKeptId(execution, { queue: input.queue, id }));
+      : outcomeOfDeleted(execution, { queue: input.queue, id });
     bytes += found?.bytes ?? 0;
     if (found !== undefined && bytes > (input.maxBytes ?? MAX_REPLY_BYTES) && answers.length > 0) break;
     answers.push(found?.outcome ?? "missing");

@@ -153,7 +153,8 @@ export function editSchedule(schedule: ScheduleDetail): Change {
           throw new Error(`"${label}" has changed since this dialog opened. Close it to see the new value.`);
       }
       const { json, ...options } = edits;
-      return { action: "editSchedule", queue, name, options, json: json === null ? "" : (json as string | undefined) };
+      const text = json === null ? "" : (json as string | undefined);
+      return { action: "editSchedule", queue, name, options, json: text, ifFingerprint: current.fingerprint };
     },
     outdatedText: "The schedule is gone, or has another queue.",
   };
