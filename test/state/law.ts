@@ -6,6 +6,7 @@ import { Random } from "../../src/simulator/world/random.ts";
 import type { Loose } from "../jobs/support.ts";
 import { contentOf } from "./indexes.ts";
 import type { Inputs } from "./inputs.ts";
+import { checkPrepaid } from "./prepaid-jobs.ts";
 import { type Fault, releasedFaultIn } from "./released-faults.ts";
 import { describe, drained, type Entry, Replica, SYSTEM, same, shown } from "./replica.ts";
 import { callKey } from "./schemas.ts";
@@ -70,6 +71,7 @@ export class Law {
     if (!isLocal(entry, call)) same(outcome, restored, () => "the outcome on a restored replica");
     this.#compare("the account", ({ machine }) => machine.memory.counted());
     checkWaking(replica, entry);
+    checkPrepaid(replica, entry);
     checkTokens(replica, entry);
 
     // Full tables hide a restore that depends on a row of another table, so the first entries get more restores.
