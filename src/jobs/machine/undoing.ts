@@ -4,6 +4,7 @@
  * @module
  */
 
+import { utf8Length } from "../../protocol/codec/bytes.ts";
 import type { AttemptOutcome } from "./calls.ts";
 import type { Execution, Reading } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
@@ -19,7 +20,6 @@ import {
   SHOWN_ERROR_LENGTH,
   UNDO_ATTEMPTS_AT_QUOTA,
 } from "./limits.ts";
-import { fittedError } from "./quota/texts.ts";
 import { cut } from "./state/encoded.ts";
 import { hasUndosLeft, type Job, type Undoing, withExtras } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
@@ -56,6 +56,12 @@ export function afterFailedTry(
   const ended = endUndo(journal, job, callOf(note), { state: "failed", at: date, error });
   const unreported = NOT_UNDONE + describe(journal, { ...note, state: "failed", error });
   return journal.row({ ...ended, extras: withExtras(ended.extras, { unreported }) });
+}
+
+/** For the note of an undo, which has paid for a byte of each character. */
+function fittedError({ rules, shortage }: Tables, error: string): string {
+  const isTooLong = rules.prepaysJobs && shortage !== undefined && utf8Length(error) > SHOWN_ERROR_LENGTH;
+  return isTooLong ? cut(error, Math.floor(SHOWN_ERROR_LENGTH / 3)) : error;
 }
 
 export function endUndo(

@@ -6,16 +6,9 @@
 import { firstEntry } from "../../../util/versioned-map.ts";
 import type { Execution } from "../execution.ts";
 import { MAX_BATCH } from "../limits.ts";
-import { isDropped, withExtras } from "../state/rows.ts";
+import { isDropped, type OldFailures, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { wakeForJobs } from "../workers/waking.ts";
-
-/** The failed jobs that have yet to be marked: those from this queue and order on, with an order up to `through`. */
-export interface OldFailures {
-  readonly through: number;
-  readonly queue: string;
-  readonly order: number;
-}
 
 /**
  * No job says in which version it failed. But a queue counts its failures from version 6 on, so any failed jobs beyond

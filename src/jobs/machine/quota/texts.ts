@@ -4,12 +4,10 @@
  * @module
  */
 
-import { utf8Length } from "../../../protocol/codec/bytes.ts";
 import { NOT_UNDONE } from "../journal/notes.ts";
-import { ERROR_DROPPED, OUT_OF_QUOTA, SHORT_ERROR_LENGTH, SHOWN_ERROR_LENGTH } from "../limits.ts";
+import { ERROR_DROPPED, OUT_OF_QUOTA, SHORT_ERROR_LENGTH } from "../limits.ts";
 import { cut } from "../state/encoded.ts";
 import { isFinished, type Job, type Undoing, withExtras } from "../state/rows.ts";
-import type { Tables } from "../state/tables.ts";
 import { isStockError } from "../store/extras.ts";
 
 /** Leaves a finished job the start of its error. A saga's error says what is left to undo, so all of it stays. */
@@ -41,12 +39,6 @@ export function stockErrorFor(error: string | undefined): string | undefined {
   if (error === undefined || isStockError(error)) return error;
   if (error.startsWith(NOT_UNDONE)) return NOT_UNDONE + ERROR_DROPPED;
   return error.includes(OUT_OF_QUOTA) ? OUT_OF_QUOTA : ERROR_DROPPED;
-}
-
-/** For the note of an undo, which has paid for a byte of each character. */
-export function fittedError({ rules, shortage }: Tables, error: string): string {
-  const isTooLong = rules.prepaysJobs && shortage !== undefined && utf8Length(error) > SHOWN_ERROR_LENGTH;
-  return isTooLong ? cut(error, Math.floor(SHOWN_ERROR_LENGTH / 3)) : error;
 }
 
 function undoingWithoutTexts(undoing: Undoing): Undoing {

@@ -15,6 +15,8 @@ import type { Tables } from "../state/tables.ts";
 const MAX_RUNNING_WHEN_FULL = 4096;
 /** About what a job adds by being unpacked. */
 const RUNNING_MEMORY = 1200;
+/** So few running jobs are never too many, however small the quota is. */
+const MIN_RUNNING = 8;
 
 /**
  * A queue stops while its begun jobs could still double in size. Jobs without steps store nothing, and never stop it.
@@ -23,8 +25,8 @@ export function holdsBackFreshJobs(tables: Tables, queue: JobQueue, running: num
   const { shortage, rules, ledger } = tables;
   if (shortage === undefined) return false;
   // Running jobs must leave free quota for their handlers' writes.
-  if (rules.prepaysJobs && running * RUNNING_MEMORY >= Math.max(shortage.freeBytes / 2, shortage.reserveBytes, 1))
-    return true;
+  const maxRunning = Math.max(shortage.freeBytes / 2, shortage.reserveBytes) / RUNNING_MEMORY;
+  if (rules.prepaysJobs && running >= Math.max(MIN_RUNNING, maxRunning)) return true;
   const { name, backlogBytes, begunBytes, jobs } = queue;
   // Each fresh parent may add a child from the reserve, so its queue answers for its children.
   const childBytes = rules.admitsChildren ? (ledger.childBytes.get(name) ?? 0) : 0;

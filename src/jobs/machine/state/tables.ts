@@ -10,7 +10,6 @@ import type { SessionId } from "../../../protocol/session.ts";
 import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
 import type { FinishedState, JobRef, JobState } from "../calls.ts";
 import type { GroupRef } from "../control-calls.ts";
-import type { OldFailures } from "../legacy/old-failures.ts";
 import { MAX_DATE, SHORT_JOURNAL } from "../limits.ts";
 import {
   CASCADE_MEMORY,
@@ -57,6 +56,7 @@ import {
   type KeptState,
   levelOf,
   NO_FOLLOWERS,
+  type OldFailures,
   type Position,
   type Schedule,
   type SessionEnd,
