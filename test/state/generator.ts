@@ -1,7 +1,7 @@
 // What the actions in calls/ have at hand: a seeded choice, the clock, the sessions, and a way to call the machines.
 // They learn the state only from replies and notices, so they run against any release.
 import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
-import { levelOfCommit } from "../../src/protocol/machine-versions.ts";
+import { FEATURE_LEVELS } from "../../src/protocol/machine-versions.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import type { Loose } from "../jobs/support.ts";
 import { type Entry, type Replica, SYSTEM } from "./replica.ts";
@@ -115,4 +115,11 @@ export class Generator {
     if (name === "commit") return levelOfCommit(input);
     return this.#build.GATEWAY_MACHINE.client.lowestVersion(name, input).version;
   }
+}
+
+/** The lowest feature level that has this commit. The logs of earlier releases have it in that version. */
+function levelOfCommit(input: unknown): number {
+  const { jobs } = Object(input);
+  const isNew = Array.isArray(jobs) && jobs.some((job) => (job?.maxBackoffMs ?? job?.jitter) !== undefined);
+  return FEATURE_LEVELS[isNew ? "backoffInCommit" : "commit"];
 }
