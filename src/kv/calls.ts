@@ -15,6 +15,8 @@ export interface KvPut {
   readonly value: KvValue;
   /** The key expires after this many milliseconds, a whole number from 1. Default: it does not expire. */
   readonly ttlMs?: number | undefined;
+  /** For locks and lockouts: `ttlMs` ignores the date, so it may end late after an outage, but never early. */
+  readonly neverEarly?: boolean | undefined;
   /** Whether the key is deleted when this client's session ends. Default: `false`. */
   readonly ephemeral?: boolean | undefined;
   /** A lock's fencing token. The call rejects with `Fenced` if the key has seen a higher one, even before a delete. */
@@ -30,8 +32,6 @@ export interface KvWrite extends Omit<KvPut, "ttlMs"> {
   readonly ttlMs?: number | null | undefined;
   /** Whether the key keeps its expiry and its owner, except where the write gives new ones. Default: `false`. */
   readonly keep?: boolean | undefined;
-  /** For keys that are locks: `ttlMs` ignores the date, so it may end late after an outage, but never early. */
-  readonly neverEarly?: boolean | undefined;
 }
 
 /** A delete in `transact`. */
@@ -96,6 +96,8 @@ export interface KvIncrement {
   readonly by?: number | undefined;
   /** Applies only if the key has no expiry yet, so later increments do not extend it. */
   readonly ttlMs?: number | undefined;
+  /** As in `put`. It applies when `ttlMs` does. */
+  readonly neverEarly?: boolean | undefined;
 }
 
 /** The result of `increment`. */

@@ -16,8 +16,18 @@ export function attributesOf(store: Store, write: KvWrite, ctx: CommandContext):
     return (kept ?? session ?? fence) === undefined
       ? undefined
       : { ...kept, expiresAt: kept?.expiresAt, session, fence };
-  const clock = { neverEarly: (neverEarly ?? kept?.neverEarly) || undefined };
-  return { ...clock, expiresAt: store.clockOf(clock).at(ctx.now) + ttlMs, session, fence };
+  return { ...expiryOf(store, ttlMs, neverEarly ?? kept?.neverEarly, ctx), session, fence };
+}
+
+/** A TTL that starts now. */
+export function expiryOf(
+  store: Store,
+  ttlMs: number,
+  neverEarly: boolean | undefined,
+  { now }: CommandContext,
+): Pick<Attributes, "expiresAt" | "neverEarly"> {
+  const clock = { neverEarly: neverEarly || undefined };
+  return { ...clock, expiresAt: store.clockOf(clock).at(now) + ttlMs };
 }
 
 /**

@@ -21,6 +21,7 @@ import type {
   KvDeleted,
   KvExpiring,
   KvIncrement,
+  KvPut,
   KvQueries,
   KvScan,
   KvScanned,
@@ -30,7 +31,7 @@ import type {
 } from "./calls.ts";
 import { type KvClientParts, methodsOf } from "./client/methods.ts";
 import { EntryMap } from "./counted-map.ts";
-import { attributesOf, checkStated } from "./lifetimes.ts";
+import { attributesOf, checkStated, expiryOf } from "./lifetimes.ts";
 import { listSchema, MAX_PAGE_ENTRIES, pageOf } from "./pages.ts";
 import { readableEntries } from "./ranges.ts";
 import { errorOf, refusal } from "./refusals.ts";
@@ -40,6 +41,8 @@ import {
   compareWithoutTtlSchema,
   incrementSchema,
   keysSchema,
+  neverEarlyIncrementSchema,
+  neverEarlyPutSchema,
   prefixSchema,
   putSchema,
   scanSchema,
@@ -81,16 +84,10 @@ const kvVersion2 = defineMachine({
   migrate: (state) => state,
   init: (): KvState => new EntryMap(),
   commands: {
-    put: command(
-      putSchema,
-      (state, put, ctx): { readonly version: number } => {
-        const store = storeOf(state);
-        checkFence(store, put);
-        write(store, put, ctx);
-        return { version: ctx.viewstamp.seqno };
-      },
-      { names: (put) => [put.key] },
-    ),
+    put: revised([
+      { handler: putCommand(putSchema), isInherited: true },
+      { since: "neverEarlyEverywhere", handler: putCommand(neverEarlyPutSchema), isInherited: false },
+    ]),
     delete: command(key, (state, name, ctx) => storeOf(state).remove(name, ctx), {
       names: (name) => [name],
       grows: false,
@@ -104,9 +101,10 @@ const kvVersion2 = defineMachine({
       { handler: transactCommand(transactionSchema), isInherited: true },
       { since: "statedLifetimes", handler: transactCommand(statedTransactionSchema, checkStated), isInherited: false },
     ]),
-    increment: command(incrementSchema, (state, wanted, ctx) => increment(storeOf(state), wanted, ctx), {
-      names: (wanted) => [wanted.key],
-    }),
+    increment: revised([
+      { handler: incrementCommand(incrementSchema), isInherited: true },
+      { since: "neverEarlyEverywhere", handler: incrementCommand(neverEarlyIncrementSchema), isInherited: false },
+    ]),
     deletePrefix: revised([
       { handler: deletePrefixCommand(key), isInherited: true },
       { since: "statedLifetimes", handler: deletePrefixCommand(prefixSchema), isInherited: false },
@@ -187,6 +185,22 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
 
 builtIn(kv, 2);
 
+function putCommand(schema: v.GenericSchema<KvPut>): KvCommands["put"] {
+  const run = (state: KvState, put: KvPut, ctx: CommandContext): { readonly version: number } => {
+    const store = storeOf(state);
+    checkFence(store, put);
+    write(store, put, ctx);
+    return { version: ctx.viewstamp.seqno };
+  };
+  return command(schema, run, { names: (put) => [put.key] });
+}
+
+function incrementCommand(schema: v.GenericSchema<KvIncrement>): KvCommands["increment"] {
+  return command(schema, (state: KvState, wanted, ctx) => increment(storeOf(state), wanted, ctx), {
+    names: (wanted) => [wanted.key],
+  });
+}
+
 function compareCommand(schema: v.GenericSchema<KvCompareAndSet>, check?: WriteCheck): KvCommands["compareAndSet"] {
   return command(schema, (state: KvState, wanted, ctx) => compareAndSet(storeOf(state), wanted, ctx, check), {
     names: (wanted) => [wanted.key],
@@ -263,7 +277,7 @@ function transact(
   return { done: true, version: ctx.viewstamp.seqno };
 }
 
-function increment(store: Store, { key, by = 1, ttlMs }: KvIncrement, ctx: CommandContext): KvCounter {
+function increment(store: Store, { key, by = 1, ttlMs, neverEarly }: KvIncrement, ctx: CommandContext): KvCounter {
   const found = get(store, key, ctx.now);
   const text = found?.value ?? "0";
   const isCounter = typeof text === "string" && /^-?\d{1,16}$/.test(text) && Number.isSafeInteger(Number(text));
@@ -271,8 +285,13 @@ function increment(store: Store, { key, by = 1, ttlMs }: KvIncrement, ctx: Comma
   const value = Number(text) + by;
   if (!Number.isSafeInteger(value)) throw refusal({ code: "CounterOverflow", key });
   const kept = found && store.attributes.get(key);
-  const expiresAt = kept?.expiresAt ?? (ttlMs === undefined ? undefined : store.dated.at(ctx.now) + ttlMs);
-  const attributes = { expiresAt, neverEarly: kept?.neverEarly, session: kept?.session, fence: undefined };
+  const expiry = kept?.expiresAt === undefined && ttlMs !== undefined ? expiryOf(store, ttlMs, neverEarly, ctx) : kept;
+  const attributes = {
+    expiresAt: expiry?.expiresAt,
+    neverEarly: expiry?.neverEarly,
+    session: kept?.session,
+    fence: undefined,
+  };
   store.write(key, `${value}`, attributes, ctx);
   return { value, version: ctx.viewstamp.seqno, ...remaining(store, attributes, ctx.now) };
 }

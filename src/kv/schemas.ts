@@ -24,10 +24,8 @@ const ttlMs = v.optional(duration);
 const fence = v.optional(
   v.pipe(v.bigint("a fencing token is a bigint, such as lock.token"), v.minValue(1n), v.maxValue(2n ** 63n - 1n)),
 );
-export const putSchema: v.GenericSchema<KvPut> = withShortcut(
-  v.strictObject({ key, value, ttlMs, ephemeral: v.optional(v.boolean()), fence }),
-  isPlainPut,
-);
+const putFields = { key, value, ttlMs, ephemeral: v.optional(v.boolean()), fence };
+export const putSchema: v.GenericSchema<KvPut> = withShortcut(v.strictObject(putFields), isPlainPut);
 const deleteSchema: v.GenericSchema<KvDelete> = v.strictObject({ key, delete: v.literal(true), fence });
 const compareFields = { key, version, value: v.optional(value) };
 export const compareWithoutTtlSchema: v.GenericSchema<KvCompareAndSet> = v.strictObject(compareFields);
@@ -42,11 +40,8 @@ type TransactionFields = {
 };
 export const transactionFields: TransactionFields = fieldsWith(putSchema);
 export const transactionSchema: v.GenericSchema<KvTransaction> = v.strictObject(transactionFields);
-export const incrementSchema: v.GenericSchema<KvIncrement> = v.strictObject({
-  key,
-  by: v.optional(v.pipe(v.number(), v.safeInteger())),
-  ttlMs,
-});
+const incrementFields = { key, by: v.optional(v.pipe(v.number(), v.safeInteger())), ttlMs };
+export const incrementSchema: v.GenericSchema<KvIncrement> = v.strictObject(incrementFields);
 export const keysSchema: v.GenericSchema<readonly string[]> = v.pipe(v.array(key), v.maxLength(MAX_BATCH));
 export const scanSchema: v.GenericSchema<KvScan> = v.strictObject({
   prefix: key,
@@ -80,6 +75,15 @@ export const statedTransactionSchema: v.GenericSchema<KvTransaction> = v.strictO
 export const prefixSchema: v.GenericSchema<string> = v.pipe(
   key,
   v.minLength(1, "the prefix is empty, which would delete every key"),
+);
+
+// The schemas of the feature `neverEarlyEverywhere`, which clients use too.
+export const neverEarlyPutSchema: v.GenericSchema<KvPut> = withShortcut(
+  consistent<KvPut>(v.strictObject({ ...putFields, neverEarly: lifetime.neverEarly })),
+  isPlainPut,
+);
+export const neverEarlyIncrementSchema: v.GenericSchema<KvIncrement> = consistent<KvIncrement>(
+  v.strictObject({ ...incrementFields, neverEarly: lifetime.neverEarly }),
 );
 
 function consistent<Write extends Pick<KvWrite, keyof typeof lifetime>>(

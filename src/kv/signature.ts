@@ -6,16 +6,16 @@ import type { VersionedInput } from "../machine/definition.ts";
 import { callsWith, type Signature } from "../machine/signature.ts";
 import type { KvPut, KvTransaction } from "./calls.ts";
 import { methodsOf } from "./client/methods.ts";
-import { checkFence, sentWrite, sentWrites } from "./client/sent.ts";
+import { checkFence, sentWrite, sentWrites, withoutIdleNeverEarly } from "./client/sent.ts";
 import { wholeCalls } from "./client/whole.ts";
 import { listSchema } from "./pages.ts";
 import { errorOf } from "./refusals.ts";
 import {
   changesSchema,
-  incrementSchema,
   keysSchema,
+  neverEarlyIncrementSchema,
+  neverEarlyPutSchema,
   prefixSchema,
-  putSchema,
   scanSchema,
   statedCompareSchema,
   statedTransactionSchema,
@@ -28,11 +28,11 @@ export const KV_SIGNATURE: Signature = {
   name: "kv",
   version: 2,
   commands: callsWith({
-    put: putSchema,
+    put: neverEarlyPutSchema,
     delete: keySchema,
     compareAndSet: statedCompareSchema,
     transact: statedTransactionSchema,
-    increment: incrementSchema,
+    increment: neverEarlyIncrementSchema,
     deletePrefix: prefixSchema,
     forgetFences: keySchema,
   }),
@@ -56,10 +56,12 @@ export function lowestVersion(name: string, input: unknown): VersionedInput {
   }
   if (name === "transact" && "writes" in Object(input))
     return { version: 2, input: { ...(input as object), writes: sentWrites((input as KvTransaction).writes) } };
+  if (name === "increment") return { version: 2, input: withoutIdleNeverEarly(input) };
   if (name !== "put") return { version: CALLS_OF_VERSION_1.has(name) ? 1 : 2, input };
   if (isPlainPut(input)) return { version: 1, input };
   checkFence(Object(input));
-  const { ttlMs, ephemeral = false, fence, ...plain } = Object(input) as KvPut;
+  const sent = withoutIdleNeverEarly(input);
+  const { ttlMs, ephemeral = false, fence, ...plain } = Object(sent) as KvPut;
   const isInVersion1 = ttlMs === undefined && ephemeral === false && fence === undefined;
-  return isInVersion1 ? { version: 1, input: plain } : { version: 2, input };
+  return isInVersion1 ? { version: 1, input: plain } : { version: 2, input: sent };
 }

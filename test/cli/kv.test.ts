@@ -38,6 +38,8 @@ test("delete --prefix removes every key with the prefix, across batches, and ref
 test("put --ttl-ms gives the key a TTL, and refuses one that is not a positive whole number", async () => {
   assert.is((await run("put", "brief", "v", "--ttl-ms", "600000")).code, 0);
   saysOnly(await run("put", "brief", "w", "--ttl-ms", "0"), 2, /--ttl-ms/);
+  saysOnly(await run("put", "brief", "w", "--never-early"), 2, /--never-early needs --ttl-ms/);
+  assert.is((await run("put", "lockout", "v", "--ttl-ms", "600000", "--never-early")).code, 0);
   await using client = await connect({ cluster: url, machine: kv });
   const { value, expiresInMs } = (await client.getWithTtl("brief"))!;
   assert.ok(value === "v" && expiresInMs! <= 600_000);

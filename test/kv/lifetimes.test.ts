@@ -16,7 +16,7 @@ import { drain, Host, throwsCode } from "../machine/support.ts";
 const WAYS = ["compareAndSet", "transact", "commit"] as const;
 
 class Store extends Host {
-  constructor(level = 6, machine = kv) {
+  constructor(level = 7, machine = kv) {
     super(withSystem([machine]));
     this.machine.begin([
       { name: "kv", version: machine.version },
@@ -46,7 +46,7 @@ class Store extends Host {
 
 test("the machine agrees with a model, across outages and restarts from a snapshot", () => {
   const step = fc.record({
-    name: fc.constantFrom(...WAYS, ...WAYS, "put", "wait", "end", "outage", "restart"),
+    name: fc.constantFrom(...WAYS, ...WAYS, "put", "increment", "wait", "end", "outage", "restart"),
     key: fc.constantFrom("a", "b"),
     ttlMs: fc.constantFrom(undefined, undefined, null, 2, 5),
     ephemeral: fc.constantFrom(undefined, undefined, true, false),
@@ -68,6 +68,7 @@ test("the machine agrees with a model, across outages and restarts from a snapsh
       for (const [at, { name, key, ttlMs, keep, neverEarly, session, ...rest }] of steps.entries()) {
         const value = `${at}`;
         const ephemeral = name === "compareAndSet" ? undefined : rest.ephemeral;
+        const expiry = ttlMs ? { ttlMs, neverEarly } : {};
         if (name === "wait") {
           store.now++;
           pass(1, 0);
@@ -86,8 +87,14 @@ test("the machine agrees with a model, across outages and restarts from a snapsh
           store.endSession(session);
           for (const [key, { owner }] of model) if (owner === session) model.delete(key);
         } else if (name === "put") {
-          store.value("kv", "put", { key, value, ttlMs: ttlMs ?? undefined, ephemeral }, session);
-          model.set(key, { value, left: ttlMs ?? undefined, owner: ephemeral ? session : undefined });
+          store.value("kv", "put", { key, value, ...expiry, ephemeral }, session);
+          const owner = ephemeral ? session : undefined;
+          model.set(key, { value, left: expiry.ttlMs, owner, neverEarly: expiry.neverEarly });
+        } else if (name === "increment") {
+          store.value("kv", "increment", { key, ...expiry }, session);
+          const old = model.get(key);
+          const fresh = old?.left === undefined && { left: expiry.ttlMs, neverEarly: expiry.neverEarly };
+          model.set(key, { ...old, value: `${Number(old?.value ?? 0) + 1}`, ...fresh });
         } else {
           const old = model.get(key);
           const isInvalid = (keep && ttlMs === null) || (neverEarly && !ttlMs);
@@ -123,6 +130,20 @@ test("at feature level 5, null makes a key permanent, keep is refused with its r
       store.endSession("1.1");
       assert.equal([store.read("a")?.value, store.read("a")?.expiresInMs], ["new", undefined]);
     }
+  }
+});
+
+test("before feature level 7, put and increment refuse neverEarly with the reason, unless it asks for nothing", () => {
+  for (const [name, fields] of Object.entries({ put: { value: "1" }, increment: {} })) {
+    const store = new Store(6);
+    const send = (neverEarly: boolean | undefined) => {
+      const { input, version } = lowestVersion(name, { key: "a", ...fields, ttlMs: 5, neverEarly });
+      return outcomeOf(name, store.runBytes(encodeCall("kv", name, input, version)), true, undefined);
+    };
+    throwsCode(() => send(true), "InvalidInput", /neverEarly: .* feature level 7/);
+    assert.is(store.read("a"), undefined);
+    for (const neverEarly of [false, undefined]) send(neverEarly);
+    assert.is(store.read("a")?.expiresInMs, 5);
   }
 });
 

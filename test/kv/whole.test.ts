@@ -104,6 +104,27 @@ test("HTTP lists every key, and refuses a conditional write that does not state 
   assert.is((await client.getWithTtl("k"))!.expiresInMs, undefined);
 });
 
+test("every client and route takes neverEarly, which needs a TTL", async () => {
+  const { urls } = await Cluster.ready(["a"]);
+  await using client = await connect({ cluster: urls, machine: kv });
+  const sent = { ttlMs: 600_000, neverEarly: true };
+  for (const [name, store] of Object.entries({ client, edge: edgeClient({ cluster: urls }).kv })) {
+    await store.put({ key: `put/${name}`, value: "v", ...sent });
+    await store.increment({ key: `increment/${name}`, ...sent });
+    assert.match(
+      await refusalOf(store.put({ key: "k", value: "v", neverEarly: true })),
+      /InvalidInput: .*needs a ttlMs/,
+    );
+  }
+  const put = async (path: string, headers = {}) =>
+    (await new Api(urls[0]!).send(`PUT /v1/kv/${path}`, { body: "v", headers })).status;
+  assert.is(await put("plain?ttlMs=600000&neverEarly=true"), 200);
+  assert.is(await put("created?ttlMs=600000&neverEarly=true", { "If-None-Match": "*" }), 200);
+  for (const query of ["neverEarly=true", "ttlMs=null&neverEarly=true", "ttlMs=9&neverEarly=1"])
+    assert.is(await put(`k?${query}`), 400);
+  assert.is((await client.list({ prefix: "" })).entries.length, 6);
+});
+
 test("a listing that is too large is refused, and the error names the call that reads it", async () => {
   await using app = await openTest();
   await fill(app.kv, "p/", 129, new Uint8Array(128 * 1024), 1);

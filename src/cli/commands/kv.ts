@@ -25,6 +25,7 @@ export const put: Command = {
   options: clientOptions({
     "timeout-ms": timeoutOption,
     "ttl-ms": { type: "string", value: "MS", help: "delete the key after MS (default: keep it)" },
+    "never-early": { type: "boolean", help: "a wrong date cannot end --ttl-ms early, but a reboot can make it late" },
     bytes: { type: "boolean", help: "store the value as bytes, even if it is text" },
     json: jsonOption,
   }),
@@ -36,6 +37,8 @@ export const put: Command = {
   run: async (args, terminal) => {
     const [key = "", given] = args.positionals;
     const ttlMs = args.has("ttl-ms") ? args.integer("ttl-ms", undefined, 1, MAX_TTL_MS) : undefined;
+    const neverEarly = args.has("never-early");
+    if (neverEarly && ttlMs === undefined) throw new UsageError("--never-early needs --ttl-ms");
     const input = given ?? (await standardInput());
     const value = args.has("bytes") ? new Uint8Array(Buffer.from(input)) : textIfValid(input);
     if (typeof value === "string" && value.length > MAX_VALUE_BYTES / 2)
@@ -44,7 +47,7 @@ export const put: Command = {
           `with --bytes it is ${MAX_VALUE_BYTES} bytes`,
       );
     await using client = await connectFor(args);
-    const { version } = await client.put({ key, value, ttlMs }, { timeoutMs: timeoutOf(args) });
+    const { version } = await client.put({ key, value, ttlMs, neverEarly }, { timeoutMs: timeoutOf(args) });
     terminal.data(args.has("json") ? JSON.stringify({ key, version }) : String(version));
     return exitCode.ok;
   },

@@ -116,6 +116,7 @@ function keyPaths(): Json {
             { type: "boolean", enum: [true] },
             "A conditional write keeps the key's TTL and lease.",
           ),
+          parameter("query", "neverEarly", { type: "boolean", enum: [true] }, "A wrong date cannot end ttlMs early."),
         ],
         requestBody: { content: VALUE_CONTENT },
         ok: { ...json(object({ version: WHOLE })), headers: ETAG },

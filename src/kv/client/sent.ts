@@ -28,6 +28,13 @@ export function sentWrites<Writes = KvTransaction["writes"]>(writes: Writes): Wr
   return Array.isArray(writes) ? (writes.map(sentWrite) as Writes) : writes;
 }
 
+/** In `put` and `increment`, only `neverEarly: true` needs feature level 7. That is never left out. */
+export function withoutIdleNeverEarly(input: unknown): unknown {
+  if (typeof input !== "object" || input === null || !("neverEarly" in input)) return input;
+  const { neverEarly, ...others } = input;
+  return neverEarly === undefined || neverEarly === false ? others : input;
+}
+
 /** The token of a lock that was not granted, or not awaited, is `undefined`. The write would then be unguarded. */
 export function checkFence(write: object): void {
   if ("fence" in write && write.fence === undefined)

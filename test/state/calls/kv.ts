@@ -27,6 +27,7 @@ export function kvCalls(g: Generator) {
     ...(chance(0.3) && { keep: maybe(true, true, false) }),
     ...(chance(0.3) && { neverEarly: maybe(true, true, false) }),
   });
+  const neverEarly = () => chance(0.3) && { neverEarly: maybe(true, true, false) };
   const write = (key) =>
     chance(0.5) ? put(key) : { key, value: value(), ephemeral: seldom(true, false), ...lifetime() };
   const check = (key) => ({ key, version: seldom(0, 1) ?? ask("get", key)?.version ?? 0 });
@@ -46,7 +47,7 @@ export function kvCalls(g: Generator) {
   };
 
   const actions: Actions = {
-    put: [8, () => run("put", put(key()))],
+    put: [8, () => run("put", { ...put(key()), ...neverEarly() })],
     delete: [2, () => run("delete", key())],
     compareAndSet: [
       2,
@@ -57,7 +58,7 @@ export function kvCalls(g: Generator) {
         }),
     ],
     transact: [4, () => run("transact", transaction())],
-    increment: [3, () => run("increment", { key: key(), by: maybe(5, -9), ttlMs: ttlMs() })],
+    increment: [3, () => run("increment", { key: key(), by: maybe(5, -9), ttlMs: ttlMs(), ...neverEarly() })],
     deleteUnder: [1, () => run(pick("deletePrefix", "forgetFences"), prefix())],
     get: [2, () => ask(pick("get", "getWithTtl"), key())],
     getMany: [1, () => ask("getMany", some(12, key))],
