@@ -12,7 +12,10 @@ import { timeout } from "./timeouts.ts";
 /** The slowest sample is remembered for one to two such windows, which spans snapshots and full garbage collections. */
 const SLOWEST_WINDOW_MS = 120_000;
 
-/** An interval is extended until the primary has made this many writes durable. */
+/**
+ * An interval is extended until the primary has made this many writes durable. What a view change itself stores does
+ * not count, or each removal would supply the evidence for the next one.
+ */
 const MIN_WRITES = 4;
 
 /** A node lags in an interval if its mean is this many times the majority's, and longer by `slowNodeMs`. */
@@ -80,7 +83,6 @@ export class Pace {
 
 /** What the primary knows at a tick, besides the samples. */
 export interface Load {
-  readonly self: Identity;
   readonly members: readonly Identity[];
   /** How many members make up the majority that the others are compared with. */
   readonly minMembers: number;
@@ -96,6 +98,7 @@ export class Paces {
   readonly #probationMs: number;
   readonly #slowNodeMs: number;
   #intervalEndsAt = Number.NEGATIVE_INFINITY;
+  #writes = 0;
   #peakBacklogMs = 0;
   #savingSince: number | undefined;
   /** How long this node's latest snapshot took, or has taken so far. */
@@ -122,6 +125,11 @@ export class Paces {
     return [...this.#byId.values()].flatMap(({ slow }) => slow ?? []);
   }
 
+  /** The primary has finished a sync while an entry waited that does more than log the clocks. */
+  countWrite(): void {
+    this.#writes++;
+  }
+
   /** Call on every tick of the primary. Returns the nodes that have just become slow. */
   tick(load: Load, now: number): readonly SlowNode[] {
     if (this.#slowNodeMs === 0) return [];
@@ -129,10 +137,11 @@ export class Paces {
     this.#savingSince = load.isSavingSnapshot ? (this.#savingSince ?? now) : undefined;
     if (this.#savingSince !== undefined) this.#snapshotMs = now - this.#savingSince;
     for (const pace of this.#byId.values()) this.#expire(pace, now);
-    if (now < this.#intervalEndsAt || this.of(load.self).samples < MIN_WRITES) return [];
+    if (now < this.#intervalEndsAt || this.#writes < MIN_WRITES) return [];
     const found = this.#compare(load, now);
     for (const pace of this.#byId.values()) pace.startInterval();
     this.#intervalEndsAt = now + this.#intervalMs;
+    this.#writes = 0;
     this.#peakBacklogMs = 0;
     return found;
   }

@@ -58,7 +58,7 @@ export class Gateway implements Executor {
   }
 
   tick(context: EntryContext, tick: Tick): readonly Notice[] {
-    return this.#routed(this.#inner.tick(context, tick), context, (step) => step.expire());
+    return this.#routed(this.#inner.tick(context, tick), context, (step) => step.tick(tick));
   }
 
   /** Adds the tickets of a node's waiters whose request has been granted or has failed. */

@@ -64,6 +64,8 @@ const SLICE_BYTES = 32 * 1024;
 export class GatewayState {
   readonly leases: VersionedMap<string, Lease> = new VersionedMap();
   readonly answers: VersionedMap<string, Answer> = new VersionedMap();
+  /** All the time in which nobody could renew or retry. Each `expiresAt` is behind replicated time by this much. */
+  pausedMs = 0;
   // The other fields are derived from `leases` and `answers`.
   readonly #due: VersionedMap<Due, true> = new VersionedMap(compareDue);
   readonly #leaseIds: Map<SessionId, string> = new Map();
@@ -77,6 +79,11 @@ export class GatewayState {
   /** The record that expires first. */
   get next(): Due | undefined {
     return this.#next;
+  }
+
+  /** The replicated time at which it does. */
+  get deadline(): number | undefined {
+    return this.#next && this.#next[0] + this.pausedMs;
   }
 
   get leaseBytes(): number {
@@ -187,12 +194,15 @@ function weightOf({ id, reply }: Answer): number {
 interface Slice {
   readonly leases: Lease[];
   readonly answers: Answer[];
+  /** In the first slice, unless it is 0. */
+  readonly pausedMs?: number;
 }
 
 export function* slicesOf(state: GatewayState): Generator<Slice, void> {
   const leases = state.leases.snapshot();
   const answers = state.answers.snapshot();
-  let slice: Slice = { leases: [], answers: [] };
+  const { pausedMs } = state;
+  let slice: Slice = { leases: [], answers: [], ...(pausedMs > 0 && { pausedMs }) };
   let bytes = 0;
   function* added(weight: number): Generator<Slice, void> {
     bytes += weight;
@@ -216,7 +226,8 @@ export function restoration(): StateRestoration<GatewayState> {
   const state = new GatewayState();
   return {
     chunk(value) {
-      const { leases, answers } = value as Slice;
+      const { leases, answers, pausedMs = 0 } = value as Slice;
+      state.pausedMs += pausedMs;
       for (const lease of leases) state.putLease(lease);
       for (const answer of answers) state.putAnswer(answer);
     },

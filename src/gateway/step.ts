@@ -6,7 +6,7 @@
 import { type AcquireReply, LOCK_MACHINE, type LockNotice } from "../locks/machine/messages.ts";
 import { type Executor, tryDecodeCall } from "../machine/interceptor.ts";
 import { decodeNotice, decodeReply, encodeNotice, encodeReply } from "../protocol/calls.ts";
-import type { Applied, EntryContext, Exception, Notice } from "../protocol/machine.ts";
+import type { Applied, EntryContext, Exception, Notice, Tick } from "../protocol/machine.ts";
 import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import { type SessionId, sessionIdOf } from "../protocol/session.ts";
 import {
@@ -42,6 +42,11 @@ export class GatewayStep {
     this.#context = context;
   }
 
+  /** The clock of leases and answers. */
+  get #now(): number {
+    return this.#context.now - this.#state.pausedMs;
+  }
+
   /** `node` is the session of the node that sent the command. */
   execute(command: GatewayCommand, node: SessionId): Applied {
     for (const ack of command.key?.acks ?? []) this.#acknowledge(command.subject, ack);
@@ -63,10 +68,11 @@ export class GatewayStep {
     for (const id of this.#state.awaitedBy(node)) this.#dropWaiters(id, ({ session }) => session === node);
   }
 
-  expire(): void {
+  tick(tick: Tick): void {
+    if (tick.kind === "pause") this.#state.pausedMs += tick.pausedMs;
     for (let count = 0; count < MAX_EXPIRIES_PER_TICK; count++) {
       const [time, kind, id] = this.#state.next ?? [];
-      if (time === undefined || id === undefined || time > this.#context.now) return;
+      if (time === undefined || id === undefined || time > this.#now) return;
       if (kind === "answer") this.#state.deleteAnswer(id);
       else this.#lose(id, true);
     }
@@ -105,14 +111,14 @@ export class GatewayStep {
       this.#end(lease.id, false);
       return this.#stored(command, ok(true));
     }
-    this.#state.putLease({ ...lease, expiresAt: this.#context.now + lease.ttlMs });
+    this.#state.putLease({ ...lease, expiresAt: this.#now + lease.ttlMs });
     return ok({ token: lease.token, ttlMs: lease.ttlMs });
   }
 
   /** A lease may have expired although the tick that ends it has not run yet. */
   #held(id: string): Lease | undefined {
     const lease = this.#state.leases.get(id);
-    return lease?.waiters.length === 0 && (lease.expiresAt ?? 0) > this.#context.now ? lease : undefined;
+    return lease?.waiters.length === 0 && (lease.expiresAt ?? 0) > this.#now ? lease : undefined;
   }
 
   /** A steal ends a lease in the same entry, so a lease that lasts still holds its lock. */
@@ -141,9 +147,8 @@ export class GatewayStep {
     const { ticket: id, subject, ttlMs, maxLeases } = request;
     if (!this.#state.leases.has(id)) {
       if (this.#state.leases.size >= maxLeases) return refused("~TooManyLeases");
-      const { viewstamp, now } = this.#context;
-      const session = sessionIdOf(viewstamp);
-      this.#state.putLease({ id, session, subject, ttlMs, waits: false, waiters: [], expiresAt: now + ttlMs });
+      const session = sessionIdOf(this.#context.viewstamp);
+      this.#state.putLease({ id, session, subject, ttlMs, waits: false, waiters: [], expiresAt: this.#now + ttlMs });
     }
     return this.#stored(request, ok({ lease: id }));
   }
@@ -192,7 +197,7 @@ export class GatewayStep {
 
   /** The TTL restarts when the caller collects the grant, so a long wait does not shorten the lease. */
   #collect(lease: Lease, token: bigint, origin: Origin): Uint8Array {
-    const expiresAt = this.#context.now + lease.ttlMs;
+    const expiresAt = this.#now + lease.ttlMs;
     this.#state.putLease({ ...lease, waiters: [], answer: undefined, expiresAt });
     return this.#stored(origin, ok({ lease: lease.id, token } satisfies LeaseReply));
   }
@@ -224,7 +229,7 @@ export class GatewayStep {
     if (notice?.type === "stolen" || notice?.type === "declined") this.#lose(lease.id, false);
     if (notice?.type !== "granted" || lease.hasFailed === true) return;
     // The waiter's node may be paused or dead, and must not block the lock for longer than the TTL.
-    this.#state.putLease({ ...lease, token: notice.token, expiresAt: this.#context.now + lease.ttlMs });
+    this.#state.putLease({ ...lease, token: notice.token, expiresAt: this.#now + lease.ttlMs });
     this.#wake(lease);
   }
 
@@ -255,7 +260,7 @@ export class GatewayStep {
   #stored(origin: Origin, reply: Uint8Array): Uint8Array {
     const { subject, key } = origin;
     if (key === undefined) return reply;
-    const expiresAt = Math.ceil((this.#context.now + key.ttlMs) / EXPIRY_STEP_MS) * EXPIRY_STEP_MS;
+    const expiresAt = Math.ceil((this.#now + key.ttlMs) / EXPIRY_STEP_MS) * EXPIRY_STEP_MS;
     // A copy, because the reply may be a view of a pooled buffer.
     const answer = { id: answerId(origin), subject, fingerprint: key.fingerprint, reply: reply.slice(), expiresAt };
     this.#state.putAnswer(answer);

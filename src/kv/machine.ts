@@ -177,7 +177,7 @@ const kvVersion2 = defineMachine({
  */
 export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts = withOwnParts(kvVersion2, {
   countDowntime: (state, ms) => storeOf(state as KvState).countDowntime(ms),
-  countUnproved: (state, ms) => void (storeOf(state as KvState).dated.downtimeMs += ms),
+  unproved: { since: "outagesByDate", count: (state, ms) => void (storeOf(state as KvState).dated.downtimeMs += ms) },
   restoreEncoded: () => new StoreRestoration(),
   historyOf: (state) => storeOf(state as KvState).history,
   signature: KV_SIGNATURE,

@@ -94,8 +94,8 @@ export interface EncodedRestoration extends StateRestoration<object> {
 export interface OwnParts {
   /** See `withDowntime`. */
   readonly countDowntime?: (state: object, ms: number, reading: UptimeReading | undefined) => void;
-  /** Tells the machine of the further downtime that only the agreed date shows. */
-  readonly countUnproved?: (state: object, ms: number) => void;
+  /** Tells the machine of the further downtime that only the agreed date shows, from the feature `since` on. */
+  readonly unproved?: { readonly since: Feature; readonly count: (state: object, ms: number) => void };
   /** Takes the place of `restore` for a snapshot's bytes, and builds the same state faster. */
   readonly restoreEncoded?: () => Required<EncodedRestoration>;
   /** At most one machine has this; see `ReplicatedMachine.history`. */

@@ -10,6 +10,8 @@
 export interface UptimeReading {
   /** Uptimes compare only if this is equal. */
   readonly clockId: string;
+  /** Set if a reboot changes `clockId`. Two uptimes then also show how long an outage has lasted at most. */
+  readonly isPerBoot?: true;
   readonly uptimeMs: number;
   readonly wallMs: number;
   /** Each figure is off by at most this much, for as long as this is the newest reading. */
@@ -34,6 +36,20 @@ export function downtimeBetween(earlier: UptimeReading | undefined, later: Uptim
   if (earlier === undefined || earlier.clockId !== later?.clockId) return 0;
   const lostMs = Math.min(later.uptimeMs - earlier.uptimeMs, later.wallMs - earlier.wallMs);
   return Math.max(0, Math.floor(lostMs - earlier.errorMs - later.errorMs));
+}
+
+/**
+ * The time between two readings that their reference has not counted, by the uptime alone. `undefined` unless they are
+ * of one boot. An uptime that has gone back is not the host's: a container or a restored virtual machine shows it.
+ */
+export function uptimeBetween(
+  earlier: UptimeReading | undefined,
+  later: UptimeReading | undefined,
+): number | undefined {
+  if (later?.isPerBoot !== true || earlier?.clockId !== later.clockId) return undefined;
+  const lostMs = later.uptimeMs - earlier.uptimeMs;
+  const errorMs = earlier.errorMs + later.errorMs;
+  return lostMs < -errorMs ? undefined : Math.max(0, Math.floor(lostMs - errorMs));
 }
 
 export function isUptimeReading(value: unknown): value is UptimeReading {

@@ -22,7 +22,7 @@ export async function loadUptime(): Promise<HostUptime | undefined> {
       if (process.platform !== "linux") return { clockId: os.hostname(), uptimeMs: os.uptime() * 1000, errorMs: 500 };
       const clockId = read("/proc/sys/kernel/random/boot_id") + (fs.existsSync(OFFSETS_FILE) ? read(OFFSETS_FILE) : "");
       const uptimeMs = Number.parseFloat(read("/proc/uptime")) * 1000;
-      return Number.isFinite(uptimeMs) ? { clockId, uptimeMs, errorMs: 10 } : undefined;
+      return Number.isFinite(uptimeMs) ? { clockId, isPerBoot: true, uptimeMs, errorMs: 10 } : undefined;
     } catch {
       return undefined;
     }

@@ -53,7 +53,10 @@ export const COSTLY: readonly string[] = [
   ...under("machine", "handler-rules plain-law table-law"),
   ...under("rsm", "calendar deadlines limits pause primary/transfer slow-nodes upgrade/hold views-only"),
   ...under("simulation", "clock simulate-snapshot simulate-workloads"),
-  ...under("simulation/scenarios", "corrupt-snapshot downtime idle-saves replication short-replay slow-handlers"),
+  ...under(
+    "simulation/scenarios",
+    "corrupt-snapshot downtime idle-saves lease-pauses replication short-replay slow-handlers",
+  ),
   ...under("storage", "corruption-fuzz log-corruption log-crash previous"),
 ];
 

@@ -43,6 +43,12 @@ class Replica {
       this.notices.push(...this.machine.tick(this.#next(), { kind: "due" }));
   }
 
+  /** Time passes in which nobody can renew. */
+  pause(pausedMs: number): void {
+    this.now += pausedMs;
+    this.machine.tick(this.#next(), { kind: "pause", pausedMs });
+  }
+
   endSession(node: string): void {
     this.notices.push(...this.machine.endSession(node, true, this.#next()));
   }
@@ -75,6 +81,20 @@ test("a lease lasts exactly its TTL from the last renewal, also if the tick is l
   replica.advance(999);
   assert.is(replica.acquire("b", { how: "ifAvailable" }), "unavailable");
   replica.now++;
+  assert.is(replica.send({ type: "renew", lease }), "~NoLease");
+});
+
+test("leases and answers do not count a pause, also after a restore", () => {
+  const replica = new Replica();
+  const { lease } = replica.acquire("a");
+  const first = replica.send({ ...increment, ...key("k", 1000) });
+  replica.advance(400);
+  replica.pause(60_000);
+  replica.restart();
+  replica.advance(599);
+  assert.equal(replica.send({ ...increment, ...key("k", 1000) }), first);
+  assert.is(replica.acquire("b", { how: "ifAvailable" }), "unavailable");
+  replica.advance(1);
   assert.is(replica.send({ type: "renew", lease }), "~NoLease");
 });
 

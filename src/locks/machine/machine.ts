@@ -4,7 +4,7 @@
  */
 
 import * as v from "valibot";
-import { builtIn, withDowntime } from "../../machine/built-in.ts";
+import { builtIn, withOwnParts } from "../../machine/built-in.ts";
 import { command, defineMachine, query } from "../../machine/define.ts";
 import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../machine/definition.ts";
 import { withHints } from "../../machine/hints.ts";
@@ -152,7 +152,7 @@ function defineVersion2(): LockMachine {
     commands: {
       ...previous.commands,
       joinFlight: withHints(
-        command(joinSchema, (table: LockTable, join, ctx) => table.flights.join(join, ctx, ttlTime(table, ctx)), {
+        command(joinSchema, (table: LockTable, join, ctx) => table.flights.join(join, ctx, resultTime(table, ctx)), {
           names,
         }),
         { reserve: "lockData" },
@@ -160,7 +160,7 @@ function defineVersion2(): LockMachine {
       finishFlight: withHints(
         command(
           finishSchema,
-          (table: LockTable, finish, ctx) => table.flights.finish(finish, ctx, ttlTime(table, ctx)),
+          (table: LockTable, finish, ctx) => table.flights.finish(finish, ctx, resultTime(table, ctx)),
           { names },
         ),
         { reserve: "lockData" },
@@ -181,7 +181,7 @@ function defineVersion2(): LockMachine {
       ...previous.queries,
       leader: query(nameSchema, exclusiveHolder, { names: (name) => [shownName(name)] }),
       revision: query(v.undefined(), (table) => table.revision, { names: () => [] }),
-      flightResult: query(lookupSchema, (table, lookup, ctx) => table.flights.result(lookup, ttlTime(table, ctx)), {
+      flightResult: query(lookupSchema, (table, lookup, ctx) => table.flights.result(lookup, resultTime(table, ctx)), {
         names,
       }),
     },
@@ -195,16 +195,20 @@ function defineVersion2(): LockMachine {
       previous.sessionEnded!(table, session, ctx);
       table.flights.endSession(session, ctx);
     },
-    deadline: (table) => earlier(previous.deadline!(table), dueAt(table, table.flights.deadline)),
+    deadline: (table) =>
+      earlier(previous.deadline!(table), dueAt(table.flights.deadline, table.downtimeMs + table.unprovedMs)),
     tick: (table, ctx) => {
       previous.tick!(table, ctx);
-      table.flights.tick(ttlTime(table, ctx));
+      table.flights.tick(resultTime(table, ctx));
     },
     snapshot: sliceWithRevision,
     restore: restoreTable,
   });
   // Only ticks of feature level 5 bring downtime, so this version executes every older log as it was released.
-  const counting = withDowntime(machine as LockMachine, (table, ms) => void (table.downtimeMs += ms));
+  const counting = withOwnParts(machine as LockMachine, {
+    countDowntime: (table, ms) => void ((table as LockTable).downtimeMs += ms),
+    unproved: { since: "outagesOfResults", count: (table, ms) => void ((table as LockTable).unprovedMs += ms) },
+  });
   return builtIn(counting, 2);
 }
 
@@ -255,7 +259,7 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
         CONTINUES,
       ),
       once: withHints(
-        command(onceSchema, (table: LockTable, claim, ctx) => table.once.claim(claim, ttlTime(table, ctx)), {
+        command(onceSchema, (table: LockTable, claim, ctx) => table.once.claim(claim, claimTime(table, ctx)), {
           names: ({ key }) => [key],
         }),
         { reserve: "lockData" },
@@ -277,9 +281,9 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
     ],
     notices: outstandingNotices,
     sessionEnded: (table, session, ctx) => endSession(table, session, ctx.isLost, at(ctx)),
-    deadline: (table) => earlier(dueAt(table, table.once.deadline), table.deadline),
+    deadline: (table) => earlier(dueAt(table.once.deadline, table.downtimeMs), table.deadline),
     tick: (table, ctx) => {
-      table.once.tick(ttlTime(table, ctx));
+      table.once.tick(claimTime(table, ctx));
       expireDue(table, at(ctx));
     },
     snapshot: sliceTable,
@@ -299,14 +303,19 @@ function groupOverhead(_: LockTable, input: unknown): number {
   return Array.isArray(names) ? names.length * REQUEST_MEMORY : 0;
 }
 
-/** The clock of claims and results. Unlike that of locks, it counts downtime. */
-function ttlTime(table: LockTable, { now }: { readonly now: number }): number {
+/** The clock of claims. Unlike that of locks, it counts proved downtime. */
+function claimTime(table: LockTable, { now }: { readonly now: number }): number {
   return now + table.downtimeMs;
 }
 
-/** Converts a `ttlTime` to replicated time. */
-function dueAt(table: LockTable, time: number | undefined): number | undefined {
-  return time === undefined ? undefined : time - table.downtimeMs;
+/** The clock of results, which also counts outages by the date. A result that ends early is only computed again. */
+function resultTime(table: LockTable, ctx: { readonly now: number }): number {
+  return claimTime(table, ctx) + table.unprovedMs;
+}
+
+/** Converts the time of a clock that is `aheadMs` ahead to replicated time. */
+function dueAt(time: number | undefined, aheadMs: number): number | undefined {
+  return time === undefined ? undefined : time - aheadMs;
 }
 
 function earlier(one: number | undefined, other: number | undefined): number | undefined {

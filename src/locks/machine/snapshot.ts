@@ -50,6 +50,7 @@ const partSchema: v.GenericSchema<Part> = v.strictTuple([
 const sliceSchema = v.array(partSchema);
 const revisionSchema = v.strictObject({ revision: v.number() });
 const downtimeSchema = v.strictObject({ downtimeMs: v.number() });
+const unprovedSchema = v.strictObject({ unprovedMs: v.number() });
 
 const BYTES_PER_REQUEST = 40;
 const REQUESTS_PER_PART = 512;
@@ -69,9 +70,10 @@ export function* sliceTable(table: LockTable): Generator<unknown, void> {
 
 /** Version 2 ends with the revision, which replaces what the restoration itself has counted. */
 export function* sliceWithRevision(table: LockTable): Generator<unknown, void> {
-  const { revision, downtimeMs } = table;
+  const { revision, downtimeMs, unprovedMs } = table;
   yield* sliceTable(table);
   if (downtimeMs > 0) yield { downtimeMs };
+  if (unprovedMs > 0) yield { unprovedMs };
   if (revision > 0) yield { revision };
 }
 
@@ -100,6 +102,7 @@ export function restoreTable(): StateRestoration<LockTable> {
         else for (const caller of slice.callers) table.flights.putCaller(caller);
       } else if (v.is(revisionSchema, slice)) revision = slice.revision;
       else if (v.is(downtimeSchema, slice)) table.downtimeMs = slice.downtimeMs;
+      else if (v.is(unprovedSchema, slice)) table.unprovedMs = slice.unprovedMs;
       else for (const row of v.parse(onceSliceSchema, slice).once) table.once.put(row);
     },
     finish: () => {

@@ -87,8 +87,10 @@ export class LockTable {
   readonly once: OnceTable = new OnceTable();
   /** The `singleFlight` keys, which are independent of locks. Empty in version 1. */
   readonly flights: FlightTable = new FlightTable();
-  /** All downtime so far. The times in `once` and `flights` are ahead of replicated time by this much. */
+  /** All proved downtime so far. The times in `once` are ahead of replicated time by this much. */
   downtimeMs: number = 0;
+  /** The further downtime that only the date has shown. The times in `flights` are ahead by both. */
+  unprovedMs: number = 0;
   /** The waiting `acquireAll` groups. */
   readonly groups: GroupTable = new GroupTable();
   /** Time from request to grant. Not replicated. */

@@ -33,7 +33,8 @@ export class Ticks {
     if (context.viewstamp.seqno === 1) machine.beginAt(handlersDate(context));
     if (tick.kind === "drop" || tick.kind === "shortage") return this.#freeQuota(context, tick);
     if (tick.kind === "uptime") parts.countDowntime?.(machine.state, tick.downtimeMs, tick.uptime);
-    if (tick.kind === "uptime") parts.countUnproved?.(machine.state, tick.unprovedMs ?? 0);
+    if (tick.kind === "uptime" && parts.unproved && machine.machines.hasFeature(parts.unproved.since))
+      parts.unproved.count(machine.state, tick.unprovedMs ?? 0);
     if (tick.kind !== "due") return [];
     const due = this.#ownDeadline(context.calendarOffset, context);
     if (due === undefined || due > context.now) return [];

@@ -10,14 +10,6 @@ export const AGREEMENT_MS = 2000;
 export const TOLERANCE_MS = 100;
 
 /**
- * The shortest time that an outage can have lasted, given the calendar's offsets before and after it. The two offsets
- * may come from different nodes, whose clocks can be `AGREEMENT_MS` apart.
- */
-export function outageBetween(before: number, after: number): number {
-  return Math.max(0, after - before - AGREEMENT_MS - TOLERANCE_MS);
-}
-
-/**
  * One node's estimate of a value, such as the calendar's offset. That node's exact value is within `errorMs` of `ms`.
  */
 export interface Reading {

@@ -138,7 +138,6 @@ export class Verdicts {
     const { config, log, snapshots, output } = this.#node;
     const bytes = Math.max(0, ...backups.map(({ inFlight }) => inFlight.bytes));
     const load = {
-      self: config.self,
       members: this.#view.members,
       minMembers: config.suspicions.minMembers,
       backlogMs: (log.end - log.commit) / LEAST_SPEED.sustainedEntriesPerMs + bytes / LEAST_SPEED.sustainedBytesPerMs,

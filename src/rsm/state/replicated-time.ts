@@ -6,10 +6,12 @@
  */
 import type { UptimeReading } from "../../protocol/uptime.ts";
 import type { AwakeClock } from "../awake-clock.ts";
+import { ServedTime } from "./served-time.ts";
 
 export class ReplicatedTime {
   /** This host's clocks, relative to the monotonic clock. */
   hostUptime: UptimeReading | undefined;
+  readonly served: ServedTime = new ServedTime();
   readonly #clock: AwakeClock;
   /** The latest time that an active primary has announced, in the newest view that has announced one. */
   #announced = { vid: 0, time: 0 };
@@ -33,6 +35,7 @@ export class ReplicatedTime {
   begin(vid: number, now: number, lastVid: number, lastTime: number): void {
     const announced = this.#announced.vid >= lastVid ? this.#announced.time : 0;
     this.#activation = { vid, at: this.#clock.monotonic(now), time: Math.max(announced, lastTime) };
+    this.served.begin(vid, this.#activation.time, lastVid, lastTime);
   }
 
   /** On an active primary: this host's clocks, relative to the replicated time. */

@@ -13,6 +13,7 @@ import type { CheckedRestoration, MachineDigester } from "../../protocol/machine
 import { isUptimeReading, type UptimeReading } from "../../protocol/uptime.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
 import { crc32 } from "../../util/crc32.ts";
+import type { Setbacks } from "../calendar/outages.ts";
 import { Session, type SessionsSnapshot, SessionTable } from "./sessions.ts";
 
 export interface StateHeader {
@@ -24,6 +25,7 @@ export interface StateHeader {
   readonly guessedOffset?: number;
   readonly isDateInDoubt?: true;
   readonly uptime?: UptimeReading;
+  readonly setbacks?: Setbacks;
 }
 
 const HEADER = 0;
@@ -246,6 +248,7 @@ function headerOf(value: unknown): StateHeader & { readonly sessions: number } {
     guessedOffset?: unknown;
     isDateInDoubt?: unknown;
     uptime?: unknown;
+    setbacks?: unknown;
     sessions?: unknown;
   };
   const calendarOffset = header?.calendarOffset as number | undefined;
@@ -254,6 +257,9 @@ function headerOf(value: unknown): StateHeader & { readonly sessions: number } {
     throw badSnapshot("the calendar's offset is not a number");
   const uptime = header?.uptime;
   if (uptime !== undefined && !isUptimeReading(uptime)) throw badSnapshot("the uptime is malformed");
+  const setbacks = header?.setbacks;
+  if (setbacks !== undefined && !(Array.isArray(setbacks) && setbacks.every(Number.isFinite)))
+    throw badSnapshot("the date's setbacks are not a list of numbers");
   return {
     at: { vid: numberOf(header?.at?.vid), seqno: numberOf(header?.at?.seqno) },
     time: numberOf(header?.time),
@@ -262,6 +268,7 @@ function headerOf(value: unknown): StateHeader & { readonly sessions: number } {
     ...(guessedOffset !== undefined && { guessedOffset }),
     ...(header?.isDateInDoubt === true && { isDateInDoubt: true }),
     ...(uptime && { uptime }),
+    ...(setbacks && { setbacks }),
     sessions: numberOf(header?.sessions),
   };
 }

@@ -4,16 +4,12 @@
  */
 import type { KvPut } from "../../../src/kv/machine.ts";
 import { decodeCall, decodeReply } from "../../../src/protocol/calls.ts";
-import { decodeValue } from "../../../src/protocol/codec/values.ts";
-import type { Entry } from "../../../src/protocol/entry.ts";
 import { type SessionId, sessionIdOf } from "../../../src/protocol/session.ts";
 import { entryIn } from "../../../src/simulator/oracle/facts.ts";
 import type { Rule } from "../../../src/simulator/oracle/rule.ts";
+import { Outages } from "./outages.ts";
 
 export const EXPIRING_PREFIX = "simulator/expiring/";
-
-/** So much of a rise of the calendar's offset may come from the nodes' clocks, and not from an outage. */
-const CLOCK_ERROR_MS = 2100;
 
 interface Write {
   readonly seqno: number;
@@ -34,18 +30,7 @@ export const expiry: Rule = {
     const writes = new Map<string, Write>();
     const sessionEnds = new Map<SessionId, number>();
     const reads = new Map<string, Read>();
-    /** A TTL also counts these (docs/internals/replication.md#outages-by-the-date). */
-    const outages: { readonly seqno: number; readonly ms: number }[] = [];
-    let offset: number | undefined;
-    const ticked = ({ seqno, body }: Entry): void => {
-      const before = offset;
-      offset = facts.replay?.state.calendarOffset;
-      if (before === undefined || offset === undefined || offset - before <= CLOCK_ERROR_MS) return;
-      // A bare number is a correction of the calendar, which counts no outage.
-      if (typeof decodeValue(body) !== "number") outages.push({ seqno, ms: offset - before - CLOCK_ERROR_MS });
-    };
-    const outageMs = (after: number, through: number): number =>
-      outages.reduce((sum, { seqno, ms }) => (after < seqno && seqno <= through ? sum + ms : sum), 0);
+    const outages = new Outages(facts);
     const ended = (session: SessionId, seqno: number): void => {
       sessionEnds.set(session, seqno);
       // Clients seldom happen to read such a key, so the oracle's own replica is asked.
@@ -55,7 +40,7 @@ export const expiry: Rule = {
     };
     return {
       applied(entry, { reply, duplicate }) {
-        if (entry.kind === "tick") ticked(entry);
+        outages.applied(entry);
         if (entry.kind === "end") ended(sessionIdOf(entry.session), entry.seqno);
         if (entry.kind !== "command" || duplicate || reply === undefined) return;
         const put = inputOf(entry.body, "put") as KvPut | undefined;
@@ -81,7 +66,11 @@ export const expiry: Rule = {
         const hasLostOwner = owner !== undefined && (sessionEnds.get(owner) ?? Infinity) <= applied;
         const seen = `${node.id} reads ${read.key}, which expires at ${expiresAt},`;
         // Time that the log has not reached can be lost in a failover, and the key would come back.
-        if (reply.value === undefined && !hasLostOwner && state.time + outageMs(write.seqno, applied) < expiresAt)
+        if (
+          reply.value === undefined &&
+          !hasLostOwner &&
+          state.time + outages.msBetween(write.seqno, applied) < expiresAt
+        )
           violated(`${seen} as missing while the log's time is ${state.time}`);
         if (reply.value !== undefined && hasLostOwner) violated(`${seen} after the end of its session ${owner}`);
         if (reply.value !== undefined && read.notBefore >= expiresAt) violated(`${seen} at ${read.notBefore} or later`);

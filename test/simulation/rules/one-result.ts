@@ -7,6 +7,7 @@ import type { FlightFinish, FlightNotice, FlightStatus } from "../../../src/lock
 import { decodeCall, decodeNotice, decodeReply } from "../../../src/protocol/calls.ts";
 import { sessionIdOf } from "../../../src/protocol/session.ts";
 import type { Rule } from "../../../src/simulator/oracle/rule.ts";
+import { Outages } from "./outages.ts";
 
 export const ONE_RESULT = 17;
 
@@ -14,7 +15,8 @@ export const oneResult: Rule = {
   number: ONE_RESULT,
   statement:
     "A `singleFlight` key has one runner at a time, only the runner stores a result, and no run starts while that result lasts.",
-  watch(_facts, violated) {
+  watch(facts, violated) {
+    const outages = new Outages(facts);
     const runners = new Map<string, { readonly session: string; readonly xid: number }>();
     const results = new Map<string, number>();
     const finished = new Set<string>();
@@ -43,15 +45,17 @@ export const oneResult: Rule = {
     };
     return {
       applied(entry, { reply, duplicate, notices }) {
+        outages.applied(entry);
+        const time = entry.time + outages.msBetween(0, entry.seqno);
         if (entry.kind === "command" && !duplicate && reply !== undefined)
-          command(entry.body, reply, sessionIdOf(entry.session), entry.time);
+          command(entry.body, reply, sessionIdOf(entry.session), time);
         if (entry.kind === "end")
           for (const [name, { session }] of runners) if (session === sessionIdOf(entry.session)) runners.delete(name);
         for (const { session, body } of notices) {
           const { machine, value } = decodeNotice(body);
           const notice = value as FlightNotice;
           if (machine === "locks" && notice.type === "flight" && notice.status === "running")
-            start(notice.name, session, notice.xid, entry.time);
+            start(notice.name, session, notice.xid, time);
         }
       },
     };

@@ -1,5 +1,5 @@
 // The law: a TTL never ends before its true time, and while the host's clocks are sound it ends on time despite
-// restarts. The TTL of an ordinary key also counts reboots and moves, and in return relies on the date.
+// restarts. The TTL of an ordinary key or a result also counts reboots and moves, and only then relies on the date.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -19,7 +19,7 @@ const LOST_PER_START_MS = 62;
 /** The dates' margin, and the error of their readings. */
 const LOST_BY_DATE_MS = 2300;
 
-type Faults = "none" | "reboots" | "dates" | "dates at level 5";
+type Faults = "none" | "reboots" | "dates" | "dates in one boot" | "dates at level 5";
 
 const { kind, previous, migrate, ...borrowed } = kv;
 const queries = { ...kv.queries, now: query(v.undefined(), (_state, _input, ctx) => ctx.now) };
@@ -45,7 +45,9 @@ async function start(seed: number, nodes: number, level?: number) {
     node.host.setClockRate(1);
     node.uptime = () => {
       const uptimeMs = Math.floor((stage.world.now - host.bootedAt) / 10) * 10;
-      return host.isHidden ? undefined : { clockId: `${node.id} ${host.boots}`, uptimeMs, errorMs: 10 };
+      return host.isHidden
+        ? undefined
+        : { clockId: `${node.id} ${host.boots}`, isPerBoot: true, uptimeMs, errorMs: 10 };
     };
   }
   await stage.begin();
@@ -82,11 +84,14 @@ function kindsOf({ run, ask }, faults: Faults) {
     keyBy("put", { value: "v" }),
     keyBy("increment", {}),
     keyBy("compareAndSet", { version: 0, value: "v" }),
-  ];
-  const proved = [
-    keyBy("compareAndSet", { version: 0, value: "v", ...(faults !== "dates at level 5" && { neverEarly: true }) }),
-    claim,
     flight,
+  ];
+  if (faults === "dates at level 5") return [...dated, claim];
+  const proved = [
+    keyBy("put", { value: "v", neverEarly: true }),
+    keyBy("increment", { neverEarly: true }),
+    keyBy("compareAndSet", { version: 0, value: "v", neverEarly: true }),
+    claim,
   ];
   return faults === "reboots" ? dated : faults === "dates" ? proved : [...dated, ...proved];
 }
@@ -108,9 +113,9 @@ async function play(seed: number, nodes: number, faults: Faults): Promise<void> 
     setDate();
   };
   const sound = [restart, restart, suspend, (ms) => stage.passes(ms)];
-  const unsound = [setDate, moveToOtherHost, () => (host.isHidden = !host.isHidden)].map(
-    (act) => (ms) => restart(ms, act),
-  );
+  const hostFaults =
+    faults === "dates in one boot" ? [setDate] : [moveToOtherHost, () => (host.isHidden = !host.isHidden)];
+  const unsound = [setDate, ...hostFaults].map((act) => (ms) => restart(ms, act));
   const reboot = (ms) => restart(2 * ms, () => Object.assign(host, { boots: host.boots + 1, bootedAt: world.now }));
   const areDatesRight = faults === "none" || faults === "reboots";
   const acts = [
@@ -140,7 +145,69 @@ test("TTLs on a single node end on time through stops, kills and suspensions", a
   for (let seed = 1; seed <= SEEDS; seed++) await play(seed, 1, "none");
 });
 
-test("keys count reboots by the date, and end neither early nor more than its margin late", async () => {
+test("no TTL ends early through a wrong date while the host has not rebooted", async () => {
+  for (let seed = 1; seed <= SEEDS; seed++) await play(seed, 1, "dates in one boot");
+});
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+
+/** A node with a key, and how many hours of its TTL have passed. */
+async function withKey(level?: number) {
+  const rig = await start(1, 1, level);
+  await rig.run("kv", "put", { key: "k", value: "v", ttlMs: 30 * DAY_MS });
+  const setDate = (ms: number) => rig.stage.node("a").host.jumpWall(ms);
+  return {
+    ...rig,
+    setDate,
+    reboot: async (stepMs: number) => {
+      await rig.restart(100, () => {
+        rig.host.boots++;
+        setDate(stepMs);
+      });
+      await rig.run("kv", "put", { key: "started", value: "" });
+    },
+    hours: async () => Math.round((30 * DAY_MS - (await rig.ask("kv", "getWithTtl", "k")).expiresInMs) / HOUR_MS),
+  };
+}
+
+test("a date that returns from being behind is no outage, and the next rise is one", async () => {
+  const { reboot, hours } = await withKey();
+  for (const stepMs of [-DAY_MS, -HOUR_MS, HOUR_MS, DAY_MS + HOUR_MS]) await reboot(stepMs);
+  assert.is(await hours(), 0);
+  await reboot(DAY_MS);
+  assert.is(await hours(), 24);
+});
+
+test("a date that was set back hides neither a shorter outage nor more than its step of a long one", async () => {
+  const { stage, setDate, reboot, hours } = await withKey();
+  for (const stepMs of [1000 * DAY_MS, -1000 * DAY_MS, -HOUR_MS]) {
+    setDate(stepMs);
+    await stage.passes(2000);
+  }
+  await reboot(10 * HOUR_MS);
+  assert.is(await hours(), 9);
+  await reboot(2 * HOUR_MS);
+  assert.is(await hours(), 11);
+});
+
+test("an uptime that has gone back caps no outage", async () => {
+  const { stage, host, restart, setDate, hours } = await withKey();
+  await restart(100, () => {
+    host.bootedAt = stage.world.now;
+    setDate(DAY_MS);
+  });
+  assert.is(await hours(), 24);
+});
+
+test("at feature level 6 the date alone measures an outage, and results do not count it", async () => {
+  const rig = await withKey(6);
+  const isThere = await kindsOf(rig, "reboots").at(-1)("result", HOUR_MS);
+  await rig.restart(100, () => rig.setDate(DAY_MS));
+  assert.equal([await rig.hours(), await isThere()], [24, true]);
+});
+
+test("keys and results count reboots by the date, and end neither early nor more than its margin late", async () => {
   for (let seed = 1; seed <= SEEDS; seed++) await play(seed, seed % 4 === 0 ? 3 : 1, "reboots");
 });
 

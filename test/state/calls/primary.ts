@@ -54,7 +54,14 @@ export function primaryActions(g: Generator): Actions {
     if (g.versions[SYSTEM] < FEATURE_LEVELS.outagesByDate) room.unprovedMs = 0;
     g.entry("tick", { room });
   };
+  const pause = () => {
+    if (g.versions[SYSTEM] < FEATURE_LEVELS.pausedLeases) return;
+    const pausedMs = pick(500, 3000);
+    g.now += pausedMs;
+    g.entry("tick", { room: { pausedMs } });
+  };
   return {
+    pause: [1, pause],
     countDowntime: [1, countDowntime],
     tick: [10, tick],
     stepDate: [1, stepDate],

@@ -5,6 +5,7 @@
 
 import { type LockCommands, type LockMachine, locks } from "../../../../src/locks/machine/machine.ts";
 import type { LockTable } from "../../../../src/locks/machine/state.ts";
+import { withOwnParts } from "../../../../src/machine/built-in.ts";
 import type {
   AnyMachine,
   Command,
@@ -12,6 +13,7 @@ import type {
   SessionEndContext,
   StepContext,
 } from "../../../../src/machine/definition.ts";
+import type { OwnParts } from "../../../../src/machine/parts.ts";
 import type { Violated } from "../../../../src/simulator/workload/contract.ts";
 import { faultOfEnded, faultOfHolders } from "../../rules/exclusion.ts";
 import { faultOfQueue } from "../../rules/wake-ups.ts";
@@ -19,7 +21,9 @@ import { faultOfQueue } from "../../rules/wake-ups.ts";
 /** The real lock machine, checked after every step in both of its versions. */
 export function watchedLocks(violated: Violated): AnyMachine {
   const previous = watchedVersion(locks.previous as unknown as LockMachine, violated);
-  return Object.freeze({ ...watchedVersion(locks, violated), previous });
+  // A spread leaves these out.
+  const { countDowntime, unproved } = locks as unknown as Required<OwnParts>;
+  return withOwnParts({ ...watchedVersion(locks, violated), previous } as AnyMachine, { countDowntime, unproved });
 }
 
 function watchedVersion(machine: LockMachine, violated: Violated): AnyMachine {

@@ -1,0 +1,47 @@
+/**
+ * Tells an outage from a step of the date (docs/internals/replication.md#outages-by-the-date). Both move the calendar's
+ * offset; the move is called its rise.
+ * @module
+ */
+import { AGREEMENT_MS, TOLERANCE_MS } from "./agreement.ts";
+
+/** Two offsets may come from different nodes' clocks, so a rise or fall up to this size means nothing. */
+const MARGIN_MS = AGREEMENT_MS + TOLERANCE_MS;
+
+const MAX_SETBACKS = 8;
+
+/**
+ * For each time that the date was set back and has not returned, how far it now is behind where it was. In descending
+ * order. Nothing shows whether the date was wrong before such a step or after it.
+ */
+export type Setbacks = readonly number[];
+
+/** The shortest time that an outage can have lasted if the date was right before and after it. */
+export function outageIn(riseMs: number): number {
+  return Math.max(0, riseMs - MARGIN_MS);
+}
+
+/**
+ * The same for a date that may be returning from a setback, which is no outage. What is left of the rise may have
+ * passed before the setback was seen, and so before the newest keys were written. It counts only if it exceeds the
+ * setback, or a small step would hide an outage of any length.
+ */
+export function outageDespite(setbacks: Setbacks, riseMs: number): number {
+  const returnMs = returnIn(setbacks, riseMs);
+  return riseMs > 2 * returnMs ? outageIn(riseMs - returnMs) : 0;
+}
+
+/** A rise that reaches no setback leaves them all, so a date that was far ahead once hides no later outage. */
+export function setbacksAfter(setbacks: Setbacks, riseMs: number): Setbacks {
+  const isSetback = riseMs < -MARGIN_MS;
+  const stepMs = isSetback ? riseMs : returnIn(setbacks, riseMs);
+  return (isSetback ? [...setbacks, 0] : setbacks)
+    .map((ms) => ms - stepMs)
+    .filter((ms) => ms > MARGIN_MS)
+    .slice(-MAX_SETBACKS);
+}
+
+/** The largest setback that the rise makes up for, or 0. */
+function returnIn(setbacks: Setbacks, riseMs: number): number {
+  return (riseMs > MARGIN_MS && setbacks.find((ms) => ms <= riseMs + MARGIN_MS)) || 0;
+}

@@ -1,0 +1,42 @@
+/**
+ * The replicated time until which this node knows that the cluster could commit. Replicated time also runs on a primary
+ * that cannot, and that time must not count against leases (docs/internals/replication.md#pauses-of-leases). Knowing
+ * too little only makes a lease last longer.
+ * @module
+ */
+import type { Heartbeat } from "../../protocol/messages.ts";
+
+export class ServedTime {
+  #until = 0;
+  /** The last view that this node has led. */
+  #ledVid = 0;
+
+  get until(): number {
+    return this.#until;
+  }
+
+  advance(time: number): void {
+    this.#until = Math.max(this.#until, time);
+  }
+
+  /**
+   * After a gap of more than `maxGapMs`, heartbeats prove nothing until an entry has been executed, because the primary
+   * logs a pause before any other entry.
+   */
+  heard({ time, impaired }: Heartbeat, executedTime: number, maxGapMs: number): void {
+    this.advance(executedTime);
+    // This also follows a view that continues from a lower time.
+    if (!impaired && time - this.#until <= maxGapMs) this.#until = time;
+  }
+
+  /**
+   * This node's view `vid` has become active at the time `present`. Its last entry is of view `lastVid` and has the
+   * time `lastTime`. If this node appended that entry, it knows better when the commits stopped.
+   */
+  begin(vid: number, present: number, lastVid: number, lastTime: number): void {
+    if (this.#ledVid < lastVid) this.advance(lastTime);
+    // A view may continue from a lower time than an earlier one announced.
+    this.#until = Math.min(this.#until, present);
+    this.#ledVid = vid;
+  }
+}
