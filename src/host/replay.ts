@@ -4,7 +4,7 @@
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
-import type { Divergence } from "../protocol/results.ts";
+import { type Divergence, KEPT_GLOBALS_ADVICE, suspectsText } from "../protocol/results.ts";
 import type { ReplicaDriver } from "../replica/replica.ts";
 import { knownFault } from "../rsm/results/texts.ts";
 import { wait } from "../setup/clock.ts";
@@ -22,7 +22,7 @@ export async function awaitReplay(replica: ReplicaDriver, data: string): Promise
     if (divergence === undefined) continue;
     await replica.stop();
     const text =
-      `the replay of the log in ${data} gives other replies than clients got, at or before log index ${divergence.seqno}. ` +
+      `the replay of the log in ${data} gives other replies than clients got, at or before log index ${divergence.seqno}.${suspectsText(divergence)} ` +
       `No data was changed. ${causeOf(divergence)}${knownFault(machines)}. To accept the new results, which ` +
       `changes what clients were told, copy the directory and pass acceptResultsThrough: ${viewstamp.seqno} to open`;
     throw new ViewstampError("Diverged", text, { data: { ...divergence } });
@@ -33,5 +33,5 @@ function causeOf({ runtime, expectedRuntime }: Divergence): string {
   const remedy = "open and close the directory once with the old code, and the change applies only to later commands";
   if (expectedRuntime !== "" && expectedRuntime !== runtime)
     return `A handler was edited, or computes other results on ${runtime}. On ${expectedRuntime}, ${remedy}`;
-  return `A handler may use something outside its state, such as crypto. If a handler or init was edited without a new version instead, ${remedy}`;
+  return `A handler may use something outside its state, such as crypto. ${KEPT_GLOBALS_ADVICE}. If a handler or init was edited without a new version instead, ${remedy}`;
 }

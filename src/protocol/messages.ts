@@ -6,7 +6,7 @@
 import type { AcceptedValue, Ballot } from "./ballot.ts";
 import type { Entry } from "./entry.ts";
 import type { MachineVersion, SupportedVersions } from "./machine.ts";
-import type { ServedResult } from "./results.ts";
+import type { HashRun, SeqnoRange, ServedResult } from "./results.ts";
 import type { ClusterId, View, Viewstamp } from "./view.ts";
 
 /**
@@ -313,6 +313,10 @@ export interface Results {
   readonly differs: boolean;
   /** The sender asks for a snapshot that covers this log index. */
   readonly needs: number | undefined;
+  /** A follower that has diverged asks for the primary's hashes, to find the entry at fault. Older releases ignore it. */
+  readonly asksHashes?: SeqnoRange | undefined;
+  /** The active primary's answer: as many of those hashes as it still has. */
+  readonly hashes?: HashRun | undefined;
 }
 
 /** The primary asks for a node's wall clock. Needs the feature `calendarTime`. */

@@ -43,7 +43,38 @@ export interface Divergence {
   readonly repaired: boolean;
   /** How often this process has diverged. */
   readonly count: number;
+  /**
+   * With `firstSeqno`, the command or hook that differed first, such as `"stock.add"`. Without it, up to five commands
+   * of users' machines that ran since the results last matched, the newest first.
+   */
+  readonly suspects?: readonly string[] | undefined;
+  /** The log index of the first entry with another result, if the primary could tell it. */
+  readonly firstSeqno?: number | undefined;
 }
+
+export const MAX_SUSPECTS = 5;
+
+/** The log indexes from one to another, including both. */
+export interface SeqnoRange {
+  readonly from: number;
+  readonly through: number;
+}
+
+/** The running hashes at consecutive log indexes. */
+export interface HashRun {
+  readonly from: number;
+  readonly hashes: readonly number[];
+}
+
+/** A sentence about the command at fault, with a space before it; empty if nothing is known. */
+export function suspectsText({ suspects = [], firstSeqno }: Divergence): string {
+  if (suspects.length === 0) return "";
+  if (firstSeqno !== undefined) return ` The first difference is in ${suspects[0]}, at log index ${firstSeqno}.`;
+  return ` The last commands up to that index were ${suspects.join(", ")}.`;
+}
+
+export const KEPT_GLOBALS_ADVICE =
+  "If a handler uses a library that draws random numbers or reads the clock, import viewstamp before that library";
 
 /** The length to which a runtime's name is cut, so that a record has a fixed size. */
 export const MAX_RUNTIME_LENGTH = 64;

@@ -67,7 +67,7 @@ export function createComponents(context: Context, stored: StoredNode, clock: Aw
   // again could deadlock: the view may need a learner before it can commit, and that learner may need a snapshot from
   // after an upgrade.
   log.commitThrough(Math.max(state.appliedSeqno, machinesRecord.lastExecuted(log.end), recorded?.seqno ?? 0));
-  const results = new ResultCheck({ state, options, output, runtime, recorded });
+  const results = new ResultCheck({ log, state, options, output, runtime, recorded });
   const rows = new RowCheck({ ...context, log, state, results }, durable.rows);
   const versions = new VersionHistory(log, state, machinesRecord);
   const snapshots = new SnapshotManager({ ...context, log, state }, durable.snapshot, stored.restorePauseMs ?? 0);

@@ -6,6 +6,7 @@ import { command, defineMachine, query } from "../../src/machine/define.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import type { CoreOptions } from "../../src/protocol/options.ts";
+import { suspectsText } from "../../src/protocol/results.ts";
 import { CoreCluster } from "./core-cluster.ts";
 import { answer, answers, open, pathCount } from "./kit.ts";
 
@@ -36,6 +37,7 @@ function stock(build: Build) {
         state.n += build.factor * by;
         return state.n;
       }),
+      peek: command(v.number(), () => 0),
     },
     queries: { count: query(v.undefined(), (state) => state.n) },
     *snapshot({ n, notes }) {
@@ -79,6 +81,13 @@ function cluster(options: Partial<CoreOptions> = {}) {
     serves,
     start,
     build: (id: string) => builds.get(id) as Build,
+    /** Sends the commands at once, so that no heartbeat comes between them. */
+    burst(names: readonly string[]) {
+      for (const name of names) {
+        const body = encodeCall("stock", name, 1);
+        world.client("a", { type: "request", session, number: ++number, acknowledgedThrough: 0, skip: false, body });
+      }
+    },
     add(by: number, waitMs = 15) {
       const id = primary() as string;
       const body = encodeCall("stock", "add", by);
@@ -120,8 +129,36 @@ test("both backups diverge: the cluster keeps serving in the same view, and they
     expectedRuntime: "test",
     repaired: true,
     count: 1,
+    suspects: ["stock.add"],
+    firstSeqno: 2,
   });
   assert.equal([status("a").divergence, status("a").vid, status("b").trouble], [undefined, 1, ""]);
+});
+
+test("a diverged backup names the command at fault among others, before and after its repair", () => {
+  for (const position of [0, 1, 7]) {
+    const { world, build, burst, status } = cluster();
+    world.drop = (_from, _to, { type }) => type === "snapshotChunk";
+    build("c").factor = 2;
+    burst(Array.from({ length: 8 }, (_, at) => (at === position ? "add" : "peek")));
+    world.run(300);
+    const sentence = `The first difference is in stock.add, at log index ${position + 2}.`;
+    assert.match(status("c").trouble, sentence);
+    world.drop = () => false;
+    world.until("c is repaired", () => !world.node("c").core.differs, 5000);
+    assert.match(suspectsText(status("c").divergence!), sentence);
+  }
+});
+
+test("without the primary's hashes, a diverged backup names the commands since its last match", () => {
+  const { world, build, burst, status } = cluster();
+  world.drop = (_from, _to, { type }) => type === "results";
+  burst(["peek"]);
+  world.run(300);
+  build("c").factor = 2;
+  burst(["add", "add"]);
+  world.run(300);
+  assert.match(status("c").trouble, "The last commands up to that index were stock.add. ");
 });
 
 test("a diverged backup answers no local read until it is repaired", () => {

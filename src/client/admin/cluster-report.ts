@@ -8,7 +8,7 @@ import type { ErrorCode } from "../../protocol/errors.ts";
 import { holdTexts } from "../../protocol/hold-text.ts";
 import type { Gauge } from "../../protocol/machine.ts";
 import { heldBackText, ID_ADVICE, largestUseText, sizeText, THRESHOLDS } from "../../protocol/memory-uses.ts";
-import type { Divergence } from "../../protocol/results.ts";
+import { type Divergence, KEPT_GLOBALS_ADVICE, suspectsText } from "../../protocol/results.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { StatusAnswer } from "./admin.ts";
 import { newestStatus, reportedStatuses } from "./newest-status.ts";
@@ -115,9 +115,10 @@ function problemsOf(findings: Findings): string[] {
 
 /** A node that is not repaired yet reports its divergence in `trouble`. */
 export function repairs({ diverged, nodes }: Findings): string[] {
-  return diverged.flatMap(({ id, seqno, runtime, expectedRuntime, repaired }) => {
+  return diverged.flatMap((divergence) => {
+    const { id, seqno, runtime, expectedRuntime, repaired } = divergence;
     const served = expectedRuntime === "" ? "" : ` on ${expectedRuntime}`;
-    const text = `${id}: computed other results on ${runtime} than were served${served}, at or before log index ${seqno}, and was repaired; run the same build and runtime on all nodes`;
+    const text = `${id}: computed other results on ${runtime} than were served${served}, at or before log index ${seqno}, and was repaired; run the same build and runtime on all nodes.${suspectsText(divergence)} ${KEPT_GLOBALS_ADVICE}`;
     const isPast = nodes.some(({ status }) => status?.id === id && status.recent?.diverged === false);
     return repaired && !isPast ? [text] : [];
   });

@@ -222,7 +222,17 @@ const status: Schema<NodeStatus> = v.object({
   ),
   anonymous: v.optional(v.array(text)),
   lag: v.optional(v.array(v.object({ id, entries: count }))),
-  divergence: v.optional(v.object({ seqno: count, runtime: text, expectedRuntime: text, repaired: flag, count })),
+  divergence: v.optional(
+    v.object({
+      seqno: count,
+      runtime: text,
+      expectedRuntime: text,
+      repaired: flag,
+      count,
+      suspects: v.optional(v.array(v.string())),
+      firstSeqno: v.optional(count),
+    }),
+  ),
 });
 
 const statusCodec: MessageCodec<Extract<ServerMessage, { type: "status" }>> = checked(

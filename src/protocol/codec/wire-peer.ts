@@ -236,6 +236,8 @@ export const peerCodecs: CodecTable<PeerMessage> = {
       runtime: runtimeName,
       differs: flag,
       needs: v.undefinedable(count),
+      asksHashes: v.optional(v.object({ from: count, through: count })),
+      hashes: v.optional(v.object({ from: count, hashes: v.array(count) })),
     }),
   ),
 };

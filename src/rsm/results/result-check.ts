@@ -4,14 +4,23 @@
  */
 import type { Results } from "../../protocol/messages.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
-import { type Divergence, MAX_RUNTIME_LENGTH, type ServedResult } from "../../protocol/results.ts";
+import {
+  type Divergence,
+  type HashRun,
+  MAX_RUNTIME_LENGTH,
+  type SeqnoRange,
+  type ServedResult,
+} from "../../protocol/results.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 import type { Output } from "../output.ts";
 import { haveSameReplies } from "../state/hash.ts";
 import { HashTrail } from "../state/hash-trail.ts";
 import type { ReplicatedState } from "../state/state.ts";
-import { acceptedText, divergedText, repairedText } from "./texts.ts";
+import { Suspects } from "./suspects.ts";
+import { acceptedText, culpritText, divergedText, repairedText } from "./texts.ts";
 
 export interface ResultCheckSetup {
+  readonly log: ReplicatedLog;
   readonly state: ReplicatedState;
   readonly options: CoreOptions;
   readonly output: Output;
@@ -44,6 +53,10 @@ export class ResultCheck {
    */
   #servedOn = "";
   #divergence: Divergence | undefined;
+  /** The newest log index at which this replica's hash was the served one. */
+  #matchedThrough = 0;
+  /** Of the last divergence, until the primary has sent its hashes. */
+  #suspects: Suspects | undefined;
   #hasAccepted = false;
   /**
    * Whether the replay gave this node's recorded replies, but wrote something else. Until it has seen an active
@@ -93,7 +106,30 @@ export class ResultCheck {
 
   /** `needs`: see `Results`. */
   message(vid: number, needs?: number): Results {
-    return { type: "results", vid, served: this.#newest, runtime: this.#runtime, differs: this.differs, needs };
+    const asks = this.#suspects && { asksHashes: this.#suspects.range };
+    return {
+      type: "results",
+      vid,
+      served: this.#newest,
+      runtime: this.#runtime,
+      differs: this.differs,
+      needs,
+      ...asks,
+    };
+  }
+
+  /** The active primary's answer to `asksHashes`. */
+  hashesMessage(vid: number, range: SeqnoRange): Results {
+    return { ...this.message(vid), served: undefined, hashes: this.#trail.within(range) };
+  }
+
+  /** The active primary has answered `asksHashes`. */
+  learnHashes(served: HashRun): void {
+    const culprit = this.#suspects?.culprit(served);
+    this.#suspects = undefined;
+    if (culprit === undefined || this.#divergence === undefined) return;
+    this.#divergence = { ...this.#divergence, ...culprit };
+    this.#setup.output.happened({ event: "warning", text: culpritText(this.#divergence) });
   }
 
   /**
@@ -154,8 +190,9 @@ export class ResultCheck {
   }
 
   #compare({ result, isLive }: Expected): void {
-    const { options, output, recorded } = this.#setup;
+    const { log, state, options, output, recorded } = this.#setup;
     const own = this.#trail.at(result.seqno);
+    if (own === result.hash) this.#matchedThrough = Math.max(this.#matchedThrough, result.seqno);
     if (this.differs || own === undefined || own === result.hash) return;
     if (!isLive && haveSameReplies(own, result.hash) && (result === recorded || this.#rewrite === "excuses")) {
       this.#rewrite = "excuses";
@@ -168,9 +205,11 @@ export class ResultCheck {
     }
     const count = (this.#divergence?.count ?? 0) + 1;
     const runtimes = { runtime: this.#runtime, expectedRuntime: result.runtime || this.#servedOn };
-    this.#divergence = { seqno: result.seqno, ...runtimes, repaired: false, count };
+    const unmatched = this.#trail.within({ from: this.#matchedThrough, through: result.seqno });
+    this.#suspects = new Suspects(unmatched, log, state.machine.memory);
+    this.#divergence = { seqno: result.seqno, ...runtimes, repaired: false, count, ...this.#suspects.candidates() };
     if (isLive) output.path("divergedLive");
     else output.path("divergedInReplay");
-    output.happened({ event: "warning", text: divergedText(this.#divergence, this.#setup.state.versions) });
+    output.happened({ event: "warning", text: divergedText(this.#divergence, state.versions) });
   }
 }

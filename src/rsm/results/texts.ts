@@ -4,7 +4,7 @@
  */
 
 import type { MachineVersion } from "../../protocol/machine.ts";
-import type { Divergence } from "../../protocol/results.ts";
+import { type Divergence, KEPT_GLOBALS_ADVICE, suspectsText } from "../../protocol/results.ts";
 
 /** A replay cannot tell whether it has met this fault, because the snapshot that it began with shows no trace of it. */
 export function knownFault(versions: readonly MachineVersion[]): string {
@@ -12,10 +12,11 @@ export function knownFault(versions: readonly MachineVersion[]): string {
   return ". If jobs had children in their parent's queue, the cause is probably a fault of viewstamp 0.5.0 instead";
 }
 
-function difference({ seqno, runtime, expectedRuntime }: Divergence, cause = ""): string {
+function difference(divergence: Divergence, cause = ""): string {
+  const { seqno, runtime, expectedRuntime } = divergence;
   const served = expectedRuntime === "" ? "" : ` on ${expectedRuntime}`;
   return (
-    `this replica, on ${runtime}, computes other results than the cluster served${served}, at or before log index ${seqno}. ` +
+    `this replica, on ${runtime}, computes other results than the cluster served${served}, at or before log index ${seqno}.${suspectsText(divergence)} ` +
     "A handler was changed without a new machine version, or its results depend on the runtime or on something outside its state" +
     cause
   );
@@ -23,6 +24,10 @@ function difference({ seqno, runtime, expectedRuntime }: Divergence, cause = "")
 
 export function divergedText(divergence: Divergence, versions: readonly MachineVersion[]): string {
   return `${difference(divergence, knownFault(versions))}. It answers nothing from its state until it has a snapshot from a replica with the served results`;
+}
+
+export function culpritText(divergence: Divergence): string {
+  return `this replica has compared its results with the primary's.${suspectsText(divergence)} ${KEPT_GLOBALS_ADVICE}`;
 }
 
 /** `end` is the end of the primary's log, which no member's recorded result exceeds. */

@@ -2,6 +2,7 @@
  * The running hash at recent log indexes, so that two replicas can be compared at the same one.
  * @module
  */
+import type { HashRun, SeqnoRange } from "../../protocol/results.ts";
 
 const LENGTH = 4096;
 
@@ -27,5 +28,12 @@ export class HashTrail {
   at(seqno: number): number | undefined {
     const isRetained = seqno >= this.#first && seqno <= this.#last && seqno > this.#last - LENGTH;
     return isRetained ? this.#hashes[(seqno - this.#first) % LENGTH] : undefined;
+  }
+
+  /** The part of the range that is retained. */
+  within(range: SeqnoRange): HashRun {
+    const from = Math.max(range.from, this.#first, this.#last - LENGTH + 1);
+    const length = Math.max(0, Math.min(range.through, this.#last) - from + 1);
+    return { from, hashes: Array.from({ length }, (_, at) => this.at(from + at)!) };
   }
 }

@@ -1,0 +1,70 @@
+/**
+ * Names the log entry at which a replica has diverged (docs/internals/divergence.md#naming-the-command).
+ * @module
+ */
+import type { Entry } from "../../protocol/entry.ts";
+import type { MachineMemory } from "../../protocol/machine-memory.ts";
+import { type Divergence, type HashRun, MAX_SUSPECTS, type SeqnoRange } from "../../protocol/results.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
+
+export type Finding = Pick<Divergence, "suspects" | "firstSeqno">;
+
+interface Suspect {
+  readonly name: string;
+  /** Whether the entry is a command of a user's machine. */
+  readonly isLikely: boolean;
+}
+
+/** The entries between the last hash that matched and the first that did not. It outlasts the repair of the state. */
+export class Suspects {
+  /** This replica's hashes. The first is from before the first suspect. */
+  readonly #own: HashRun;
+  /** By log index; an entry that a snapshot has replaced is missing. */
+  readonly #entries: Map<number, Suspect> = new Map();
+
+  constructor(own: HashRun, log: ReplicatedLog, memory: MachineMemory) {
+    this.#own = own;
+    const { from, through } = this.range;
+    for (let seqno = Math.max(from, log.base.seqno) + 1; seqno <= through; seqno++)
+      this.#entries.set(seqno, suspectOf(log.entry(seqno), memory));
+  }
+
+  /** The primary's hashes at these indexes would tell which entry it is. */
+  get range(): SeqnoRange {
+    const { from, hashes } = this.#own;
+    return { from, through: from + hashes.length - 1 };
+  }
+
+  /** What this replica can tell alone: the users' commands among the suspects, the newest first. */
+  candidates(): Finding {
+    const names = [...this.#entries.values()].filter(({ isLikely }) => isLikely).map(({ name }) => name);
+    return { suspects: [...new Set(names.reverse())].slice(0, MAX_SUSPECTS) };
+  }
+
+  /** `undefined` unless the served hashes match at one index, and differ at the next. */
+  culprit(served: HashRun): Finding | undefined {
+    for (const [seqno, { name }] of this.#entries) {
+      const [before, after] = [hashAt(served, seqno - 1), hashAt(served, seqno)];
+      if (before === hashAt(this.#own, seqno - 1) && after !== undefined && after !== hashAt(this.#own, seqno))
+        return { suspects: [name], firstSeqno: seqno };
+    }
+    return undefined;
+  }
+}
+
+function hashAt({ from, hashes }: HashRun, seqno: number): number | undefined {
+  return hashes[seqno - from];
+}
+
+function suspectOf({ seqno, kind, body }: Entry, memory: MachineMemory): Suspect {
+  const callee = kind === "command" ? memory.calleeOf(body) : undefined;
+  if (callee !== undefined) return { name: callee.name, isLikely: !callee.isCounted };
+  // The first entry hashes the whole state.
+  return { name: seqno === 1 ? "init" : (HOOKS[kind] ?? `an entry of the kind "${kind}"`), isLikely: false };
+}
+
+const HOOKS: Partial<Record<Entry["kind"], string>> = {
+  tick: "tick",
+  end: "sessionEnded",
+  upgrade: "migrate or init",
+};
