@@ -23,7 +23,7 @@ async function bundle(contents, loader) {
     format: "iife",
     target: "es2022",
     legalComments: "none",
-    // Otherwise `sideEffects: false` in package.json would drop the page.
+    // Otherwise `sideEffects` in package.json would drop the page.
     ignoreAnnotations: true,
     write: false,
   });

@@ -7,6 +7,7 @@ import { kv } from "../kv/machine.ts";
 import { locks } from "../locks/machine/machine.ts";
 import { isMachine } from "../machine/define.ts";
 import type { AnyMachine } from "../machine/definition.ts";
+import { wrapKeptGlobals } from "../machine/kept-globals.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
 
 export const builtInMachines: readonly AnyMachine[] = [locks, kv, viewstampJobs];
@@ -24,6 +25,8 @@ export async function machinesIn(
   called: readonly MachineVersion[] = [],
 ): Promise<UserMachines> {
   if (url === undefined) return { machines: [], passive: [] };
+  // The module may import a library before it imports this package.
+  wrapKeptGlobals();
   const exported = await import(/* webpackIgnore: true */ /* @vite-ignore */ url);
   // The exports of CommonJS are the properties of the default export.
   const found = [...Object.values(exported), ...Object.values(exported.default ?? {})].flat().filter(isMachine);

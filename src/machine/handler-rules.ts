@@ -9,6 +9,12 @@ export interface HandlerRules {
   readonly isStrict: boolean;
   /** A stored value reads back as the kind that it was, or the command fails, and any graph can be saved. */
   readonly keepsKinds: boolean;
+  /** A changed row that is not stored fails a command however many rows it has read since. */
+  readonly watchesEveryRow: boolean;
+  /** The cluster's values also reach a library that kept `Math.random` or `Date.now` when it loaded. */
+  readonly reachesLibraries: boolean;
+  /** A failed command leaves a state unchanged that has its own `snapshot` and consists of `VersionedMap`s. */
+  readonly undoesMaps: boolean;
 }
 
 const BY_LEVEL: HandlerRules[] = [];
@@ -18,6 +24,9 @@ export function rulesAt(level: number): HandlerRules {
   return (BY_LEVEL[level] ??= {
     isStrict: level >= FEATURE_LEVELS.strictHandlers,
     keepsKinds: level >= FEATURE_LEVELS.keptKinds,
+    watchesEveryRow: level >= FEATURE_LEVELS.rowTraps,
+    reachesLibraries: level >= FEATURE_LEVELS.keptGlobals,
+    undoesMaps: level >= FEATURE_LEVELS.undoOfMaps,
   });
 }
 

@@ -1,5 +1,6 @@
 /**
- * Finds a row that one run of a handler changed in place, and did not store afterwards.
+ * Finds a row that one run of a handler changed in place and did not store afterwards, among the rows that it used
+ * recently. This is the check of feature level 6; see `RowWatch` for later levels.
  * @module
  */
 import { encodeStored } from "../protocol/codec/stored.ts";
@@ -19,11 +20,14 @@ const USE_BYTES = 64;
 const MAX_UNSTORED_KEYS = 1000;
 
 /** An object that stood for a row, and the row's bytes at that moment. */
-interface Use {
-  readonly kind: "read" | "write";
-  readonly key: Key;
+interface StoredRow {
   readonly row: unknown;
   readonly stored: Packed | undefined;
+}
+
+interface Use extends StoredRow {
+  readonly kind: "read" | "write";
+  readonly key: Key;
   /** How many uses of any table came before. */
   readonly order: number;
 }
@@ -45,8 +49,13 @@ export class LostChanges implements RowObserver {
   #count = 0;
   #hasObjects = false;
 
-  read(table: object, key: Key, row: unknown, stored: Packed | undefined): void {
+  encodable(row: unknown): unknown {
+    return row;
+  }
+
+  read(table: object, key: Key, row: unknown, stored: Packed | undefined): unknown {
     this.#add(table, "read", key, row, stored);
+    return row;
   }
 
   wrote(table: object, key: Key, row: unknown, stored: Packed | undefined): void {
@@ -102,12 +111,7 @@ export class LostChanges implements RowObserver {
     for (const [table, uses] of this.#uses) {
       const unstored = this.#unstoredKeys?.get(table);
       if (unstored?.size) for (const { kind, key } of uses) if (kind === "write") unstored.delete(idOf(key));
-      if (!unstored?.size && !this.#hasLoss(uses)) continue;
-      const name = tableNames(state).find((name) => Reflect.get(state, name) === table);
-      if (name === undefined) continue;
-      throw new TypeError(
-        `a row of table "${name}" was changed but not stored, and a row is a copy: call ${name}.set(key, row) after changing it, or change a copy of your own`,
-      );
+      if (unstored?.size || this.#hasLoss(uses)) refuseLoss(state, table);
     }
   }
 
@@ -132,37 +136,52 @@ export class LostChanges implements RowObserver {
     return false;
   }
 
-  /**
-   * A row such as `{ before: account }` holds parts of a row that was read. If that one is stored later, the changes to
-   * those parts were meant for it, and are not lost.
-   */
   #hasOwnChange(write: Use): boolean {
     const storedParts = (this.#storedParts ??= this.#findStoredParts());
-    const isStoredLater = (part: object): boolean => (storedParts.get(part) ?? 0) > write.order;
-    const withOldParts = (value: unknown, old: unknown, levels: number): unknown => {
-      const kind = isObject(value) ? kindOf(value) : undefined;
-      if (!isObject(value) || kind === undefined || levels === 0) return value;
-      if (isStoredLater(value)) return old;
-      const oldChildren = childrenOf(old).values();
-      return fill(exactShellOf(value, kind), value, kind, (child) =>
-        withOldParts(child, oldChildren.next().value, levels - 1),
-      );
-    };
-    if (isStoredLater(write.row as object)) return true;
-    return !isStored({ ...write, row: withOldParts(write.row, unpack(write.stored!), STATE_DEPTH) });
+    return hasOwnChange(write, (part) => (storedParts.get(part) ?? 0) > write.order);
   }
 
   #findStoredParts(): Map<object, number> {
     const parts = new Map<object, number>();
-    const add = (value: unknown, order: number): void => {
-      if (!isObject(value) || (parts.get(value) ?? 0) >= order) return;
-      parts.set(value, order);
-      for (const child of childrenOf(value)) add(child, order);
-    };
     for (const uses of this.#uses.values())
-      for (const { kind, row } of uses) if (kind === "read") add(row, this.#lastWrites?.get(row)?.order ?? 0);
+      for (const { kind, row } of uses)
+        if (kind === "read") addParts(parts, row, this.#lastWrites?.get(row)?.order ?? 0);
     return parts;
   }
+}
+
+/** @throws {TypeError} that names the table, unless the state has dropped it */
+export function refuseLoss(state: object, table: object): void {
+  const name = tableNames(state).find((name) => Reflect.get(state, name) === table);
+  if (name === undefined) return;
+  throw new TypeError(
+    `a row of table "${name}" was changed but not stored, and a row is a copy: call ${name}.set(key, row) after changing it, or change a copy of your own`,
+  );
+}
+
+/**
+ * A row such as `{ before: account }` holds parts of a row that was read. If that one is stored later, the changes to
+ * those parts were meant for it, and are not lost.
+ */
+export function hasOwnChange({ row, stored }: StoredRow, isStoredLater: (part: object) => boolean): boolean {
+  const withOldParts = (value: unknown, old: unknown, levels: number): unknown => {
+    const kind = isObject(value) ? kindOf(value) : undefined;
+    if (!isObject(value) || kind === undefined || levels === 0) return value;
+    if (isStoredLater(value)) return old;
+    const oldChildren = childrenOf(old).values();
+    return fill(exactShellOf(value, kind), value, kind, (child) =>
+      withOldParts(child, oldChildren.next().value, levels - 1),
+    );
+  };
+  if (isStoredLater(row as object)) return true;
+  return !isStored({ stored, row: withOldParts(row, unpack(stored!), STATE_DEPTH) });
+}
+
+/** Notes for each object in the value the latest time at which it was stored. */
+export function addParts(parts: Map<object, number>, value: unknown, storedAt: number): void {
+  if (!isObject(value) || (parts.get(value) ?? 0) >= storedAt) return;
+  parts.set(value, storedAt);
+  for (const child of childrenOf(value)) addParts(parts, child, storedAt);
 }
 
 /** In the order of `fill`. */
@@ -173,7 +192,7 @@ function childrenOf(value: unknown): unknown[] {
   return children;
 }
 
-function isStored({ row, stored }: Use): boolean {
+export function isStored({ row, stored }: StoredRow): boolean {
   let bytes: Uint8Array;
   try {
     bytes = encodeStored(row, runningHandler().keepsKinds);
@@ -187,6 +206,6 @@ function isStored({ row, stored }: Use): boolean {
 }
 
 /** The keys of a table have one type, so the text of an array meets no other key. */
-function idOf(key: Key): unknown {
+export function idOf(key: Key): unknown {
   return typeof key === "object" ? JSON.stringify(key.map((part) => `${typeof part} ${part}`)) : key;
 }

@@ -1,12 +1,16 @@
 /**
- * What a `Table` must know about the handler that is running. Handlers are synchronous, so at most one runs at a time.
+ * What tables and the wrapped globals must know about the handler that is running. Handlers are synchronous, so at most
+ * one runs at a time.
  * @module
  */
 import type { Key, Packed } from "./table-rows.ts";
 
 /** Learns which copies of rows a handler gets, and which it stores. A missing or deleted row is `undefined`. */
 export interface RowObserver {
-  read(table: object, key: Key, row: unknown, stored: Packed | undefined): void;
+  /** Returns what the handler gets in place of `row`. */
+  read(table: object, key: Key, row: unknown, stored: Packed | undefined): unknown;
+  /** The same data as `row`, in the form that is the fastest to encode. */
+  encodable(row: unknown): unknown;
   wrote(table: object, key: Key, row: unknown, stored: Packed | undefined): void;
   cleared(table: object): void;
 }
@@ -17,6 +21,8 @@ export interface RunningHandler {
   isLenient: boolean;
   /** See `HandlerRules.keepsKinds`. */
   keepsKinds: boolean;
+  /** The cluster's values for the `Math.random` and `Date.now` that a library has kept, if it gets them. */
+  keptGlobals: { readonly date: () => number | undefined; readonly random: (() => number) | undefined } | undefined;
 }
 
 const KEY = /* @__PURE__ */ Symbol.for("viewstamp.runningHandler");
@@ -29,6 +35,7 @@ export function runningHandler(): RunningHandler {
     rows: undefined,
     isLenient: false,
     keepsKinds: false,
+    keptGlobals: undefined,
   };
   return shared;
 }

@@ -313,7 +313,7 @@ export interface Results {
   readonly differs: boolean;
   /** The sender asks for a snapshot that covers this log index. */
   readonly needs: number | undefined;
-  /** A follower that has diverged asks for the primary's hashes, to find the entry at fault. Older releases ignore it. */
+  /** A diverged follower asks for the primary's hashes, to find the entry at fault. Older releases ignore it. */
   readonly asksHashes?: SeqnoRange | undefined;
   /** The active primary's answer: as many of those hashes as it still has. */
   readonly hashes?: HashRun | undefined;

@@ -115,11 +115,45 @@ export let firstEntry: <Key, Value>(map: VersionedMap<Key, Value>, from?: Key) =
 /** A copy in constant time. The two maps share their nodes, and each copies a node before changing it. */
 export let forkOf: <Key, Value>(map: VersionedMap<Key, Value>) => VersionedMap<Key, Value>;
 
+/** Not a private member, because a machine and its node may have loaded different copies of this package. */
+const RECORD: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.VersionedMap.record");
+
+/** Whether the value is a `VersionedMap` and nothing more. A subclass or a further field would hold further state. */
+export function isBareMap(value: unknown): value is VersionedMap<unknown, unknown> {
+  if (typeof value !== "object" || value === null || !(RECORD in value)) return false;
+  return Object.hasOwn(Object.getPrototypeOf(value) ?? {}, RECORD) && Reflect.ownKeys(value).length === 0;
+}
+
+interface Recordable {
+  [RECORD](recording: Recording | undefined): void;
+}
+
+/** Records how to undo the changes to some maps, and to the maps that are taken from them as values. */
+export class Recording {
+  readonly #maps: Set<Recordable> = new Set();
+  /** The inverse of each change, oldest first. */
+  readonly inverses: (() => void)[] = [];
+
+  /** Ignores a value that is not a bare map. */
+  include(value: unknown): void {
+    if (!isBareMap(value)) return;
+    const map = value as unknown as Recordable;
+    this.#maps.add(map);
+    map[RECORD](this);
+  }
+
+  end(outcome: "keep" | "undo"): void {
+    for (const map of this.#maps) map[RECORD](undefined);
+    if (outcome === "undo") for (const inverse of this.inverses.reverse()) inverse();
+  }
+}
+
 /**
  * A map in the order of its keys: `get`, `has`, `set`, `delete`, `size`, `clear`, and `entries(from)` in O(log n) each;
  * iteration order depends on the keys alone, so it is the same on a replica that was restored from a snapshot.
  *
- * Values that a snapshot may still read must not be changed in place: `set` a new value instead.
+ * Never change a stored object in place: `set` a new value instead. A snapshot may still read the old one, and a failed
+ * command puts it back.
  *
  * @example
  * ```ts
@@ -133,6 +167,11 @@ export let forkOf: <Key, Value>(map: VersionedMap<Key, Value>) => VersionedMap<K
 export class VersionedMap<Key, Value> {
   static {
     brand(VersionedMap, "VersionedMap");
+    Object.defineProperty(VersionedMap.prototype, RECORD, {
+      value(this: VersionedMap<unknown, unknown>, recording: Recording | undefined): void {
+        this.#recording = recording;
+      },
+    });
     firstEntry = (map, from) => map.#first(map.#root, from);
     forkOf = <Key, Value>(map: VersionedMap<Key, Value>) => {
       const fork = new VersionedMap<Key, Value>(map.#compare);
@@ -150,6 +189,7 @@ export class VersionedMap<Key, Value> {
   #size = 0;
   /** Counts changes, so that an iterator can detect a concurrent change. */
   #changes = 0;
+  #recording: Recording | undefined;
 
   /** An empty map. By default keys are all strings, by UTF-16 code units, or all numbers or all bigints, by size. */
   constructor(compare: Compare<Key> = byValue) {
@@ -165,7 +205,7 @@ export class VersionedMap<Key, Value> {
   get(key: Key): Value | undefined {
     const leaf = this.#leafOf(key);
     const index = this.#rank(leaf.keys, key) - 1;
-    return this.#isAt(leaf, index, key) ? leaf.values[index] : undefined;
+    return this.#isAt(leaf, index, key) ? this.#handedOut(leaf.values[index]!) : undefined;
   }
 
   /** Whether the map has the key. */
@@ -178,6 +218,7 @@ export class VersionedMap<Key, Value> {
   set(key: Key, value: Value): this {
     // Validates the first key. Later keys are validated when they are compared with others.
     if (this.#size === 0) this.#compare(key, key);
+    if (this.#recording !== undefined) this.#recordSet(key);
     this.#changes++;
     const root = this.#owned(this.#root);
     const right = this.#insert(root, key, value, true);
@@ -187,11 +228,12 @@ export class VersionedMap<Key, Value> {
 
   /** Deletes a key, and returns whether the map had it. */
   delete(key: Key): boolean {
+    if (this.#recording !== undefined) this.#recordEntry(key);
     let root = (this.#root = this.#owned(this.#root));
     if (!this.#remove(root, key)) return false;
     // Clearing also drops the branches' bounds, so the next key may have another type.
     if (this.#size === 1) {
-      this.clear();
+      this.#empty();
       return true;
     }
     this.#changes++;
@@ -203,9 +245,38 @@ export class VersionedMap<Key, Value> {
 
   /** Deletes every key. */
   clear(): void {
+    const [root, size] = [this.#root, this.#size];
+    this.#recording?.inverses.push(() => {
+      this.#root = root;
+      this.#size = size;
+    });
+    this.#empty();
+  }
+
+  #empty(): void {
     this.#changes++;
     this.#size = 0;
     this.#root = this.#leaf([], []);
+  }
+
+  #handedOut(value: Value): Value {
+    this.#recording?.include(value);
+    return value;
+  }
+
+  #recordSet(key: Key): void {
+    if (!this.#recordEntry(key)) this.#recording?.inverses.push(() => this.delete(key));
+  }
+
+  /** Records how to put the key's entry back as it is now, and returns whether there is one. */
+  #recordEntry(key: Key): boolean {
+    const leaf = this.#leafOf(key);
+    const index = this.#rank(leaf.keys, key) - 1;
+    if (!this.#isAt(leaf, index, key)) return false;
+    // With an order of its own, a map may hold another key that is equal to this one.
+    const [storedKey, value] = [leaf.keys[index]!, leaf.values[index]!];
+    this.#recording?.inverses.push(() => this.set(storedKey, value));
+    return true;
   }
 
   /**
@@ -250,7 +321,7 @@ export class VersionedMap<Key, Value> {
     if (node.kind === "leaf") {
       let index = from === undefined ? 0 : this.#rank(node.keys, from);
       if (from !== undefined && this.#isAt(node, index - 1, from)) index--;
-      for (; index < node.keys.length; index++) yield [node.keys[index]!, node.values[index]!];
+      for (; index < node.keys.length; index++) yield [node.keys[index]!, this.#handedOut(node.values[index]!)];
       return;
     }
     const first = from === undefined ? 0 : this.#rank(node.bounds, from);
@@ -273,7 +344,8 @@ export class VersionedMap<Key, Value> {
   *#walkBackward(node: Node<Key, Value>, from: Key | undefined): IterableIterator<[Key, Value]> {
     const keys = node.kind === "leaf" ? node.keys : node.bounds;
     const rank = from === undefined ? keys.length : this.#rank(keys, from);
-    if (node.kind === "leaf") for (let index = rank - 1; index >= 0; index--) yield [keys[index]!, node.values[index]!];
+    if (node.kind === "leaf")
+      for (let index = rank - 1; index >= 0; index--) yield [keys[index]!, this.#handedOut(node.values[index]!)];
     else for (let index = rank; index >= 0; index--) yield* this.#walkBackward(node.children[index]!, from);
   }
 

@@ -12,7 +12,7 @@ const core = [
 /** Code that may wait and read clocks. A path in neither list is an error, so that no new folder escapes the check. */
 const outsideCore = [
   // These replace the host's globals while a user's handler runs, and compute nothing from them.
-  /^src\/machine\/(handler-globals|running-handler)\.ts$/,
+  /^src\/machine\/(handler-globals|kept-globals|running-handler)\.ts$/,
   // Every runtime of a node has `Buffer`.
   /^src\/util\/buffers\.ts$/,
   /^mod\.ts$/,

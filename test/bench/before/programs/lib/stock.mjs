@@ -19,6 +19,17 @@ export default defineMachine({
       }
       return count;
     }),
+    take: command(v.number(), ({ items }, id) => {
+      const item = items.get(id);
+      items.set(id, { ...item, left: item.left - 1 });
+    }),
+    takeOneOfEach: command(v.undefined(), ({ items }) => {
+      for (const [id, item] of items) {
+        item.left--;
+        items.set(id, item);
+      }
+      return items.size;
+    }),
   },
   queries: { total: query(v.undefined(), ({ items }) => [...items.values()].reduce((sum, { left }) => sum + left, 0)) },
 });

@@ -1,0 +1,29 @@
+/**
+ * Libraries such as Lodash keep `Math.random` or `Date.now` when they load, and so miss the replacements that last for
+ * one handler. Those two are therefore wrapped for good, in functions that give the real values outside a handler.
+ * @module
+ */
+import { runningHandler } from "./running-handler.ts";
+
+const WRAPPED = /* @__PURE__ */ Symbol.for("viewstamp.wrappedGlobal");
+
+/** Must run before the libraries of a user's machine load. */
+export function wrapKeptGlobals(): void {
+  const running = runningHandler();
+  wrap(Math, "random", () => running.keptGlobals?.random?.());
+  wrap(Date, "now", () => running.keptGlobals?.date());
+}
+
+/** Another copy of this package may have wrapped the function already, and its wrapper serves this copy too. */
+function wrap(owner: object, name: string, clusterValue: () => number | undefined): void {
+  const real = Reflect.get(owner, name) as () => number;
+  if (Object.hasOwn(real, WRAPPED)) return;
+  const wrapper = Object.defineProperties(() => clusterValue() ?? real(), {
+    name: { value: name },
+    [WRAPPED]: { value: true },
+  });
+  // If the function is a test's stub, its own methods stay in reach.
+  Object.setPrototypeOf(wrapper, real);
+  // A frozen global stays real.
+  Reflect.set(owner, name, wrapper);
+}

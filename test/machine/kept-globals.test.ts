@@ -1,0 +1,83 @@
+// A function that a library has kept gives the cluster's values in a handler from level 7, and real ones elsewhere.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import { command, defineMachine, query } from "../../mod.ts";
+import { wrapKeptGlobals } from "../../src/machine/kept-globals.ts";
+import { hostAt } from "./support.ts";
+
+const DATE = 4_000_000_000_000;
+const { random } = Math;
+const { now } = Date;
+
+function hostOf(handler, level?, checks = {}) {
+  const calls = { commands: { run: command(v.any(), handler) }, queries: { read: query(v.any(), handler) } };
+  const host = hostAt(defineMachine({ name: "game", version: 1, init: Object, checks, ...calls }), level);
+  return Object.assign(host, { calendarOffset: DATE - host.now });
+}
+
+/** Whether the kept clock is the cluster's, and whether two replicas draw the same number. */
+function replication(level?, checks?, way = (host) => host.value("game", "run")) {
+  const [one, other] = [1, 2].map(() => way(hostOf(() => [now(), random()], level, checks)));
+  return [one[0] === DATE, one[1] === other[1]];
+}
+
+test("a command gets the cluster's values, and a query its date", () => {
+  assert.equal(replication(), [true, true]);
+  assert.equal(
+    replication(undefined, {}, (host) => host.ask("game", "read")),
+    [true, false],
+  );
+});
+
+test("level 6, and a check that is turned off, keep the real values", () => {
+  assert.equal(replication(6), [false, false]);
+  assert.equal(replication(7, { clock: false }), [false, true]);
+  assert.equal(replication(7, { randomness: false }), [true, false]);
+});
+
+test("the values are real again after a handler that throws", () => {
+  const draws = [1, 2].map(() => {
+    hostOf(() => undefined.field).run("game", "run");
+    return random();
+  });
+  assert.ok(draws[0] !== draws[1] && now() < DATE);
+});
+
+test("a library that draws on one node alone shifts neither Math.random nor ctx.random", () => {
+  const [quiet, noisy] = [0, 3].map((draws) =>
+    hostOf((_state, _input, ctx) => [Array.from({ length: draws }, random), Math.random(), ctx.random()]).value(
+      "game",
+      "run",
+    ),
+  );
+  assert.equal(noisy.slice(1), quiet.slice(1));
+  assert.is(new Set(noisy.flat()).size, 5);
+});
+
+test("fake timers rule outside a handler, and leave the wrapper in place", () => {
+  const real = Date;
+  globalThis.Date = class extends real {
+    static now = () => 6;
+  };
+  try {
+    assert.equal(hostOf(() => [now(), Date.now(), Date.parse(Date())]).value("game", "run"), [DATE, DATE, DATE]);
+    assert.is(Date.now(), 6);
+  } finally {
+    globalThis.Date = real;
+  }
+  assert.is(Date.now, now);
+});
+
+test("a stub that came first keeps its value and its methods, and nothing is wrapped twice", () => {
+  const stub = Object.assign(() => 0.5, { restore: () => (Math.random = random) });
+  Math.random = stub;
+  wrapKeptGlobals();
+  const drawn = Math.random();
+  Math.random.restore();
+  wrapKeptGlobals();
+  assert.is(drawn, 0.5);
+  assert.ok(Math.random === random && Date.now === now);
+});
+
+test.run();
