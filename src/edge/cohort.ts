@@ -7,12 +7,16 @@
  */
 import type { Environment, Timer } from "../protocol/environment.ts";
 
-type Clock = Pick<Environment, "random" | "setTimer">;
+type Clock = Pick<Environment, "random" | "randomId" | "setTimer">;
 
 /** A cohort is complete after this many rounds of microtasks without a new call. */
 const QUIET_ROUNDS = 16;
 /** How long attempts that have their credential wait for the credentials of the others. */
 const LINGER_MS = 10;
+
+export function newKey(clock: Clock): string {
+  return clock.randomId() + clock.randomId();
+}
 
 /** Forms the cohorts of one client. */
 export class Cohorts {
@@ -50,12 +54,23 @@ export class Cohort {
   readonly #clock: Clock;
   readonly #shared: Map<string, Shared> = new Map();
   readonly #ready: (() => void)[] = [];
+  #keyPrefix: string | undefined;
+  #keys = 0;
   #unready = 0;
   #linger: Timer | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
     this.random = clock.random();
+  }
+
+  /**
+   * A new idempotency key. Randomness is slow, so a cohort draws it once. Once for each client would not do, because
+   * a platform can clone a function from a snapshot.
+   */
+  newKey(): string {
+    this.#keyPrefix ??= newKey(this.#clock);
+    return this.#keyPrefix + this.#keys++;
   }
 
   /** Settles as `pending` does, but in the same microtask round as the other calls that are in here. */

@@ -5,9 +5,10 @@
 import { ViewstampError } from "../protocol/errors.ts";
 import { checkOption, invalidOption } from "../protocol/option-checks.ts";
 import { checkOptions } from "./checks.ts";
+import { newKey } from "./cohort.ts";
 import { hold, type Lease, sendLease, trustedMs } from "./lease.ts";
 import { enterLocalQueue } from "./local-queue.ts";
-import { type Answer, type Call, newKey, type Settings, send } from "./send.ts";
+import { type Answer, type Call, type Settings, send } from "./send.ts";
 import { startStopwatch } from "./stopwatch.ts";
 import type { EdgeLock, EdgeLockOptions } from "./types.ts";
 
@@ -67,7 +68,7 @@ export async function requestLock(
     // A request that was never sent has nothing to withdraw. A steal is not repeated: if the first one was lost, the
     // repeat would take the lock from its holder.
     const canWithdraw = !steal && !signal?.aborted;
-    const key = newKey(settings);
+    const key = newKey(settings.environment);
     let granted: Answer | undefined;
     try {
       let answer = await ask(waitMs, { key, timeoutMs: limitMs(), signal }).finally(leaveLocalQueue);

@@ -15,7 +15,18 @@ export interface Attempt extends BatchedCall {
   readonly common: Readonly<Record<string, string>>;
   /** The most calls that its request may have. */
   readonly maxCalls: number;
-  readonly signal: AbortSignal;
+  readonly cancellation: Cancellation;
+}
+
+/** Ends one attempt. An `AbortSignal` is slow to create on Node, so only requests have one. */
+export class Cancellation {
+  isCancelled = false;
+  onCancel: (() => void) | undefined;
+
+  cancel(): void {
+    this.isCancelled = true;
+    this.onCancel?.();
+  }
 }
 
 /** A batch did not serve the call, which must be sent again at once, in a request of at most `maxCalls`. */
@@ -74,10 +85,13 @@ export class Requests {
     });
   }
 
-  async #sendAlone({ url, method, path, common, headers, body, signal }: Attempt): Promise<Verdict> {
+  async #sendAlone({ url, method, path, common, headers, body, cancellation }: Attempt): Promise<Verdict> {
+    const request = new AbortController();
+    cancellation.onCancel = () => request.abort();
+    if (cancellation.isCancelled) request.abort();
     const target = `${url}/v1/${path}`;
     try {
-      const response = await this.#fetch(target, method, { ...common, ...headers }, body, signal);
+      const response = await this.#fetch(target, method, { ...common, ...headers }, body, request.signal);
       return classifyResponse(response, await response.text());
     } catch (error) {
       return classifyFetchError(error, target, url);
@@ -93,11 +107,11 @@ export class Requests {
     const waiting = new Set(members);
     const request = new AbortController();
     const abortIfUnwanted = (): void => {
-      for (const { attempt } of waiting) if (!attempt.signal.aborted) return;
+      for (const { attempt } of waiting) if (!attempt.cancellation.isCancelled) return;
       if (waiting.size > 0) request.abort();
     };
-    const calls = members.map(({ attempt: { path, headers, body, signal } }) => {
-      signal.addEventListener("abort", abortIfUnwanted);
+    const calls = members.map(({ attempt: { path, headers, body, cancellation } }) => {
+      cancellation.onCancel = abortIfUnwanted;
       return { path, headers, body };
     });
     abortIfUnwanted();
