@@ -6,7 +6,7 @@
 
 import type { StateRestoration } from "../machine/definition.ts";
 import type { SessionId } from "../protocol/session.ts";
-import { VersionedMap } from "../util/versioned-map.ts";
+import { firstEntry, VersionedMap } from "../util/versioned-map.ts";
 
 /** An HTTP request that waits for a lease, and the session of the node that serves it. */
 export interface Waiter {
@@ -162,8 +162,7 @@ export class GatewayState {
   #schedule(due: Due, isAdded: boolean): void {
     if (isAdded) this.#due.set(due, true);
     else this.#due.delete(due);
-    const [first] = this.#due;
-    this.#next = first?.[0];
+    this.#next = firstEntry(this.#due)?.[0];
   }
 }
 
