@@ -32,7 +32,7 @@ import type {
 import { type KvClientParts, methodsOf } from "./client/methods.ts";
 import { EntryMap } from "./counted-map.ts";
 import { attributesOf, checkStated, expiryOf } from "./lifetimes.ts";
-import { listSchema, MAX_PAGE_ENTRIES, pageOf } from "./pages.ts";
+import { listSchema, MAX_PAGE_ENTRIES, pageOf, sizeToFill } from "./pages.ts";
 import { readableEntries } from "./ranges.ts";
 import { errorOf, refusal } from "./refusals.ts";
 import {
@@ -129,9 +129,10 @@ const kvVersion2 = defineMachine({
     }),
     list: query(
       listSchema,
-      (state, { prefix, after, limit }, { now, readable }) => {
+      (state, { prefix, after, limit }, { now, readable, maxReplyBytes }) => {
         const store = storeOf(state);
-        return pageOf(readableEntries(state, prefix, after, readable), limit, (name) => store.isExpired(name, now));
+        const range = readableEntries(state, prefix, after, readable);
+        return pageOf(range, limit, (name) => store.isExpired(name, now), sizeToFill(maxReplyBytes));
       },
       { names: () => [] },
     ),

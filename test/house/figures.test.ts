@@ -187,7 +187,7 @@ const CLAIMS = {
     says`| ttlMs | a whole number from 1, up to ${kv("MAX_TTL_MS")} |`,
     says`| transact | ${kvSchemas("MAX_BATCH")} checks and ${kvSchemas("MAX_BATCH")} writes, …(${core.maxBodyBytes} by default)`,
     says`| getMany | ${kvSchemas("MAX_BATCH")} keys and ${kvMachine("MAX_GET_MANY_BYTES")} of values`,
-    says`| page of list | …at most ${src("kv/pages")("MAX_PAGE_ENTRIES")}) or about ${src("kv/pages")("PAGE_BYTES")} |`,
+    says`| page of list | …at most ${src("kv/pages")("MAX_PAGE_ENTRIES")}) or about ${src("kv/pages")("MAX_LIST_BYTES")} |`,
     says`in atomic batches of ${src("kv/state")("MAX_DELETES")} keys`,
     says`refuses a listing of more than ${src("kv/client/whole")("MAX_LISTING_BYTES")}.`,
     says`the last ${kvHistory("MAX_HISTORY_CHANGES")} changes or ${kvHistory("MAX_HISTORY_BYTES")} in memory`,

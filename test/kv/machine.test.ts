@@ -145,13 +145,34 @@ test("pages follow each other without gap or repetition, and the last says so", 
 test("a page is bounded in bytes too, and holds one entry at least", () => {
   const store = new Store();
   for (let index = 0; index < 5; index++) store.put(`large/${index}`, new Uint8Array(MAX_VALUE_BYTES).fill(index));
-  for (let index = 0; index < 100; index++) store.put(`medium/${index}`, "x".repeat(1000));
+  for (let index = 0; index < 500; index++) store.put(`medium/${index}`, "x".repeat(1000));
   assert.equal(
     store.pages("large/").map(({ length }) => length),
     [1, 1, 1, 1, 1],
   );
-  assert.is(store.pages("medium/", 1000).flat().length, 100);
-  assert.ok(store.pages("medium/", 1000).length > 2);
+  assert.is(store.pages("medium/", 1000).flat().length, 500);
+  assert.is(store.pages("medium/", 1000).length, 3);
+});
+
+test("every page fits in a reply, whatever its texts take", () => {
+  const unit = fc.constantFrom("a", "é", "€", "😀", "\ud800");
+  const sizes = fc.constantFrom([16_384, 8], [16_384, 200], [262_144, 8], [262_144, 2040]);
+  const length = fc.oneof(fc.nat(40), fc.nat(2000));
+  fc.assert(
+    fc.property(sizes, unit, unit, length, ([maxReplyBytes, keyUnits], inKey, inValue, valueUnits) => {
+      const host = new Host(kv, { maxReplyBytes });
+      const keys = Array.from({ length: 400 }, (_, at) => `${at}${inKey.repeat(keyUnits)}`).sort();
+      for (const key of keys) host.value("kv", "put", { key, value: inValue.repeat(valueUnits) });
+      const found: string[] = [];
+      for (let after = ""; after !== undefined; ) {
+        const page = host.ask("kv", "list", { after, limit: 1000 }) as KvPage;
+        found.push(...page.entries.map(({ key }) => key));
+        after = page.next;
+      }
+      assert.ok(found.join() === keys.join());
+    }),
+    { numRuns: 25 },
+  );
 });
 
 test("everything that may be stored can be sent, got and listed within the default limits", () => {

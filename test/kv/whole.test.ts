@@ -38,7 +38,7 @@ async function coversAll(store): Promise<void> {
     [0, 1, 1],
     [1000, 1, 1000],
     [2001, 1, 1000],
-    [50, 4000, 25],
+    [150, 4000, 25],
   ] as const) {
     const keys = await fill(store, "p/", count, "x".repeat(size), batch);
     const listing = await store.list({ prefix: "p/" });

@@ -22,7 +22,8 @@ export async function* entriesOf(
   let { prefix, after } = range;
   do {
     const page = await client.list({ prefix, after, limit: MAX_PAGE_ENTRIES }, options);
-    yield* page.entries;
+    // `yield*` would await each entry once more.
+    for (const entry of page.entries) yield entry;
     after = page.next;
   } while (after !== undefined);
 }
