@@ -11,7 +11,7 @@ const key = (prefix: string) => `${prefix}/${calls++ % KEYS}`;
 const value = (length = 128) => String(calls).padStart(length, "v");
 
 const putThrough =
-  (way: "http" | "edge"): Call =>
+  (way: "http" | "edge" | "edgeAlone"): Call =>
   (client) =>
     client[way].put(key("small"), value());
 
@@ -20,7 +20,7 @@ export async function writeSmallKeys(client: Client): Promise<void> {
 }
 
 const getThrough =
-  (way: "http" | "edge"): Call =>
+  (way: "http" | "edge" | "edgeAlone"): Call =>
   async (client) => {
     if ((await client[way].get(key("small")))?.length !== 128) throw new Error("a get has lost its value");
   };
@@ -42,8 +42,10 @@ async function putUntilSeen(client: Client): Promise<unknown> {
 export const INTERFACE_ROWS: readonly [string, Call, number[]][] = [
   ["HTTP put", putThrough("http"), [1, 32]],
   ["HTTP get", getThrough("http"), [1, 32]],
-  ["edge put", putThrough("edge"), [1, 32]],
-  ["edge get", getThrough("edge"), [1, 32]],
+  ["edge put, single", putThrough("edgeAlone"), [1, 32]],
+  ["edge put, batched", putThrough("edge"), [32]],
+  ["edge get, single", getThrough("edgeAlone"), [1, 32]],
+  ["edge get, batched", getThrough("edge"), [32]],
   ["put of 64 KiB", (client) => client.put(key("large"), value(65_536)), [1, 16]],
   [`put until ${WATCHERS} watchers have it`, putUntilSeen, [1]],
 ];

@@ -32,6 +32,8 @@ export interface Client {
   /** Plain `fetch`, to each server in turn. */
   readonly http?: Pick<Client, "put" | "get">;
   readonly edge?: Pick<Client, "put" | "get">;
+  /** Each call in flight has an edge client of its own, so no calls share a request. */
+  readonly edgeAlone?: Pick<Client, "put" | "get">;
   close(): unknown;
 }
 
@@ -169,6 +171,7 @@ async function etcdClient(load: NodeRequire, hosts: string[], timeoutMs?: number
   return {
     http: gateway,
     edge: gateway,
+    edgeAlone: gateway,
     watch: async (prefix, onChange) => (await client.watch().prefix(prefix).create()).on("put", onChange),
     put: (key, value) => client.put(key).value(value).exec(),
     get: (key) => client.get(key).string(),

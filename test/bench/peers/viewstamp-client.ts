@@ -11,6 +11,13 @@ export async function connectViewstamp(cluster: string[]): Promise<Client> {
   };
   let worker: unknown;
   const edge = edgeClient({ cluster }).kv;
+  const idle: (typeof edge)[] = [];
+  const alone = async <Result>(call: (own: typeof edge) => Promise<Result>): Promise<Result> => {
+    const own = idle.pop() ?? edgeClient({ cluster }).kv;
+    const result = await call(own);
+    idle.push(own);
+    return result;
+  };
   let turn = 0;
   const http = async (key: string, init?: RequestInit) => {
     const response = await fetch(`${cluster[turn++ % 3].replace("ws", "http")}/v1/kv/${key}`, init);
@@ -20,6 +27,10 @@ export async function connectViewstamp(cluster: string[]): Promise<Client> {
   return {
     http: { put: (key, body) => http(key, { method: "PUT", body }), get: http },
     edge: { put: (key, value) => edge.put({ key, value }), get: async (key) => (await edge.get(key))?.value },
+    edgeAlone: {
+      put: (key, value) => alone((own) => own.put({ key, value })),
+      get: async (key) => (await alone((own) => own.get(key)))?.value,
+    },
     async watch(prefix, onChange) {
       const batches = store.watch({ prefix })[Symbol.asyncIterator]();
       await batches.next();
