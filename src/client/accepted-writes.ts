@@ -4,7 +4,6 @@
  */
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { ACCEPTED, type Cohort, type WriteCounter } from "./accepting.ts";
-import type { CallOptions } from "./contract.ts";
 
 /** Silence is counted in ticks, so a blocked event loop adds only one. */
 const TICK_MS = 50;
@@ -61,7 +60,7 @@ export class AcceptedWrites implements WriteCounter {
   }
 
   /** Whether a call is part of an accepted write, and so passes although the client refuses new calls. */
-  admits(options: CallOptions): boolean {
+  admits(options: object): boolean {
     return ACCEPTED in options && this.#phase !== "closed";
   }
 

@@ -2,7 +2,6 @@
  * How a write that waits above the core, or takes several calls, tells `close` about itself.
  * @module
  */
-import type { CallOptions } from "./contract.ts";
 
 /** The key of a typed client's `WriteCounter`. Channels may come from another copy of this package. */
 export const WRITES: unique symbol = Symbol.for("viewstamp.writes");
@@ -32,12 +31,12 @@ export function isAccepted(options: unknown): boolean {
   return typeof options === "object" && options !== null && ACCEPTED in options;
 }
 
-export function accepted<Options extends CallOptions>(options: Options | undefined): Options {
+export function accepted<Options extends object>(options: Options | undefined): Options {
   return { ...options, [ACCEPTED]: true } as unknown as Options;
 }
 
 /** Counts all the calls of `send` as one write. Each of them must get the options that `send` is given. */
-export async function asOneWrite<Options extends CallOptions | undefined, Result>(
+export async function asOneWrite<Options extends object | undefined, Result>(
   writes: WriteCounter | undefined,
   options: Options,
   send: (options: Options) => Promise<Result>,

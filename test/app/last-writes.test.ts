@@ -1,5 +1,6 @@
-// The law of `close`: each write that was accepted before it is stored, before the next holder gets a lock. Only a cluster
-// that is gone or silent, or the end of the grace period, makes it give writes up, and then it says so. On virtual time.
+// The law of `close`: each write that was accepted before it is stored, before the next holder gets a lock. Only a
+// cluster that is gone or silent, or the end of the grace period, makes it give writes up, and then it says so. On
+// virtual time.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createChannels } from "../../src/channels/channels.ts";

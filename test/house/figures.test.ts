@@ -51,8 +51,8 @@ const CLAIMS = {
     says`at most ${kv("MAX_VALUE_BYTES") / 2} characters of JSON, or ${kv("MAX_VALUE_BYTES")} of bytes`,
   ],
   "guides/shutdown": [
-    says`graceMs, by default ${src("client/shutdown")("DEFAULT_GRACE_MS")} ms`,
-    says`callbacks still get ${src("client/shutdown")("MIN_DRAIN_MS")}.`,
+    says`graceMs, by default ${src("client/last-writes")("DEFAULT_GRACE_MS")} ms`,
+    says`callbacks still get ${src("client/last-writes")("MIN_DRAIN_MS")}.`,
     says`It waits ${src("host/leaving")("SKEW_MS")} for`,
   ],
   "internals/divergence": [
@@ -71,7 +71,7 @@ const CLAIMS = {
   ],
   "reference/options": [
     says`| dataWaitMs | ${src("host/settings")("DATA_WAIT_MS")} |`,
-    says`| graceMs | ${src("client/shutdown")("DEFAULT_GRACE_MS")} |`,
+    says`| graceMs | ${src("client/last-writes")("DEFAULT_GRACE_MS")} |`,
     says`| id | required | Up to ${src("protocol/option-checks")("MAX_ID_LENGTH")} letters`,
     says`| heartbeatMs | ${core.heartbeatMs} |`,
     says`| suspectMs | ${core.suspectMs} |`,

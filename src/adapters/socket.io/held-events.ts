@@ -5,7 +5,7 @@
  */
 import type { Timer } from "../../protocol/environment.ts";
 import { systemClock } from "../../setup/clock.ts";
-import { afterIteration } from "../../time/iteration.ts";
+import { systemEnvironment } from "../../setup/environment.ts";
 import type { Delay, Waits } from "./waits.ts";
 
 /** For each socket. Beyond this, its events go on at once. */
@@ -90,7 +90,7 @@ export function holdEarlyEvents(socket: EventSocket, waits: Waits): void {
     // The client may join the namespace again on the same connection.
     socket.client._remove(socket);
     // A closed socket drops the events that it has dispatched in the same tick.
-    const last: Arrival = { kind: "disconnect", hasListener, deliver: () => afterIteration(close) };
+    const last: Arrival = { kind: "disconnect", hasListener, deliver: () => systemEnvironment.afterIteration(close) };
     first.pass({ ...last, deliver: () => second.pass(last, () => []) }, () => delays);
     return undefined;
   };
@@ -130,7 +130,7 @@ class Gate {
   readonly checkSoon = (): void => {
     if (this.#isCheckPlanned || this.isEmpty) return;
     this.#isCheckPlanned = true;
-    afterIteration(() => {
+    systemEnvironment.afterIteration(() => {
       this.#isCheckPlanned = false;
       this.#release();
     });

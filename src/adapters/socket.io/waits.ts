@@ -4,7 +4,7 @@
  * @module
  */
 import { systemClock } from "../../setup/clock.ts";
-import { nextIteration } from "../../time/iteration.ts";
+import { systemEnvironment } from "../../setup/environment.ts";
 
 /** On a busy server, some wait always begins as another ends. That must not hold events back for long. */
 const MAX_CHAIN = { ms: 10_000, links: 100 };
@@ -61,7 +61,7 @@ export class Waits {
       if (!this.#resuming.has(delay)) delay.links++;
       this.#resuming.add(delay);
     }
-    await nextIteration();
+    await new Promise<void>((resolve) => systemEnvironment.afterIteration(resolve));
     for (const delay of delays) {
       this.#resuming.delete(delay);
       if (--delay.open > 0) continue;

@@ -4,7 +4,6 @@
  * @module
  */
 import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
-import type { CalledMachine } from "../options.ts";
 
 /**
  * - `none`: the command means the same in every session.
@@ -17,12 +16,7 @@ const KV_COMMANDS = ["put", "delete", "compareAndSet", "transact", "increment", 
 const WORKER_COMMANDS = ["work", "journal", "fire", "follow", "step"];
 
 /** `machine` is missing if the client has not listed it. */
-export function sessionUseOf(
-  name: string,
-  machine: CalledMachine | undefined,
-  command: string,
-  input: unknown,
-): SessionUse {
+export function sessionUseOf(name: string, machine: object | undefined, command: string, input: unknown): SessionUse {
   if (name === "viewstampJobs") return WORKER_COMMANDS.includes(command) ? "bound" : "none";
   if (name === "locks" || (name === SYSTEM_MACHINE && command !== "commit")) return "bound";
   const { init, client, sessionEnded, notices } = Object(machine);
