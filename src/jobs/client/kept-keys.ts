@@ -54,7 +54,7 @@ export class KeptKeys {
       }
       const send = (): Promise<unknown> =>
         unchecked.work({ queue, worker, outcomes: [], take: 0, leave: true, keeps }, options);
-      // The client's `close` rejects the calls in progress once. After any other error, the machine's limit frees the key.
+      // `close` rejects the calls in progress once. After any other error, the machine's limit frees the key.
       await send()
         .catch((error) => hasCode(error, "Closed") && send())
         .catch(() => {});

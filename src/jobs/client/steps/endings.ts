@@ -38,8 +38,8 @@ export class Endings {
   }
 
   /**
-   * Whether an ending waits for a try that the handler has got past, as when its own timer has won. Such a try may never
-   * end. One whose promise is unused was only started without `await`.
+   * Whether an ending waits for a try that the handler has got past, as when its own timer has won. Such a try may
+   * never end. One whose promise is unused was only started without `await`.
    */
   hasPassed({ call, scope }: Try): boolean {
     return call.promise.isUsed && !isNested(call) && this.#waiting.some(({ scopes }) => !scopes.includes(scope));

@@ -108,8 +108,8 @@ export class ChangeCheck {
   }
 
   /**
-   * Call before the handler does what no earlier run has recorded. Returns the error for a change that it lacks. A field
-   * that nothing has read is no reason to fail, and throws from now on.
+   * Call before the handler does what no earlier run has recorded. Returns the error for a change that it lacks. A
+   * field that nothing has read is no reason to fail, and throws from now on.
    */
   verify(): Error | undefined {
     const hasSettled = (step: string): boolean => this.#hasEnd(step) && this.#replay.hasTaken(step);
