@@ -9,6 +9,7 @@ import { MAX_STEP_RESULT_BYTES } from "../../../machine/limits.ts";
 import type { AttemptControl } from "../../attempt-control.ts";
 import { capture } from "../../values.ts";
 import type { JournalLink } from "../journal-link.ts";
+import { MICROTASK } from "../microtask.ts";
 import { type Change, DATA, type WatchedData } from "./watched-data.ts";
 
 /**
@@ -104,15 +105,15 @@ export class ChangeNotes {
     const isCounting = this.#moment !== "other";
     this.#moment = moment;
     this.#microtasksLeft = Math.max(this.#microtasksLeft, MICROTASKS[moment]);
-    if (!isCounting) void this.#countMicrotasks();
+    if (!isCounting) this.#countMicrotasks();
   }
 
-  async #countMicrotasks(): Promise<void> {
-    while (this.#running.size > 0 && this.#microtasksLeft-- > 0) await undefined;
+  readonly #countMicrotasks = (): void => {
+    if (this.#running.size > 0 && this.#microtasksLeft-- > 0) return void MICROTASK.then(this.#countMicrotasks);
     this.#look();
     this.#moment = "other";
     this.#microtasksLeft = 0;
-  }
+  };
 
   #look(): void {
     if (this.#running.size === 0 || this.#freeBytes <= 0) return;
