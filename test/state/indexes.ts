@@ -39,6 +39,7 @@ const CONTENTS: Record<string, (value: Loose, row: (handle: number) => unknown) 
   JobQueue: (queue, row) => ({
     ...queue,
     pendingByGroup: queue.pendingByGroup ?? new Map(),
+    pendingChildrenByGroup: queue.pendingChildrenByGroup ?? new Map(),
     keptIds: queue.keptIds ?? new Map(),
     $held: new Map([...(queue.$held ?? [])].map(([id, handle]) => [id, row(handle)])),
   }),
