@@ -7,7 +7,7 @@
  * @module
  */
 import { isObject } from "./data.ts";
-import { type Entries, entriesToChange, MAPS, SETS } from "./entries.ts";
+import { DELETED, type Entries, entriesToChange, MAPS, SETS } from "./entries.ts";
 import { type Collection, newFacade } from "./facade.ts";
 import { type Change, Guard, stored, unwrap } from "./guard.ts";
 
@@ -29,6 +29,7 @@ function twinOfKey(key: unknown): unknown {
 }
 
 export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
+  readonly isMap: boolean = this.base instanceof Map;
   #facade: Collection | undefined;
   #isMirrored: boolean;
 
@@ -36,10 +37,6 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
   constructor(base: Collection, isMirrored: boolean) {
     super(base);
     this.#isMirrored = isMirrored;
-  }
-
-  get isMap(): boolean {
-    return this.base instanceof Map;
   }
 
   get shown(): Collection {
@@ -122,7 +119,7 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
       // The copy of a new object replaces it as a key, so the appended entries are added again in their order.
       const appended = [...entries.appendedKeys()];
       if (appended.some(isObject)) for (const key of appended) this.#unreflect(key);
-      for (const [key, value] of change.stored) this.#reflect(key, value);
+      for (const [key, value] of change.writes) if (value !== DELETED) this.#reflect(key, value);
     };
     return { digest: change.digest, apply };
   }

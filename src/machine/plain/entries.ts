@@ -43,7 +43,7 @@ export const SETS: Storage<Set<unknown>> = {
   clear: (base) => base.clear(),
 };
 
-const DELETED = /* @__PURE__ */ Symbol("deleted");
+export const DELETED: unique symbol = /* @__PURE__ */ Symbol("deleted");
 
 type Write = readonly [key: unknown, value: unknown];
 
@@ -144,7 +144,7 @@ export class Entries<Base extends object> {
   }
 
   /** The digest depends on the order of the appended entries, as the container does, and on no other order. */
-  prepare(): (Change & { readonly stored: readonly Write[] }) | undefined {
+  prepare(): (Change & { readonly writes: readonly Write[] }) | undefined {
     const { base, run } = this.#guard;
     const storage = this.#storage;
     const writes: Write[] = [];
@@ -153,9 +153,12 @@ export class Entries<Base extends object> {
       writes.push([run.adopt(key), value === DELETED ? value : run.adopt(value)]);
       return run.takeDigest();
     };
-    for (const [key, value] of this.#replaced ?? [])
+    this.#replaced?.forEach((value, key) => {
       if (!Object.is(value, storage.get(base, key))) digest = (digest + write(key, value)) | 0;
-    for (const [key, value] of this.#appended ?? []) digest = mixed(digest, write(key, value));
+    });
+    this.#appended?.forEach((value, key) => {
+      digest = mixed(digest, write(key, value));
+    });
     if (writes.length === 0 && !this.#isCleared) return undefined;
     const apply = (): void => {
       if (this.#isCleared) storage.clear?.(base);
@@ -164,6 +167,6 @@ export class Entries<Base extends object> {
         else storage.set(base, key, value);
       }
     };
-    return { digest: keyDigest(writes.length, digest), apply, stored: writes.filter(([, value]) => value !== DELETED) };
+    return { digest: keyDigest(writes.length, digest), apply, writes };
   }
 }

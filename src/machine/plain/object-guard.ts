@@ -58,8 +58,7 @@ export class ObjectGuard extends ProxyGuard<Fields, Entries<Fields>> {
   }
 
   toJSON(): unknown {
-    const entries = this.draft?.changes;
-    return entries === undefined ? this.base : Object.fromEntries(this.ownKeys().map((key) => [key, entries.get(key)]));
+    return this.draft?.changes === undefined ? this.base : this.shown;
   }
 
   prepare(): Change | undefined {

@@ -33,6 +33,12 @@ function toJSON(this: { [GUARD]: GuardLink }): unknown {
 export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Base, Changes> {
   #proxy: object = this.#newProxy();
 
+  constructor(base: Base) {
+    super(base);
+    // The engine looks the trap up for each read, and finds an own property sooner than an inherited one.
+    this.get = (this as ProxyGuard<Base, Changes>).get;
+  }
+
   #newProxy(): object {
     return new Proxy(Array.isArray(this.base) ? new ArrayTarget(this) : new Target(this), this);
   }
