@@ -66,8 +66,9 @@ class ArrayCursor extends BaseIterator {
 
 function sort(array: Items, [compare]: unknown[]): object {
   const proxy = array.shown as unknown[];
-  // Engines differ in how they move empty slots.
-  if (array.base.includes(undefined)) return Array.prototype.sort.call(proxy, compare as Compare);
+  // Engines differ in how they move empty slots, and read no item that is alone.
+  if (array.base.length < 2 || array.base.includes(undefined))
+    return Array.prototype.sort.call(proxy, compare as Compare);
   const { spliceCount } = array;
   const items = shown(array, array.base, 0).sort(compare as Compare);
   // `compare` may have changed the array.
