@@ -30,7 +30,7 @@ test("a digest follows the rows through writes, rollbacks, copies and restores",
       else state.commit(view);
       if (random.next() < 0.1) {
         const restoration = new TableRestoration();
-        for (const value of [...state.snapshot()].slice(1)) restoration.chunk(value);
+        for (const value of [...state.snapshot(true)].slice(1)) restoration.chunk(value);
         state = restoration.finish();
       }
       const { table } = state.view();
