@@ -3,16 +3,16 @@
  * class is passed on as it is, for the codec to refuse.
  * @module
  */
-import { MAX_VALUE_DEPTH } from "../machine/limits.ts";
+import { type Copying, deepCopy, type Kind } from "../../machine/plain/data.ts";
+import { MAX_HOLES } from "../../protocol/codec/values.ts";
 
-const EMPTY: Readonly<Record<string, (value: never) => object>> = {
-  Object: (value: object) => Object.create(Object.getPrototypeOf(value)),
-  Array: () => [],
-  Map: () => new Map(),
-  Set: () => new Set(),
-  Date: () => new Date(0),
-  // The `slice` of a `Buffer` shares its bytes.
-  Uint8Array: (value: Uint8Array) => Uint8Array.prototype.slice.call(value),
+const KINDS: Readonly<Record<string, Kind>> = {
+  Object: "Object",
+  Array: "Array",
+  Map: "Map",
+  Set: "Set",
+  Date: "Date",
+  Uint8Array: "Bytes",
 };
 
 /** Unlike `instanceof`, this also recognises values from another realm. */
@@ -24,7 +24,7 @@ export function isContainer(value: unknown): value is object {
   const type = typeOf(value);
   return type === "Object"
     ? Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null
-    : type in EMPTY;
+    : type in KINDS;
 }
 
 /** Keys and their values alternate. */
@@ -39,34 +39,17 @@ export function contentsOf(value: object): readonly unknown[] {
   return contents;
 }
 
-/** Gives an empty container its contents. */
-function fill(value: object, contents: readonly unknown[]): void {
-  const type = typeOf(value);
-  if (type === "Date") return void (value as Date).setTime(contents[0] as number);
-  if (type === "Array") return void Object.assign(value, contents, { length: contents.length });
-  for (let index = 0; index < contents.length; index += type === "Set" ? 1 : 2) {
-    const [key, part] = [contents[index], contents[index + 1]];
-    if (type === "Set") (value as Set<unknown>).add(key);
-    else if (type === "Map") (value as Map<unknown, unknown>).set(key, part);
-    else
-      Reflect.defineProperty(value, key as string, {
-        value: part,
-        writable: true,
-        enumerable: true,
-        configurable: true,
-      });
-  }
+function hasTooManyHoles(value: object): boolean {
+  if (!Array.isArray(value) || value.length <= MAX_HOLES || !value.includes(undefined)) return false;
+  return value.length - Object.keys(value).length > MAX_HOLES;
 }
 
-/** A deep copy, for an argument that is checked and sent only later. It ends at a cycle, which the codec refuses. */
-export function copyOf<Value>(value: Value, outer: readonly object[] = []): Value {
-  if (!isContainer(value) || outer.length > 2 * MAX_VALUE_DEPTH || outer.includes(value)) return value;
-  const copy = EMPTY[typeOf(value)]!(value as never);
-  const path = [...outer, value];
-  if (!ArrayBuffer.isView(value))
-    fill(
-      copy,
-      contentsOf(value).map((part) => copyOf(part, path)),
-    );
-  return copy as Value;
+const AS_SENT: Copying = {
+  kindOf: (value) => (isContainer(value) && !hasTooManyHoles(value) ? KINDS[typeOf(value)] : undefined),
+  asTree: true,
+};
+
+/** A deep copy, for an argument that is checked and sent only later. */
+export function copyOf<Value>(value: Value): Value {
+  return typeof value === "object" ? deepCopy(value, AS_SENT) : value;
 }
