@@ -33,10 +33,10 @@ const FAILURES: Record<string, (state: Loose, build: Loose) => unknown> = {
 };
 
 /** Each machine's state, the work of its handlers, and all that they can observe. */
-const kindsOf = ({ Table, VersionedMap }: Loose) => ({
+const kindsOf = ({ Table, VersionedMap }: Loose, workOnGraphs: typeof operate) => ({
   graph: {
     init: () => ({ a: [3, { a: 1 }, 2], b: new Map([["a", { b: [] }]]), c: new Set([1, 2]) }),
-    work: operate,
+    work: workOnGraphs,
     dump: described,
   },
   shop: {
@@ -67,9 +67,9 @@ export class UserReplica {
   /** Hooks have no input, so the handlers read their seed from the entry. */
   #entry!: UserEntry;
 
-  constructor(build: Loose, name: string) {
+  constructor(build: Loose, name: string, workOnGraphs = operate) {
     const { command, defineMachine, query, replicated, withSystem } = build;
-    const { work, dump, ...parts } = kindsOf(build)[name];
+    const { work, dump, ...parts } = kindsOf(build, workOnGraphs)[name];
     const step = (state, ctx?) => {
       const { seed, failure } = this.#entry;
       const result = work(state, seed);
@@ -149,10 +149,10 @@ export class UserReplica {
 }
 
 /** A run at a feature level. A quarter of the runs begin a level lower, and each migrates its machine once. */
-export function recordUsers(build: Loose, level: number, seed: number) {
+export function recordUsers(build: Loose, level: number, seed: number, workOnGraphs = operate) {
   const random = new Random(seed);
   const machine = ["graph", "graph", "graph", "shop", "shop", "bank", "bank", "prices"][seed % 8];
-  const replica = new UserReplica(build, machine);
+  const replica = new UserReplica(build, machine, workOnGraphs);
   const entries: (UserEntry & { digests: object })[] = [];
   const add = (kind: UserEntry["kind"], more = {}) => {
     const entry = { kind, machine, seqno: entries.length + 1, seed: 1000 * seed + entries.length, ...more };

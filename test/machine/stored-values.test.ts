@@ -1,0 +1,136 @@
+// From feature level 7, a stored value reads back as it was stored, also through a snapshot, or its command fails.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import { command, defineMachine, Table, VersionedMap } from "../../mod.ts";
+import { GraphRestoration } from "../../src/machine/plain/graph-restoration.ts";
+import { drain, hostAt } from "./support.ts";
+
+/** Runs functions as commands, on a replica that restarts on demand. */
+function replicaOf(parts, level?) {
+  let code = (_state) => {};
+  const commands = { run: command(v.any(), (state) => code(state)) };
+  const machine = defineMachine({ name: "m", version: 1, commands, ...parts });
+  return {
+    host: hostAt(machine, level),
+    run(next) {
+      code = next;
+      return this.host.run("m", "run");
+    },
+    restart() {
+      this.host = hostAt(machine).restore(drain(this.host.machine.snapshot()));
+    },
+  };
+}
+
+const inField = { store: (state, value) => void (state.value = value), load: (state) => state.value };
+const PLACES = {
+  "a plain state": { parts: { init: () => ({}) }, ...inField },
+  "a field beside tables": { parts: { init: () => ({ rows: new Table() }) }, ...inField },
+  "a row": {
+    parts: { init: () => ({ rows: new Table() }) },
+    store: ({ rows }, value) => void rows.set(1, value),
+    load: ({ rows }) => rows.get(1),
+  },
+  "a state with its own snapshot": {
+    parts: {
+      init: () => new VersionedMap(),
+      snapshot: (state) => state.snapshot(),
+      restore: (state = new VersionedMap()) => ({ chunk: (slice) => void state.set(...slice), finish: () => state }),
+    },
+    store: (state, value) => void state.set(1, value),
+    load: (state) => state.get(1),
+  },
+};
+
+const kinds = () => ({ words: Object.create(null), hashes: [Buffer.from("ab"), Buffer.alloc(600), Uint8Array.of(1)] });
+const seenIn = ({ words, hashes }) => [
+  ["constructor" in words, "__proto__" in words, hashes[0].toString("hex")],
+  hashes.map(Buffer.isBuffer),
+];
+const LOSING = [
+  () => /a/.exec("a"),
+  () => Object.assign(new Map(), { total: 1 }),
+  () => new (class extends Array {})(),
+  () => new (class extends Uint8Array {})(1),
+];
+
+for (const [place, { parts, store, load }] of Object.entries(PLACES)) {
+  test(`an object without a prototype and a Buffer keep their kinds in ${place}`, () => {
+    const replica = replicaOf(parts);
+    replica.run((state) => store(state, kinds()));
+    const read = () => replica.run((state) => seenIn(load(state))).value;
+    assert.equal(read(), seenIn(kinds()));
+    replica.restart();
+    assert.equal(read(), seenIn(kinds()));
+  });
+
+  if ("snapshot" in parts) continue;
+  test(`a value that would lose a part fails the command in ${place}, from level 7`, () => {
+    const outcomes = (level) =>
+      LOSING.map((make) => replicaOf(parts, level).run((state) => store(state, [make()])).type);
+    assert.equal([new Set(outcomes(7)), new Set(outcomes(6))], [new Set(["failed"]), new Set(["ok"])]);
+  });
+}
+
+test("init and migrate keep the kinds, also of the state itself", () => {
+  for (const more of [() => ({}), () => ({ rows: new Table([[1, kinds()]]) })]) {
+    const init = () => Object.assign(Object.create(null), kinds(), more());
+    const previous = defineMachine({ name: "m", version: 1, init, commands: {} });
+    const replica = replicaOf({ version: 2, previous, init, migrate: (old) => old });
+    const at = (version) => replica.host.machine.versions.map((one) => (one.name === "m" ? { ...one, version } : one));
+    replica.host.machine.begin(at(1));
+    assert.ok(replica.host.machine.upgrade(at(2)));
+    replica.restart();
+    const { value } = replica.run((state) => ["toString" in state, seenIn(state), seenIn(state.rows?.get(1) ?? state)]);
+    assert.equal(value, [false, seenIn(kinds()), seenIn(kinds())]);
+  }
+});
+
+test("users who hold each other as friends are saved, whether one command stores them or many", () => {
+  const USERS = 20_000;
+  const befriend = (users, id) => {
+    const user = { id, friends: new Set(id === 0 ? [] : [users.get(id - 1)]) };
+    users.get(id - 1)?.friends.add(user);
+    users.set(id, user);
+  };
+  const replica = replicaOf({ init: () => ({ users: new Map() }) });
+  for (let id = 0; id < 200; id++) replica.run(({ users }) => befriend(users, id));
+  replica.run(({ users }) => {
+    for (let id = 200; id < USERS; id++) befriend(users, id);
+  });
+  replica.restart();
+  const { value } = replica.run(({ users }) => {
+    let last = users.get(0);
+    while (last.id < USERS - 1) last = [...last.friends].at(-1);
+    last.isLast = true;
+    return users.get(USERS - 1).isLast;
+  });
+  assert.is(value, true);
+});
+
+test("bytes and dates that a handler has kept do not lead into the state in a later call", () => {
+  const replica = replicaOf({ init: () => ({ bytes: new Uint8Array(1), at: new Date(0) }) });
+  const kept = {};
+  replica.run((state) => void Object.assign(kept, state));
+  replica.run(() => void [kept.bytes.fill(9), kept.at.setTime(9)]);
+  replica.run(({ bytes }) => void [kept.bytes.fill(8), bytes.length]);
+  assert.equal(replica.run(({ bytes, at }) => [bytes[0], at.getTime()]).value, [0, 0]);
+});
+
+test("a refused delete keeps the order of a large map", () => {
+  const replica = replicaOf({ init: () => new Map(Array.from({ length: 5000 }, (_, at) => [at, at])) });
+  replica.run((map) => map.delete(0).missing.field);
+  assert.equal(replica.run((map) => [map.keys().next().value, Map.prototype.get.call(map, 0)]).value, [0, 0]);
+});
+
+test("a snapshot of a graph that is cut short or leads nowhere is refused", () => {
+  for (const bytes of [[], [0xda, 2, 1], [0xda, 1, 0xdd, 5], [0xda, 0, 0xda, 0], [0xd8, 1, 1, 1], [0xda, 1, 0xb0]])
+    assert.throws(
+      (restoration = new GraphRestoration()) => [restoration.chunk(Uint8Array.from(bytes)), restoration.finish()],
+      ({ code }) => code === "BadMessage",
+      `${bytes}`,
+    );
+});
+
+test.run();
