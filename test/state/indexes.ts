@@ -31,6 +31,8 @@ const CONTENTS: Record<string, (value: Loose, row: (handle: number) => unknown) 
   // The entries are rows, and a restore packs several into one.
   Store: (store) => ({ ...store, entries: [store.entries.size, ...Array.from(store.entries, ([key]) => key)] }),
   QueueBalance: (balance) => ({ ...balance, groups: balance.groups ?? new Map() }),
+  // A guard also knows where a handler has last read it.
+  PlainState: (state) => [state.copy()],
   SortFields: () => undefined,
   MemoryRecords: (records) => records.$live,
   JobStore: (store) => store.$objects.size,
