@@ -139,7 +139,7 @@ function isLocal({ kind }: Entry, call: Loose): boolean {
 }
 
 function innerCallOf(call: Loose): Loose {
-  return call.name === "gateway" ? tryDecodeCall(call.input.body) : call;
+  return call.name === "gateway" ? call.input.body && tryDecodeCall(call.input.body) : call;
 }
 
 /** The grants that an entry makes on one lock have increasing tokens, and a cached one's range is its own. */
