@@ -119,6 +119,7 @@ class TouchedCopies {
   #older: Copy[] = [];
   #recent: Copy[] = [];
   #recentBytes = 0;
+  #newestBytes = 0;
   /** The number of the recent generation. */
   #generation = 2;
   /** Comparing a copy takes its bytes, which must not count as a touch. */
@@ -128,7 +129,18 @@ class TouchedCopies {
     if (this.#isComparing || copy.generation === this.#generation) return;
     copy.generation = this.#generation;
     this.#recent.push(copy);
-    this.#recentBytes += COPY_BYTES + copy.stored.length;
+    this.#newestBytes = COPY_BYTES + copy.stored.length;
+    this.#recentBytes += this.#newestBytes;
+  }
+
+  /** The copy needs no comparison until it is touched again. */
+  remove(copy: Copy): void {
+    copy.generation = 0;
+    // Mostly it was touched last, and can then be collected at once.
+    if (this.#recent.at(-1) !== copy) return;
+    this.#recent.pop();
+    this.#recentBytes -= this.#newestBytes;
+    this.#newestBytes = 0;
   }
 
   get isFull(): boolean {
@@ -236,7 +248,7 @@ export class RowWatch implements RowObserver {
     const id = idOf(key);
     use.writtenAt.set(id, at);
     use.unstored?.delete(id);
-    if (this.#heldBytes >= HELD_BYTES / 2) this.#releaseIfSettled();
+    if (this.#heldBytes >= HELD_BYTES / 16) this.#releaseIfSettled();
   }
 
   /** A loop that replaces each row that it reads thus never pays for traps. */
@@ -256,8 +268,7 @@ export class RowWatch implements RowObserver {
       copy.at = at;
       copy.wasStored = true;
       if (copy.traps === undefined) this.#storedParts = undefined;
-      // Its further changes announce themselves, so it needs no comparison until then.
-      else if (!copy.traps.hasBytes) copy.generation = 0;
+      else if (!copy.traps.hasBytes) this.#touched.remove(copy);
     }
     const isWatched = copy?.table === table && copy.key === key && copy.traps?.hasForeignParts !== true;
     // A row under a key that was not read, such as an entry of a history, may share objects that go on changing.
