@@ -28,7 +28,8 @@ export const DATA = "";
  * Every step compares all that is watched. So of the results, only the oldest and the newest objects are: this many of
  * each, and fewer in a run of many steps.
  */
-const WATCHED = { objects: 10_000, objectsInLongRun: 500, longRunSteps: 100 };
+const watchedAfter = (steps: number): number => (steps > 1000 ? 150 : steps > 100 ? 500 : MAX_WATCHED);
+const MAX_WATCHED = 10_000;
 /** A large object counts as several. */
 const PARTS_PER_OBJECT = 16;
 const BYTES_PER_OBJECT = 512;
@@ -89,7 +90,8 @@ export class WatchedData {
   }
 
   stepBegan(): void {
-    if (++this.#steps > WATCHED.longRunSteps) this.#trim();
+    this.#steps++;
+    this.#trim();
   }
 
   /** Passes over what has changed since the last look. */
@@ -155,7 +157,7 @@ export class WatchedData {
       eachChild(parent, (value, key) => {
         const known = this.#indexed().get(value);
         if (known?.isOriginal === false) Object.assign(known, { parent, key });
-        if (known !== undefined || found.length > WATCHED.objects) return;
+        if (known !== undefined || found.length > MAX_WATCHED) return;
         const node = newNode(value, typeOf(value), false, parent, key);
         this.#indexed().set(value, node);
         this.#results.push(node);
@@ -164,7 +166,7 @@ export class WatchedData {
   }
 
   #trim(): void {
-    const half = this.#steps > WATCHED.longRunSteps ? WATCHED.objectsInLongRun : WATCHED.objects;
+    const half = watchedAfter(this.#steps);
     // The slack keeps a run from coming here for each result.
     if (this.#resultsWeight <= 2.2 * half) return;
     const nodes = this.#results;
