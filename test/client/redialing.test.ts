@@ -24,6 +24,17 @@ function slowDns(world, lookUpMs) {
   };
 }
 
+/** The world's transport in a browser, which does not say why a dial has failed. */
+function inBrowser(world) {
+  const dial = (url, handler) =>
+    world.transport.dial(url, {
+      opened: () => handler.opened(),
+      received: (frame) => handler.received(frame),
+      closed: (closed) => handler.closed({ ...closed, refused: false }),
+    });
+  return { dial };
+}
+
 test("with slow DNS the client connects late, and an earlier Timeout names DNS", async () => {
   const { world } = cluster();
   const transport = slowDns(world, 9000);
@@ -39,7 +50,7 @@ test("with slow DNS the client connects late, and an earlier Timeout names DNS",
 
 test("an outage of 20 s stays below the ratio of failed dials at which Chromium delays a WebSocket by seconds", async () => {
   const { world, a, b, c } = cluster();
-  const client = world.client();
+  const client = world.client({ transport: inBrowser(world) });
   watch(client.openSession());
   await world.settle();
   for (const node of [a, b, c]) node.kill();
@@ -50,6 +61,29 @@ test("an outage of 20 s stays below the ratio of failed dials at which Chromium 
   const call = watch(client.execute("m", "put", 1));
   await world.clock.advance(3000);
   assert.is(call.state, "resolved");
+});
+
+test("a client dials within 200 ms of a restart of all nodes, and seldom in a long outage", async () => {
+  const { world, a, b, c } = cluster();
+  const client = world.client();
+  watch(client.openSession());
+  await world.settle();
+  const dials = () => a.dials.length + b.dials.length + c.dials.length;
+  for (const downMs of [500, 1000, 1500, 2000]) {
+    for (const node of [a, b, c]) node.kill();
+    await world.clock.advance(downMs);
+    for (const node of [a, b, c]) node.down = false;
+    const [call, failed] = [watch(client.execute("m", "put", 1)), dials()];
+    await world.clock.advance(200);
+    assert.ok(dials() > failed, `no dial after ${downMs} ms`);
+    await world.clock.advance(1000);
+    assert.is(call.state, "resolved");
+  }
+  for (const node of [a, b, c]) node.kill();
+  await world.clock.advance(10_000);
+  const before = dials();
+  await world.clock.advance(10_000);
+  assert.ok(dials() - before <= 12, `${dials() - before} dials`);
 });
 
 test("a session survives an outage of all nodes that ends a tenth of its TTL before it would expire", async () => {

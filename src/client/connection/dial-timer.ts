@@ -11,6 +11,11 @@ import { Backoff, MAX_BACKOFF_MS } from "./backoff.ts";
  * The first this many failed dials in a row are delayed only by `Backoff`. A failover needs no more dials than that.
  */
 const QUICK_DIALS = 6;
+/**
+ * Among those, a dial that a known cluster refuses counts only this much, so that they last through a restart of all
+ * nodes. It costs the nodes nothing, and a browser never reports a refusal.
+ */
+const REFUSED_WEIGHT = 1 / 4;
 /** A short outage is over within this many further dials. */
 const SHORT_OUTAGE_DIALS = 10;
 const SHORT_OUTAGE_MAX_MS = 1000;
@@ -30,7 +35,7 @@ const FULL_MS = 1000;
 const MAX_FULL_MS = 16_000;
 
 export class DialTimer {
-  /** The dials in a row that reached no node. */
+  /** The dials in a row that reached no node, by their weights. */
   failedDials = 0;
   /** The refusals by full nodes since a primary last accepted this client. */
   fullRefusals = 0;
@@ -79,6 +84,10 @@ export class DialTimer {
 
   fullMs(): number {
     return backoffMs(FULL_MS, this.fullRefusals - 1, { maxMs: MAX_FULL_MS, jitter: this.#environment.random() });
+  }
+
+  dialFailed(wasRefused: boolean): void {
+    this.failedDials += wasRefused && this.failedDials < QUICK_DIALS ? REFUSED_WEIGHT : 1;
   }
 
   /**
