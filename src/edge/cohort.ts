@@ -42,11 +42,8 @@ export class Cohorts {
   }
 }
 
-interface Shared {
-  readonly result: Promise<unknown>;
-  readonly work: Timer;
-  users: number;
-}
+/** Adds a user of some work. */
+type Shared = (callback: (result: never) => void) => Timer;
 
 export class Cohort {
   /** Picks the first address if the primary is unknown, and the jitter of the retries. */
@@ -97,30 +94,34 @@ export class Cohort {
    * callback runs in the asynchronous context of its own call, from which a credential function may read its user.
    */
   share<T>(key: string, start: (done: (result: T) => void) => Timer, callback: (result: T) => void): Timer {
-    let found = this.#shared.get(key);
-    if (found === undefined) {
-      let work!: Timer;
-      const result = new Promise<T>((resolve) => {
-        work = start((value) => {
-          end();
-          resolve(value);
-        });
-      });
-      this.#shared.set(key, (found = { result, work, users: 0 }));
-    }
-    const shared = found;
+    return (this.#shared.get(key) ?? this.#begin(key, start))(callback);
+  }
+
+  #begin<T>(key: string, start: (done: (result: T) => void) => Timer): Shared {
+    let work: Timer;
+    let users = 0;
     const end = (): void => {
-      shared.work.cancel();
+      work.cancel();
       if (this.#shared.get(key) === shared) this.#shared.delete(key);
     };
-    let isWanted = true;
-    shared.users++;
-    void shared.result.then((result) => isWanted && callback(result as T));
-    return {
-      cancel() {
-        if (isWanted && --shared.users === 0) end();
-        isWanted = false;
-      },
+    const result = new Promise<T>((resolve) => {
+      work = start((value) => {
+        end();
+        resolve(value);
+      });
+    });
+    const shared: Shared = (callback) => {
+      let isWanted = true;
+      users++;
+      void result.then((value) => isWanted && callback(value as never));
+      return {
+        cancel() {
+          if (isWanted && --users === 0) end();
+          isWanted = false;
+        },
+      };
     };
+    this.#shared.set(key, shared);
+    return shared;
   }
 }

@@ -19,14 +19,9 @@ export interface Attempt extends BatchedCall {
 }
 
 /** Ends one attempt. An `AbortSignal` is slow to create on Node, so only requests have one. */
-export class Cancellation {
-  isCancelled = false;
-  onCancel: (() => void) | undefined;
-
-  cancel(): void {
-    this.isCancelled = true;
-    this.onCancel?.();
-  }
+export interface Cancellation {
+  isCancelled?: true;
+  onCancel?(): void;
 }
 
 /** A batch did not serve the call, which must be sent again at once, in a request of at most `maxCalls`. */

@@ -48,8 +48,6 @@ const CODES: Readonly<Record<string, ErrorCode>> = {
   NotFound: "InvalidOptions",
 };
 const MAX_REASON_LENGTH = 300;
-/** What workerd and Chromium, Firefox, and Safari throw for a method that is called without its object. */
-const UNBOUND = /illegal invocation|does not implement interface|can only call/i;
 
 export function classifyResponse({ status, headers }: Pick<Response, "status" | "headers">, text: string): Verdict {
   return classifyJson(status, headers, () => JSON.parse(text));
@@ -97,7 +95,8 @@ export function classifyFetchError(error: unknown, target: string, url: string):
   const { cause = error } = Object(error);
   const reason = shortened(String(cause?.code ?? cause).replaceAll(target, url));
   if (lacksPermission(reason)) return { type: "error", code: "InvalidOptions", reason, mayHaveRun: false };
-  const isUnbound = UNBOUND.test(reason);
+  // What workerd throws for the method of a service binding that is called without its object.
+  const isUnbound = /illegal invocation/i.test(reason);
   // A Cloudflare Worker that has reached its limit can send nothing more.
   if (isUnbound || /too many subrequests/i.test(reason)) {
     const text = isUnbound ? `bind the fetch option to its object: ${reason}` : reason;

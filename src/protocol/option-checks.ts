@@ -8,7 +8,7 @@ import { suggestion } from "../util/spelling.ts";
 import { ViewstampError } from "./errors.ts";
 
 /** A longer delay overflows the timers of every runtime, which then fire at once. */
-export const MAX_TIMEOUT_MS: number = 2 ** 31 - 1;
+export const MAX_TIMEOUT_MS: number = 0x7fff_ffff;
 
 const MAX_ID_LENGTH = 64;
 
