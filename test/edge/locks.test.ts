@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { PendingAcks } from "../../src/edge/acks.ts";
 import { ClusterChoice } from "../../src/edge/cluster-choice.ts";
 import { requestLock } from "../../src/edge/locks.ts";
+import { Requests } from "../../src/edge/requests.ts";
 import { type EdgeLock, edgeClient } from "../../src/entry/edge.ts";
 import { systemClock } from "../../src/setup/clock.ts";
 import { rejection } from "../harness/rejection.ts";
@@ -31,6 +32,7 @@ function requestWithClocks(cluster: Cluster, clocks: object, ttlMs: number, call
     environment,
     acks: new PendingAcks(),
     cluster: new ClusterChoice(urls),
+    requests: new Requests({ fetch: send, environment }),
   };
   return requestLock(settings, "a", { ttlMs }, callback);
 }
