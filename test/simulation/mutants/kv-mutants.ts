@@ -36,8 +36,8 @@ export const KV_MUTANTS: readonly Mutant[] = [
   mutant("a page begins too far after the one before", [8], "src/kv/ranges.ts", "`${after}\\0`", "`${after}~`"),
   mutant("a deleted key is still there", [8], MACHINE, DELETE, "state.has(name), {"),
   mutant("a missing key is reported as deleted", [8], MACHINE, DELETE, "storeOf(state).remove(name, ctx) || true, {"),
-  mutant("a key expires early", [16], LIFETIMES, "at(ctx.now) + ttlMs", "at(ctx.now) + Math.ceil(ttlMs / 2)"),
-  mutant("a key expires late", [16], LIFETIMES, "at(ctx.now) + ttlMs", "at(ctx.now) + ttlMs + 20"),
+  mutant("a key expires early", [16], LIFETIMES, "at(now) + ttlMs", "at(now) + Math.ceil(ttlMs / 2)"),
+  mutant("a key expires late", [16], LIFETIMES, "at(now) + ttlMs", "at(now) + ttlMs + 20"),
   mutant(
     "a read runs at the time of the last executed entry",
     [16, 23],

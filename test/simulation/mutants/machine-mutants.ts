@@ -91,7 +91,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/locks/machine/machine.ts",
-        find: "    table.once.tick(ttlTime(table, ctx));\n",
+        find: "      table.once.tick(claimTime(table, ctx));\n",
         replace: "",
       },
     ],

@@ -106,8 +106,8 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/machine/snapshot.ts",
-        find: "new Incoming(machine, version)",
-        replace: "new Incoming(machine, machine.versions.at(-1)!)",
+        find: "new Incoming(machine, version,",
+        replace: "new Incoming(machine, machine.versions.at(-1)!,",
       },
     ],
   },
