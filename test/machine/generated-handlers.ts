@@ -28,7 +28,13 @@ export function childrenOf(value: Any): Any[] {
   return Symbol.iterator in value ? [...value] : Object.entries(value).flat();
 }
 
-const RESTRICTIONS: ((object: object) => unknown)[] = [Object.freeze, Object.seal, Object.preventExtensions];
+/** Against the standard, V8 leaves the length writable when it freezes an empty array that is already sealed. */
+function freeze(object: object): void {
+  Object.freeze(object);
+  if (Array.isArray(object)) Object.defineProperty(object, "length", { writable: false });
+}
+
+const RESTRICTIONS: ((object: object) => unknown)[] = [freeze, Object.seal, Object.preventExtensions];
 
 function isRefused(operation: () => unknown): boolean {
   try {
