@@ -29,6 +29,8 @@ export interface Account<State> {
    * A machine that counts `work` is told when free quota is short. Every replica runs `setShortage` at the same entry.
    */
   readonly setShortage?: (state: State, shortage: Shortage | undefined, ctx: StepContext) => void;
+  /** The same for a machine that counts `work.running`. */
+  readonly limitRunning?: (state: State, maxBytes: number, ctx: StepContext) => void;
 }
 
 type Snapshot<State> = (state: State) => Iterator<unknown>;

@@ -32,6 +32,18 @@ export const SHORTAGE = {
   firstRecordWaitMs: 5000,
 } as const;
 
+/** What jobs may add to the state by running (docs/internals/jobs.md#the-account). */
+export const RUNNING = {
+  /** Their part of the quota that would be free without them. The rest is for other writes, such as their handlers'. */
+  share: 0.6,
+  /** Above that limit the queues share this part of it for begun jobs, and as much for fresh ones. */
+  sharedAbove: 0.125,
+  /** A change of less than this part of the limit is not worth an entry. */
+  slack: 0.125,
+  /** About the most that one job adds. */
+  maxJobBytes: 4000,
+} as const;
+
 /**
  * The reserves above the quota, as parts of the quota. The three reserves of the locks overlap, so they cost only the
  * largest.

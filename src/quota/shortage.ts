@@ -3,7 +3,7 @@
  * @module
  */
 import { assert } from "../protocol/errors.ts";
-import { RESERVES, SHORTAGE } from "../protocol/heap-shares.ts";
+import { RESERVES, RUNNING, SHORTAGE } from "../protocol/heap-shares.ts";
 import type { Shortage, Work } from "../protocol/machine-memory.ts";
 import { freeForSteps, freeForWrites, leastFreeForJobs, type Usage } from "./free-quota.ts";
 
@@ -23,6 +23,19 @@ export function isAlike(a: Shortage | undefined, b: Shortage | undefined): boole
   if (a === undefined || b === undefined) return a === b;
   const change = Math.max(Math.abs(a.freeBytes - b.freeBytes), Math.abs(a.maxBegunBytes - b.maxBegunBytes));
   return a.reserveBytes === b.reserveBytes && change <= a.reserveBytes * SHORTAGE.slack;
+}
+
+/**
+ * The limit on running jobs, if it must be logged. One call of a worker can start a thousand, so a shortage would come
+ * too late. A backlog that could all run at once needs no limit.
+ */
+export function newRunningLimit(usage: Usage): number | undefined {
+  const { running, unfinishedJobs = 0 } = usage.counted.work ?? {};
+  if (running === undefined) return undefined;
+  const free = freeForWrites(usage) + running.bytes;
+  const limit = Math.floor(Math.max(free * RUNNING.share, usage.quota * RESERVES.work));
+  if (running.maxBytes === undefined) return unfinishedJobs * RUNNING.maxJobBytes > limit ? limit : undefined;
+  return Math.abs(limit - running.maxBytes) > limit * RUNNING.slack ? limit : undefined;
 }
 
 export function freeForFirstRecords({ counted: { work }, outsideWeight }: Usage, recordBytes: number): number {

@@ -100,6 +100,38 @@ test("workers cannot unpack the whole backlog of a full state, and other queues 
   assert.is(replica.work("1.2", 1024, [], { queue: "r" }).jobs.length, 1);
 });
 
+test("at the limit on running jobs, other queues and begun jobs still start, and an end wakes the other queues", () => {
+  const replica = new Replica();
+  replica.add("begun");
+  const [{ id, token }] = replica.work("1.1", 1, [], { host: "h" }).jobs;
+  replica.run("step", { queue: "q", id, token, name: "a", value: 1 });
+  replica.work("1.1", 0, [{ id, token, ok: false, next: { type: "retry", ms: 60_000 } }], { host: "h" });
+  for (const queue of "qr") replica.run("addMany", { queue, jobs: Array(100).fill({}) });
+  replica.state.maxRunningBytes = 48_000;
+  const first = replica.work("1.1", 100, [], { host: "h" }).jobs;
+  assert.is(first.length, 40);
+  assert.is(replica.work("1.2", 100, [], { queue: "r" }).jobs.length, 3);
+  assert.is(replica.ask("list", { queue: "r", state: "waiting" }).jobs[0].heldBy, "memory");
+  replica.run("reschedule", { queue: "q", id, delayMs: 0 });
+  assert.equal(
+    replica.work("1.1", 100, [], { host: "h" }).jobs.map((job) => job.id),
+    ["begun"],
+  );
+  replica.work("1.1", 0, first.map(done), { host: "h" });
+  assert.is(replica.state.queues.get("r").workers.woken.size, 1);
+});
+
+test("a parent whose first child lacks quota keeps no more than it has paid for", () => {
+  const replica = new Replica();
+  replica.add("parent");
+  const paid = replica.state.backlogBytes;
+  const [{ id, token }] = replica.work("1.1", 1, [], { host: "h", level: 4 }).jobs;
+  const next = { type: "suspend", seen: 0, awaits: "an answer", isUnsure: false, lacksRoom: true };
+  replica.work("1.1", 0, [{ id, token, ok: false, next }], { host: "h", level: 4 });
+  assert.is(replica.ask("counts", "q").delayed, 1);
+  assert.is(replica.state.backlogBytes, paid);
+});
+
 test("a burst that fills a queue is worked off, although its sleepers take more than the free quota", () => {
   const replica = new Replica();
   for (let n = 0; n < 20; n++) replica.add(`sleeper ${n}`);

@@ -110,7 +110,7 @@ test("a full backlog that fails leaves keys their share, and its retry finishes 
   while ((await codeOf(jobs.addMany("q", batch))) !== "QuotaExceeded") accepted += batch.length;
   let isDown = true;
   const handler = () => (isDown ? Promise.reject(new Error(TEXT)) : store.put({ key: "last", value: "v" }));
-  jobs.work("q", handler, { concurrency: 50, onError() {} });
+  jobs.work("q", handler, { concurrency: 200, onError() {} });
   assert.is((await ended(accepted)).failed, accepted);
   isDown = false;
   assert.is(await jobs.retryAll("q", "failed"), accepted);
@@ -124,6 +124,26 @@ test("a full backlog that fails leaves keys their share, and its retry finishes 
   );
   assert.is((await jobs.counts("q")).failed, 0);
 });
+
+for (const [what, queues, count, { id }] of [
+  ["half a backlog", "q", 700, {}],
+  ["four queues", "qrst", 300, {}],
+  ["jobs with long ids", "q", 150, { id: "x".repeat(400) }],
+] as const)
+  test(`running jobs leave free quota for their handlers' writes: ${what}`, async () => {
+    const { jobs, store } = await start(QUOTA / 4);
+    const codes: string[] = [];
+    const handler = async () => void codes.push((await codeOf(store.put({ key: "k", value: "v" }))) ?? "stored");
+    for (const queue of queues)
+      for (let n = 0; n < count; n += 10)
+        await jobs.addMany(
+          queue,
+          times(10, (m) => ({ data: 0, id: id && id + (n + m) })),
+        );
+    for (const queue of queues) jobs.work(queue, handler, { concurrency: 1000 });
+    await until("all jobs have run", () => codes.length === count * queues.length, 60_000);
+    assert.equal([...new Set(codes)], ["stored"]);
+  });
 
 test("the rows of a groupRate keep out new jobs, and leave keys their share", async () => {
   const { jobs, store } = await start(QUOTA / 4);

@@ -24,6 +24,7 @@ export interface Entry {
 function tickKindOf(fields: object = {}) {
   if ("keepBytes" in fields) return "drop";
   if ("shortage" in fields) return "shortage";
+  if ("maxRunningBytes" in fields) return "running";
   if ("pausedMs" in fields) return "pause";
   return "downtimeMs" in fields ? "uptime" : "due";
 }

@@ -7,9 +7,10 @@ import type { StepContext } from "../../machine/definition.ts";
 import { type Execution, wholeDateOf } from "./execution.ts";
 import { continueDeferredWork } from "./journal/deferred.ts";
 import { ENTRY_BUDGET } from "./limits.ts";
+import { isAtRunningLimit } from "./quota/thresholds.ts";
 import type { JobsRules } from "./rules.ts";
 import type { Tables } from "./state/tables.ts";
-import { runWakeUps, wakeForJobs } from "./workers/waking.ts";
+import { runWakeUps, wakeAllQueues, wakeForJobs } from "./workers/waking.ts";
 
 export function execute<Result>(
   tables: Tables,
@@ -29,12 +30,16 @@ export function execute<Result>(
   // Earlier entries' work is left to the ticks, or every command would pay for it.
   const wasBehind = tables.hasDeferredWork;
   if (rules.admitsChildren && tables.shortage !== undefined) tables.parentQueues = new Set();
+  const limitedQueues = isAtRunningLimit(tables) ? tables.queues.size : 0;
   try {
     const result = change(execution);
     if (!wasBehind) continueDeferredWork(execution);
     return result;
   } finally {
     wakeParentQueues(execution);
+    // The limit is common to all queues, and their shares above it grow when one of them goes.
+    if (limitedQueues > 0 && (!isAtRunningLimit(tables) || tables.queues.size < limitedQueues))
+      wakeAllQueues(execution);
     // A refusal at the quota has failed its job, so we run the wake-ups even if the change throws.
     runWakeUps(execution);
     tables.changes.stamp(execution.seqno);

@@ -3,7 +3,7 @@
  * @module
  */
 import type { HeldBy, JobInfo } from "./calls.ts";
-import { holdsBackAllJobs, holdsBackFreshJobs } from "./quota/thresholds.ts";
+import { holdsBackAllJobs, holdsBackFreshJobs, runsTooMany } from "./quota/thresholds.ts";
 import { defined, hasBegun, type Job, keyOf, levelNeededBy } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
 import { throttledUntil } from "./workers/rate.ts";
@@ -30,6 +30,7 @@ function obstacleOf(tables: Tables, job: Job): HeldBy | undefined {
   if (groupState?.isPaused) return "groupPaused";
   if (workersByLevel.findLastIndex((count) => count > 0) < levelNeededBy(job)) return "noWorker";
   if (holdsBackAllJobs(tables, queue) || (!hasBegun(job) && holdsBackFreshJobs(tables, queue))) return "memory";
+  if (runsTooMany(tables, queue, hasBegun(job) ? "begun" : "fresh")) return "memory";
   if (settings === undefined) return undefined;
   const { concurrency, groupConcurrency } = settings.limits;
   if (groupState?.isThrottled) return "groupRate";

@@ -31,7 +31,8 @@ export class Ticks {
     const machine = this.#machine;
     const { parts } = machine;
     if (context.viewstamp.seqno === 1) machine.beginAt(handlersDate(context));
-    if (tick.kind === "drop" || tick.kind === "shortage") return this.#freeQuota(context, tick);
+    if (tick.kind === "drop" || tick.kind === "shortage" || tick.kind === "running")
+      return this.#freeQuota(context, tick);
     if (tick.kind === "uptime") parts.countDowntime?.(machine.state, tick.downtimeMs, tick.uptime);
     if (tick.kind === "uptime" && parts.unproved && machine.machines.hasFeature(parts.unproved.since))
       parts.unproved.count(machine.state, tick.unprovedMs ?? 0);
@@ -58,12 +59,13 @@ export class Ticks {
       : due;
   }
 
-  #freeQuota(context: EntryContext, tick: Tick & { kind: "drop" | "shortage" }): readonly Notice[] {
+  #freeQuota(context: EntryContext, tick: Tick & { kind: "drop" | "shortage" | "running" }): readonly Notice[] {
     const { account, state, faults } = this.#machine;
     if (account?.drop === undefined) return [];
     const step = beginStep(this.#machine, context, "");
     faults.guard("drop", context.viewstamp, () => {
       if (tick.kind === "drop") account.drop?.(state, tick.keepBytes, step);
+      else if (tick.kind === "running") account.limitRunning?.(state, tick.maxRunningBytes, step);
       else account.setShortage?.(state, tick.shortage ?? undefined, step);
     });
     return step.end();

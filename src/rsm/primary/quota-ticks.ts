@@ -7,7 +7,7 @@ import { SHORTAGE } from "../../protocol/heap-shares.ts";
 import type { QuotaTick } from "../../protocol/machine-memory.ts";
 import { hasFeature } from "../../protocol/machine-versions.ts";
 import { droppableLimits, type Usage } from "../../quota/free-quota.ts";
-import { isAlike, shortageOf } from "../../quota/shortage.ts";
+import { isAlike, newRunningLimit, shortageOf } from "../../quota/shortage.ts";
 import type { Uses } from "../components.ts";
 
 type Dependencies = Uses<"state" | "meter" | "log">;
@@ -17,6 +17,7 @@ export class QuotaTicks {
   /** The last tick of each kind that this view has appended. */
   #dropSeqno = 0;
   #shortageSeqno = 0;
+  #runningSeqno = 0;
 
   constructor(node: Dependencies) {
     this.#node = node;
@@ -24,7 +25,7 @@ export class QuotaTicks {
 
   /** A tick that must be the next entry. */
   take(usage: Usage): QuotaTick | undefined {
-    return this.#takeShortage(usage) ?? this.#takeDrop(usage);
+    return this.#takeShortage(usage) ?? this.#takeRunningLimit(usage) ?? this.#takeDrop(usage);
   }
 
   #takeShortage(usage: Usage): QuotaTick | undefined {
@@ -35,6 +36,14 @@ export class QuotaTicks {
     if (isAlike(shortage, work.shortage) || !hasFeature(state.versions, "shortages")) return undefined;
     this.#shortageSeqno = log.end + 1;
     return { shortage: shortage ?? null };
+  }
+
+  #takeRunningLimit(usage: Usage): QuotaTick | undefined {
+    const { state, log } = this.#node;
+    const maxRunningBytes = this.#runningSeqno > state.appliedSeqno ? undefined : newRunningLimit(usage);
+    if (maxRunningBytes === undefined) return undefined;
+    this.#runningSeqno = log.end + 1;
+    return { maxRunningBytes };
   }
 
   /** One such tick is in flight at a time, unless they fall behind; then one follows every other entry. */

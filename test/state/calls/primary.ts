@@ -1,7 +1,7 @@
 // The entries that a primary appends by itself: ticks, shortages, the ends of sessions, and upgrades.
 import { FEATURE_LEVELS } from "../../../src/protocol/machine-versions.ts";
 import type { Actions, Generator } from "../generator.ts";
-import { SYSTEM } from "../replica.ts";
+import { JOBS, SYSTEM } from "../replica.ts";
 
 export const DAY_MS = 86_400_000;
 
@@ -43,6 +43,9 @@ export function primaryActions(g: Generator): Actions {
     };
     if (g.versions[SYSTEM] >= FEATURE_LEVELS.shortages) g.entry("tick", { room: { shortage: pick(shortage, null) } });
   };
+  const limitRunning = () => {
+    if (g.versions[JOBS] >= 7) g.entry("tick", { room: { maxRunningBytes: pick(1000, 3000, 20_000, 1e6, 1e6) } });
+  };
   const countDowntime = () => {
     if (g.versions[SYSTEM] < FEATURE_LEVELS.downtime) return;
     const room = {
@@ -67,6 +70,7 @@ export function primaryActions(g: Generator): Actions {
     stepDate: [1, stepDate],
     endSession: [2, () => endSession(g, pick("expire", "expire", "close"))],
     setShortage: [2, setShortage],
+    limitRunning: [1, limitRunning],
     drop: [1, () => g.entry("tick", { room: { keepBytes: pick(0, 1000, 20_000) } })],
     snapshot: [1, () => g.entry(chance(0.2) ? "restart" : "snapshot")],
   };

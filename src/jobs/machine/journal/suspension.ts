@@ -47,6 +47,8 @@ export function suspend(
   const recheckAt = isUnsure && previous?.seen !== seen ? date + RECHECK_MS : Infinity;
   const retryAt = lacksRoom === true ? date + quotaRetryMs(execution, job) : Infinity;
   const at = isBehind ? date : Math.min(waits?.dueAt ?? Infinity, recheckAt, retryAt);
+  // Only a record pays for a suspension. A parent whose first child lacks quota has no wait that could wake it.
+  if (journal === undefined && job.prepaid !== undefined) return tables.writeJob(dueAt(execution, released, at));
   const wasClosed = previous?.seen === seen ? previous.wasClosed : undefined;
   const suspension = { seen, token: holderOf(job).token, ...defined({ awaits, wasClosed }) };
   return tables.writeJob(dueAt(execution, { ...released, extras: withExtras(released.extras, { suspension }) }, at));

@@ -6,10 +6,10 @@
 
 import type { GroupRef } from "../control-calls.ts";
 import type { JobsRules } from "../rules.ts";
-import { type GroupState, isDropped, isRetained, type Job, type Position } from "../state/rows.ts";
+import { type GroupState, hasBegun, isDropped, isRetained, type Job, type Position } from "../state/rows.ts";
 import { JobIndex, type JobStore } from "../store/job-store.ts";
 import type { Handle } from "../store/records.ts";
-import { type Charge, type CostModel, groupStateMemory, hasGeneratedId } from "./costs.ts";
+import { type Charge, type CostModel, groupStateMemory, hasGeneratedId, runningMemory } from "./costs.ts";
 
 /** The account of one queue, or of all. */
 export class Balance {
@@ -24,6 +24,8 @@ export class Balance {
   idBytes = 0;
   /** The rows of the groups whose starts count towards a `groupRate`. */
   rateBytes = 0;
+  /** About what the jobs with an attempt have added by being unpacked. */
+  runningBytes = 0;
 }
 
 /** What a group is charged for. */
@@ -37,10 +39,12 @@ class GroupUse {
 }
 
 class QueueBalance extends Balance {
+  /** The begun jobs' part of `runningBytes`. */
+  begunRunningBytes = 0;
   groups: Map<string, GroupUse> | undefined;
 }
 
-const EMPTY: Readonly<Balance> = /* @__PURE__ */ new Balance();
+const EMPTY: Readonly<QueueBalance> = /* @__PURE__ */ new QueueBalance();
 
 /** A product could be -0. V8 would then store the sums as floats, and compile every function that reads them again. */
 const signed = (change: 1 | -1, bytes: number): number => (change === 1 ? bytes : 0 - bytes);
@@ -77,7 +81,7 @@ export class Ledger extends Balance {
     );
   }
 
-  of(queue: string): Readonly<Balance> {
+  of(queue: string): Readonly<QueueBalance> {
     return this.#queues.get(queue) ?? EMPTY;
   }
 
@@ -121,12 +125,19 @@ export class Ledger extends Balance {
     const mayRun = !isRetained(job) || (isWhole === true && job.prepaid !== undefined && !isDropped(job));
     this.#add(job.queue, queue, change * bytes + (mayRun ? this.#countGroup(queue, job, change) : 0));
     this.outsideBytes += signed(change, outside);
+    if (job.holder !== undefined) this.#countRunning(queue, job, signed(change, runningMemory(job)));
     if (droppable > 0) this.#countDroppable(job, handle, charge, change);
     queue.begunBytes += signed(change, begun);
     this.begunBytes += signed(change, begun);
     if (!isRetained(job) || job.prepaid !== undefined) this.#countChild(job, signed(change, begun));
     const part = !isRetained(job) ? "backlog" : isWhole || hasGeneratedId(job) ? "failed" : "ids";
     this.#keep(queue, part, signed(change, bytes - droppable));
+  }
+
+  #countRunning(queue: QueueBalance, job: Job, bytes: number): void {
+    this.runningBytes += bytes;
+    queue.runningBytes += bytes;
+    if (hasBegun(job)) queue.begunRunningBytes += bytes;
   }
 
   #countDroppable(job: Job, handle: Handle, { droppable, outside, isLastResort }: Charge, change: 1 | -1): void {

@@ -8,11 +8,18 @@ import { fail } from "../lifecycle.ts";
 import { OUT_OF_QUOTA } from "../limits.ts";
 import { holderOf, type Job, sessionOfWorker } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
-import { wakeForJobs, wakeForLostAttempts } from "../workers/waking.ts";
+import { wakeAllQueues, wakeForJobs, wakeForLostAttempts } from "../workers/waking.ts";
 import { isOutOfQuota } from "./thresholds.ts";
 
-export function workOf({ counts, begunBytes, shortage }: Tables): Work {
-  return { unfinishedJobs: counts.waiting + counts.delayed + counts.blocked + counts.running, begunBytes, shortage };
+export function workOf({ counts, begunBytes, shortage, rules, ledger, maxRunningBytes }: Tables): Work {
+  const unfinishedJobs = counts.waiting + counts.delayed + counts.blocked + counts.running;
+  const running = rules.prepaysJobs ? { bytes: ledger.runningBytes, maxBytes: maxRunningBytes } : undefined;
+  return { unfinishedJobs, begunBytes, shortage, running };
+}
+
+export function limitRunning(execution: Execution, maxBytes: number): void {
+  execution.tables.maxRunningBytes = maxBytes;
+  wakeAllQueues(execution);
 }
 
 export function setShortage(execution: Execution, shortage: Shortage | undefined): void {

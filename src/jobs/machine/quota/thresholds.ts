@@ -4,17 +4,16 @@
  * @module
  */
 
-import { SHORTAGE } from "../../../protocol/heap-shares.ts";
+import { RUNNING, SHORTAGE } from "../../../protocol/heap-shares.ts";
 import { wholeBacklogOf } from "../../../protocol/machine-memory.ts";
 import { RESERVED_RESULT_BYTES } from "../limits.ts";
 import type { JobQueue } from "../state/queue.ts";
 import type { Job } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
+import { RUNNING_MEMORY } from "./costs.ts";
 
 /** Beyond this many in a full state, each queue runs only one job. */
 const MAX_RUNNING_WHEN_FULL = 4096;
-/** About what a job adds by being unpacked. */
-const RUNNING_MEMORY = 1200;
 /** So few running jobs are never too many, however small the quota is. */
 const MIN_RUNNING = 8;
 
@@ -49,6 +48,21 @@ export function isHeldBack(tables: Tables, queue: JobQueue): boolean {
 export function holdsBackAllJobs({ shortage, counts }: Tables, { ready }: JobQueue): boolean {
   if (shortage === undefined || shortage.freeBytes > shortage.reserveBytes * SHORTAGE.slack) return false;
   return counts.running >= MAX_RUNNING_WHEN_FULL && ready.held > 0;
+}
+
+export function isAtRunningLimit({ ledger, maxRunningBytes = Infinity }: Tables): boolean {
+  return ledger.runningBytes >= maxRunningBytes;
+}
+
+/**
+ * Other queues must not stop a queue, so each has a share above the limit. Begun jobs have another, because the running
+ * fresh ones may be waiting for the quota that those would free.
+ */
+export function runsTooMany(tables: Tables, { name }: JobQueue, kind: "begun" | "fresh"): boolean {
+  if (!isAtRunningLimit(tables)) return false;
+  const { runningBytes, begunRunningBytes } = tables.ledger.of(name);
+  const share = (tables.maxRunningBytes! * RUNNING.sharedAbove) / tables.queues.size;
+  return (kind === "begun" ? begunRunningBytes : runningBytes) > share;
 }
 
 /** Jobs have paid only for one date in their group's row. A queue far beyond its share counts its starts under that. */

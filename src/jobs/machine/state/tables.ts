@@ -139,6 +139,8 @@ export class Tables {
   oldFailures: OldFailures | undefined;
   /** What the primary has last logged about the free quota. */
   shortage: SharedShortage | undefined;
+  /** The limit that it has last logged for `runningBytes`. */
+  maxRunningBytes: number | undefined;
 
   readonly queues: VersionedMap<string, JobQueue> = new VersionedMap();
   readonly counts: Record<JobState, number> = byState(() => 0);

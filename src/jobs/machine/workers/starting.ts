@@ -4,7 +4,7 @@
  * @module
  */
 
-import { holdsBackAllJobs, holdsBackFreshJobs } from "../quota/thresholds.ts";
+import { holdsBackAllJobs, holdsBackFreshJobs, runsTooMany } from "../quota/thresholds.ts";
 import type { JobQueue } from "../state/queue.ts";
 import { type Job, levelOf, type Worker } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
@@ -26,10 +26,12 @@ export function nextJob(
   worker: Pick<Worker, "session" | "host" | "level">,
 ): Job | undefined {
   if (queue.jobs.waiting.size === 0 || holdsBackAllJobs(tables, queue)) return undefined;
+  if (runsTooMany(tables, queue, "begun")) return undefined;
   const { retriedLost } = tables.session(worker.session);
   let lostAttempts = retriedLost.size + 1;
   for (const { extras } of retriedLost) if (lostAttempts > (extras.maxLostTogether as number)) lostAttempts = Infinity;
   const level = levelOf(worker);
+  if (runsTooMany(tables, queue, "fresh")) return queue.ready.next({ level, lostAttempts, onlyBegun: true });
   const begun = tables.shortage && queue.ready.next({ level, lostAttempts, onlyBegun: true });
   if (begun !== undefined || holdsBackFreshJobs(tables, queue)) return begun;
   return queue.ready.next({ level, lostAttempts, onlyBegun: false });

@@ -23,6 +23,10 @@ export function wakeForJobs(execution: Execution, name: string): void {
   else (execution.wakeUps.queues ??= new Set()).add(name);
 }
 
+export function wakeAllQueues(execution: Execution): void {
+  for (const [name] of execution.tables.queues) wakeForJobs(execution, name);
+}
+
 /** Makes the worker call `work`. */
 export function wake(execution: Execution, worker: Worker): void {
   if (execution.wakeUps === undefined) wakeWorker(execution, worker);
