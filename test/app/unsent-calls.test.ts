@@ -51,6 +51,8 @@ function planOf(seed: number) {
     hold: [undefined, "cached", ...Object.keys(HOLDS)][seed % 7],
     /** The hold ends just before the call with this index. */
     holdEnd: random.integer(0, calls.length),
+    /** The calls about jobs wait in the job client, behind adds that have a key and share a command. */
+    isQueued: random.chance(0.5),
   };
 }
 
@@ -86,6 +88,7 @@ for (let seed = 1; seed <= SEEDS; seed++)
     await stage.passes(10);
     stage.kill("a");
     await stage.passes(200);
+    if (plan.isQueued) for (const part of [1, 2, 3]) watch(app.jobs.add("keyed", part, { key: "k" }));
     const outcomes = [];
     for (let index = 0; index <= plan.calls.length; index++) {
       if (index === plan.holdEnd && plan.hold === "cached") await stage.within("the cached lock", useLock());

@@ -36,7 +36,7 @@ function isEphemeral(write: unknown): boolean {
 export class Holds {
   readonly #sources: (() => boolean)[] = [];
   #open = 0;
-  #ended = 0;
+  #interruptions = 0;
 
   begin(): void {
     this.#open++;
@@ -44,7 +44,12 @@ export class Holds {
 
   end(): void {
     this.#open--;
-    this.#ended++;
+    this.interrupt();
+  }
+
+  /** No call that has begun so far may outlive its session. */
+  interrupt(): void {
+    this.#interruptions++;
   }
 
   /** For holds that begin only with a reply, and so not while a command cannot be sent. */
@@ -54,8 +59,8 @@ export class Holds {
 
   /** Returns a test of whether nothing has been held since this call, or `undefined` if something is held now. */
   whileNone(): (() => boolean) | undefined {
-    const ended = this.#ended;
-    return this.#isHolding ? undefined : () => this.#ended === ended && !this.#isHolding;
+    const count = this.#interruptions;
+    return this.#isHolding ? undefined : () => this.#interruptions === count && !this.#isHolding;
   }
 
   get #isHolding(): boolean {

@@ -216,17 +216,18 @@ export class Requests {
 
   /**
    * Moves the commands that may outlive this session to the next one, in order. None passes a command that may have
-   * run, because its caller could not tell whether it had followed that one.
+   * run, because its caller could not tell whether it had followed that one. Returns whether there is such a command.
    */
-  handOver(next: Requests): void {
+  handOver(next: Requests): boolean {
     for (const pending of this.unanswered()) {
       if (pending.isEmpty) continue;
-      if (pending.mayBeDone) return;
+      if (pending.mayBeDone) return true;
       const { call, body } = pending;
       if (call?.mayOutliveSession?.() !== true) continue;
       pending.abandon();
       next.add(body, call);
     }
+    return false;
   }
 
   /** Rejects every waiting call. The commands keep their numbers and are sent as skips. */
