@@ -27,9 +27,9 @@ const counter = defineMachine({
 
 async function started() {
   const [url] = (await Cluster.ready(["a"], { machines: [kv, locks, viewstampJobs, counter] })).urls;
-  const statusOf = async (route: string, header = "", version = "1.0"): Promise<number> => {
+  const statusOf = async (route: string, header = "", version = "1.0", body = ""): Promise<number> => {
     const socket = connect(Number(new URL(url).port), "127.0.0.1").on("error", () => {});
-    socket.write(`${route} HTTP/${version}\r\nHost: localhost\r\n${header}\r\n`);
+    socket.write(`${route} HTTP/${version}\r\nHost: localhost\r\n${header}\r\n${body}`);
     const [answer] = await once(socket, "data");
     socket.destroy();
     return Number(`${answer}`.split(" ")[1]);
@@ -47,6 +47,7 @@ test("a route that stores its body refuses the request and changes nothing, unle
     await api.ok("POST /v1/machines/counter/read"),
   ];
   for (const route of routes) assert.is(await statusOf(route), 400, route);
+  for (const route of routes) assert.is(await statusOf(route, "", "1.1", "{}"), 400, route);
   assert.equal(await stored(), ["day", 0, 0]);
   for (const route of routes) {
     assert.is(await statusOf(route, "Content-Length: 0\r\n"), 200, route);
