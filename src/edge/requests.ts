@@ -46,6 +46,8 @@ const MAX_CHARACTERS = MAX_BATCH_BYTES / 4;
 const CALL_CHARACTERS = 200;
 /** After an address has refused a batch, its calls go singly for this long. */
 const SINGLY_MS = 60_000;
+/** A time in the past, for an address that has once served a lone call but not the batch beside it. */
+const SUSPECTED = -1;
 
 export class Requests {
   readonly #network: Omit<Network, "silenceMs">;
@@ -97,7 +99,8 @@ export class Requests {
     const { url, common } = first;
     const goSingly = (): void => void this.#failed.set(url, this.#network.environment.now() + SINGLY_MS);
     // A proxy may refuse the route in a way that looks like an outage. One call that goes alone tells the two apart.
-    const scouted = this.#failed.has(url) ? this.#sendAlone(first) : undefined;
+    // It leaves after the batch, so that a limit on requests does not admit it in place of the batch.
+    const scouted = this.#failed.has(url) ? Promise.resolve().then(() => this.#sendAlone(first)) : undefined;
     if (scouted) members.shift()?.settle(scouted);
     const waiting = new Set(members);
     const request = new AbortController();
@@ -138,7 +141,10 @@ export class Requests {
     for (const member of waiting) member.settle(rest);
     if (rest.type !== "retry" || request.signal.aborted) return;
     this.#failed.set(url, this.#failed.get(url) ?? 0);
-    if ((await scouted)?.type === "answer") goSingly();
+    if ((await scouted)?.type !== "answer") return;
+    // Once can be chance, as when a load balancer has a dead node.
+    if (this.#failed.get(url)) goSingly();
+    else this.#failed.set(url, SUSPECTED);
   }
 
   /** Calls the function without a receiver, as the global `fetch` of browsers and Workers requires. */

@@ -180,6 +180,24 @@ test("calls go singly where the route is refused", async () => {
   }
 });
 
+test("a limit on requests, or a dead node behind a load balancer, does not pass for a refused route", async () => {
+  const cluster = await Cluster.ready(["a"]);
+  const refusal = async (status: number) => new Response("", { status });
+  let tokens = 0;
+  const limited = (request: Sent, at: number) => {
+    // Each round of retries finds room for one request.
+    if (at > 0 && tokens === 0) setTimeout(() => (tokens = 0));
+    return at > 0 && tokens++ === 0 ? request.pass() : refusal(429);
+  };
+  const unlucky = (request: Sent) => (isBatch(request) && ++batches <= 2 ? refusal(502) : request.pass());
+  let batches = 0;
+  for (const network of [limited, unlucky]) {
+    const client = clientOf(cluster, network, PATIENT);
+    await count(client, 100);
+    assert.ok(client.sent.length <= 5, `${sizes([...client.sent])}`);
+  }
+});
+
 test("a batch that a proxy refuses but delivers late runs no command again", async () => {
   const late: Sent[] = [];
   const network = async (request: Sent) =>
