@@ -64,7 +64,7 @@ test("other bytes are none of them", () => {
     ["a", "b", 1, "2"],
     ["a", "b", 1, 2, 3],
   ];
-  for (const bytes of [new Uint8Array(0), new Uint8Array([0xff, 1]), ...others.map(encodeValue)]) {
+  for (const bytes of [new Uint8Array(0), new Uint8Array([0xff, 1]), ...others.map((other) => encodeValue(other))]) {
     for (const decode of [decodeCall, decodeReply, decodeNotice]) {
       assert.throws(
         () => decode(bytes),

@@ -19,6 +19,11 @@ export interface ModelJob extends JobRef, RunOptions {
   holdsKey?: boolean;
   /** The retry of a lost attempt may have to wait for others, whatever its priority. */
   wasLost?: true;
+  /** Whether its next new step gives its attempts back, because it has lost a worker or met its time limit. */
+  wasCutOff?: boolean;
+  /** How often a step has done so, and how many attempts no longer count. */
+  comebacks?: number;
+  renewed?: number;
   readonly steps: Map<string, unknown>;
   readonly messages: Map<string, unknown>;
   awaits?: string | undefined;

@@ -27,7 +27,10 @@ import type {
   StepValue,
 } from "../../../src/jobs/machine/control-calls.ts";
 import type { JournalInput } from "../../../src/jobs/machine/journal/calls.ts";
+import { TIME_LIMIT_EXCEEDED } from "../../../src/jobs/machine/limits.ts";
 import { decodeCall, decodeReply } from "../../../src/protocol/calls.ts";
+import { decodeUpgrade } from "../../../src/protocol/codec/upgrade-body.ts";
+import { versionOf } from "../../../src/protocol/machine-versions.ts";
 import { sessionIdOf } from "../../../src/protocol/session.ts";
 import type { Rule, Violated, Watcher } from "../../../src/simulator/oracle/rule.ts";
 import { type ModelJob, QueueModel } from "./job-control.ts";
@@ -50,7 +53,7 @@ type Ask = (query: string, input: unknown) => unknown;
 export class JobModel {
   /** Fired slots that gave a job. */
   slots = 0;
-  /** The version of the machine, as the last reply to a worker gave it. */
+  /** The version of the machine, as the last switch or reply to a worker gave it. */
   version = 1;
   readonly #jobs: Map<string, ModelJob> = new Map();
   readonly #queues: Map<string, QueueModel> = new Map();
@@ -94,6 +97,7 @@ export class JobModel {
         const session = sessionIdOf(entry.session);
         for (const queue of this.#queues.values())
           queue.advance(() => (this.#ask("getSchedule", "-") as FoundSchedule).date);
+        if (entry.kind === "upgrade") this.version = versionOf(decodeUpgrade(entry.body).to, JOBS_MACHINE);
         if (entry.kind === "end") this.#lose((live) => live.session === session, entry.body.length === 0);
         if (entry.kind !== "command" || duplicate || reply === undefined) return;
         const { machine, name, input } = decodeCall(entry.body);
@@ -141,6 +145,8 @@ export class JobModel {
     if (!("records" in step)) return this.#queue(step.queue).stepRecorded(job, step, isLive);
     for (const record of step.records) {
       this.#queue(step.queue).journaled(job, record, isLive);
+      if (record.kind === "step" && record.undo === undefined && (record.waitMs ?? record.error) === undefined)
+        renew(job);
       // The workload gives every child an id of its own, and cancels no parent.
       if (record.job === undefined) continue;
       this.#add(record.job, { id: record.job.id!, added: true });
@@ -193,13 +199,14 @@ export class JobModel {
   ): void {
     this.version = version;
     const touched: ModelJob[] = [];
-    for (const { id, token, ok, result, next } of outcomes) {
+    for (const { id, token, ok, result, error, next } of outcomes) {
       if (next?.type === "resume") continue;
       const job = this.job(queue, id) as ModelJob;
       const isLive = job.live?.token === token && job.live.session === session && job.live.worker === worker;
       if (isLive === stale.includes(token))
         this.#violated(27, `the ${isLive ? "live" : "stale"} outcome of ${id} is ${isLive ? "refused" : "accepted"}`);
       if (isLive && next !== undefined && job.state === "running") this.#queue(queue).suspended(job, next);
+      if (isLive && error?.startsWith(TIME_LIMIT_EXCEEDED)) this.#cutOff(job);
       if (isLive) this.#endAttempt(job, ok, result, next);
       touched.push(job);
     }
@@ -222,6 +229,10 @@ export class JobModel {
     if (started.length > 0 && host !== undefined)
       this.#queue(queue).checkPriority(started, this.#ask("list", { queue, state: "waiting" }) as JobPage, level ?? 2);
     for (const job of [...touched, ...started]) this.#compare(job);
+  }
+
+  #cutOff(job: ModelJob): void {
+    if (this.version >= 7 && (job.comebacks ?? 0) < 10) job.wasCutOff = true;
   }
 
   #endAttempt(job: ModelJob, ok: boolean, result: unknown, next: AttemptOutcome["next"]): void {
@@ -250,6 +261,7 @@ export class JobModel {
       if (job.live === undefined || !isLost(job.live)) continue;
       const isHandedBack = isOrderly && this.#newWorkers.has(`${job.live.session}/${job.live.worker}`);
       if (!isOrderly) job.wasLost = true;
+      if (!isHandedBack) this.#cutOff(job);
       this.#endAttempt(job, false, undefined, isHandedBack ? { type: "handBack" } : undefined);
       if (touched === undefined) this.#compare(job);
       else touched.push(job);
@@ -272,6 +284,9 @@ export class JobModel {
         order: job.holdsKey ? job.order : ++this.#order,
         attempt: 0,
         holdsKey: false,
+        wasCutOff: false,
+        comebacks: 0,
+        renewed: 0,
       });
     this.#compare(job);
   }
@@ -344,11 +359,17 @@ export class JobModel {
   }
 }
 
+/** After a new step of a job that was cut off, the running attempt counts as the first. */
+function renew(job: ModelJob): void {
+  if (job.wasCutOff)
+    Object.assign(job, { wasCutOff: false, comebacks: (job.comebacks ?? 0) + 1, renewed: job.attempt - 1 });
+}
+
 function endAttempt(job: ModelJob, ok: boolean, result: unknown, next?: AttemptOutcome["next"]): void {
   job.live = undefined;
   if (job.state === "cancelled") return;
   if (ok) Object.assign(job, { state: "done", result });
   else if (next?.type === "fail") job.state = "failed";
   else if (next !== undefined) Object.assign(job, { state: "pending", attempt: job.attempt - 1 });
-  else job.state = job.attempt < job.attempts ? "pending" : "failed";
+  else job.state = job.attempt - (job.renewed ?? 0) < job.attempts ? "pending" : "failed";
 }
