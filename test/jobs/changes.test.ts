@@ -320,4 +320,44 @@ for (const [what, options] of Object.entries({ steps: {}, "steps with an undo": 
     );
   });
 
+const transfer = ({ bytes }) => void structuredClone(bytes, { transfer: [bytes.buffer] });
+
+for (const [where, rootOf] of Object.entries(ROOTS))
+  for (const [what, [inHandler, inStep]] of Object.entries<Loose>({
+    "a step transfers bytes": [nothing, transfer],
+    "the handler transfers bytes": [transfer, nothing],
+    "a getter throws": [
+      (data) => Object.defineProperty(data, "user", { enumerable: true, get: () => fail(new Error("no")) }),
+      nothing,
+    ],
+    "a proxy is revoked": [(data) => Object.assign(data, Proxy.revocable({}, {})), (data) => data.revoke()],
+  }))
+    check(`a job goes on if ${what} in ${where}`, async ({ app }) => {
+      const handler = async (job) => {
+        const data = await rootOf(job);
+        await job.step("first", nothing);
+        inHandler(data);
+        await job.step("use", () => inStep(data));
+        await job.sleep("rest", MINUTE);
+        return job.step("last", () => data.n);
+      };
+      app.jobs.work("q", handler);
+      await app.jobs.add("q", newData(), { id: "j", attempts: 1 });
+      await app.advance(2 * MINUTE);
+      assert.is((await app.jobs.get("q", "j")).result, 1);
+    });
+
+check("the worker calls no getter of an attached object, and still watches its other fields", async ({ app }) => {
+  let calls = 0;
+  const { error } = await runWith(app, {}, async (job) => {
+    const result = await job.step("load", () => ({}));
+    result.view = Object.defineProperty({ n: 0 }, "calls", { enumerable: true, get: () => ++calls });
+    await job.step("edit", () => void result.view.n++);
+    await job.sleep("rest", MINUTE);
+    return result.view.n;
+  });
+  assert.is(calls, 0);
+  assert.match(error, '"view.n" in the result of "load" changed');
+});
+
 test.run();

@@ -49,6 +49,8 @@ interface Draws {
   turns(): number;
   /** Attaches an object of the handler's own, and changes it through the handler's variable. */
   own(): [attach: () => void, change: (by?: number) => void];
+  /** Attaches what the worker cannot compare, uses it up, and takes it off again. */
+  opaque(): [attach: () => void, use: () => void, detach: () => void];
 }
 
 interface Calls {
@@ -86,6 +88,13 @@ const BY_HANDLER = {
     ({ own }, [attach, change] = own()) =>
     ({ step, pause }) =>
       Promise.all([step("a", () => pause(2)), attach()]).then(() => change()),
+  "by attaching getters and bytes that a step transfers":
+    ({ opaque }, [attach, use, detach] = opaque()) =>
+    async ({ step, pause }) => {
+      attach();
+      await step("a", () => pause(1).then(use));
+      detach();
+    },
 } satisfies Record<string, Block>;
 
 const BY_STEPS = {
@@ -181,6 +190,14 @@ function handlerOf(family: string, seed: number, world: World) {
         apart: (first = pick(COMMUTING)) => [draw([first]), draw(COMMUTING.filter((other) => other !== first))],
         any: () => draw([...COMMUTING, ...ORDERED]),
         turns: () => pick([1, 6, 14]),
+        opaque() {
+          const [bytes, get] = [new Uint8Array(4), pick([Math.random, () => JSON.parse("")])];
+          return [
+            () => void (root.opaque = Object.defineProperty({ bytes }, "getter", { enumerable: true, get })),
+            () => void structuredClone(bytes, { transfer: [bytes.buffer] }),
+            () => void delete root.opaque,
+          ];
+        },
         own() {
           const [own, key] = [{ hits: 0 }, `own${++count}`];
           owned.push(own);

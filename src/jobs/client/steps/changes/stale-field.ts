@@ -3,7 +3,7 @@
  * something reads it.
  * @module
  */
-import { isInspecting } from "./watched-data.ts";
+import { isInspecting, standIns } from "./watched-data.ts";
 
 export interface FieldWatcher {
   read(): void;
@@ -30,6 +30,7 @@ export class StaleField {
       if (!isInspecting) watcher.read();
       return this.#old?.value;
     };
+    standIns.add(this.#get);
     const set = (value: unknown): void => {
       Reflect.defineProperty(target, key, { value, writable: true, enumerable: true, configurable: true });
       watcher.written();

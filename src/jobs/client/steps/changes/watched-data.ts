@@ -3,6 +3,7 @@
  * `structuredClone`, so this keeps the contents of each object, and compares them.
  * @module
  */
+import { unlessThrown } from "../../../../util/unless-thrown.ts";
 import { contentsOf, isContainer, typeOf } from "../../contents.ts";
 
 export type Key = string | number;
@@ -40,7 +41,8 @@ const MAX_HASHED_PARTS = 10_000;
 
 interface Node {
   readonly value: object;
-  readonly type: string;
+  /** That of `typeOf`, `Job`, `Accessors` for an object that may have getters, or `Unreadable`. */
+  type: string;
   /** Whether the handler got the object in its place. Otherwise `parent` and `key` follow its moves. */
   readonly isOriginal: boolean;
   parent: Node | undefined;
@@ -48,11 +50,21 @@ interface Node {
   contents: ArrayLike<unknown>;
 }
 
+/** `#trim` may drop the node's own contents before they are compared. */
+interface Changed {
+  readonly node: Node;
+  readonly old: ArrayLike<unknown>;
+  readonly now: ArrayLike<unknown>;
+}
+
 /** Browsers have no `Buffer`. */
 const runtime = globalThis as { readonly Buffer?: { compare(a: unknown, b: unknown): number } };
 
 /** Set while the worker, and not the handler, reads the data. */
 export let isInspecting = false;
+
+/** The worker's own getters. Each stands for the value of a plain field. */
+export const standIns: WeakSet<object> = new WeakSet();
 
 export function inspecting<Result>(read: () => Result): Result {
   const wasInspecting = isInspecting;
@@ -75,17 +87,17 @@ export class WatchedData {
 
   /** Call once, before any result. */
   addJob(job: { readonly data: unknown }): void {
-    const root = newNode(job, "Job", true, undefined, DATA);
-    // The handler has had the data already, so it may have made cycles.
+    const root = newNode(job, "Job", true, undefined, DATA, read);
+    // The handler has had the data already, so it may have made cycles and getters.
     const seen = new Set<object>();
-    this.#addOriginals(root, this.#data, (value) => seen.size < seen.add(value).size);
+    this.#addOriginals(root, this.#data, (value) => seen.size < seen.add(value).size, read);
   }
 
   /** Call before the handler gets it. */
   addResult(call: string, value: unknown): void {
     if (!isContainer(value)) return;
-    const root = newNode(value, typeOf(value), true, undefined, call);
-    this.#resultsWeight += this.#addOriginals(root, this.#results, () => true);
+    const root = newNode(value, typeOf(value), true, undefined, call, readPlain);
+    this.#resultsWeight += this.#addOriginals(root, this.#results, () => true, readPlain);
     this.#trim();
   }
 
@@ -101,7 +113,7 @@ export class WatchedData {
 
   /** What has changed since the last look. */
   takeChanges(): Change[] {
-    return inspecting(() => this.#update().flatMap(([node, old]) => this.#changesOf(node, old)));
+    return inspecting(() => this.#update().flatMap((changed) => this.#changesOf(changed)));
   }
 
   /** An original object stands for itself, whatever becomes of its contents. */
@@ -116,35 +128,36 @@ export class WatchedData {
       else {
         hash = withText(hash, `${typeOf(value)} ${String(fieldOf(value, null))};`);
         if (!ArrayBuffer.isView(value))
-          for (const part of contentsOf(value)) if (parts++ < MAX_HASHED_PARTS) add(part, depth + 1);
+          for (const part of partsOf(value)) if (parts++ < MAX_HASHED_PARTS) add(part, depth + 1);
       }
     };
-    add(root, 0);
+    unlessThrown(() => add(root, 0));
     return hash >>> 0;
   }
 
   /** Returns the weight that it has added. */
-  #addOriginals(root: Node, list: Node[], isNew: (value: object) => boolean): number {
+  #addOriginals(root: Node, list: Node[], isNew: (value: object) => boolean, fill: typeof read): number {
     let weight = 0;
     for (let next = list.push(root) - 1; next < list.length; next++) {
       const node = list[next]!;
       weight += weightOf(node);
       this.#unindexed.push(node);
-      eachChild(node, (value, key) => isNew(value) && list.push(newNode(value, typeOf(value), true, node, key)));
+      eachChild(node, (value, key) => isNew(value) && list.push(newNode(value, typeOf(value), true, node, key, fill)));
     }
     return weight;
   }
 
-  /** Returns the nodes that have changed, each with its old contents. */
-  #update(): [Node, ArrayLike<unknown>][] {
-    const changed: [Node, ArrayLike<unknown>][] = [];
-    for (const node of this.#data) if (!isUnchanged(node)) changed.push([node, node.contents]);
-    for (const node of this.#results) if (!isUnchanged(node)) changed.push([node, node.contents]);
-    if (changed.length === 0) return changed;
-    for (const [node] of changed) {
-      node.contents = read(node.value, node.type);
+  #update(): Changed[] {
+    const nodes: Node[] = [];
+    for (const node of this.#data) if (!isUnchanged(node)) nodes.push(node);
+    for (const node of this.#results) if (!isUnchanged(node)) nodes.push(node);
+    if (nodes.length === 0) return [];
+    const changed = nodes.map((node) => {
+      const old = node.contents;
+      read(node);
       this.#addAttached(node);
-    }
+      return { node, old, now: node.contents };
+    });
     this.#resultsWeight = this.#results.reduce((sum, node) => sum + weightOf(node), 0);
     this.#trim();
     return changed;
@@ -158,7 +171,7 @@ export class WatchedData {
         const known = this.#indexed().get(value);
         if (known?.isOriginal === false) Object.assign(known, { parent, key });
         if (known !== undefined || found.length > MAX_WATCHED) return;
-        const node = newNode(value, typeOf(value), false, parent, key);
+        const node = newNode(value, typeOf(value), false, parent, key, read);
         this.#indexed().set(value, node);
         this.#results.push(node);
         found.push(node);
@@ -184,7 +197,8 @@ export class WatchedData {
     return this.#index;
   }
 
-  #changesOf(node: Node, old: ArrayLike<unknown>): Change[] {
+  #changesOf({ node, old, now }: Changed): Change[] {
+    if (node.type === "Unreadable") return [];
     const path: Key[] = [];
     let top = node;
     for (; !top.isOriginal; top = top.parent!) {
@@ -192,34 +206,76 @@ export class WatchedData {
       path.unshift(top.key);
     }
     const origin = originOf(top);
-    const fields = differences(node.type, old, read(node.value, node.type));
-    return fields.slice(0, node.type === "Object" ? Infinity : MAX_CHANGES_OF_COLLECTION).map(([field, before]) => {
-      const isDeleted = node.type === "Object" && !Object.hasOwn(node.value, field!);
+    const type = node.type === "Accessors" ? "Object" : node.type;
+    const fields = differences(type, old, now);
+    return fields.slice(0, type === "Object" ? Infinity : MAX_CHANGES_OF_COLLECTION).map(([field, before]) => {
+      const isDeleted = type === "Object" && !Object.hasOwn(node.value, field!);
       return [origin, path, field, this.hashOf(fieldOf(node.value, field)), this.hashOf(before), isDeleted];
     });
   }
 }
 
-/** A field that is missing counts as `undefined`. */
+/** A field that is missing or unreadable counts as `undefined`. */
 export function fieldOf(value: unknown, field: Field): unknown {
-  if (!isContainer(value)) return undefined;
-  const type = typeOf(value);
-  if (type === "Object") return field !== null && Object.hasOwn(value, field) ? value[field as never] : undefined;
-  if (type === "Date") return (value as Date).getTime();
-  if (type === "Uint8Array") return hashOfBytes(value as Uint8Array);
-  if (type === "Array") return (value as unknown[])[(field ?? "length") as number];
-  if (field === null) return (value as Set<unknown>).size;
-  return type === "Map" ? (value as Map<Key, unknown>).get(field) : (value as Set<Key>).has(field) || undefined;
+  return unlessThrown(() => {
+    if (!isContainer(value)) return undefined;
+    const type = typeOf(value);
+    if (type === "Object") return field === null ? undefined : ownField(value, field);
+    if (type === "Date") return (value as Date).getTime();
+    if (type === "Uint8Array") return hashOfBytes(value as Uint8Array);
+    if (type === "Array") return (value as unknown[])[(field ?? "length") as number];
+    if (field === null) return (value as Set<unknown>).size;
+    return type === "Map" ? (value as Map<Key, unknown>).get(field) : (value as Set<Key>).has(field) || undefined;
+  });
 }
 
-function newNode(value: object, type: string, isOriginal: boolean, parent: Node | undefined, key: Key): Node {
-  return { value, type, isOriginal, parent, key, contents: read(value, type) };
+/** The handler's getter stands for itself. It may throw, connect to a database, or give the time. */
+function ownField(object: object, key: Key): unknown {
+  const { get, value } = Object.getOwnPropertyDescriptor(object, key) ?? {};
+  return get === undefined ? value : standIns.has(get) ? get() : get;
 }
 
-function read(value: object, type: string): ArrayLike<unknown> {
-  if (type === "Job") return ["data", (value as { data: unknown }).data];
+/** Like `contentsOf`, but calls no getter of the handler's. */
+function partsOf(value: object): readonly unknown[] {
+  if (typeOf(value) !== "Object") return contentsOf(value);
+  const parts: unknown[] = [];
+  for (const key of Object.keys(value)) parts.push(key, ownField(value, key));
+  return parts;
+}
+
+function newNode(
+  value: object,
+  type: string,
+  isOriginal: boolean,
+  parent: Node | undefined,
+  key: Key,
+  fill: typeof read,
+): Node {
+  const node: Node = { value, type, isOriginal, parent, key, contents: [] };
+  fill(node);
+  return node;
+}
+
+/** For an object that no handler has had yet. */
+function readPlain(node: Node): void {
   // The `slice` of a `Buffer` shares its bytes.
-  return type === "Uint8Array" ? new Uint8Array(value as Uint8Array) : contentsOf(value);
+  node.contents = node.type === "Uint8Array" ? new Uint8Array(node.value as Uint8Array) : contentsOf(node.value);
+}
+
+/** Bytes that went to another thread, or a revoked proxy, are gone and not changed. So they are watched no longer. */
+function read(node: Node): void {
+  const { value, type } = node;
+  try {
+    if (type === "Job") node.contents = ["data", (value as { data: unknown }).data];
+    else if (type !== "Object" && type !== "Accessors") readPlain(node);
+    else {
+      node.contents = partsOf(value);
+      if ((node.contents as unknown[]).some((part) => typeof part === "function")) node.type = "Accessors";
+    }
+  } catch {
+    node.type = "Unreadable";
+    node.contents = [];
+  }
 }
 
 function weightOf({ type, contents }: Node): number {
@@ -234,7 +290,7 @@ function eachChild({ type, contents }: Node, visit: (child: object, key: Key) =>
   const stride = type === "Array" ? 1 : 2;
   for (let index = stride - 1; index < contents.length; index += stride) {
     const [child, key] = [contents[index], stride === 1 ? index : contents[index - 1]];
-    if (isContainer(child) && isKey(key)) visit(child, key);
+    if (typeof child === "object" && isKey(key) && unlessThrown(() => isContainer(child))) visit(child!, key);
   }
 }
 
@@ -244,16 +300,26 @@ function originOf(node: Node): Key[] {
 
 /** This runs for each watched object at each step, so the common types allocate nothing. */
 function isUnchanged({ value, type, contents }: Node): boolean {
-  if (type === "Object") {
-    let index = 0;
-    for (const key in value)
-      if (key !== contents[index++] || !Object.is(value[key as never], contents[index++])) return false;
-    return index === contents.length;
+  try {
+    if (type === "Object") {
+      let index = 0;
+      for (const key in value)
+        if (key !== contents[index++] || !Object.is(value[key as never], contents[index++])) return false;
+      return index === contents.length;
+    }
+    if (type === "Array") return areSame(value as unknown[], contents);
+    if (type === "Job") return Object.is((value as { data: unknown }).data, contents[1]);
+    if (type !== "Uint8Array") return type === "Unreadable" || areSame(partsOf(value), contents);
+    if (runtime.Buffer !== undefined) return runtime.Buffer.compare(value, contents) === 0;
+    return areSame(value as Uint8Array, contents);
+  } catch {
+    return false;
   }
-  if (type === "Uint8Array" && runtime.Buffer !== undefined) return runtime.Buffer.compare(value, contents) === 0;
-  const now = type === "Array" || type === "Uint8Array" ? (value as unknown[]) : read(value, type);
-  if (now.length !== contents.length) return false;
-  for (let index = 0; index < now.length; index++) if (!Object.is(now[index], contents[index])) return false;
+}
+
+function areSame(now: ArrayLike<unknown>, old: ArrayLike<unknown>): boolean {
+  if (now.length !== old.length) return false;
+  for (let index = 0; index < now.length; index++) if (!Object.is(now[index], old[index])) return false;
   return true;
 }
 
