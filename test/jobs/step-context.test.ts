@@ -57,6 +57,45 @@ for (const [listed, errors, expected] of [
     }
   });
 
+class Detailed extends Error {
+  readonly #detail = "detail";
+  toJSON() {
+    return this.#detail;
+  }
+  override toString() {
+    return this.#detail;
+  }
+  [inspect.custom]() {
+    return this.#detail;
+  }
+}
+class Brief extends Error {
+  toJSON() {
+    return this.message;
+  }
+}
+
+for (const [what, [thrown, errors, look, expected]] of Object.entries<Loose>({
+  "can be logged although its methods need private fields": [
+    new Detailed("no"),
+    [Detailed],
+    (copy) => [JSON.parse(JSON.stringify(copy)).name, `${copy}`, inspect(copy).includes(": no")],
+    ["Error", "Error: no", true],
+  ],
+  "keeps a toJSON that works": [new Brief("no"), [Brief], JSON.stringify, '"no"'],
+  "stays a PermanentError if errors lists Error": [
+    new PermanentError("no"),
+    [Error],
+    (copy) => copy instanceof PermanentError,
+    true,
+  ],
+}))
+  check(`the copy of an error ${what}`, async ({ app }) => {
+    app.jobs.work("q", (job) => job.step("get", () => fail(thrown)).catch(look), { errors });
+    await app.jobs.add("q", 0, { id: "j", attempts: 1 });
+    assert.equal(await app.jobs.result("q", "j"), expected);
+  });
+
 check("work refuses errors that are no classes, or that share a name", async ({ app }) => {
   for (const errors of [NotFound, ["NotFound"], [() => {}], [NotFound, class NotFound {}]])
     assert.throws(
@@ -89,5 +128,27 @@ for (const [when, [ms, isLocked, expected]] of Object.entries({
     await app.jobs.result("q", "j");
     assert.equal([ran, errors], [["a", "b"], []]);
   });
+
+check("a handler that commits while its job is handed back ends, and frees its key", async ({ app }) => {
+  const answer = gate();
+  const handler = async (job) => {
+    await job.step("a", () => answer.then(nothing));
+    await Promise.all([job.step("b", nothing), job.commit()]).catch(nothing);
+  };
+  let ended = 0;
+  const counted = (job) => handler({ ...job, commit: () => job.commit().finally(() => ended++) });
+  const worker = app.jobs.work("q", counted);
+  for (const id of ["j", "k"]) await app.jobs.add("q", 0, { id, key: "key" });
+  await app.advance(1);
+  const closed = worker.close({ graceMs: 8000 });
+  await app.advance(5000);
+  answer.open();
+  await app.advance(1);
+  assert.is(ended, 1);
+  await closed;
+  app.jobs.work("q", handler);
+  await app.advance(1);
+  assert.is((await app.jobs.get("q", "k")).state, "done");
+});
 
 test.run();
