@@ -16,8 +16,12 @@ const KINDS: Readonly<Record<string, Kind>> = {
 };
 
 /** Unlike `instanceof`, this also recognises values from another realm. */
-export const typeOf = (value: object): string =>
-  Object.getPrototypeOf(value) === Object.prototype ? "Object" : Object.prototype.toString.call(value).slice(8, -1);
+export function typeOf(value: object): string {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  // A literal is compared by its address, and a slice by its characters.
+  if (prototype === Object.prototype) return "Object";
+  return Array.isArray(value) ? "Array" : Object.prototype.toString.call(value).slice(8, -1);
+}
 
 export function isContainer(value: unknown): value is object {
   if (typeof value !== "object" || value === null) return false;

@@ -304,11 +304,11 @@ function isUnchanged({ value, type, contents }: Node): boolean {
     if (type === "Object") {
       let index = 0;
       for (const key in value)
-        if (key !== contents[index++] || !Object.is(value[key as never], contents[index++])) return false;
+        if (key !== contents[index++] || !isSame(value[key as never], contents[index++])) return false;
       return index === contents.length;
     }
     if (type === "Array") return areSame(value as unknown[], contents);
-    if (type === "Job") return Object.is((value as { data: unknown }).data, contents[1]);
+    if (type === "Job") return isSame((value as { data: unknown }).data, contents[1]);
     if (type !== "Uint8Array") return type === "Unreadable" || areSame(partsOf(value), contents);
     if (runtime.Buffer !== undefined) return runtime.Buffer.compare(value, contents) === 0;
     return areSame(value as Uint8Array, contents);
@@ -317,9 +317,12 @@ function isUnchanged({ value, type, contents }: Node): boolean {
   }
 }
 
+/** `Object.is` costs a call. It would also tell 0 from -0, which have the same hash. */
+const isSame = (a: unknown, b: unknown): boolean => a === b || Object.is(a, b);
+
 function areSame(now: ArrayLike<unknown>, old: ArrayLike<unknown>): boolean {
   if (now.length !== old.length) return false;
-  for (let index = 0; index < now.length; index++) if (!Object.is(now[index], old[index])) return false;
+  for (let index = 0; index < now.length; index++) if (!isSame(now[index], old[index])) return false;
   return true;
 }
 
