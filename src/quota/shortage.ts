@@ -33,7 +33,9 @@ export function newRunningLimit(usage: Usage): number | undefined {
   const { running, unfinishedJobs = 0 } = usage.counted.work ?? {};
   if (running === undefined) return undefined;
   const free = freeForWrites(usage) + running.bytes;
-  const limit = Math.floor(Math.max(free * RUNNING.share, usage.quota * RESERVES.work));
+  const reserve = usage.quota * RESERVES.work;
+  // A full state has nothing to keep for writes, and only finishing jobs can free quota.
+  const limit = Math.floor(free > reserve * SHORTAGE.slack ? free * RUNNING.share : reserve);
   if (running.maxBytes === undefined) return unfinishedJobs * RUNNING.maxJobBytes > limit ? limit : undefined;
   return Math.abs(limit - running.maxBytes) > limit * RUNNING.slack ? limit : undefined;
 }

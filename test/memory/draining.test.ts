@@ -145,6 +145,15 @@ for (const [what, queues, count, { id }] of [
     assert.equal([...new Set(codes)], ["stored"]);
   });
 
+test("running jobs leave free quota for writes, also if less than a reserve is free", async () => {
+  const { jobs, store, ended } = await start();
+  await jobs.addMany("q", Array(200).fill({ data: 0, attempts: 1 }));
+  for (let n = 0; (await codeOf(store.put({ key: `${n}`, value: TEXT }))) === undefined; n++);
+  for (const key of "012") await store.delete({ key });
+  jobs.work("q", () => store.put({ key: "k", value: "v" }), { concurrency: 200, onError() {} });
+  assert.is((await ended(200)).failed, 0);
+});
+
 test("the rows of a groupRate keep out new jobs, and leave keys their share", async () => {
   const { jobs, store } = await start(QUOTA / 4);
   await jobs.configure("q", { groupRate: { limit: 5, perMs: 86_400_000 } });
