@@ -20,6 +20,18 @@ test("a child has its parent's group, unless it names another or null", async ()
   assert.equal(await app.jobs.result("q", id), ["acme", "acme", "other", "none"]);
 });
 
+test("a filter may be a getter of a class", async () => {
+  await using app = await openTest();
+  class Tenant {
+    get group() {
+      return "acme";
+    }
+  }
+  for (const group of ["acme", "other"]) await app.jobs.add("q", 0, { group });
+  assert.is((await app.jobs.list("q", new Tenant())).jobs.length, 1);
+  assert.is(await app.jobs.cancelAll("q", "waiting", new Tenant()), 1);
+});
+
 test("version 6 takes a child without a group, and gives none to any", () => {
   const replica = new Replica(jobsVersion(6));
   replica.add("parent", { group: "acme" });

@@ -50,14 +50,16 @@ export function runMethod(
   senderOf: (options: object) => Send,
 ): Promise<never> {
   const { args = [], options = [] } = JOB_CALLS[name];
-  const rest: Fields = { ...(given[args.length] as object) };
+  // A copy would lack a group that is a getter of a class.
+  const all: Fields = given[args.length] ?? {};
+  const rest: Fields = { ...all };
   const fields: Fields = Object.fromEntries(args.map((field, index) => [field, given[index]]));
   for (const field of options) {
-    if (!(field in rest)) continue;
+    if (!(field in all)) continue;
     // A tenant that was not found must not stand for the whole queue.
-    if (rest[field] === undefined && name !== "add" && FILTER_FIELDS.includes(field))
+    if (all[field] === undefined && name !== "add" && FILTER_FIELDS.includes(field))
       throw invalidOption(field, `${field} is undefined; leave it out to select the whole queue`);
-    fields[field] = rest[field];
+    fields[field] = all[field];
     delete rest[field];
   }
   const send = senderOf(rest);
