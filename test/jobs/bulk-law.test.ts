@@ -94,6 +94,29 @@ test("cancelAll finds a delayed job that was brought forward behind its cursor",
   assert.is((await changeSelected(send, "cancelAll", { queue: "q", state: "delayed" })).changed, 1025);
 });
 
+for (const filter of [{}, { group: "acme" }])
+  for (const limit of [1, 1024])
+    test(`cancelAll lets no parent escape by its child's cancel: ${JSON.stringify(filter)}, ${limit} a batch`, async () => {
+      const replica = new Replica();
+      addMany(replica, 3, () => ({ group: "acme" }));
+      for (const record of [{ job: { queue: "q" } }, { job: { queue: "q" } }, { kind: "sleep", waitMs: 5000 }])
+        for (const { id, token } of replica.work("1.1", 3, [], WORKER).jobs) {
+          replica.run("journal", {
+            queue: "q",
+            id,
+            token,
+            from: 0,
+            records: [{ kind: "child", name: "a", ...record }],
+          });
+          const next = { type: "suspend", seen: 1, isUnsure: false };
+          replica.work("1.1", 0, [{ id, token, ok: false, next }], WORKER);
+        }
+      assert.is(replica.ask("counts", "q").delayed, 9);
+      const send = async (name: string, input: Loose) => callOn(replica, name, { ...input, limit });
+      const { changed } = await changeSelected(send, "cancelAll", { queue: "q", state: "delayed", ...filter });
+      assert.equal([changed, replica.ask("counts", "q").cancelled], [9, 9]);
+    });
+
 test("prune keeps the jobs that end while it runs", async () => {
   const replica = new Replica();
   const cancelSome = (count: number) => {

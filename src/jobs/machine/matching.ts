@@ -6,6 +6,7 @@
 import type { JobFilter, JobState } from "./calls.ts";
 import type { MatchingInput, MatchingReply, PruneBatchInput } from "./control-calls.ts";
 import type { Execution } from "./execution.ts";
+import { lineageOf } from "./journal/descendants.ts";
 import { freeKeptIds } from "./kept-ids.ts";
 import { bulkRetryTest, cancel, deleteFinished, retry } from "./lifecycle.ts";
 import { MAX_BATCH, MAX_MATCHED_JOBS, MAX_SEARCHED_JOBS } from "./limits.ts";
@@ -45,7 +46,8 @@ export function cancelMatching(execution: Execution, input: MatchingInput): Matc
   const { tables, date, rules } = execution;
   const wasOpen = tables.openCancels.has(input.queue);
   if (rules.notesEntries && tables.queues.has(input.queue)) tables.openCancels.set(input.queue, date + OPEN_CANCEL_MS);
-  const reply = changeMatching(execution, input, (job) => !isUndoing(job) && cancel(execution, job));
+  const change = (job: Job): boolean => !isUndoing(job) && cancel(execution, job);
+  const reply = changeMatching(execution, input, change, rules.notesEntries ? "parentsFirst" : "asFound");
   if (!wasOpen && reply.next === undefined) tables.openCancels.delete(input.queue);
   return reply;
 }
@@ -66,7 +68,12 @@ export function pruneBatch(execution: Execution, input: PruneBatchInput): Matchi
  * A cursor is `AT:ORDER:NEWEST`: the position of the next job, and the last order at the first call. Jobs that have
  * entered the state since are left alone, so the calls end even if jobs enter it as fast as they leave it.
  */
-function changeMatching(execution: Execution, input: MatchingInput, change: (job: Job) => boolean): MatchingReply {
+function changeMatching(
+  execution: Execution,
+  input: MatchingInput,
+  change: (job: Job) => boolean,
+  sequence: "asFound" | "parentsFirst" = "asFound",
+): MatchingReply {
   const { tables } = execution;
   const [at = 0, order = 0, newest = tables.lastOrder] = input.after?.split(":").map(Number) ?? [];
   const [jobs, rest] = findMatching(execution, input, { at, order }, newest);
@@ -77,10 +84,30 @@ function changeMatching(execution: Execution, input: MatchingInput, change: (job
     // The change of an earlier job may have reached this one.
     const job = tables.job(found.queue, found.id);
     if (job?.state !== input.state) continue;
+    if (sequence === "parentsFirst")
+      changed += matchingAncestors(execution, job, input, newest).filter((ancestor) => change(ancestor)).length;
     if (change(job)) changed++;
     else skipped++;
   }
   return { changed, skipped, next: cursorOf(rest) };
+}
+
+/** The outermost first. A child's cancel wakes its parent, which would leave the state and so escape the call. */
+function matchingAncestors(
+  execution: Execution,
+  job: Job,
+  { queue, state, group, key }: MatchingInput,
+  newest: number,
+): Job[] {
+  const isMatch = (other: Job): boolean =>
+    other.queue === queue &&
+    other.state === state &&
+    (group === undefined || other.extras.group === group) &&
+    (key === undefined || other.key === key) &&
+    Math.max(other.order, other.extras.enteredAt ?? 0) <= newest;
+  const ancestors = lineageOf(execution.tables, job).slice(1);
+  execution.budget -= ancestors.length;
+  return ancestors.filter(isMatch).reverse();
 }
 
 function findMatching(
