@@ -158,6 +158,14 @@ test("a listing whose JSON can never fit is refused with the remedy, on both rou
   assert.is((await api.ok("GET /v1/kv?limit=1")).entries.length, 1);
 });
 
+test("of concurrent listings that fit only singly, one succeeds", async () => {
+  const api = await nodeWithHeap(16);
+  await filled(api, 50, () => "x".repeat(30_000));
+  const outcomes = await Promise.all(Array.from({ length: 4 }, () => api.outcome("HEAD /v1/kv")));
+  assert.ok(outcomes.includes("200"), `${outcomes}`);
+  assert.is(await api.outcome("HEAD /v1/kv"), "200");
+});
+
 test("a large listing keeps its memory until its caller has read it, cancelled it or left", async () => {
   const api = await nodeWithHeap(16);
   const entries = await filled(api, 50, (at) => `"€${at}`.padEnd(30_000, "x"));

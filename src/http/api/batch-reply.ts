@@ -44,10 +44,9 @@ export class BatchReply {
   }
 
   add(index: number, reply: HttpReply, hasSentCommand: boolean): void {
-    const { body } = reply;
-    // Only a long listing is a stream.
-    if (body instanceof ReadableStream) void body.cancel();
-    else if (body !== null && this.#reserve(body.length, hasSentCommand)) return this.#append(index, reply);
+    // No call of a batch answers with a stream.
+    const body = reply.body as string | Uint8Array | null;
+    if (body !== null && this.#reserve(body.length, hasSentCommand)) return this.#append(index, reply);
     if (!hasSentCommand) return this.#ended(`{"index":${index},"deferred":true}\n`);
     const text = "this node has no memory for the reply: send the call again with its Idempotency-Key";
     this.#append(index, errorReply(new ViewstampError("Overloaded", text, { outcomeUnknown: true })));

@@ -14,6 +14,7 @@ export const BODY_COPIES: number = 4;
 export class RequestMemory {
   readonly maxBytes: number;
   #bytes = 0;
+  #lastTurn: Promise<unknown> = Promise.resolve();
 
   constructor(heapBytes: number) {
     this.maxBytes = Math.floor(heapBytes * HEAP_SHARES.bursts.httpRequests);
@@ -27,6 +28,14 @@ export class RequestMemory {
         `the HTTP requests on this node have reached their limit of ${this.maxBytes} bytes: ask another node, or raise its heap limit`,
       );
     this.#bytes += bytes;
+  }
+
+  /** Runs one at a time the requests that need so much that they would keep evicting each other. */
+  inTurn<Result>(run: () => Promise<Result>): Promise<Result> {
+    const result = this.#lastTurn.then(run);
+    const forget = (): void => {};
+    this.#lastTurn = result.then(forget, forget);
+    return result;
   }
 
   release(bytes: number): void {
