@@ -80,7 +80,8 @@ export async function sharedHandle(setup: HandleSetup): Promise<Handle | undefin
   };
   const handle = await connectHandle(setup, cluster, client, {
     clusterId: cluster && address.clusterId,
-    stop: async (graceMs, isSignalled) => release(await sharing.leave(), settings, client, { graceMs, isSignalled }),
+    stop: async (graceMs, isSignalled) =>
+      release(await sharing.leave(), settings, client, { graceMs, isSignalled, isShared: true }),
   });
   return Object.defineProperties(handle, {
     role: { get: () => (sharing.node === undefined ? "client" : "node") },

@@ -19,17 +19,22 @@ export interface Stop {
   readonly graceMs: number;
   /** Whether a signal has caused the stop, so that the other instances may be getting theirs. */
   readonly isSignalled?: boolean | undefined;
+  /** Whether other processes may use the node through its directory. */
+  readonly isShared?: boolean | undefined;
 }
 
 export async function waitForDrainingInstances(
   node: Pick<RunningNode, "url" | "status">,
   connect: () => App,
-  { graceMs, isSignalled }: Stop,
+  { graceMs, isSignalled = false, isShared = false }: Stop,
   suspectMs: number,
   clock: typeof systemClock = systemClock,
 ): Promise<void> {
-  if (node.url === undefined || graceMs < 1) return;
+  if (graceMs < 1) return;
   const began = clock.now();
+  // They could take the node over, but that may take longer than their `close` waits for a reply.
+  const hasSiblings = isSignalled && isShared && (await hasClients(node));
+  if (node.url === undefined && !hasSiblings) return;
   const leftMs = (): number => began + graceMs - clock.now();
   const app = connect();
   /** The end of the log after `SKEW_MS`. A query overtakes requests for the lock that still wait for a slow disk. */
@@ -42,7 +47,7 @@ export async function waitForDrainingInstances(
       const { sessions, viewstamp, applied, acceptors } = await node.status();
       // An instance that drains has a session, but a backup may not have executed its opening yet. An instance that has
       // only read so far opens its session when it gets its signal.
-      const mayOpenSessions = isSignalled === true && acceptors.length > 1 && !haveAllAsked;
+      const mayOpenSessions = (hasSiblings || (isSignalled && acceptors.length > 1)) && !haveAllAsked;
       if (sessions === 0 && applied === viewstamp.seqno && !mayOpenSessions) return;
       if (haveAllAsked) lastRequest = Math.min(lastRequest, viewstamp.seqno);
       const timeoutMs = Math.max(1, Math.min(leftMs(), SILENT_TIMEOUTS * suspectMs));
@@ -65,4 +70,9 @@ export async function waitForDrainingInstances(
   } finally {
     await app.close({ graceMs: 0 });
   }
+}
+
+async function hasClients(node: Pick<RunningNode, "status">): Promise<boolean> {
+  const status = await node.status().catch(() => undefined);
+  return status?.gauges?.some(({ name, value }) => name === "clients" && value > 0) === true;
 }

@@ -111,6 +111,15 @@ for (const name of Object.keys(CLIENTS)) {
       assert.match(warnings[0], "close has given up 3 writes");
     });
 
+  test(`${name}: writes are sent if a node answers while close dials to end the session`, async () => {
+    const restart = (stage) => {
+      stage.kill("a");
+      void stage.sleep(200).then(() => stage.restart("a"));
+    };
+    assert.equal((await closed(name, 3, restart)).ends, ["resolved"]);
+    assert.equal(warnings, []);
+  });
+
   test(`${name}: a loop of writes does not prolong close`, async () => {
     const stage = startStage();
     const { write, close } = CLIENTS[name](stage);

@@ -186,4 +186,24 @@ test("a stopping node stays for an instance whose session and request for the lo
   assert.ok(polls >= 18, `it left after ${polls} polls`);
 });
 
+test("after a signal, the owner of a shared directory stays for its other processes, if it has any", async () => {
+  const { node, locks } = await opened({ data: newDirectory(), shared: true, cache: false });
+  const pollsOf = async (stop: object, own = node): Promise<number> => {
+    let polls = 0;
+    const lock = await locks.acquire(DRAINING_LOCK, { mode: "shared" });
+    const query = async (options) => {
+      if (++polls === 15) await lock.release();
+      return locks.query(options);
+    };
+    const connect = () => ({ locks: { query }, close: async () => {} });
+    await waitForDrainingInstances(own, connect, { graceMs: 30_000, isShared: true, ...stop }, 10_000);
+    await lock.release();
+    return polls;
+  };
+  assert.ok((await pollsOf({ isSignalled: true })) >= 15);
+  assert.is(await pollsOf({ isSignalled: false }), 0);
+  const alone = async () => ({ ...(await node.status()), gauges: [{ name: "clients", value: 0 }] });
+  assert.is(await pollsOf({ isSignalled: true }, { ...node, status: alone }), 0);
+});
+
 test.run();
