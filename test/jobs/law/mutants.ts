@@ -145,7 +145,7 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
     ["a lost reply is not named", TRIES, "originalOf(result.error) instanceof PermanentError", "true"],
     ["retryAll repeats a step in doubt", UNDOING, "undos!.started > undos!.stuck", "false"],
     ["a step that was declined is named", TRIES, "ownsStart &&", "false &&"],
-    ["a later try's failure hides one that was cut short", TRIES, "this.#run(one, false)", "this.#run(one, true)"],
+    ["a later try's failure hides one that was cut short", TRIES, "this.#start(one, false)", "this.#start(one, true)"],
     ["an undo has one try", UNDOING, "count + 1 < attempts", "false"],
     ["a failed undo is not reported", UNDOING, "{ unreported }", "{}"],
     ["a parent does not wait for its children", UNDOS, "undos.children += change", "undefined"],
