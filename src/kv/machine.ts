@@ -127,15 +127,10 @@ const kvVersion2 = defineMachine({
     getMany: query(keysSchema, (state, names, { now }) => getMany(storeOf(state), names, now), {
       names: (names) => names,
     }),
-    list: query(
-      listSchema,
-      (state, { prefix, after, limit }, { now, readable, maxReplyBytes }) => {
-        const store = storeOf(state);
-        const range = readableEntries(state, prefix, after, readable);
-        return pageOf(range, limit, (name) => store.isExpired(name, now), sizeToFill(maxReplyBytes));
-      },
-      { names: () => [] },
-    ),
+    list: revised([
+      { handler: listQuery(), isInherited: true },
+      { since: "fullPages", handler: listQuery(sizeToFill), isInherited: false },
+    ]),
     // A watcher sees an expiry as a delete. So `scan` must show an expired key until that delete has happened.
     scan: query(scanSchema, (state, wanted, ctx) => scan(storeOf(state), wanted, ctx), {
       names: ({ prefix }) => [{ prefix }],
@@ -223,6 +218,18 @@ function deletePrefixCommand(schema: v.GenericSchema<string>): KvCommands["delet
     schema,
     (state: KvState, prefix, ctx) => deleteUnder(state, prefix, (name) => storeOf(state).remove(name, ctx)),
     { names: (prefix) => [{ prefix }], grows: false },
+  );
+}
+
+function listQuery(sizeOf?: typeof sizeToFill): KvQueries["list"] {
+  return query(
+    listSchema,
+    (state: KvState, { prefix, after, limit }, { now, readable, maxReplyBytes }) => {
+      const store = storeOf(state);
+      const range = readableEntries(state, prefix, after, readable);
+      return pageOf(range, limit, (name) => store.isExpired(name, now), sizeOf?.(maxReplyBytes));
+    },
+    { names: () => [] },
   );
 }
 

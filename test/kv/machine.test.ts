@@ -2,6 +2,7 @@
 import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { withSystem } from "../../src/gateway/system.ts";
 import {
   type KvEntry,
   type KvPage,
@@ -15,12 +16,13 @@ import { checkInput } from "../../src/machine/input.ts";
 import type { Parts } from "../../src/machine/parts.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
+import { SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
 import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
 import { drain, Host, sameBytes } from "../machine/support.ts";
 
 class Store extends Host {
-  constructor() {
-    super(kv);
+  constructor(machines = [kv], hooks = {}) {
+    super(machines, hooks);
   }
 
   put(key: string, value: string | Uint8Array): number {
@@ -56,6 +58,15 @@ class Store extends Host {
     }
     return pages;
   }
+}
+
+function atLevel7(hooks = {}): Store {
+  const store = new Store(withSystem([kv]), hooks);
+  store.machine.begin([
+    { name: "kv", version: kv.version },
+    { name: SYSTEM_MACHINE, version: 7 },
+  ]);
+  return store;
 }
 
 test("what was put can be got, changed and deleted", () => {
@@ -143,7 +154,7 @@ test("pages follow each other without gap or repetition, and the last says so", 
 });
 
 test("a page is bounded in bytes too, and holds one entry at least", () => {
-  const store = new Store();
+  const store = atLevel7();
   for (let index = 0; index < 5; index++) store.put(`large/${index}`, new Uint8Array(MAX_VALUE_BYTES).fill(index));
   for (let index = 0; index < 500; index++) store.put(`medium/${index}`, "x".repeat(1000));
   assert.equal(
@@ -160,7 +171,7 @@ test("every page fits in a reply, whatever its texts take", () => {
   const length = fc.oneof(fc.nat(40), fc.nat(2000));
   fc.assert(
     fc.property(sizes, unit, unit, length, ([maxReplyBytes, keyUnits], inKey, inValue, valueUnits) => {
-      const host = new Host(kv, { maxReplyBytes });
+      const host = atLevel7({ maxReplyBytes });
       const keys = Array.from({ length: 400 }, (_, at) => `${at}${inKey.repeat(keyUnits)}`).sort();
       for (const key of keys) host.value("kv", "put", { key, value: inValue.repeat(valueUnits) });
       const found: string[] = [];
