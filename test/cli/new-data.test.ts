@@ -54,18 +54,25 @@ async function whileFailing<T>(fails: (from: string, to: string) => boolean, run
 
 /** The sync of the parent directory after so many renames fails. */
 async function whileUnsynced<T>(which: number, run: () => Promise<T>): Promise<T> {
-  const { open: openFile } = fs.promises;
-  let opened = 0;
-  fs.promises.open = async (...args) => {
-    const file = await openFile(...args);
-    if (++opened === which) file.sync = () => Promise.reject(new Error("EIO: i/o error, fsync"));
-    return file;
+  const { fsync } = fs;
+  const { rename } = fs.promises;
+  let renamed = 0;
+  fs.promises.rename = async (from, to) => {
+    await rename(from, to);
+    if (!statSync(to).isDirectory() || ++renamed !== which) return;
+    fs.fsync = (_descriptor, done) => {
+      fs.fsync = fsync;
+      syncBuiltinESMExports();
+      done(new Error("EIO: i/o error, fsync"));
+    };
+    syncBuiltinESMExports();
   };
   syncBuiltinESMExports();
   try {
     return await run();
   } finally {
-    fs.promises.open = openFile;
+    fs.fsync = fsync;
+    fs.promises.rename = rename;
     syncBuiltinESMExports();
   }
 }

@@ -15,11 +15,12 @@ import {
 import { downloadState } from "../../src/client/admin/backup.ts";
 import { systemEnvironment } from "../../src/setup/environment.ts";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
-import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 
 type Nested = { inner?: Nested };
 type State = { tree: Nested; count: number };
+
+const depthOf = ({ inner }: Nested): number => (inner === undefined ? 0 : 1 + depthOf(inner));
 
 const plainTrees = defineMachine({
   name: "trees",
@@ -34,7 +35,10 @@ const plainTrees = defineMachine({
     }),
     count: command(v.string(), (state: State) => ++state.count),
   },
-  queries: { counted: query(v.undefined(), (state: State) => state.count) },
+  queries: {
+    counted: query(v.undefined(), (state: State) => state.count),
+    depth: query(v.undefined(), (state: State) => depthOf(state.tree)),
+  },
 });
 
 /** Only a machine that saves itself can reach such a state. */
@@ -54,12 +58,15 @@ function work(ms: number): void {
 
 const TEXT = "x".repeat(1000);
 
-test("a plain state refuses the command that would make it too deep for a snapshot", async () => {
+test("a plain state of any depth is saved", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: plainTrees, snapshotEveryBytes: 4096 });
   const client = await cluster.connect();
-  assert.match((await rejection(client.grow(200), "MachineFailed")).message, "more than 128 levels");
+  await client.grow(200);
   for (let i = 0; i < 20; i++) await client.count(TEXT);
   assert.is((await cluster.status("a")).trouble, "");
+  await cluster.kill("a");
+  await cluster.restart("a");
+  assert.is(await client.depth(), 200);
 });
 
 test("a state that cannot be encoded stops no replica: the log is kept, status says so, and all of it comes back", async () => {

@@ -41,7 +41,7 @@ const JOB_COMMANDS = {
 };
 const JOB_QUERIES = { get: { queue, id: "j" }, list: { queue }, queue, workers: { queue }, pausedGroups: { queue } };
 
-const rows: readonly Row[] = [
+const singleRows: readonly Row[] = [
   ["getKey", "GET /v1/kv/billing/key", {}, "kv:read:billing/key"],
   ["getKey", "GET /v1/kv/shipping/%2E%2E/billing/key", {}, "kv:read:billing/key"],
   ["putKey", "PUT /v1/kv/billing/key", {}, "kv:write:billing/key"],
@@ -81,6 +81,14 @@ const rows: readonly Row[] = [
   ["callMachine", "POST /v1/machines/locks/cancel", { body: { name: "billing/lock", xid: 1 } }],
 ];
 
+/** Each call that can travel in a batch is also sent in one. */
+const batchRows = singleRows.flatMap(([, route, { body }, lacks]): Row[] => {
+  const path = /^POST \/v1\/(machines\/.*|commit)$/.exec(route)?.[1];
+  const calls = [{ path, body: typeof body === "string" ? body : JSON.stringify(body) }];
+  return path === undefined ? [] : [["batch", "POST /v1/batch", { body: { calls } }, lacks]];
+});
+const rows = [...singleRows, ...batchRows];
+
 const test = suite("access to the HTTP API");
 let url = "";
 let owner: Api;
@@ -112,15 +120,16 @@ test("the table has every operation, and the owner sees its data", async () => {
   assert.match(JSON.stringify(await contents()), /"confidential".*"confidential","200"/);
 });
 
-for (const [, pattern, init, lacks] of rows) {
-  test(`${pattern} reads and changes nothing without the right`, async () => {
+for (const [operation, pattern, init, lacks] of rows) {
+  const title = operation === "batch" ? `a batch with ${init.body.calls[0].path}` : pattern;
+  test(`${title} reads and changes nothing without the right`, async () => {
     const route = pattern.replace("LEASE", lease);
     const before = await contents();
     const forged = await credential("billing", { secret: generateSecret(), rights: ["admin"] });
     for (const presented of [undefined, forged, expired, `node.${Date.now() + 60_000}.${"00".repeat(32)}`])
       assert.is(await new Api(url, presented).outcome(route, init), "401 Unauthorized");
     const { status, text } = await new Api(url, await credential("shipping")).send(route, init);
-    assert.is(status, lacks === undefined ? 200 : 403, text);
+    assert.is(operation === "batch" ? JSON.parse(text).status : status, lacks === undefined ? 200 : 403, text);
     if (lacks === undefined) assert.not.match(text, /billing|confidential/);
     else assert.match(text, lacks);
     assert.equal(await contents(), before);

@@ -197,7 +197,8 @@ export class JobModel {
     { jobs, stale, date, version = 1 }: WorkReply,
     session: string,
   ): void {
-    this.version = version;
+    // The reply to an old worker names no version.
+    this.version = Math.max(this.version, version);
     const touched: ModelJob[] = [];
     for (const { id, token, ok, result, error, next } of outcomes) {
       if (next?.type === "resume") continue;
