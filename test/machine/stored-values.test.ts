@@ -118,6 +118,44 @@ test("bytes and dates that a handler has kept do not lead into the state in a la
   assert.equal(replica.run(({ bytes, at }) => [bytes[0], at.getTime()]).value, [0, 0]);
 });
 
+test("native code finds the bytes of a map as the handler has changed them, and afterwards as they are stored", () => {
+  const STEPS = [
+    (map, key) => map.get(key)?.fill(map.get(key)[0] + 1),
+    (map) => [...map.values()].map((bytes) => bytes[0]++),
+    (map, key) => map.set(key, Uint8Array.of(key)),
+    (map, key) => map.has(0) && map.set(key, map.get(0)).get(0)[0]++,
+    (map, key) => map.delete(key),
+  ];
+  const native = (map) => [...Map.prototype.entries.call(map)].map(([key, bytes]) => [key, bytes[0]]);
+  for (let seed = 1; seed <= 40; seed++) {
+    let drawn = seed;
+    const below = (count) => (drawn = (drawn * 48_271) % 2_147_483_647) % count;
+    let expected = new Map([0, 1, 2].map((key) => [key, Uint8Array.of(0)]));
+    const replica = replicaOf({ init: () => structuredClone(expected) });
+    for (let call = 0; call < 5; call++) {
+      const steps = [0, 1, 2].map(() => [STEPS[below(STEPS.length)], below(4)] as const);
+      const isRefused = below(3) === 0;
+      const seen: unknown[] = [];
+      const work = (map) => {
+        // Two keys may hold the same bytes, and a mirror learns of each by a read.
+        for (const [step, key] of steps) seen.push([step(map, key), [...map], native(map)][2]);
+        return map;
+      };
+      const changed = work(structuredClone(expected));
+      replica.run((map) => void (work(map) && isRefused && map.missing.field));
+      assert.equal(seen.slice(steps.length), seen.slice(0, steps.length), `seed ${seed}`);
+      if (!isRefused) expected = changed;
+      assert.equal(replica.run(native).value, native(expected), `seed ${seed}`);
+    }
+  }
+});
+
+test("the dry run makes the facades in steps, so that the switch to feature level 7 need not", () => {
+  const { machine } = replicaOf({ init: () => Array.from({ length: 5000 }, () => new Set()) }, 6).host;
+  assert.ok(drain(machine.dryRunMigration()).length > 50);
+  assert.equal(machine.plainStateOf("m").root.base.filter((guard) => guard.makeFacade()).length, 0);
+});
+
 test("a refused delete keeps the order of a large map", () => {
   const replica = replicaOf({ init: () => new Map(Array.from({ length: 5000 }, (_, at) => [at, at])) });
   replica.run((map) => map.delete(0).missing.field);

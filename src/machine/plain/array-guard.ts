@@ -36,10 +36,10 @@ export class ArrayGuard extends ProxyGuard<unknown[], Changes> implements Items 
 
   write(key: string | symbol, value: unknown): void {
     const index = indexOf(key);
-    if (key === "length") this.#resize(Number(value));
+    if (key === "length") this.resize(Number(value));
     else if (index === undefined) throw notPlain(`the property ${String(key)} of an array`);
     else {
-      if (index > this.base.length) this.#resize(index);
+      if (index > this.base.length) this.resize(index);
       // Engines differ in whether `sort` stores an item that has not moved.
       if (!(index in this.base && Object.is(this.base[index], unwrap(value)))) this.splice(index, 1, [value]);
     }
@@ -66,7 +66,7 @@ export class ArrayGuard extends ProxyGuard<unknown[], Changes> implements Items 
     return Object.hasOwn(this.base, key) ? fieldOf(this.get(target, key)) : undefined;
   }
 
-  #resize(length: number): void {
+  private resize(length: number): void {
     if (!Number.isInteger(length) || length < 0 || length > MAX_LENGTH) throw new RangeError("Invalid array length");
     const old = this.base.length;
     if (length <= old) return void this.splice(length, old - length, []);
@@ -77,7 +77,7 @@ export class ArrayGuard extends ProxyGuard<unknown[], Changes> implements Items 
     this.base.length = length;
   }
 
-  #toChange(): Changes {
+  private toChange(): Changes {
     const draft = this.openDraft();
     if (draft.changes === undefined) this.run.changing(this);
     return (draft.changes ??= { splices: [], written: [] });
@@ -86,7 +86,7 @@ export class ArrayGuard extends ProxyGuard<unknown[], Changes> implements Items 
   splice(start: number, count: number, items: readonly unknown[]): readonly unknown[] {
     const { base } = this;
     if (items.length === 0 && (count === 0 || start === base.length)) return [];
-    const { splices, written } = this.#toChange();
+    const { splices, written } = this.toChange();
     const { length } = base;
     const received = items.map((item) => stored(unwrap(item)));
     const removed = spliced(base, start, count, received);
@@ -104,7 +104,7 @@ export class ArrayGuard extends ProxyGuard<unknown[], Changes> implements Items 
       const item = unwrap(items[index]);
       if (Object.is(base[index], item)) continue;
       if (written === undefined) {
-        const changes = this.#toChange();
+        const changes = this.toChange();
         changes.splices.push({ start: index, inserted: base.length - index, removed: base.slice(index) });
         written = changes.written;
       }

@@ -8,7 +8,7 @@
  */
 import { isObject } from "./data.ts";
 import { DELETED, type Entries, entriesToChange, MAPS, SETS } from "./entries.ts";
-import { type Collection, newFacade } from "./facade.ts";
+import { type Collection, heldAt, newFacade } from "./facade.ts";
 import { type Change, Guard, stored, unwrap } from "./guard.ts";
 
 /** A deleted entry returns to the end of a mirror. Up to this size, an undo restores the order too. */
@@ -43,10 +43,16 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
     if (this.#facade !== undefined) return this.#facade;
     this.#facade = newFacade(this);
     if (!this.#isMirrored) {
-      const unreadable = new Proxy({}, REFUSING);
-      this.#putInFacade(unreadable, unreadable);
+      // Two facades that held the same object would be equal.
+      const unreadable = new Proxy(REFUSING, REFUSING);
+      this.putInFacade(unreadable, unreadable);
     }
     return this.#facade;
+  }
+
+  /** Returns false if there is one already. */
+  makeFacade(): boolean {
+    return this.#facade === undefined && this.shown !== undefined;
   }
 
   newTwin(): object {
@@ -56,54 +62,63 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
   /** Makes the facade a mirror of the base. */
   mirror(): void {
     this.#isMirrored = true;
-    this.#clearMirror();
-    this.base.forEach((value, key) => void this.#reflect(key, value));
+    this.clearMirror();
+    this.base.forEach((value, key) => void this.reflect(key, value));
   }
 
-  #reflect(key: unknown, value: unknown): void {
-    this.#putInFacade(twinOfKey(key), this.isMap && value instanceof Guard ? value.newTwin() : value);
+  private reflect(key: unknown, value: unknown): void {
+    this.putInFacade(twinOfKey(key), this.isMap && value instanceof Guard ? value.newTwin() : value);
   }
 
-  #putInFacade(key: unknown, value: unknown): void {
+  private putInFacade(key: unknown, value: unknown): void {
     if (this.isMap) Map.prototype.set.call(this.shown, key, value);
     else Set.prototype.add.call(this.shown, key);
   }
 
-  #unreflect(key: unknown): void {
+  private unreflect(key: unknown): void {
     (this.isMap ? Map : Set).prototype.delete.call(this.shown, twinOfKey(key));
   }
 
-  #clearMirror(): void {
+  private clearMirror(): void {
     (this.isMap ? Map : Set).prototype.clear.call(this.shown);
   }
 
   /** Adds an entry of a snapshot. */
   load(key: unknown, value: unknown): void {
     (this.isMap ? MAPS : SETS).set(this.base as never, key, value);
-    this.#reflect(key, value);
+    this.reflect(key, value);
   }
 
-  #toChange(): Entries<Collection> {
+  private toChange(): Entries<Collection> {
     return entriesToChange<Collection>(this, this.isMap ? MAPS : SETS);
   }
 
   set(key: unknown, value: unknown): void {
     const ownKey = stored(unwrap(key));
     const ownValue = stored(unwrap(value));
-    this.#toChange().set(ownKey, ownValue);
-    if (this.#isMirrored) this.#reflect(ownKey, ownValue);
+    this.toChange().set(ownKey, ownValue);
+    if (!this.#isMirrored) return;
+    this.reflect(ownKey, ownValue);
+    if (ownValue instanceof Guard && ownValue.base instanceof Uint8Array) this.showsCopy(ownValue, ownKey);
+  }
+
+  /** The twin of bytes is their base, which lacks the handler's changes until the commit. */
+  override showsCopy(bytes: Guard, key: unknown): void {
+    if (!this.#isMirrored || !this.isMap || heldAt(this, key) !== bytes) return;
+    (this.openDraft().copiedKeys ??= new Set()).add(key);
+    this.putInFacade(twinOfKey(key), bytes.shown);
   }
 
   delete(key: unknown): boolean {
     const ownKey = unwrap(key);
-    const wasPresent = this.#toChange().delete(ownKey);
-    if (wasPresent && this.#isMirrored) this.#unreflect(ownKey);
+    const wasPresent = this.toChange().delete(ownKey);
+    if (wasPresent && this.#isMirrored) this.unreflect(ownKey);
     return wasPresent;
   }
 
   clear(): void {
-    this.#toChange().clear();
-    if (this.#isMirrored) this.#clearMirror();
+    this.toChange().clear();
+    if (this.#isMirrored) this.clearMirror();
   }
 
   toJSON(): unknown {
@@ -117,9 +132,8 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
     const apply = (): void => {
       change.apply();
       // The copy of a new object replaces it as a key, so the appended entries are added again in their order.
-      const appended = [...entries.appendedKeys()];
-      if (appended.some(isObject)) for (const key of appended) this.#unreflect(key);
-      for (const [key, value] of change.writes) if (value !== DELETED) this.#reflect(key, value);
+      if (change.writes.some(([key]) => isObject(key))) for (const key of entries.appendedKeys()) this.unreflect(key);
+      for (const [key, value] of change.writes) if (value !== DELETED) this.reflect(key, value);
     };
     return { digest: change.digest, apply };
   }
@@ -128,7 +142,13 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
     if (!this.#isMirrored) return;
     const entries = this.draft!.changes!;
     if (entries.isCleared || (entries.hasDeletions && this.base.size <= MAX_REORDERED)) return this.mirror();
-    for (const key of entries.appendedKeys()) this.#unreflect(key);
-    for (const key of entries.replacedKeys()) this.#reflect(key, (this.base as Map<unknown, unknown>).get?.(key));
+    for (const key of entries.appendedKeys()) this.unreflect(key);
+    for (const key of entries.replacedKeys()) this.reflect(key, (this.base as Map<unknown, unknown>).get?.(key));
+  }
+
+  override release(): void {
+    const base = this.base as Map<unknown, unknown>;
+    this.draft?.copiedKeys?.forEach((key) => void (base.has(key) && this.reflect(key, base.get(key))));
+    super.release();
   }
 }

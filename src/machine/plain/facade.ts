@@ -47,7 +47,7 @@ function copyOf(facade: object): Collection {
   return own(facade).isMap ? new Map(facade as Map<unknown, unknown>) : new Set(facade as Set<unknown>);
 }
 
-function heldAt({ base, draft }: Contents, key: unknown): unknown {
+export function heldAt({ base, draft }: Contents, key: unknown): unknown {
   return (draft?.changes ?? (base as Map<unknown, unknown>)).get(key);
 }
 
@@ -94,10 +94,10 @@ class Cursor extends BaseIterator {
       key = next?.value;
       if (this.#isMap && this.#part !== "keys") value = heldAt(guard, key);
     }
-    return { done, value: done ? undefined : this.#shown(key, value) };
+    return { done, value: done ? undefined : this.shown(key, value) };
   }
 
-  #shown(key: unknown, value: unknown): unknown {
+  private shown(key: unknown, value: unknown): unknown {
     const guard = this.#guard;
     if (this.#isMap && this.#part === "values") return guard.show(value, key);
     const shownKey = guard.show(key, undefined);

@@ -46,6 +46,8 @@ export class Draft<Changes> {
   changes: Changes | undefined;
   /** The target of a proxy that the handler has frozen or sealed. */
   lockedTarget: object | undefined;
+  /** The keys under which a mirror holds the run's copy of bytes. */
+  copiedKeys: Set<unknown> | undefined;
 }
 
 const NO_RUN = -1;
@@ -159,6 +161,9 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
       place = guard.draft!.place = keyDigest(isObject(guard.key) ? undefined : guard.key, place);
     return place!;
   }
+
+  /** The running handler has taken its copy of the bytes that this object holds under `key`. */
+  showsCopy(_bytes: Guard, _key: unknown): void {}
 
   /** Takes back what a run that is not committed has done outside its draft. */
   undo(): void {}

@@ -36,6 +36,12 @@ export class LeafGuard extends Guard<number | Uint8Array> {
     return typeof this.base === "number" ? this.shown : this.base;
   }
 
+  override read(parent: Guard | undefined, key: unknown): object {
+    const copy = super.read(parent, key);
+    if (typeof this.base !== "number") parent?.showsCopy(this, key);
+    return copy;
+  }
+
   protected override open(): void {
     this.run.watch(this);
     if (typeof this.base !== "number") this.#copy = this.shown;

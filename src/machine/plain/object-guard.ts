@@ -8,11 +8,11 @@ import { type Change, stored, unwrap } from "./guard.ts";
 import { fieldOf, ProxyGuard } from "./proxy-guard.ts";
 
 export class ObjectGuard extends ProxyGuard<Fields, Entries<Fields>> {
-  #hasOwn(key: string | symbol): boolean {
+  private hasOwn(key: string | symbol): boolean {
     return this.draft?.changes?.has(key) ?? Object.hasOwn(this.base, key);
   }
 
-  #inherited(): Fields {
+  private inherited(): Fields {
     return this.getPrototypeOf() === null ? NOTHING : (Object.prototype as Fields);
   }
 
@@ -20,7 +20,7 @@ export class ObjectGuard extends ProxyGuard<Fields, Entries<Fields>> {
     const entries = this.draft?.changes;
     let value: unknown;
     if (entries === undefined) value = this.base[key as string];
-    else value = entries.has(key) ? entries.get(key) : Reflect.get(this.#inherited(), key, this.base);
+    else value = entries.has(key) ? entries.get(key) : Reflect.get(this.inherited(), key, this.base);
     if (typeof value === "object") return this.show(value, key);
     return value === undefined ? this.missing(key) : value;
   }
@@ -37,7 +37,7 @@ export class ObjectGuard extends ProxyGuard<Fields, Entries<Fields>> {
   }
 
   has(_target: object, key: string | symbol): boolean {
-    return this.#hasOwn(key) || key in this.#inherited();
+    return this.hasOwn(key) || key in this.inherited();
   }
 
   ownKeys(): string[] {
@@ -50,7 +50,7 @@ export class ObjectGuard extends ProxyGuard<Fields, Entries<Fields>> {
   }
 
   describe(target: object, key: string | symbol): PropertyDescriptor | undefined {
-    return this.#hasOwn(key) ? fieldOf(this.get(target, key)) : undefined;
+    return this.hasOwn(key) ? fieldOf(this.get(target, key)) : undefined;
   }
 
   shallowCopy(): object {

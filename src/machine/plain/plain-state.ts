@@ -19,6 +19,7 @@ export const GUARD_BYTES: Overhead = { object: 160, largeObject: 700 };
 /** An entry of a mirror, and the twin of an object in it. */
 const MIRRORED_BYTES = 40;
 const TWIN_BYTES = 32;
+const FACADE_WORK = 512;
 
 export class PlainState {
   /** A guard, unless the state is an instance of a class. */
@@ -60,7 +61,10 @@ export class PlainState {
     }
   }
 
-  /** Like `measureValue`, with the guards. */
+  /**
+   * Like `measureValue`, with the guards. It also makes the facades that are still missing. The switch to feature level
+   * 7 needs them all, and would stall the node if it had to make them in its one step.
+   */
   *measure(): Generator<Measured, undefined, undefined> {
     let bytes = 0;
     let work = 0;
@@ -69,6 +73,7 @@ export class PlainState {
       const own = value instanceof Guard ? bytesOf(value) : measureLeaf(value);
       bytes += own;
       work += workOf(value, own);
+      if (value instanceof CollectionGuard && value.makeFacade()) work += FACADE_WORK;
       if (work < STEP_WORK) continue;
       yield { bytes, work };
       bytes = 0;

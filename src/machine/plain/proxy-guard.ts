@@ -31,16 +31,12 @@ function toJSON(this: { [GUARD]: GuardLink }): unknown {
  * cannot be thawed, so the guard gets a new proxy when the run ends.
  */
 export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Base, Changes> {
-  #proxy: object = this.#newProxy();
+  #proxy: object = newProxy(this);
 
   constructor(base: Base) {
     super(base);
     // The engine looks the trap up for each read, and finds an own property sooner than an inherited one.
     this.get = (this as ProxyGuard<Base, Changes>).get;
-  }
-
-  #newProxy(): object {
-    return new Proxy(Array.isArray(this.base) ? new ArrayTarget(this) : new Target(this), this);
   }
 
   get shown(): object {
@@ -75,30 +71,26 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
 
   abstract describe(target: object, key: string | symbol): PropertyDescriptor | undefined;
 
-  #isLocked(target: object): boolean {
-    return this.draft?.lockedTarget === target;
-  }
-
   set(target: object, key: string | symbol, value: unknown): boolean {
-    if (this.#isLocked(target) && !Reflect.set(target, key, value)) return false;
+    if (isLocked(this, target) && !Reflect.set(target, key, value)) return false;
     this.write(key, value);
     return true;
   }
 
   deleteProperty(target: object, key: string | symbol): boolean {
-    return (!this.#isLocked(target) || Reflect.deleteProperty(target, key)) && this.remove(key);
+    return (!isLocked(this, target) || Reflect.deleteProperty(target, key)) && this.remove(key);
   }
 
   getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
-    return this.#isLocked(target) ? Object.getOwnPropertyDescriptor(target, key) : this.describe(target, key);
+    return isLocked(this, target) ? Object.getOwnPropertyDescriptor(target, key) : this.describe(target, key);
   }
 
   defineProperty(target: object, key: string | symbol, field: PropertyDescriptor): boolean {
-    const isLocked = this.#isLocked(target);
+    const hasLock = isLocked(this, target);
     const isRestricted = !("value" in field) || field.writable === false || field.configurable === false;
-    if ("get" in field || "set" in field || field.enumerable === false || (isRestricted && !isLocked))
+    if ("get" in field || "set" in field || field.enumerable === false || (isRestricted && !hasLock))
       throw notPlain("a getter, or a field that is hidden or read-only");
-    if (isLocked && !Reflect.defineProperty(target, key, field)) return false;
+    if (hasLock && !Reflect.defineProperty(target, key, field)) return false;
     if ("value" in field) this.write(key, field.value);
     return true;
   }
@@ -121,9 +113,18 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
   }
 
   override release(): void {
-    if (this.draft?.lockedTarget !== undefined) this.#proxy = this.#newProxy();
+    if (this.draft?.lockedTarget !== undefined) this.#proxy = newProxy(this);
     super.release();
   }
+}
+
+// These are no private methods, since a class that has one makes each of its objects a field larger.
+function newProxy(guard: ProxyGuard<object, unknown>): object {
+  return new Proxy(Array.isArray(guard.base) ? new ArrayTarget(guard) : new Target(guard), guard);
+}
+
+function isLocked({ draft }: Guard, target: object): boolean {
+  return draft?.lockedTarget === target;
 }
 
 export function fieldOf(value: unknown): PropertyDescriptor {

@@ -6,6 +6,7 @@ import type { EntryContext } from "../../protocol/machine.ts";
 import { ORIGIN } from "../../protocol/view.ts";
 import { type HandlerRules, newestRules } from "../handler-rules.ts";
 import type { Parts } from "../parts.ts";
+import { PlainState } from "../plain/plain-state.ts";
 import { type Building, copying, emptyState, migratedState, underRules, watchSnapshot } from "../state.ts";
 import type { MachineInstance } from "./instance.ts";
 import { occasionOf } from "./steps.ts";
@@ -45,7 +46,9 @@ export function* dryRunOfInit(machine: MachineInstance): Generator<number, boole
  * may modify its input. Each step yields the bytes that it processed; `migrate` itself cannot be split.
  */
 export function* dryRunOfMigration(machine: MachineInstance): Generator<number, boolean> {
-  const { parts } = machine;
+  const { parts, state } = machine;
+  // A measurement prepares the state for the switch to feature level 7, which waits for this dry run.
+  if (state instanceof PlainState && !state.isExact) for (const { work } of state.measure()) yield work;
   const newest = machine.chain.at(-1) as Parts;
   if (newest === parts) return true;
   const copy = yield* copyOf(machine, parts, machine.state);
