@@ -43,6 +43,7 @@ const CONTENTS: Record<string, (value: Loose, row: (handle: number) => unknown) 
     pendingByGroup: queue.pendingByGroup ?? new Map(),
     pendingChildrenByGroup: queue.pendingChildrenByGroup ?? new Map(),
     keptIds: queue.keptIds ?? new Map(),
+    $keptKeys: queue.$keptKeys ?? new Map(),
     $held: new Map([...(queue.$held ?? [])].map(([id, handle]) => [id, row(handle)])),
   }),
   ReadyJobs: (ready, row) => {

@@ -33,7 +33,8 @@ function strandingOf(job, queue, state, { Journal, keyOf }): string | undefined 
   if (job.state === "running" && job.holder === undefined) return "runs without an attempt";
   if (job.holder && !state.workers.has(job.holder.worker)) return "is held by a worker that is gone";
   const isFirst = (queue.firstOfKey(keyOf(job)) ?? job).id === job.id;
-  if (isFirst === (job.state === "blocked")) return isFirst ? "is blocked by no job" : "has overtaken one of its key";
+  if (!isFirst && job.state !== "blocked") return "has overtaken one of its key";
+  if (isFirst && job.state === "blocked" && queue.keeperOf?.(keyOf(job)) === undefined) return "is blocked by no job";
   if (job.data === undefined) return "is unfinished and has no data";
   const { undos, undoing } = job.extras;
   const journal = new Journal(state, job);

@@ -125,6 +125,7 @@ export function jobCalls(g: Generator) {
       ...identity(),
       ...seldom({ progress: own.map(({ id, token }) => ({ id, token, value: value() })) }),
       ...seldom({ leave: chance(0.7) }, { running: own.slice(1).map(({ token }) => token) }, { maxBytes: 400 }),
+      ...(g.versions[JOBS] >= 7 && seldom({ leave: true, keeps: own.map(({ token }) => token) }, { keeps: [] })),
     };
     const reply = run("work", input);
     if (reply === undefined) return;
@@ -257,7 +258,7 @@ export function jobCalls(g: Generator) {
     run("schedule", { ...input, replaces: seldom("q") ?? ask("getSchedule", input.name)?.schedule?.queue });
     const edit = () =>
       g.versions[JOBS] >= 7 && { ifFingerprint: seldom("old") ?? ask("getSchedule", input.name)?.fingerprint };
-    if (chance(0.2)) run("schedule", { ...input, replaces: input.queue, ...edit() });
+    if (chance(0.5)) run("schedule", { ...input, replaces: input.queue, ...edit() });
   };
   const get = () => {
     const ref = anyJob();

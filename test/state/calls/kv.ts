@@ -25,7 +25,7 @@ export function kvCalls(g: Generator) {
   const lifetime = () => ({
     ...(chance(0.6) && { ttlMs: chance(0.2) ? null : ttlMs() }),
     ...(chance(0.3) && { keep: maybe(true, true, false) }),
-    ...(chance(0.3) && { neverEarly: maybe(true, true, false) }),
+    ...(chance(0.6) && { neverEarly: maybe(true, true, false) }),
   });
   const neverEarly = () => chance(0.3) && { neverEarly: maybe(true, true, false) };
   const write = (key) =>
