@@ -149,7 +149,7 @@ test("running jobs leave free quota for writes, also if less than a reserve is f
   const { jobs, store, ended } = await start();
   await jobs.addMany("q", Array(200).fill({ data: 0, attempts: 1 }));
   for (let n = 0; (await codeOf(store.put({ key: `${n}`, value: TEXT }))) === undefined; n++);
-  for (const key of "012") await store.delete({ key });
+  for (const key of "012") await store.delete(key);
   jobs.work("q", () => store.put({ key: "k", value: "v" }), { concurrency: 200, onError() {} });
   assert.is((await ended(200)).failed, 0);
 });
