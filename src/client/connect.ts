@@ -13,6 +13,7 @@ import type { SessionId } from "../protocol/session.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { WRITES } from "./accepting.ts";
 import { explained } from "./argument-checks.ts";
+import { asCommand } from "./commands.ts";
 import type { CallOptions, ClientCore, CommandOptions, LiveOptions, QueryOptions, SessionChange } from "./contract.ts";
 import { connectCore } from "./core.ts";
 import { closeAfterWrites } from "./last-writes.ts";
@@ -236,9 +237,10 @@ function callsOf(core: ClientCore, given: Signature): Record<string, unknown> {
   // A command or query overrides a built-in client method of the same name.
   const calls: Record<string, unknown> = { ...machine.client?.methods?.(core as never), [WRITES]: core.writes };
   for (const name of Object.keys(machine.commands)) {
-    calls[name] = checked(machine, "command", name, (input, options) =>
+    const send = checked(machine, "command", name, (input, options) =>
       core.execute(machine.name, name, input, options),
     );
+    calls[name] = asCommand({ core, machine, name }, send);
   }
   for (const name of Object.keys(machine.queries)) {
     const ask = checked(machine, "query", name, (input, options) => core.ask(machine.name, name, input, options));

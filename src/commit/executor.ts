@@ -22,6 +22,7 @@ import type { Applied, EntryContext, Notice, Tick } from "../protocol/machine.ts
 import { FEATURE_LEVELS, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { COMMIT_CALL, type CommitInput, MAX_COMMIT_ITEMS, refusal } from "./calls.ts";
+import { accessOfJobCall, applyJobCall, commandIn, isJobCall } from "./job-call.ts";
 
 /** Schema libraries quote the input, and a refusal must fit in one short message. */
 const MAX_ISSUE_LENGTH = 1000;
@@ -53,7 +54,7 @@ export function isCommit(call: Call | undefined): call is Call & { readonly name
   return call?.machine === SYSTEM_MACHINE && call.name === COMMIT_CALL && COMMIT_VERSIONS.includes(call.version);
 }
 
-/** Stands in front of all machines, and passes on everything but commits. */
+/** Stands in front of all machines, and passes on everything but commits and the calls of jobs. */
 export class CommitExecutor implements Executor {
   readonly #inner: Executor & Participants;
   readonly #featureLevel: () => number;
@@ -64,6 +65,8 @@ export class CommitExecutor implements Executor {
   }
 
   apply(call: Call | undefined, session: SessionId, context: EntryContext): Applied {
+    if (isJobCall(call) && this.#featureLevel() >= call.version)
+      return applyJobCall(this.#inner, call, session, context);
     // Before the upgrade, the reply must be the generic refusal that older releases give.
     if (!isCommit(call) || this.#featureLevel() < call.version) return this.#inner.apply(call, session, context);
     const notices: Notice[] = [];
@@ -119,6 +122,7 @@ export class CommitExecutor implements Executor {
   }
 
   access(kind: CallKind, call: Call | undefined): CallAccess {
+    if (kind === "command" && isJobCall(call)) return accessOfJobCall(this.#inner, call);
     if (kind !== "command" || !isCommit(call)) return this.#inner.access(kind, call);
     const parsed = parseInput(commitSchema, call.input);
     // An invalid commit changes nothing, and its schema is no secret.
@@ -129,6 +133,7 @@ export class CommitExecutor implements Executor {
    * Clients lack the schema, and a replicated reply cannot quote its library. So the primary explains invalid input.
    */
   refusal(call: Call | undefined): string | undefined {
+    if (isJobCall(call)) return this.#inner.refusal(commandIn(call));
     if (!isCommit(call)) return this.#inner.refusal(call);
     const parsed = parseInput(commitSchema, call.input);
     return "issue" in parsed ? issueText(COMMIT_CALL, parsed.issue).slice(0, MAX_ISSUE_LENGTH) : undefined;

@@ -5,6 +5,7 @@
  */
 import * as v from "valibot";
 import { isCommit } from "../commit/executor.ts";
+import { isJobCall } from "../commit/job-call.ts";
 import type { CallKind } from "../machine/access.ts";
 import { type Executor, type QueryRequest, type Running, tryDecodeCall } from "../machine/interceptor.ts";
 import type { CallAccess } from "../protocol/access.ts";
@@ -43,7 +44,7 @@ export class Gateway implements Executor {
 
   /** A node checks its caller's rights itself, and then sends the gateway call as an administrator. */
   access(kind: CallKind, call: Call | undefined): CallAccess {
-    if (call?.machine !== SYSTEM_MACHINE || isCommit(call)) return this.#inner.access(kind, call);
+    if (call?.machine !== SYSTEM_MACHINE || isCommit(call) || isJobCall(call)) return this.#inner.access(kind, call);
     const command = this.#commandIn(call);
     return { needs: ["admin"], ...(command === undefined ? { grows: false } : this.#growthOf(command)) };
   }

@@ -26,6 +26,16 @@ export interface PendingJobs {
   insert(ctx: CommandContext): readonly unknown[];
 }
 
+/** The step of a `job.call`. The methods return the journal's page for the worker. */
+export interface PendingCall {
+  /** Returns a page only if the command must not run. @throws {MachineError} */
+  admit(ctx: CommandContext): unknown;
+  /** Changes nothing. */
+  fits(value: unknown): boolean;
+  /** Cannot fail. */
+  record(result: { readonly value: unknown } | undefined, ctx: CommandContext): unknown;
+}
+
 /** What each machine offers, bound to its state. */
 export interface Operations {
   readonly locks: {
@@ -42,6 +52,8 @@ export interface Operations {
     pending(): PendingJobs;
     /** Changes nothing, and returns the function that finishes the job, which cannot fail. @throws {MachineError} */
     completion(session: SessionId, outcome: unknown): (ctx: CommandContext) => void;
+    /** `undefined` before version 7. */
+    call(session: SessionId, step: unknown): PendingCall | undefined;
     /** The size of a queue's unfinished jobs, which is the same on every replica. */
     backlogBytes(queue: string): number;
     /**

@@ -32,7 +32,7 @@ export class SteppedMachines {
 
   run(machine: string, name: string, input: unknown, session = SESSION) {
     const body = encodeCall(machine, name, input, machine === "~system" ? 3 : 1);
-    const { reply, notices } = this.machine.apply(body, session, this.#next());
+    const { reply, notices } = this.machine.apply(body, session, this.next());
     this.notices = notices.map(({ body }) => decodeNotice(body).value);
     return outcomeOf(reply);
   }
@@ -43,7 +43,7 @@ export class SteppedMachines {
   }
 
   tick(): void {
-    this.machine.tick(this.#next(), { kind: "due" });
+    this.machine.tick(this.next(), { kind: "due" });
   }
 
   commit(input: unknown, session = SESSION) {
@@ -63,7 +63,7 @@ export class SteppedMachines {
     return { queue: "q", id, token: jobs[0].token };
   }
 
-  #next() {
+  next() {
     return { now: this.now, viewstamp: { vid: 1, seqno: ++this.#seqno }, calendarOffset: this.calendarOffset };
   }
 }

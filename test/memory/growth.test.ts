@@ -45,6 +45,7 @@ test("every built-in command has a recipe", () => {
       .command.options.flatMap(({ entries: { type } }) => type.options ?? type.literal)
       .map((type) => `~system.gateway: ${type}`),
     `~system.${COMMIT_CALL}`,
+    "~system.call",
   ];
   const covered = Object.keys(RECIPES).flatMap((title) => [title, title.split(":")[0]]);
   assert.equal(

@@ -320,6 +320,17 @@ export const RECIPES: Record<string, (d: Driver) => unknown> = {
     release: false,
     body: d.encode("~system.commit", RECIPES["~system.commit: jobs"](d)),
   }),
+  "~system.call": (d) => ({
+    step: {
+      queue: d.queue,
+      ...running(d),
+      from: 0,
+      maxBytes: 1000,
+      name: d.text(100),
+      undo: { attempts: 1, backoffMs: 0 },
+    },
+    body: d.encode("kv.delete", "k"),
+  }),
   "~system.commit": (d) => ({ writes: writes(d, attributes), jobs: [{ queue: d.queue }] }),
   "~system.commit: jobs": (d) => ({ jobs: many(900, () => ({ queue: d.queue })) }),
   "~system.commit: new queues": (d) => ({ jobs: many(500, () => ({ queue: d.text(256) })) }),

@@ -1,5 +1,5 @@
 // Bundles the built-in machines of a checkout, with their private fields made readable: `#name` becomes `$name`.
-import { copyFileSync, readdirSync, readFileSync } from "node:fs";
+import { copyFileSync, existsSync, readdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
@@ -51,6 +51,8 @@ export async function buildOf(folder = root, edit = (text: string) => text) {
     ([name, members]) =>
       `export { ${members} } from "./src/jobs/machine/${files.find((file) => basename(file) === name)}";`,
   );
+  if (existsSync(join(folder, "src/commit/job-call.ts")))
+    moved.push(`export { jobCallSchema } from "./src/commit/job-call.ts";`);
   await build({
     ...FOR_NODE,
     stdin: { contents: ENTRY + moved.join("\n"), resolveDir: folder },

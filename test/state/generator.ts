@@ -113,6 +113,7 @@ export class Generator {
   #versionOf(machine: string, name: string, input: unknown): number {
     if (machine !== SYSTEM) return this.versions[machine] ?? 1;
     if (name === "commit") return levelOfCommit(input);
+    if (name === "call") return FEATURE_LEVELS.jobCalls;
     return this.#build.GATEWAY_MACHINE.client.lowestVersion(name, input).version;
   }
 }

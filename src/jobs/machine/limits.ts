@@ -59,6 +59,8 @@ export const MAX_JOURNAL_BYTES: number = 16 * MIB;
 export const MAX_CALLS = 10_000;
 /** A step has one record. A wait, a child and each backoff of a step have two. */
 export const MAX_RECORDS = 30_000;
+/** Of the command of a `job.call`. */
+export const MAX_CALL_REPLY_BYTES: number = 128 * KIB;
 export const MAX_STEP_ATTEMPTS = 1000;
 /** With the default backoff, these tries take about a day. */
 export const DEFAULT_UNDO_ATTEMPTS = 36;

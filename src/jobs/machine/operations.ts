@@ -1,5 +1,5 @@
 /**
- * What commits and `ctx.addJob` do in the jobs machine, from version 2.
+ * What commits, `job.call` and `ctx.addJob` do in the jobs machine, from version 2.
  * @module
  */
 
@@ -9,6 +9,8 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import { Additions } from "./adding.ts";
 import type { AddInput } from "./calls.ts";
 import { execute } from "./entry.ts";
+import { admitCall, fitsCall, recordCall } from "./journal/calling.ts";
+import type { CallStep } from "./journal/calls.ts";
 import { backlogOfMachines, maxBacklogOfTicks } from "./quota/thresholds.ts";
 import { checkResult } from "./refusals.ts";
 import type { JobsRules } from "./rules.ts";
@@ -31,6 +33,14 @@ export function operationsOf(tables: Tables, rules: JobsRules): Operations["view
       const job = heldJob(tables, session, outcome);
       checkResult(outcome.result);
       return (ctx) => execute(tables, ctx, rules, (execution) => completeAttempt(execution, job, outcome));
+    },
+    call(session, step: CallStep) {
+      if (!rules.callsMachines) return undefined;
+      return {
+        admit: (ctx) => execute(tables, ctx, rules, (execution) => admitCall(execution, step, session)),
+        fits: (value) => fitsCall(tables, step, value),
+        record: (result, ctx) => execute(tables, ctx, rules, (execution) => recordCall(execution, step, result)),
+      };
     },
     maxBacklogBytes: () => (rules.heedsShortages ? maxBacklogOfTicks(tables) : undefined),
     backlogBytes: (queue) => backlogOfMachines(tables, queue),

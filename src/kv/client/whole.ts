@@ -3,6 +3,7 @@
  * @module
  */
 import { asOneWrite } from "../../client/accepting.ts";
+import { asCommand, commandOf } from "../../client/commands.ts";
 import type { CallOptions, ClientCore, LiveOptions, QueryOptions } from "../../client/contract.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { KvDeleted } from "../calls.ts";
@@ -46,12 +47,11 @@ export function wholeCalls(
         const left = sharing(options);
         return deleteAll(() => call(prefix, left()));
       });
-  const writing =
-    (call: Calls["compareAndSet"]): Calls["compareAndSet"] =>
-    (input, options) => {
+  const writing = (call: Calls["compareAndSet"]): Calls["compareAndSet"] =>
+    asCommand(commandOf(call), (input: unknown, options?: CallOptions) => {
       const left = sharing(options);
       return sendNeverEarly(input, (sent) => call(sent, left()));
-    };
+    });
   const listed = (input: KvList, options?: QueryOptions): Promise<KvPage> => {
     const left = sharing(options);
     return listAll((page) => list(page, left()), input);

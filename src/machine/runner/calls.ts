@@ -144,7 +144,8 @@ export class Calls {
         );
       const result = run === undefined ? value : run.encodable(value);
       if (!isLogged) return this.#bounded(encodeAnswer(result));
-      const reply = this.#bounded(encodeReply({ type: "ok", value: result }));
+      let reply = this.#bounded(encodeReply({ type: "ok", value: result }));
+      if (context.checkReply !== undefined && run?.isAtomic) reply = context.checkReply(reply);
       if (run !== undefined && isOkReply(reply)) run.commit(context);
       return reply;
     } catch (error) {

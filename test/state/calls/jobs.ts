@@ -286,6 +286,11 @@ export function jobCalls(g: Generator) {
     const after = run(command, input)?.next;
     run(command, { ...input, after: after ?? seldom(`0:0:${g.seqno}`) });
   };
+  const callStep = () => {
+    const one = attempt();
+    const step = { ...attemptRef(one), from: one.seen, maxBytes: pick(100, 99_999), name: name() };
+    return { ...step, ...seldom({ isNested: true, outer: name() }), ...maybe({ undo: undo() }) };
+  };
   const completion = () => ({ ...attemptRef(attempt()), result: value(), buffers: seldom("0") });
 
   const actions: Actions = {
@@ -335,5 +340,5 @@ export function jobCalls(g: Generator) {
     queue: [1, () => ask(pick("counts", "queue"), queue())],
     queues: [1, () => ask(pick("queues", "schedules"), maybe({}, { after: "m" }))],
   };
-  return { actions, queuedJob, completion };
+  return { actions, queuedJob, callStep, completion };
 }

@@ -1,4 +1,5 @@
 // The calls of the system machine: commits across the other machines, and the HTTP gateway in front of them.
+import { FEATURE_LEVELS } from "../../../src/protocol/machine-versions.ts";
 import type { Loose } from "../../jobs/support.ts";
 import type { Actions, Generator } from "../generator.ts";
 import { SYSTEM } from "../replica.ts";
@@ -58,8 +59,22 @@ export function systemCalls(g: Generator, { kv, locks, jobs }: Loose) {
     pick(...Object.values(pick(kv, locks, jobs).actions))[1]();
     g.relay = undefined;
   };
+  /** Sends the first command of another machine's action as the step of a job. */
+  const callFromJob = () => {
+    if (g.versions[SYSTEM] < FEATURE_LEVELS.jobCalls) return;
+    const step = jobs.callStep();
+    const { session } = g;
+    g.relay = (kind, body) => {
+      g.session = session;
+      if (kind === "command") run("call", { step, body: chance(0.03) ? body.subarray(1) : body });
+    };
+    const { addJob, add } = jobs.actions;
+    pick(pick(...Object.values(kv.actions)), addJob, seldom(add) ?? addJob)[1]();
+    g.relay = undefined;
+  };
 
   const actions: Actions = {
+    callFromJob: [6, callFromJob],
     commit: [9, () => run("commit", commit())],
     commitUnderLeases: [2, commitUnderLeases],
     relay: [8, relay],

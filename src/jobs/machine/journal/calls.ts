@@ -40,6 +40,18 @@ export interface JournalInput extends JobRef {
   readonly waitsForRoom?: true | undefined;
 }
 
+/** The system machine's command for `job.call`, whose input is a `CallStep` and the `body` of a command. */
+export const JOB_CALL = "call";
+/** Wraps a refusal of the jobs machine, to tell it from one of that command. */
+export const CALL_REFUSED = "~StepRefused";
+
+/** @internal */
+export interface CallStep
+  extends Pick<JournalInput, "queue" | "id" | "token" | "from">,
+    Pick<RecordInput, "name" | "isNested" | "outer" | "undo"> {
+  readonly maxBytes: number;
+}
+
 /** For any input but a child or an undo. */
 export function recordOf(input: RecordInput, at: number): JournalRecord {
   const { name, kind, ms, value, buffers, error, fault, isNested, outer, waitMs } = input;

@@ -1,0 +1,24 @@
+/**
+ * Lets `job.call` send the command of a typed client inside another call.
+ * @module
+ */
+import type { Signature } from "../machine/signature.ts";
+import type { ClientCore } from "./contract.ts";
+
+/** A registered symbol, because the client may come from another copy of the package. */
+const COMMAND: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.command");
+
+export interface Command {
+  readonly core: ClientCore;
+  readonly machine: Signature;
+  readonly name: string;
+}
+
+export function asCommand<Method extends object>(command: Command | undefined, method: Method): Method {
+  return Object.defineProperty(method, COMMAND, { value: command });
+}
+
+/** `undefined` unless this is a typed client's method that sends exactly one command. */
+export function commandOf(method: unknown): Command | undefined {
+  return typeof method === "function" ? (method as { [COMMAND]?: Command })[COMMAND] : undefined;
+}
