@@ -5,7 +5,7 @@
  */
 import * as v from "valibot";
 import { keepsIds } from "../jobs/machine/quota/claims.ts";
-import { addSchema2, addSchema6, completionSchema2 } from "../jobs/machine/schemas.ts";
+import { addSchema2, addSchema6, addSchema7, completionSchema2 } from "../jobs/machine/schemas.ts";
 import { statedTransactionFields, transactionFields } from "../kv/schemas.ts";
 import { transactionGrows } from "../kv/state.ts";
 import { shownName } from "../locks/machine/names.ts";
@@ -33,7 +33,8 @@ const holdingSchema = v.strictObject({
   token: v.bigint(),
   release: v.boolean(),
 });
-const commitSchema = schemaWith(statedTransactionFields, addSchema6);
+const commitSchema = schemaWith(statedTransactionFields, addSchema7);
+const untaggedSchema = schemaWith(statedTransactionFields, addSchema6);
 /** For clusters without `statedLifetimes` and `backoffInCommit`. */
 const earlierSchema = schemaWith(transactionFields, addSchema2);
 
@@ -44,6 +45,11 @@ function schemaWith(fields: typeof transactionFields, job: typeof addSchema2): v
     jobs: v.optional(v.pipe(v.array(job), v.maxLength(MAX_COMMIT_ITEMS))),
     outcome: v.optional(completionSchema2),
   });
+}
+
+function schemaAt(level: number): v.GenericSchema<CommitInput> {
+  if (level >= FEATURE_LEVELS.tagsInCommit) return commitSchema;
+  return level < FEATURE_LEVELS.statedLifetimes ? earlierSchema : untaggedSchema;
 }
 
 const COMMIT_VERSIONS: readonly number[] = [FEATURE_LEVELS.commit, FEATURE_LEVELS.backoffInCommit];
@@ -70,7 +76,7 @@ export class CommitExecutor implements Executor {
     // Before the upgrade, the reply must be the generic refusal that older releases give.
     if (!isCommit(call) || this.#featureLevel() < call.version) return this.#inner.apply(call, session, context);
     const notices: Notice[] = [];
-    const schema = this.#featureLevel() < FEATURE_LEVELS.statedLifetimes ? earlierSchema : commitSchema;
+    const schema = schemaAt(this.#featureLevel());
     const parsed = parseInput(schema, call.input);
     if ("issue" in parsed) {
       const text = replicatedIssueText(COMMIT_CALL, schema, parsed.issue);

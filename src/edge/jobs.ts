@@ -40,7 +40,8 @@ export function jobCalls(settings: Settings): EdgeApp["jobs"] {
       jobs[name] = async (...given: unknown[]) => {
         const { [args.length]: own = {} } = given;
         refuseUnknown(own, [...options, "signal", "timeoutMs"], name);
-        return runMethod(name as CallName, given, senderOf);
+        const reply: unknown = await runMethod(name as CallName, given, senderOf);
+        return name === "stepResult" ? Object(reply).value : reply;
       };
   return jobs as never;
 }

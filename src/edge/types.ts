@@ -116,6 +116,13 @@ export interface EdgeJobControl<Queues extends object = UntypedQueues> {
     queue: Queue,
     options?: ListOptions & CallOptions,
   ): Promise<JobPage<Queues[Queue]>>;
+  /** The whole result of a step, or `undefined` until it has ended well. */
+  stepResult<Value = unknown>(
+    queue: QueueName<Queues>,
+    id: string,
+    name: string,
+    options?: CallOptions,
+  ): Promise<Value | undefined>;
   /** Changes a queue's limits and retry policy, and returns them all. */
   configure(queue: QueueName<Queues>, limits: QueueLimits, options?: CallOptions): Promise<QueueLimits>;
   /** Starts no further attempts in a queue, or in one `group` of it. */

@@ -86,6 +86,7 @@ export type { Commit, Committed } from "../jobs/client/commit-types.ts";
 export type { AddOptions, PauseOptions, QueueName, UntypedQueues } from "../jobs/client/types.ts";
 export type {
   Added,
+  EndedJob,
   HeldBy,
   JobFilter,
   JobInfo,

@@ -5,7 +5,7 @@
  */
 
 import type { Reserve } from "../protocol/access.ts";
-import type { Claim } from "../protocol/machine-memory.ts";
+import type { Claim, SetAside } from "../protocol/machine-memory.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Command, CommandContext, Query, QueryContext } from "./definition.ts";
 
@@ -19,6 +19,7 @@ export interface Hints<State> {
   readonly overhead?: (state: State, input: unknown) => number;
   /** The input is valid. */
   readonly claim?: (state: State, input: unknown, session: SessionId) => Claim | undefined;
+  readonly setsAside?: (state: State, input: unknown) => SetAside | undefined;
   /** See `CallAccess.reserve`. */
   readonly reserve?: Reserve;
   /**

@@ -14,6 +14,7 @@ import {
   measureEncoded,
   NOTHING_COUNTED,
   type Overhead,
+  type SetAside,
 } from "../protocol/machine-memory.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { type InterceptingMachine, tryDecodeCall } from "./interceptor.ts";
@@ -110,6 +111,14 @@ export class CombinedMemory implements MachineMemory {
     const claim = callee && this.#router.find(callee.machine)?.calls.hint(callee.name, "claim", input, session);
     if (claim !== undefined || body.length > MAX_UNDO_WRITE_BYTES) return claim as Claim | undefined;
     return this.#router.running.some(({ account, state }) => account?.runsUndo?.(state, session)) ? "undo" : undefined;
+  }
+
+  setAsideBy(command: Uint8Array): SetAside | undefined {
+    const content = calleeOf(command)?.machine === this.#intercepting?.name ? this.#contentOf(command) : 0;
+    const body = typeof content === "number" ? command : content;
+    const callee = calleeOf(body);
+    const input = (): unknown => tryDecodeCall(body)?.input;
+    return callee && (this.#router.find(callee.machine)?.calls.hint(callee.name, "setsAside", input, "") as SetAside);
   }
 
   /** The command that this one wraps, or else its overhead. */

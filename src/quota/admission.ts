@@ -4,7 +4,7 @@
  */
 import type { CallAccess } from "../protocol/access.ts";
 import { RESERVES, SHORTAGE } from "../protocol/heap-shares.ts";
-import type { Claim, MachineMemory } from "../protocol/machine-memory.ts";
+import type { Claim, MachineMemory, SetAside } from "../protocol/machine-memory.ts";
 import { areIdsLarger, freeForClients, freeForJobs, freeForWrites, freeInReserve, type Usage } from "./free-quota.ts";
 import { freeForFirstRecords } from "./shortage.ts";
 
@@ -69,6 +69,14 @@ export function freeForAddedJobs(
   // Clients may keep a queue full, so a commit has the free quota of an empty one.
   const ownIdBytes = keepsIds ? Math.max(...addsTo.map((queue) => memory.idBytesOf(queue))) : undefined;
   return freeForJobs(usage, addsFrom === undefined ? backlog : 0, ownIdBytes);
+}
+
+/** What would be left for new jobs. Failed jobs may have taken all of that, and a retry must still drain them. */
+export function freeAfter({ queue, bytes, underWayBytes }: SetAside, usage: Usage, memory: MachineMemory): number {
+  const charge = bytes * usage.jobWeight;
+  const free = freeForJobs(usage, memory.backlogOf(queue)) - charge * (1 + 1 / SHORTAGE.backlogPerFree);
+  const drains = underWayBytes !== undefined && underWayBytes * usage.jobWeight < usage.quota * RESERVES.work;
+  return drains ? Math.max(free, freeInReserve(usage, "work") - charge) : free;
 }
 
 /** Jobs are counted and need no measurement, and waiting for one would hold up the handlers that share the session. */

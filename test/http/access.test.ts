@@ -39,7 +39,14 @@ const JOB_COMMANDS = {
   runSchedule: { queue, name: "s" },
   unschedule: { queue, name: "s" },
 };
-const JOB_QUERIES = { get: { queue, id: "j" }, list: { queue }, queue, workers: { queue }, pausedGroups: { queue } };
+const JOB_QUERIES = {
+  readStep: { queue, id: "j", name: "s" },
+  get: { queue, id: "j" },
+  list: { queue },
+  queue,
+  workers: { queue },
+  pausedGroups: { queue },
+};
 
 const singleRows: readonly Row[] = [
   ["getKey", "GET /v1/kv/billing/key", {}, "kv:read:billing/key"],

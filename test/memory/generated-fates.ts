@@ -1,4 +1,5 @@
 // Seeded calls of today's clients and workers, which lead jobs through every way to wait, fail, be undone and retried.
+import { Journal } from "../../src/jobs/machine/journal/journal.ts";
 import { TIME_LIMIT_EXCEEDED } from "../../src/jobs/machine/limits.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { done, failed, type Loose, type Replica } from "../jobs/support.ts";
@@ -14,6 +15,13 @@ export function begin(replica: Replica): void {
   replica.run("configure", { queue: QUEUES[1], groupRate: { limit: 4, perMs: 5000 } });
 }
 
+/** Both queues add jobs to a third one, and one of them in turn to the other. */
+export function beginWithEnds(replica: Replica): void {
+  begin(replica);
+  replica.run("configure", { queue: QUEUES[0], onEnd: QUEUES[1] });
+  replica.run("configure", { queue: QUEUES[1], onEnd: "ends €" });
+}
+
 export function meetFate(replica: Replica, seed: number): void {
   const random = new Random(seed);
   const pick = (...choices) => random.pick(choices);
@@ -24,11 +32,13 @@ export function meetFate(replica: Replica, seed: number): void {
   const jobs = jobsOf(replica).filter((job) => job.queue === queue);
   const held = jobs.filter((job) => job.holder?.worker === `${session}\0${worker}`);
   const { id } = pick({ id: "none" }, ...jobs);
+  const hasTags = replica.machine.version >= 7;
   const error = () => pick("boom", "e".repeat(150), "e".repeat(1000), "€".repeat(1000));
   const options = () => ({
     data: maybe(1, "x".repeat(150), "x".repeat(900), "x".repeat(15_500 + 100 * pick(0, 2, 4, 6, 9))),
     key: maybe("k", `key ${seed % 5}`),
     group: maybe("g", `group ${seed}`),
+    ...(hasTags && { tags: maybe(["a"], ["a", "b"], ["b", "€".repeat(128)]) }),
     priority: maybe(-1),
     attempts: pick(1, 1, 2, undefined),
     backoffMs: maybe(20),
@@ -53,6 +63,8 @@ export function meetFate(replica: Replica, seed: number): void {
     write({ kind: "undo", name, state: "started", undo }, { kind: "step", name });
   };
   const outcome = ({ id, holder: { token }, extras: { journal } }) => {
+    const isOpen = (name: string) => new Journal(replica.state, { extras: { journal } }).latest(name)?.state === "open";
+    const [awaits, ...alsoAwaits] = hasTags ? NAMES.filter(isOpen).reverse() : [];
     const length = journal?.length ?? 0;
     const failure = { ...failed({ id, token }, error()), detail: maybe("d".repeat(1500)) };
     const indexes = [...Array(length).keys()];
@@ -62,7 +74,12 @@ export function meetFate(replica: Replica, seed: number): void {
       failed({ id, token }, `${TIME_LIMIT_EXCEEDED} of 1 ms`),
       { ...failure, forgets: indexes, cleanup: maybe(indexes.slice(0, 2)) },
       { ...failure, next: pick({ type: "fail" }, { type: "handBack" }, { type: "crowded", ms: 30 }) },
-      { id, token, ok: false, next: { type: "suspend", seen: length, isUnsure: random.chance(0.3) } },
+      {
+        id,
+        token,
+        ok: false,
+        next: { type: "suspend", seen: length, isUnsure: random.chance(0.3), ...(awaits && { awaits, alsoAwaits }) },
+      },
     );
   };
   const work = () =>

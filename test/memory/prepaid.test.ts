@@ -9,7 +9,7 @@ import { encodeValue } from "../../src/protocol/codec/values.ts";
 import { act } from "../jobs/generated-calls.ts";
 import { done, failed, type Loose, Replica } from "../jobs/support.ts";
 import { jobsVersion } from "../jobs/versions.ts";
-import { begin, jobsOf, meetFate } from "./generated-fates.ts";
+import { begin, beginWithEnds, jobsOf, meetFate } from "./generated-fates.ts";
 
 const [RUNS = 2, FIRST = 1] = process.argv.slice(2).map(Number);
 const [A, queue] = ["1.1", "q"];
@@ -64,14 +64,19 @@ function checkLaw(seed: number, step: (replica: Replica, seed: number) => unknow
   replica.state.shortage = { freeBytes: 1e9, reserveBytes: 1e9, shareBytes: 1e9, maxBegunBytes: 1e9 };
   let calls: [name: string, input: Loose][] = [];
   const run = replica.run.bind(replica);
-  replica.run = (name, input, session) => calls.push([name, input]) && run(name, input, session);
+  let setAside = 0;
+  replica.run = (name, input, session) => {
+    calls.push([name, input]);
+    setAside += replica.machine.commands[name].setsAside?.(replica.state, input)?.bytes ?? 0;
+    return run(name, input, session);
+  };
   const isChecked = ([name, input]: (typeof calls)[0]): boolean => {
     const { grows = true } = replica.machine.commands[name];
     return typeof grows === "function" ? grows(input) : grows;
   };
   let before = atRest(replica);
   for (let at = 1000 * seed; at < 1000 * seed + 300; at++) {
-    calls = [];
+    [calls, setAside] = [[], 0];
     const cancelled = jobsOf(replica).filter(({ state }) => state === "cancelled");
     step(replica, at);
     const after = atRest(replica);
@@ -79,7 +84,7 @@ function checkLaw(seed: number, step: (replica: Replica, seed: number) => unknow
     const allowed = [...parts].reduce((sum, [key, bytes]) => sum + Math.max(0, bytes - (old.get(key) ?? 0)), 0);
     // The retry of a cancelled job takes back memory that it still had.
     const isRevived = cancelled.some((job) => (replica.state.job(job.queue, job.id) ?? job).state !== "cancelled");
-    const growth = after.kept - before.kept;
+    const growth = after.kept - before.kept - setAside;
     if (!calls.some(isChecked) && !isRevived)
       assert.ok(growth <= allowed, `step ${at}: ${calls.map(([name]) => name)} adds ${growth} bytes, not ${allowed}`);
     before = after;
@@ -90,6 +95,8 @@ function checkLaw(seed: number, step: (replica: Replica, seed: number) => unknow
 for (let seed = FIRST; seed < FIRST + RUNS; seed++) {
   test(`only checked commands raise what jobs keep, with steps and undos, seed ${seed}`, () =>
     checkLaw(seed, meetFate, begin));
+  test(`only checked commands raise what jobs keep, with onEnd, seed ${seed}`, () =>
+    checkLaw(seed, meetFate, beginWithEnds));
   test(`only checked commands raise what jobs keep, with the calls of version 2, seed ${seed}`, () =>
     checkLaw(seed, act));
 }

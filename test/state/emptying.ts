@@ -4,7 +4,7 @@ import { advance, DAY_MS, endSession } from "./calls/primary.ts";
 import type { Generator } from "./generator.ts";
 import { JOBS, type Replica, same } from "./replica.ts";
 
-const NO_LIMITS = Object.fromEntries(QUEUE_LIMITS.map(([name]) => [name, null]));
+const NO_LIMITS = Object.fromEntries(QUEUE_LIMITS.flatMap(([name]) => (name === "onEnd" ? [] : [[name, null]])));
 
 export function checkEmptying(g: Generator, replica: Replica): void {
   const [jobs, kv] = [g.callsOf(JOBS), g.callsOf("kv")];
@@ -22,6 +22,8 @@ export function checkEmptying(g: Generator, replica: Replica): void {
       for (const queue of queues) for (const state of states) count += jobs.run(command, { queue, state });
     }
   };
+  // The jobs of `onEnd` would come after the last cancel.
+  if (g.versions[JOBS] >= 7) for (const queue of queues) jobs.run("configure", { queue, onEnd: null });
   // An ended session may give up its jobs only in later ticks, and `cancelAll` passes over running ones.
   advance(g, 0);
   repeat("cancelAll", ["blocked", "delayed", "waiting"]);

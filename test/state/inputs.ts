@@ -9,6 +9,7 @@ const REFUSED = [
   /^~system [12] command gateway<commit>/,
   // The levels below 6 check a commit with an earlier schema, which refuses these fields.
   /^~system [345] command commit\.(jobs\[\]\.(maxBackoffMs|jitter)|writes\[\]<.*>\.(ttlMs=null|keep=|neverEarly=))/,
+  /^~system [3456] command commit\.jobs\[\]\.tags/,
   // A child has the schema of any job, with a further check.
   /<child>\.job\.debounce/,
 ];

@@ -1,6 +1,7 @@
 import {
   connectJobs,
   type DurableJob,
+  type EndedJob,
   type Job,
   type JobClient,
   type JobHandler,
@@ -103,6 +104,17 @@ compiles("an undo gets its call's result, and only a step with a time limit gets
     },
     { onError: (_, job) => job?.isLastAttempt },
   );
+});
+
+compiles("tags, steps' results and the jobs of onEnd have types", async () => {
+  const jobs = await connectJobs<{ mail: string; ended: EndedJob }>({ cluster: "a:1" });
+  await jobs.configure("mail", { onEnd: "ended" });
+  await jobs.add("mail", "ann", { tags: ["a"] });
+  // @ts-expect-error: tags are a list
+  await jobs.list("mail", { tags: "a", awaits: "approval" });
+  const draft = await jobs.stepResult<string>("mail", "1", "draft");
+  yes<Same<typeof draft, string | undefined>>();
+  jobs.work("ended", ({ data: { state } }) => yes<Same<typeof state, "done" | "failed" | "cancelled">>());
 });
 
 compiles("onDone gets the queue's result and data", async () => {

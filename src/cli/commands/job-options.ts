@@ -34,8 +34,13 @@ export const FILTER_FLAGS: OptionSpecs = {
   ),
 };
 
+export const TAG_FLAG: OptionSpecs = {
+  tag: { ...flag("TAG", "add, schedule: give the job this tag; list: only jobs with it (repeats)"), repeats: true },
+};
+
 const RUN_FLAGS: OptionSpecs = {
   ...FILTER_FLAGS,
+  ...TAG_FLAG,
   attempts: flag("N", "add, schedule, configure: fail a job after N attempts (default 3)"),
   "backoff-ms": flag("MS", "add, schedule, configure: the first delay between attempts (default 1000)"),
   "max-backoff-ms": flag("MS", "add, schedule, configure: the longest delay between attempts (default an hour)"),
@@ -73,6 +78,7 @@ const LIMIT_KINDS: Record<LimitKind, { value: string; none: string; read(args: A
   number: { value: "N", none: "none for the default", read: (args, name) => wholeOf(args, name, 0) },
   fraction: { value: "PART", none: "none", read: fractionOf },
   switch: { value: "BOOL", none: "none", read: (args, name) => choiceOf(args, name, ["true", "false"]) === "true" },
+  queue: { value: "QUEUE", none: "none", read: textOf },
   retention: {
     value: "JSON",
     none: "none for the default",
@@ -121,6 +127,10 @@ export function filterOf(args: Arguments): Required<JobFilter> {
   return { group: textOf(args, "group"), key: textOf(args, "key") };
 }
 
+export function tagsOf(args: Arguments): readonly string[] | undefined {
+  return args.has("tag") ? args.list("tag") : undefined;
+}
+
 export function limitsOf(args: Arguments): QueueLimits {
   const given = LIMITS.filter(({ name }) => args.has(name));
   return Object.fromEntries(
@@ -153,6 +163,7 @@ export function textOf(args: Arguments, name: string): string | undefined {
 function runOptionsOf(args: Arguments): Required<RunOptions> {
   return {
     ...filterOf(args),
+    tags: tagsOf(args),
     attempts: wholeOf(args, "attempts", 1, MAX_ATTEMPTS),
     backoffMs: wholeOf(args, "backoff-ms", 0),
     maxBackoffMs: wholeOf(args, "max-backoff-ms", 0),

@@ -35,6 +35,8 @@ import {
   oneOf,
   SCHEDULE_FLAGS,
   scheduleOptionsOf,
+  TAG_FLAG,
+  tagsOf,
   textOf,
 } from "./job-options.ts";
 
@@ -63,6 +65,8 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     options: {
       state: { type: "string", value: "STATE", help: `list: only ${JOB_STATES.join(", ")}` },
       ...FILTER_FLAGS,
+      ...TAG_FLAG,
+      awaits: { type: "string", value: "TEXT", help: "list: only jobs that wait for a message whose name begins so" },
       search: { type: "string", value: "TEXT", help: "list: only ids that contain TEXT" },
       "newest-first": { type: "boolean", help: "list: reverse the order within each state" },
     },
@@ -71,6 +75,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   workers: { takes: ["QUEUE"], help: "print the queue's workers, and how many jobs each runs", run: workers },
   show: { takes: ["QUEUE", "ID"], help: "print a job as a timeline of its steps, waits and children", run: show },
   get: { takes: ["QUEUE", "ID"], help: "print a job with its data, result, failures and steps, as JSON", run: get },
+  "step-result": { takes: ["QUEUE", "ID", "NAME"], help: "print the whole result of a step, as JSON", run: stepResult },
   watch: { takes: ["QUEUE", "ID"], help: "print a job at each change, until it ends", run: watch },
   add: { takes: ["QUEUE", "[JSON]"], help: "add a job and print its id", options: ADD_FLAGS, run: add },
   "add-many": { takes: ["QUEUE"], help: 'add a job for each line of input, such as {"data":1,"id":"a"}', run: addMany },
@@ -187,9 +192,10 @@ async function list(context: Context, queue: string): Promise<undefined> {
   const { client, args } = context;
   const state = choiceOf(args, "state", JOB_STATES);
   const filter = { state, search: textOf(args, "search"), newestFirst: args.has("newest-first") || undefined };
+  const selection = defined({ ...filterOf(args), tags: tagsOf(args), awaits: textOf(args, "awaits") });
   let after: string | undefined;
   do {
-    const page = await client.list(queue, { ...filter, ...defined(filterOf(args)), after, limit: MAX_BATCH });
+    const page = await client.list(queue, { ...filter, ...selection, after, limit: MAX_BATCH });
     const head = after === undefined ? ["ID", "STATE", "ATTEMPT", "TIME", "KEY", "ERROR", "NOTE", "DATA"] : undefined;
     print(context, head, page.jobs, cellsOf);
     after = page.next;
@@ -245,6 +251,18 @@ async function get({ client, terminal }: Context, queue: string, id: string): Pr
   if (job === undefined) return noSuchJob(terminal, queue, id);
   terminal.data(jsonOf(job));
   return undefined;
+}
+
+async function stepResult({ client, args, terminal }: Context, queue: string, id: string): Promise<number> {
+  try {
+    const value = await client.stepResult(queue, id, args.positionals[3]!);
+    if (value === undefined) terminal.message("viewstamp: the job has no result of this name");
+    else terminal.data(jsonOf(value));
+    return value === undefined ? exitCode.failed : exitCode.ok;
+  } catch (error) {
+    if (!hasCode(error, "JobNotFound")) throw error;
+    return noSuchJob(terminal, queue, id);
+  }
 }
 
 async function add({ client, args, terminal }: Context, queue: string): Promise<undefined> {

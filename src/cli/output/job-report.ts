@@ -22,6 +22,7 @@ export function jobReport(job: JobInfo, now: number): string[] {
     ["Parent", job.parent && nameOf(job.parent)],
     ["Group", job.group],
     ["Key", job.key],
+    ["Tags", job.tags?.join(", ")],
     ["Added", dateOf(job.addedAt)],
     [isFinished(state) ? "Ended" : state === "running" ? "Started" : "Due", at < MAX_DATE ? dateOf(at) : undefined],
     ["Finished steps", job.finishedSteps?.toString()],

@@ -48,6 +48,7 @@ const OPTION_NOTES: Readonly<Record<JobOption, Json>> = {
   priority: { description: "A higher one runs first. Without it, the priority is 0." },
   group: { description: "Groups take turns." },
   timeLimitMs: { description: "An attempt that takes longer fails." },
+  tags: { description: "A listing can select jobs by these." },
 };
 /** The statuses that every route can give. */
 const COMMON_ERRORS = [400, 401, 403, 404, 500, 501, 503];
@@ -341,6 +342,7 @@ function jobCallDescriptions(): Record<CallName, readonly [summary: string, repl
     schedules: ["List schedules, a page at a time", page("items", schedule)],
     getSchedule: null,
     stepResult: null,
+    readStep: ["Read a step's result; null until it has one", { ...object({}, { value: ANY_VALUE }), nullable: true }],
     watch: null,
   };
 }
@@ -352,10 +354,21 @@ function jobSchema(): Json {
     oneOf: [{ ...TEXT, enum: Object.keys(OBSTACLES) }, object({ key: TEXT, id: TEXT })],
     description: "Why a waiting job cannot start, or the job that has a blocked job's key.",
   };
+  const tags = { type: "array", items: TEXT };
   const host = { ...TEXT, description: "The host of the worker that runs it." };
   return object(
     { queue: TEXT, id: TEXT, state, attempt: WHOLE, attempts: WHOLE, addedAt: WHOLE, at: WHOLE },
-    { data: ANY_VALUE, progress: ANY_VALUE, result: ANY_VALUE, error: TEXT, key: TEXT, group: TEXT, heldBy, host },
+    {
+      data: ANY_VALUE,
+      progress: ANY_VALUE,
+      result: ANY_VALUE,
+      error: TEXT,
+      key: TEXT,
+      group: TEXT,
+      tags,
+      heldBy,
+      host,
+    },
   );
 }
 

@@ -14,7 +14,7 @@ import type {
   ScheduleInfo,
   WorkerInfo,
 } from "../../jobs/machine/calls.ts";
-import type { StepRef } from "../../jobs/machine/journal/timeline.ts";
+import type { StepRef } from "../../jobs/machine/control-calls.ts";
 import type { TableInfo } from "../../machine/table-listing.ts";
 import type { Gauge } from "../../protocol/machine.ts";
 import type { NodeId } from "../../protocol/view.ts";

@@ -4,10 +4,12 @@
  */
 import { toJson } from "../../client/http/json.ts";
 import { jobsWithoutWorker, previewOf, standingOf, timelineOf } from "../../jobs/client/describing.ts";
+import { stepResultOf } from "../../jobs/client/step-results.ts";
 import type { FoundSchedule, JobInfo, JobRef, NamePage, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
-import type { StepRef } from "../../jobs/machine/journal/timeline.ts";
+import type { StepRef } from "../../jobs/machine/control-calls.ts";
 import { viewstampJobs } from "../../jobs/machine/machine.ts";
 import type { Need } from "../../protocol/access.ts";
+import { MachineError } from "../../protocol/errors.ts";
 import type {
   Calls,
   JobDetail,
@@ -129,5 +131,16 @@ export async function readJob(caller: Caller, { queue, id }: JobRef): Promise<Jo
 
 export async function readStep(caller: Caller, step: StepRef): Promise<{ readonly json: string | undefined }> {
   caller.require(queueRight("read", step.queue));
-  return { json: previewOf(await caller.query(MACHINE, "stepResult", step, 4), Infinity) };
+  return { json: previewOf(await resultOf(caller, step), Infinity) };
+}
+
+/** `undefined` if it is gone. */
+async function resultOf(caller: Caller, step: StepRef): Promise<unknown> {
+  if ((await caller.versionOf(MACHINE)) < 7) return await caller.query(MACHINE, "stepResult", step, 4);
+  try {
+    return (await stepResultOf((name, input) => caller.query(MACHINE, name, input, 7), step))?.value;
+  } catch (error) {
+    if (error instanceof MachineError) return undefined;
+    throw error;
+  }
 }

@@ -3,10 +3,11 @@
  * @module
  */
 import { invalidOption } from "../../protocol/option-checks.ts";
-import { type CallName, FILTER_FIELDS, JOB_CALLS } from "../machine/call-table.ts";
+import { type CallName, JOB_CALLS, LIST_FILTERS } from "../machine/call-table.ts";
 import type { FoundSchedule, JobPage, ListInput, NamePage } from "../machine/calls.ts";
 import { DEFAULT_PAGE_JOBS } from "../machine/limits.ts";
-import { changeAll, isFiltered, type Send } from "./bulk.ts";
+import { changeAll, type Send } from "./bulk.ts";
+import { stepResultOf } from "./step-results.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: each method knows its own fields, and the machine's schema checks them
 type Fields = any;
@@ -34,6 +35,7 @@ const METHODS: Readonly<Partial<Record<CallName, Method>>> = {
   runSchedule: bySchedule(),
   unschedule: bySchedule(false),
   list: (send, _, input) => listJobs(send, input),
+  stepResult: (send, _, step) => stepResultOf(send, step),
   queues: allPages,
   schedules: allPages,
   workers: allPages,
@@ -57,7 +59,7 @@ export function runMethod(
   for (const field of options) {
     if (!(field in all)) continue;
     // A tenant that was not found must not stand for the whole queue.
-    if (all[field] === undefined && name !== "add" && FILTER_FIELDS.includes(field))
+    if (all[field] === undefined && name !== "add" && LIST_FILTERS.includes(field))
       throw invalidOption(field, `${field} is undefined; leave it out to select the whole queue`);
     fields[field] = all[field];
     delete rest[field];
@@ -77,7 +79,7 @@ export function setPaused(send: Send, command: "pause" | "resume", queue: string
 /** One query looks at only some jobs, so this goes on until the page is full. */
 export async function listJobs(send: Send, input: ListInput): Promise<JobPage> {
   let page = (await send("list", input)) as JobPage;
-  if (!isFiltered(input)) return page;
+  if (LIST_FILTERS.every((field) => input[field as keyof ListInput] === undefined)) return page;
   const { limit = DEFAULT_PAGE_JOBS } = input;
   const jobs = [...page.jobs];
   while (page.next !== undefined && jobs.length < limit) {

@@ -40,6 +40,8 @@ import type {
   PruneBatchInput,
   QueuePageInput,
   RescheduleInput,
+  StepRef,
+  StepResult,
   StepValue,
   Watched,
 } from "./control-calls.ts";
@@ -138,7 +140,9 @@ export type ControlQueries = {
   /** A page of a queue's paused groups. */
   readonly pausedGroups: Query<object, QueuePageInput, NamePage<{ readonly name: string }>>;
   /** The result of a step, also if the timeline leaves it out. */
-  readonly stepResult: Query<object, JobRef & { readonly name: string }, unknown>;
+  readonly stepResult: Query<object, StepRef, unknown>;
+  /** The same, but it is refused if the result is gone. */
+  readonly readStep: Query<object, StepRef, StepResult | undefined>;
   /** One job, for a live query. */
   readonly watch: Query<object, JobRef, Watched>;
 };
@@ -164,10 +168,11 @@ const QUEUE = ["queue"];
 const JOB = ["queue", "id"];
 const STATE = ["queue", "state"];
 export const FILTER_FIELDS: readonly string[] = ["group", "key"];
+export const LIST_FILTERS: readonly string[] = [...FILTER_FIELDS, "tags", "awaits"];
 
 export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
-  add: { kind: "command", since: 1, args: ["queue", "data"], options: JOB_OPTIONS },
-  addMany: { kind: "command", since: 2, args: ["queue", "jobs"] },
+  add: { kind: "command", since: 1, later: { tags: 7 }, args: ["queue", "data"], options: JOB_OPTIONS },
+  addMany: { kind: "command", since: 2, later: { "jobs.tags": 7 }, args: ["queue", "jobs"] },
   send: { kind: "command", since: 2, args: [...JOB, "name", "value"] },
   retry: { kind: "command", since: 1, args: JOB, options: ["failedSteps"] },
   cancel: { kind: "command", since: 1, args: JOB, options: ["undo"] },
@@ -181,18 +186,18 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
   cancelMatching: { kind: "command", since: 6, later: { limit: 7 } },
   pruneBatch: { kind: "command", since: 7 },
 
-  configure: { kind: "command", since: 2, args: ["queue", "limits"] },
+  configure: { kind: "command", since: 2, later: { onEnd: 7 }, args: ["queue", "limits"] },
   pause: { kind: "command", since: 2, args: QUEUE, options: ["group"] },
   resume: { kind: "command", since: 2, args: QUEUE, options: ["group"] },
   pauseGroup: { kind: "command", since: 6 },
   resumeGroup: { kind: "command", since: 6 },
 
-  schedule: { kind: "command", since: 1, later: { ifFingerprint: 7 }, args: ["name", "schedule"] },
+  schedule: { kind: "command", since: 1, later: { ifFingerprint: 7, tags: 7 }, args: ["name", "schedule"] },
   runSchedule: { kind: "command", since: 2, args: ["name"] },
   unschedule: { kind: "command", since: 1, args: ["name"] },
 
-  work: { kind: "command", since: 1, later: { keeps: 7 } },
-  journal: { kind: "command", since: 3 },
+  work: { kind: "command", since: 1, later: { keeps: 7, "outcomes.next.alsoAwaits": 7 } },
+  journal: { kind: "command", since: 3, later: { "records.job.tags": 7 } },
   step: { kind: "command", since: 2 },
   fire: { kind: "command", since: 1 },
   follow: { kind: "command", since: 1 },
@@ -201,8 +206,9 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
   list: {
     kind: "query",
     since: 1,
+    later: { tags: 7, awaits: 7 },
     args: QUEUE,
-    options: ["state", "after", "limit", "newestFirst", "search", ...FILTER_FIELDS],
+    options: ["state", "after", "limit", "newestFirst", "search", ...LIST_FILTERS],
   },
   counts: { kind: "query", since: 1, args: QUEUE },
   queue: { kind: "query", since: 2 },
@@ -211,7 +217,8 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
   pausedGroups: { kind: "query", since: 6, args: QUEUE },
   schedules: { kind: "query", since: 1, args: [] },
   getSchedule: { kind: "query", since: 1 },
-  stepResult: { kind: "query", since: 4 },
+  stepResult: { kind: "query", since: 4, args: [...JOB, "name"] },
+  readStep: { kind: "query", since: 7 },
   watch: { kind: "query", since: 6 },
 };
 

@@ -71,6 +71,16 @@ export interface Watched {
   readonly remains?: Omit<JobInfo, keyof JobOutcome> | undefined;
 }
 
+/** Names one step, message or child of a job. */
+export type StepRef = JobRef & { readonly name: string };
+
+/** The result of `readStep`. */
+export interface StepResult {
+  readonly value?: unknown;
+  /** As in `AddInput`. */
+  readonly buffers?: string;
+}
+
 /** Input of `cancel`. */
 export type CancelInput = JobRef & { readonly undo?: boolean | undefined };
 

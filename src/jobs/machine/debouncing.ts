@@ -10,7 +10,7 @@ import { DEBOUNCE_CAP_FACTOR } from "./limits.ts";
 import { withoutDiagnostics } from "./quota/costs.ts";
 import { prepaid } from "./quota/prepaid.ts";
 import type { Encoded } from "./state/encoded.ts";
-import { hasBegun, isFinished, isUndoing, type Job, keyOf, withExtras } from "./state/rows.ts";
+import { hasBegun, isFinished, isUndoing, type Job, keyOf, tagsOf, withExtras } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
 
 export function debounceEnd({ ms, maxMs = DEBOUNCE_CAP_FACTOR * ms }: Debounce, date: number): number {
@@ -38,7 +38,13 @@ export function mergeData(execution: Execution, input: AddInput, data: Encoded, 
   if (job === undefined) return undefined;
   const at = Math.min(dueAt, job.extras.debounceUntil as number);
   const state = job.state === "blocked" ? "blocked" : stateAt(at, date);
-  const merged: Job = { ...job, data, at, state, extras: withExtras(job.extras, { buffers, trace }) };
+  const merged: Job = {
+    ...job,
+    data,
+    at,
+    state,
+    extras: withExtras(job.extras, { buffers, trace, tags: tagsOf(input) }),
+  };
   return tables.writeJob(execution.rules.prepaysJobs ? prepaid(merged) : merged).id;
 }
 

@@ -36,6 +36,14 @@ export const TIME_LIMIT_EXCEEDED = "the attempt exceeded its time limit";
 /** How often a new step gives a job its attempts back after a lost worker or a time limit. */
 export const MAX_COMEBACKS = 10;
 export const ERROR_DROPPED = "the error was dropped to free memory";
+export const MAX_TAGS = 10;
+export const MAX_TAG_LENGTH = 128;
+/** How much of a job's error the job of `onEnd` gets, in UTF-8. Every unfinished job pays for this much. */
+export const END_ERROR_BYTES = 200;
+/** Each retry in a queue with `onEnd` sets room aside, so a small batch must fit where a large one would not. */
+export const END_RETRIES_PER_ENTRY = 64;
+/** Beyond this many, a suspended job counts as awaiting the message of every open wait. */
+export const MAX_AWAITED_NAMES = 16;
 export const MAX_PRIORITY = 1_000_000_000;
 /** The longest delay that a runtime's timer takes. */
 export const MAX_TIME_LIMIT_MS: number = 2 ** 31 - 1;

@@ -3,15 +3,17 @@
  * number of jobs, and says where the next one goes on.
  * @module
  */
-import type { JobFilter, JobState } from "./calls.ts";
+import type { JobFilter, JobState, ListOptions } from "./calls.ts";
 import type { MatchingInput, MatchingReply, PruneBatchInput } from "./control-calls.ts";
 import type { Execution } from "./execution.ts";
 import { lineageOf } from "./journal/descendants.ts";
+import { awaitsMessage } from "./journal/suspension.ts";
 import { freeKeptIds } from "./kept-ids.ts";
 import { bulkRetryTest, cancel, deleteFinished, retry } from "./lifecycle.ts";
 import { MAX_BATCH, MAX_MATCHED_JOBS, MAX_SEARCHED_JOBS } from "./limits.ts";
 import { positionOf } from "./state/queue.ts";
 import { isDropped, isFinished, isRetained, isUndoing, type Job, type Position } from "./state/rows.ts";
+import type { Tables } from "./state/tables.ts";
 import type { JobStore } from "./store/job-store.ts";
 import { GROUP, KEY } from "./store/packing.ts";
 import type { Handle } from "./store/records.ts";
@@ -22,8 +24,16 @@ const DECODING_COST = 8;
 const OPEN_CANCEL_MS = 600_000;
 
 /** What one job counts towards `MAX_SEARCHED_JOBS`. */
-export function searchCostOf(state: JobState, { group }: JobFilter): number {
-  return group !== undefined && isFinished(state) ? DECODING_COST : 1;
+export function searchCostOf(state: JobState, { group, tags, awaits }: ListOptions): number {
+  return (tags ?? awaits) !== undefined || (group !== undefined && isFinished(state)) ? DECODING_COST : 1;
+}
+
+/** Applies the filters that only `list` has, and returns what that costs beyond `searchCostOf`. */
+export function inspect(tables: Tables, job: Job, { tags, awaits }: ListOptions): [isMatch: boolean, cost: number] {
+  if (tags?.some((tag) => !job.extras.tags?.includes(tag))) return [false, 0];
+  if (awaits === undefined) return [true, 0];
+  const { suspension: { alsoAwaits = [] } = {}, journal } = job.extras;
+  return [awaitsMessage(tables, job, awaits), (alsoAwaits === "all" ? journal : alsoAwaits)?.length ?? 0];
 }
 
 export function matches(store: JobStore, handle: Handle, state: JobState, { group, key }: JobFilter): boolean {
@@ -75,8 +85,8 @@ function changeMatching(
   sequence: "asFound" | "parentsFirst" = "asFound",
 ): MatchingReply {
   const { tables } = execution;
-  const [at = 0, order = 0, newest = tables.lastOrder] = input.after?.split(":").map(Number) ?? [];
-  const [jobs, rest] = findMatching(execution, input, { at, order }, newest);
+  const [from, newest] = startOf(tables, input);
+  const [jobs, rest] = findMatching(tables, input, from, newest);
   const cursorOf = (next: Position | undefined): string | undefined => next && `${next.at}:${next.order}:${newest}`;
   let [changed, skipped] = [0, 0];
   for (const found of jobs) {
@@ -90,6 +100,16 @@ function changeMatching(
     else skipped++;
   }
   return { changed, skipped, next: cursorOf(rest) };
+}
+
+function startOf({ lastOrder }: Tables, { after }: MatchingInput): [from: Position, newest: number] {
+  const [at = 0, order = 0, newest = lastOrder] = after?.split(":").map(Number) ?? [];
+  return [{ at, order }, newest];
+}
+
+/** The jobs that a call with this input would look at. */
+export function nextMatching(tables: Tables, input: MatchingInput): Job[] {
+  return findMatching(tables, input, ...startOf(tables, input))[0];
 }
 
 /** The outermost first. A child's cancel wakes its parent, which would leave the state and so escape the call. */
@@ -111,7 +131,7 @@ function matchingAncestors(
 }
 
 function findMatching(
-  { tables: { queues, store } }: Execution,
+  { queues, store }: Tables,
   input: MatchingInput,
   from: Position,
   newest: number,

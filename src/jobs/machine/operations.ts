@@ -15,7 +15,7 @@ import { backlogOfMachines, maxBacklogOfTicks } from "./quota/thresholds.ts";
 import { checkResult } from "./refusals.ts";
 import type { JobsRules } from "./rules.ts";
 import type { Completion } from "./schemas.ts";
-import { addSchema2, addSchema6 } from "./schemas.ts";
+import { addSchema2, addSchema6, addSchema7 } from "./schemas.ts";
 import type { Tables } from "./state/tables.ts";
 import { completeAttempt, heldJob } from "./workers/attempts.ts";
 
@@ -47,8 +47,8 @@ export function operationsOf(tables: Tables, rules: JobsRules): Operations["view
   };
 }
 
-function parse(job: unknown, { hasRetryPolicy }: JobsRules): unknown {
-  const parsed = parseInput(hasRetryPolicy ? addSchema6 : addSchema2, job);
+function parse(job: unknown, { hasRetryPolicy, hasTags }: JobsRules): unknown {
+  const parsed = parseInput(hasTags ? addSchema7 : hasRetryPolicy ? addSchema6 : addSchema2, job);
   if ("issue" in parsed) throw new ViewstampError("InvalidInput", issueText("addJob", parsed.issue));
   return parsed.value;
 }

@@ -22,6 +22,7 @@ const IS_RUN_OPTION: { readonly [Name in JobOption]: Name extends keyof RunOptio
   timeLimitMs: true,
   maxBackoffMs: true,
   jitter: true,
+  tags: true,
 };
 
 export const JOB_OPTIONS: readonly string[] = Object.keys(IS_RUN_OPTION);

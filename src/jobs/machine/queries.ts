@@ -35,7 +35,7 @@ import {
   MAX_SEARCHED_JOBS,
   SHOWN_STEPS,
 } from "./limits.ts";
-import { matches, searchCostOf } from "./matching.ts";
+import { inspect, matches, searchCostOf } from "./matching.ts";
 import { isHeldBack } from "./quota/thresholds.ts";
 import { outcomeOfDeleted } from "./retention.ts";
 import { attemptsOf } from "./retry-policy.ts";
@@ -44,7 +44,7 @@ import { decode } from "./state/encoded.ts";
 import { firstOf } from "./state/indexes.ts";
 import { type JobQueue, positionOf } from "./state/queue.ts";
 import { finishedRecently } from "./state/recent.ts";
-import { byState, defined, isDropped, type Job, type Schedule, sizeOf } from "./state/rows.ts";
+import { byState, defined, isDropped, type Job, type Schedule, sizeOf, tagsSize } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
 
 /** An upper bound on the encoded size of a queue, or of a schedule without its data. */
@@ -92,6 +92,7 @@ function infoOf(tables: Tables, job: Job): JobInfo {
   return {
     ...{ queue, id, state, data, key, attempt, attempts, addedAt, at, slot, result, error },
     ...defined({ priority, group, timeLimitMs, debounceId, progress, failures, steps, awaits, buffers, resultBuffers }),
+    ...(extras.tags && { tags: extras.tags }),
     ...(isDropped(job) && { isDropped: true, ...defined({ finishedSteps: extras.finishedSteps }) }),
     ...explanationOf(tables, job),
   };
@@ -112,12 +113,15 @@ export function listJobs(tables: Tables, input: ListInput): JobPage {
   let searched = 0;
   for (const [index, each] of JOB_STATES.entries()) {
     if (index < firstState || (state ?? each) !== each) continue;
+    if (input.awaits !== undefined && each !== "delayed" && each !== "waiting") continue;
     const from = index === firstState && after !== undefined ? { at, order } : undefined;
     const rows = tables.queues.get(queue)?.jobs[each];
     for (const handle of (newestFirst ? rows?.descending(from) : rows?.ascending(from)) ?? []) {
       const isWanted =
         matches(tables.store, handle, each, input) && (search === "" || tables.store.idOf(handle).includes(search));
-      const job = isWanted ? tables.store.read(handle) : undefined;
+      const row = isWanted ? tables.store.read(handle) : undefined;
+      const [isMatch, cost] = row === undefined ? [false, 0] : inspect(tables, row, input);
+      const job = isMatch ? row : undefined;
       const journalInfo = job && journalInfoOf(tables, job);
       if (job !== undefined)
         bytes += sizeOf(job) + encodedSizeOf(journalInfo) + encodedSizeOf(explanationOf(tables, job));
@@ -126,7 +130,7 @@ export function listJobs(tables: Tables, input: ListInput): JobPage {
         const position = positionOf(tables.store.read(handle));
         return { jobs, next: `${index}:${position.at}:${position.order}` };
       }
-      searched += searchCostOf(each, input);
+      searched += searchCostOf(each, input) + cost;
       if (job !== undefined) jobs.push({ ...infoOf(tables, job), ...journalInfo });
     }
   }
@@ -199,7 +203,9 @@ export function listSchedules(
   ctx: QueryContext,
 ): NamePage<ScheduleInfo> {
   return pageOf(tables.schedules, input?.after, (row) =>
-    ctx.mayRead?.(row.queue) === false ? undefined : [scheduleInfoOf(row), SCHEDULE_BYTES + row.dataBytes],
+    ctx.mayRead?.(row.queue) === false
+      ? undefined
+      : [scheduleInfoOf(row), SCHEDULE_BYTES + row.dataBytes + tagsSize(row)],
   );
 }
 

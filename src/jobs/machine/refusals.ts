@@ -6,7 +6,7 @@
 
 import { type ErrorCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
 import type { JobRef } from "./calls.ts";
-import { MAX_DATA_BYTES, MAX_QUEUES, MAX_RESULT_BYTES, MAX_VALUE_DEPTH } from "./limits.ts";
+import { MAX_DATA_BYTES, MAX_QUEUES, MAX_RESULT_BYTES, MAX_VALUE_DEPTH, SHOWN_RESULT_BYTES } from "./limits.ts";
 import { type Encoded, tryEncode } from "./state/encoded.ts";
 import type { Tables } from "./state/tables.ts";
 
@@ -16,12 +16,13 @@ type Refusal =
       readonly code: "DataTooDeep" | "TooManyQueues" | "TooManySchedules" | "TooManyWorkers" | "TooManyRecords";
       readonly max: number;
     }
-  | { readonly code: "WorkerOfOtherQueue" | "ScheduleChanged" }
+  | { readonly code: "WorkerOfOtherQueue" | "ScheduleChanged" | "NoTags" }
   | { readonly code: "QueueFull"; readonly queue: string; readonly group?: string; readonly max: number }
   | { readonly code: "TooManySteps" | "TooManyMessages"; readonly max: number; readonly maxBytes: number }
   | { readonly code: "NoRoomForChild"; readonly queue: string }
   | { readonly code: "DateInSeconds"; readonly at: number }
   | { readonly code: "StepRecorded"; readonly name: string }
+  | ({ readonly code: "StepDropped"; readonly name: string } & JobRef)
   | ({ readonly code: "Fenced" | "JobNotFound" | "DataDropped" | "JobOutOfRoom" } & JobRef);
 
 export const CONTINUE_ADVICE = "continue in another job (docs/guides/job-versions.md#continue-in-a-new-job)";
@@ -108,6 +109,13 @@ export function errorOf({ code, data }: MachineError): Error | undefined {
       return error("InvalidInput", `a job may have ${refused.max} unread messages of ${refused.maxBytes} bytes in all`);
     case "StepRecorded":
       return error("InvalidInput", `the job already has a step named ${JSON.stringify(refused.name)}`);
+    case "StepDropped":
+      return error(
+        "JobDataDropped",
+        `the result of step ${JSON.stringify(refused.name)} of ${jobName(refused)} was dropped; a done job may drop results of more than ${SHOWN_RESULT_BYTES} bytes, so return what you need later`,
+      );
+    case "NoTags":
+      return error("WrongMachine", "tags need version 7 of viewstampJobs; finish the upgrade of the cluster");
     case "Fenced":
       return error("Fenced", `this attempt of ${jobName(refused)} has ended, or the job was cancelled`);
     case "JobNotFound":

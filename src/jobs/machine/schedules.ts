@@ -16,7 +16,7 @@ import { SCHEDULE_FIELDS } from "./options.ts";
 import { checkData, checkQueueLimit, refusal } from "./refusals.ts";
 import { decode } from "./state/encoded.ts";
 import { firstOf, firstRows } from "./state/indexes.ts";
-import { defined, isRetained, type Schedule } from "./state/rows.ts";
+import { defined, isRetained, type Schedule, tagsOf } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
 import { wake, wakeAll, wakeForJobs } from "./workers/waking.ts";
 
@@ -59,6 +59,7 @@ export function schedule(execution: Execution, input: ScheduleInput): number {
       timeLimitMs,
       maxBackoffMs,
       jitter,
+      tags: tagsOf(input),
       overlap,
       buffers,
       lastJob: old?.lastJob,

@@ -102,7 +102,7 @@ export class Calls {
   /** Evaluates a hint of a command. `input` decodes the input, and is called only if the command has the hint. */
   hint(
     name: string,
-    hint: "canWait" | "freeInSession" | "overhead" | "claim",
+    hint: "canWait" | "freeInSession" | "overhead" | "claim" | "setsAside",
     input: () => unknown,
     session: SessionId,
   ): unknown {

@@ -13,6 +13,7 @@ import type { Callee, MemoryUse, QuotaTick } from "../../protocol/machine-memory
 import { ID_ADVICE, isReadable, largestUseText, STATE_IS_FULL } from "../../protocol/memory-uses.ts";
 import {
   FirstRecordWait,
+  freeAfter,
   freeFor,
   freeForAddedJobs,
   isRefusedAtOnce,
@@ -171,7 +172,7 @@ export class MemoryLimits {
 
   /** A command must fit the quota, and then the bound on retained replies. */
   #checkMemory(live: LiveSession, request: Request): Admission | Refusal {
-    const usage = this.#usageNearQuota();
+    const usage = this.#usageNearQuota(request);
     const overReplies = this.#replyRefusal(live, request);
     // Far from both limits, the input need not be decoded.
     if (usage === undefined && overReplies === undefined) return "unlimited";
@@ -182,12 +183,13 @@ export class MemoryLimits {
   }
 
   /** The usage, unless every command fits. No command has less free quota than a job for the longest queue. */
-  #usageNearQuota(): Usage | undefined {
-    const { meter, config } = this.#node;
+  #usageNearQuota({ body }: Request): Usage | undefined {
+    const { meter, config, state } = this.#node;
     const usage = meter.usage(config.view);
     if (usage === undefined) return meter.knownUsage(config.view);
     const growth = meter.growth + this.#pending.bytes;
-    return growth + usage.quota * OWN_SHARE < leastFreeForJobs(usage, true) ? undefined : usage;
+    const isNear = growth + usage.quota * OWN_SHARE >= leastFreeForJobs(usage, true);
+    return isNear || state.machine.memory.setAsideBy?.(body) !== undefined ? usage : undefined;
   }
 
   /** A command that does not fit waits. It is refused for good only if its kind has no free quota at all. */
@@ -210,6 +212,8 @@ export class MemoryLimits {
   #demandOf({ session }: LiveSession, { body }: Request, access: CallAccess, usage: Usage): Demand | undefined {
     const { memory } = this.#node.state.machine;
     const callee = memory.calleeOf(body);
+    const setAside = memory.setAsideBy?.(body);
+    if (setAside !== undefined) return { kind: "jobs", callee, free: freeAfter(setAside, usage, memory) };
     const claim = access.invalid === undefined ? memory.claimOf(body, session.id) : undefined;
     const freeJobBytes = access.grows ? freeForAddedJobs(usage, memory, access, claim) : undefined;
     // A user's command changes its own machine too, so its growth is estimated as that of any write.
@@ -252,7 +256,7 @@ export class MemoryLimits {
     return free < 0 ? SESSION_MAYBE_FULL : undefined;
   }
 
-  #quotaExceeded({ scope }: Request, { reserve, addsTo, keepsIds }: CallAccess): Refusal {
+  #quotaExceeded({ scope, body }: Request, { reserve, addsTo, keepsIds }: CallAccess): Refusal {
     const { meter, config, state } = this.#node;
     const usage = meter.knownUsage(config.view);
     if (this.#uses.usage !== usage) this.#uses = { usage, list: state.machine.memory.uses() };
@@ -270,6 +274,9 @@ export class MemoryLimits {
       const [subject, advice] = fullBacklogTexts(usage, keepsIds === true);
       cause = `${subject} part of the ${quota}: ${largest}; ${advice}`;
     }
+    const setAside = memory.setAsideBy?.(body);
+    if (setAside !== undefined)
+      cause = `the jobs of onEnd need ${setAside.bytes} more bytes, which the ${quota} lacks: ${largest}; let the jobs of both queues run first`;
     const text = `${cause}, or raise ${isAutomatic ? "the memory" : "maxStateBytes (--max-state-bytes)"} and the heap limit on every node`;
     return { code: "QUOTA_EXCEEDED", text };
   }

@@ -49,6 +49,8 @@ export function jobCalls(g: Generator) {
   const attemptRef = ({ queue, id, token }) => ({ queue, id, token });
 
   const hasTenants = () => g.versions[JOBS] >= 6;
+  const hasTags = () => g.versions[JOBS] >= 7;
+  const tags = () => pick(["t"], ["t", "u\u0100"], ["\ud800".repeat(128)]);
   const filter = () => ({ group: maybe("g", "h"), key: maybe("k", "k\u0100") });
   const runOptions = () =>
     chance(optionChance) && {
@@ -56,6 +58,7 @@ export function jobCalls(g: Generator) {
       attempts: maybe(1, 1, 2, 9),
       backoffMs: maybe(0, 50.5),
       ...(hasTenants() && { maxBackoffMs: seldom(60, 900), jitter: seldom(0.5, 1) }),
+      ...(hasTags() && maybe({ tags: seldom([]) ?? tags() })),
       priority: seldom(-1, 5),
       group: maybe("g", "h"),
       timeLimitMs: seldom(100),
@@ -78,6 +81,7 @@ export function jobCalls(g: Generator) {
     type: "suspend",
     seen,
     awaits: maybe(name()),
+    ...(hasTags() && maybe({ alsoAwaits: pick("all", [name()], [name(), name()]) })),
     isUnsure: chance(0.3),
     ...seldom({ lacksRoom: true }),
   });
@@ -242,6 +246,7 @@ export function jobCalls(g: Generator) {
       jitter: maybe(0.3, null),
       failedHoldsKey: maybe(true, true, true, false, null),
     }),
+    ...(hasTags() && { onEnd: maybe(...QUEUES, "ends", null) }),
   });
   const scheduleRef = () => ({ name: pick("m", "n"), queue: queue() });
   const schedule = () => {
@@ -262,7 +267,7 @@ export function jobCalls(g: Generator) {
   };
   const get = () => {
     const ref = anyJob();
-    for (const { name } of ask("get", ref)?.timeline ?? []) ask("stepResult", { ...ref, name });
+    for (const { name } of ask("get", ref)?.timeline ?? []) ask(pick("stepResult", "readStep"), { ...ref, name });
   };
   const list = () => {
     const input = {
@@ -272,6 +277,7 @@ export function jobCalls(g: Generator) {
       newestFirst: maybe(true, false),
       search: seldom("a", "boom"),
       ...(hasTenants() && maybe(filter())),
+      ...(hasTags() && maybe({ tags: tags() }, { awaits: pick("", name()) })),
     };
     ask("list", { ...input, after: ask("list", input)?.next });
   };

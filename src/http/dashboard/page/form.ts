@@ -7,7 +7,11 @@ import { draftOf, keepDraft } from "./drafts.ts";
 import { el, elWith, type View } from "./html.ts";
 
 /** `path` is the option's name, with dots for nested ones. The default kind is a number, and a list gives choices. */
-export type Field = readonly [path: string, label: string, kind?: "text" | "json" | readonly (string | boolean)[]];
+export type Field = readonly [
+  path: string,
+  label: string,
+  kind?: "text" | "list" | "json" | readonly (string | boolean)[],
+];
 export type Options = Record<string, unknown>;
 
 export interface Form {
@@ -86,6 +90,7 @@ function optionsOf(fields: readonly Field[], texts: Readonly<Record<string, stri
 
 function optionOf(kind: Field[2], text: string): unknown {
   if (typeof kind === "object") return kind.find((choice) => String(choice) === text);
+  if (kind === "list") return text.split(",").flatMap((item) => item.trim() || []);
   // A mistyped number is sent as text and refused. `NaN` would arrive as `null`, which removes a limit.
   return kind === undefined && /^\s*-?(\d{1,16}|\d{0,16}\.\d+)\s*$/.test(text) ? Number(text) : text;
 }

@@ -37,7 +37,7 @@ export function suspend(
   execution: Execution,
   job: Job,
   released: Job,
-  { seen, awaits, isUnsure, lacksRoom }: Suspend,
+  { seen, awaits, alsoAwaits: names, isUnsure, lacksRoom }: Suspend,
 ): Job {
   const { tables, date } = execution;
   const { journal, waits, suspension: previous } = job.extras;
@@ -50,8 +50,25 @@ export function suspend(
   // Only a record pays for a suspension. A parent whose first child lacks quota has no wait that could wake it.
   if (journal === undefined && job.prepaid !== undefined) return tables.writeJob(dueAt(execution, released, at));
   const wasClosed = previous?.seen === seen ? previous.wasClosed : undefined;
-  const suspension = { seen, token: holderOf(job).token, ...defined({ awaits, wasClosed }) };
+  const alsoAwaits = names === "all" ? names : names?.flatMap((name) => tables.journals.find(journal, name) ?? []);
+  const suspension = {
+    seen,
+    token: holderOf(job).token,
+    ...defined({ awaits, wasClosed, alsoAwaits: awaits ? alsoAwaits : undefined }),
+  };
   return tables.writeJob(dueAt(execution, { ...released, extras: withExtras(released.extras, { suspension }) }, at));
+}
+
+/** A job that is due again still awaits its messages, until its next run begins. */
+export function awaitsMessage(tables: Tables, job: Job, prefix: string): boolean {
+  const { awaits, alsoAwaits = [] } = job.extras.suspension ?? {};
+  if (awaits === undefined) return job.extras.awaits?.startsWith(prefix) === true;
+  const journal = new Journal(tables, job);
+  const others = alsoAwaits === "all" ? [...journal.heads()] : alsoAwaits.map((index) => journal.head(index));
+  return [awaits, ...others.map(({ name }) => name)].some((name) => {
+    const record = name.startsWith(prefix) ? journal.latest(name) : undefined;
+    return record?.kind === "wait" && record.state === "open";
+  });
 }
 
 /** Only the primary knows whether there is free quota for a child, so the parent must run to ask. */

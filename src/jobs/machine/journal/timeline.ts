@@ -4,7 +4,7 @@
  */
 
 import { encodeShortLived } from "../../../protocol/codec/values.ts";
-import type { JobInfo, JobRef, TimelineEntry } from "../calls.ts";
+import type { JobInfo, TimelineEntry } from "../calls.ts";
 import { KEPT_FAILURES, MAX_DATE, SHOWN_ERROR_LENGTH, SHOWN_RESULT_BYTES, SHOWN_STEPS } from "../limits.ts";
 import { decode, lengthOf } from "../state/encoded.ts";
 import { defined, isFinished, isUndoing, type Job } from "../state/rows.ts";
@@ -142,19 +142,4 @@ function checkpointEntriesOf({ at, addedAt, extras: { steps = [], awaits } }: Jo
   if (awaits === undefined) return entries;
   const startedAt = steps.at(-1)?.at ?? addedAt;
   return [...entries, { name: awaits, kind: "wait", state: "open", startedAt, ...(at < MAX_DATE && { until: at }) }];
-}
-
-export type StepRef = JobRef & { readonly name: string };
-
-/** A result that is too large for the timeline, if there is one. A done job may keep only its size. */
-export function findStepResult(tables: Tables, { queue, id, name }: StepRef): unknown {
-  const job = tables.job(queue, id);
-  if (job === undefined) return undefined;
-  const journal = new Journal(tables, job);
-  // A closed journal has no index of names, so we scan it.
-  for (let index = journal.length - 1; index >= 0; index--) {
-    const head = journal.head(index);
-    if (head.name === name) return head.state === "done" ? journal.value(index) : undefined;
-  }
-  return decode(job.extras.steps?.find((step) => step.name === name)?.value);
 }

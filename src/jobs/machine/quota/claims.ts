@@ -7,6 +7,7 @@ import { SHORTAGE } from "../../../protocol/heap-shares.ts";
 import type { Claim } from "../../../protocol/machine-memory.ts";
 import type { SessionId } from "../../../protocol/session.ts";
 import type { AddInput, JobRef, WorkInput } from "../calls.ts";
+import type { ConfigureInput } from "../control-calls.ts";
 import type { JournalInput } from "../journal/calls.ts";
 import { hasBegun, workerKey } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
@@ -46,6 +47,8 @@ export function journalClaim(tables: Tables, input: unknown): Claim | undefined 
   const { queue, id, records } = input as JournalInput;
   const [target] = childQueues(input) ?? [];
   if (target === undefined) return recordClaim(tables, input);
+  // The job of `onEnd` outlasts its child, so children could otherwise fill any memory, one at a time.
+  if (tables.ledger.endBacklogOf(target) > (tables.shortage?.reserveBytes ?? Infinity)) return undefined;
   const isOnlyChild = (tables.job(queue, id)?.extras.waits?.children ?? 0) === 0;
   const isWithinShare =
     (tables.queues.get(target)?.begunBytes ?? 0) < (tables.shortage?.shareBytes ?? 0) * SHORTAGE.unhinderedShare;
@@ -66,9 +69,8 @@ export function childrenKeepIds(input: unknown): boolean {
 
 /** For `configure` and `pause`. */
 export function queueClaim({ queues }: Tables, input: unknown): Claim | undefined {
-  return queues.has(typeof input === "string" ? input : (input as { readonly queue: string }).queue)
-    ? undefined
-    : "worker";
+  const { queue, onEnd }: ConfigureInput = typeof input === "string" ? { queue: input } : (input as ConfigureInput);
+  return queues.has(queue) && queues.has(onEnd ?? queue) ? undefined : "worker";
 }
 
 /** For `add` and `addMany`. */

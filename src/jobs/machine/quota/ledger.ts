@@ -4,12 +4,31 @@
  * @module
  */
 
+import { wholeBacklogOf } from "../../../protocol/machine-memory.ts";
 import type { GroupRef } from "../control-calls.ts";
 import type { JobsRules } from "../rules.ts";
-import { type GroupState, hasBegun, isDropped, isRetained, type Job, type Position } from "../state/rows.ts";
+import {
+  type GroupState,
+  hasBegun,
+  isChild,
+  isDropped,
+  isEndJob,
+  isFinished,
+  isRetained,
+  type Job,
+  type Position,
+} from "../state/rows.ts";
 import { JobIndex, type JobStore } from "../store/job-store.ts";
 import type { Handle } from "../store/records.ts";
-import { type Charge, type CostModel, groupStateMemory, hasGeneratedId, runningMemory } from "./costs.ts";
+import {
+  type Charge,
+  type CostModel,
+  endJobMemory,
+  endTextsMemory,
+  groupStateMemory,
+  hasGeneratedId,
+  runningMemory,
+} from "./costs.ts";
 
 /** The account of one queue, or of all. */
 export class Balance {
@@ -38,7 +57,25 @@ class GroupUse {
   rowBytes = 0;
 }
 
+/** Jobs whose end is still to come. They are counted in every queue, so that setting `onEnd` need not read them. */
+class ComingEnds {
+  jobs = 0;
+  textsMemory = 0;
+
+  count(textsMemory: number, change: 1 | -1): void {
+    this.jobs += change;
+    this.textsMemory += signed(change, textsMemory);
+  }
+
+  roomFor(queue: string, target: string | undefined): number {
+    return target === undefined ? 0 : this.jobs * endJobMemory(queue, target) + this.textsMemory;
+  }
+}
+
 class QueueBalance extends Balance {
+  readonly ends: ComingEnds = new ComingEnds();
+  /** The children among those. */
+  readonly childEnds: ComingEnds = new ComingEnds();
   /** The begun jobs' part of `runningBytes`. */
   begunRunningBytes = 0;
   groups: Map<string, GroupUse> | undefined;
@@ -59,6 +96,8 @@ export class Ledger extends Balance {
   readonly #costs: CostModel;
   readonly #store: JobStore;
   readonly #queues: Map<string, QueueBalance> = new Map();
+  /** The `onEnd` of each queue that has one. */
+  readonly #endQueues: Map<string, string> = new Map();
   /**
    * Done and cancelled jobs give way first, then the diagnostics of unfinished jobs, then failed jobs, and last the
    * errors that are all that a prepaid job has left to give.
@@ -83,6 +122,58 @@ export class Ledger extends Balance {
 
   of(queue: string): Readonly<QueueBalance> {
     return this.#queues.get(queue) ?? EMPTY;
+  }
+
+  get hasEndQueues(): boolean {
+    return this.#endQueues.size > 0;
+  }
+
+  endQueueOf(queue: string): string | undefined {
+    return this.hasEndQueues ? this.#endQueues.get(queue) : undefined;
+  }
+
+  /** What the queue holds for the jobs of its `onEnd`, or would hold with this one. */
+  endRoomOf(queue: string, target: string | undefined = this.endQueueOf(queue)): number {
+    return this.of(queue).ends.roomFor(queue, target);
+  }
+
+  /** What counts against new jobs of a queue. Each of them will add a job to the queue of its `onEnd`. */
+  wholeBacklogOf(queue: string): number {
+    return wholeBacklogOf(this.of(queue)) + this.endBacklogOf(queue);
+  }
+
+  endBacklogOf(queue: string): number {
+    const target = this.endQueueOf(queue);
+    return target === undefined ? 0 : wholeBacklogOf(this.of(target));
+  }
+
+  setEndQueue(name: string, target: string | undefined): void {
+    const old = this.#endQueues.get(name);
+    if (old === target) return;
+    if (target === undefined) this.#endQueues.delete(name);
+    else this.#endQueues.set(name, target);
+    const queue = this.#queue(name);
+    const growthOf = (ends: ComingEnds): number => ends.roomFor(name, target) - ends.roomFor(name, old);
+    this.#holdForEnds(name, queue, growthOf(queue.ends), growthOf(queue.childEnds));
+  }
+
+  #countEnd(queue: QueueBalance, job: Job, change: 1 | -1): void {
+    const texts = endTextsMemory(job);
+    queue.ends.count(texts, change);
+    if (isChild(job)) queue.childEnds.count(texts, change);
+    const target = this.endQueueOf(job.queue);
+    if (target === undefined) return;
+    const bytes = signed(change, endJobMemory(job.queue, target) + texts);
+    this.#holdForEnds(job.queue, queue, bytes, isChild(job) ? bytes : 0);
+  }
+
+  /** All that a child takes counts as begun. */
+  #holdForEnds(name: string, queue: QueueBalance, bytes: number, childBytes: number): void {
+    this.#keep(queue, "backlog", bytes);
+    this.outsideBytes += bytes;
+    queue.begunBytes += childBytes;
+    this.begunBytes += childBytes;
+    this.#add(name, queue, bytes);
   }
 
   nextToDrop({ keepsFailedJobs, prepaysJobs }: JobsRules): Job | undefined {
@@ -122,6 +213,7 @@ export class Ledger extends Balance {
     const charge = this.#costs.job(job, this.#store.packedLengthOf(handle));
     const { bytes, outside, droppable, begun, isWhole } = charge;
     const queue = this.#queue(job.queue);
+    if (!isFinished(job.state) && !isEndJob(job)) this.#countEnd(queue, job, change);
     const mayRun = !isRetained(job) || (isWhole === true && job.prepaid !== undefined && !isDropped(job));
     this.#add(job.queue, queue, change * bytes + (mayRun ? this.#countGroup(queue, job, change) : 0));
     this.outsideBytes += signed(change, outside);

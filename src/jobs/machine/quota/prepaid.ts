@@ -17,6 +17,7 @@ import { textLength } from "../store/sort-fields.ts";
 import { ENTRY_MEMORY } from "../store/sorted-handles.ts";
 import {
   arrayBytes,
+  CHARACTER_MEMORY,
   type Charge,
   type CostModel,
   followersMemory,
@@ -49,8 +50,6 @@ const UNDOING_MEMORY = { packed: 70, object: 250 } as const;
 const FOLLOWER_BYTES = 32;
 /** The record that ends a wait or child, or the note of a forgotten step, without their texts. */
 const END_RECORD_MEMORY = 100;
-/** A character takes at most three bytes, and a record an eighth more than its length. */
-const CHARACTER_MEMORY = 3.5;
 /** The most that `sequelMemory` gives for a wait or an undo. */
 const MAX_SEQUEL_MEMORY = END_RECORD_MEMORY + 4 * CHARACTER_MEMORY * MAX_STEP_NAME_LENGTH;
 /** No more is held for the notes of failed steps, or a job that polls would pay for each try. */
@@ -122,16 +121,19 @@ function prepaidChargeOf(job: Job, packedLength: number | undefined): Charge {
   if (!keepsAll(job)) return remainderChargeOf(job, own, packedLength);
   const rest = withoutTexts(job);
   const restMemory = rest === job ? own : rowMemory(rest, isPackable(rest) ? pack(rest).length : undefined);
-  const keptRow = Math.max(paidRowMemory(job), restMemory);
+  const awaited = awaitedMemory(job);
+  const keptRow = Math.max(paidRowMemory(job) + awaited, restMemory);
   const droppable = own > keptRow ? own + ENTRY_MEMORY - keptRow : 0;
-  const journal = journalChargeOf(job);
+  const journal = journalChargeOf(job) - awaited;
   const bytes = keptRow + droppable + journal;
   return {
     bytes,
     outside: outsideMemory(job, bytes, journal, packedLength),
     droppable,
     // A failed child still counts, or parents could fill any memory with children that fail, one at a time.
-    begun: isChild(job) ? bytes - droppable : stepsMemory(job) + journal - journalMemory(job) + runMemory(job),
+    begun: isChild(job)
+      ? bytes - droppable
+      : stepsMemory(job) + journalChargeOf(job) - journalMemory(job) + runMemory(job),
     isWhole: isRetained(job),
     isLastResort: droppable > 0 && shortened(job) === job,
   };
@@ -167,6 +169,13 @@ function paidRowMemory(job: Job): number {
   if (extras === NO_EXTRAS) return job.prepaid! + followed;
   const checkpoints = lengthMemory(recordsMemory(extras.steps) + recordsMemory(extras.messages));
   return job.prepaid! + followed + checkpoints + runMemory(job);
+}
+
+/** What a suspension holds of its waits. Their records have paid for that, so it moves from the journal to the row. */
+function awaitedMemory(job: Job): number {
+  const { awaits, alsoAwaits = [] } = job.extras.suspension ?? {};
+  if (awaits === undefined) return 0;
+  return Math.min(journalChargeOf(job) - journalMemory(job), 16 + 4 * (awaits.length + 3 * alsoAwaits.length));
 }
 
 function runMemory({ prepaid, extras: { journal, undos } }: Job): number {

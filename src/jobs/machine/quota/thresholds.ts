@@ -106,5 +106,6 @@ export function maxBacklogOfTicks({ shortage }: Tables): number {
 
 /** What counts against a machine that adds jobs unchecked. It could otherwise fill any memory with jobs that fail. */
 export function backlogOfMachines({ shortage, rules, ledger }: Tables, queue: string): number {
-  return shortage !== undefined && rules.prepaysJobs ? wholeBacklogOf(ledger.of(queue)) : ledger.of(queue).backlogBytes;
+  if (shortage !== undefined && rules.prepaysJobs) return ledger.wholeBacklogOf(queue);
+  return ledger.of(queue).backlogBytes;
 }

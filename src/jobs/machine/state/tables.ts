@@ -421,6 +421,7 @@ export class Tables {
   writeSettings(name: string, settings: Settings | undefined): void {
     const old = this.settings.get(name);
     const queue = this.#queue(name, old, settings);
+    this.#moveEndQueue(name, old?.limits.onEnd ?? undefined, settings?.limits.onEnd ?? undefined);
     this.#count(name, (settings ? SETTINGS_MEMORY : 0) - (old ? SETTINGS_MEMORY : 0));
     queue.settings = settings;
     for (const row of queue.keptIds?.values() ?? []) this.#retimeIds(row, idTimerOf(queue, row));
@@ -431,6 +432,14 @@ export class Tables {
       this.settings.set(name, settings);
       this.#setTimer(settingsTimerOf(settings), settings);
     }
+  }
+
+  /** The queue of `onEnd` exists while it is named, so no end of a job has to create it. */
+  #moveEndQueue(name: string, from: string | undefined, to: string | undefined): void {
+    if (from === to) return;
+    if (to !== undefined) this.#queue(to, undefined, { queue: to });
+    if (from !== undefined) this.#queue(from, { queue: from }, undefined);
+    for (const ledger of this.#ledgers) ledger.setEndQueue(name, to);
   }
 
   /** Inserts, replaces or deletes the row of a group. */

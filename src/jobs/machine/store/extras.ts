@@ -111,7 +111,7 @@ export const EXTRAS: FieldCodec<Extras> = fields<Extras>({
   debounceUntil: COUNT,
   journalCharge: COUNT,
   waits: fields({ open: COUNT, children: COUNT, endedChildren: COUNT, dueAt: COUNT, timers: value() }),
-  suspension: fields({ seen: COUNT, token: value(), awaits: value(), wasClosed: FLAG }),
+  suspension: fields({ seen: COUNT, token: value(), awaits: value(), wasClosed: FLAG, alsoAwaits: value() }),
   parent: fields({ queue: value(), id: value(), name: value(), generation: COUNT, isSaga: FLAG }),
   undos: fields({ started: COUNT, children: COUNT, stuck: COUNT, due: COUNT, failed: COUNT, floor: value() }),
   undoing: fields({
@@ -134,6 +134,7 @@ export const EXTRAS: FieldCodec<Extras> = fields<Extras>({
   hasDoubtBelow: FLAG,
   hasStepsBelow: FLAG,
   finishedSteps: COUNT,
+  tags: value(),
   messages: value(),
   steps: value(),
   awaits: value(),

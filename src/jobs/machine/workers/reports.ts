@@ -41,6 +41,8 @@ export interface Suspend {
   readonly seen: number;
   /** For `JobInfo`. */
   readonly awaits?: string | undefined;
+  /** From version 7, for `list`: the further messages that the handler awaits. An open wait may have lost its race. */
+  readonly alsoAwaits?: readonly string[] | "all" | undefined;
   /** Whether the handler may be busy with something that the worker cannot see. */
   readonly isUnsure: boolean;
   /** From version 4. The run has children that were refused at the quota, so it runs again after a while. */

@@ -3,7 +3,7 @@
  * @module
  */
 import { jobsWithoutWorker } from "../../../../jobs/client/describing.ts";
-import type { JobFilter, JobRef, JobState, QueueInfo } from "../../../../jobs/machine/calls.ts";
+import type { JobFilter, JobRef, JobState, QueueInfo, RunOptions } from "../../../../jobs/machine/calls.ts";
 import type { JobRow } from "../../api.ts";
 import { duration, plural } from "../format.ts";
 import { badge, el, elWith, NONE, notice, type Tone, userName, userText, type View } from "../html.ts";
@@ -63,6 +63,10 @@ export function jobCell(job: JobRef): View {
 /** A link to the queue's jobs of one group or key. */
 export function filterLink(queue: string, field: keyof JobFilter, name: string | undefined): View {
   return name !== undefined && elWith("a", { href: queueHash(queue, { [field]: name }) }, userName(name, 512));
+}
+
+export function tagList({ tags }: Pick<RunOptions, "tags">): View {
+  return tags?.map((tag) => el("div", userText(tag, 128)));
 }
 
 /** A link to a job that may be of another queue. */

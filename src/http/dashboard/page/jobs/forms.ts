@@ -19,6 +19,7 @@ const LIMIT_FIELDS: Readonly<Record<LimitKind, (name: string, label: string) => 
   number: (name, label) => [[name, label]],
   fraction: (name, label) => [[name, `${label}: 0 to 1`]],
   switch: (name, label) => [[name, label, [true, false]]],
+  queue: (name, label) => [[name, label, "text"]],
   rate: (name, label) => [
     [`${name}.limit`, `${label}: attempts`],
     [`${name}.perMs`, `${label}: per ms`],
@@ -40,6 +41,7 @@ const RUN_OPTIONS: Readonly<Record<keyof RunOptions, readonly Field[]>> = {
   backoffMs: [["backoffMs", "Backoff: ms"]],
   maxBackoffMs: [["maxBackoffMs", "Max backoff: ms"]],
   jitter: [["jitter", "Jitter: 0 to 1"]],
+  tags: [["tags", "Tags: a, b", "list"]],
 };
 
 const JOB_OPTIONS: Readonly<Record<JobOption, readonly Field[]>> = {

@@ -11,7 +11,17 @@ import { clock, duration, formattedJson } from "../format.ts";
 import { el, elWith, NONE, notice, panel, userBlock, userText, type View } from "../html.ts";
 import { table } from "../table.ts";
 import { type Change, useChanges } from "./changes.ts";
-import { breadcrumbs, facts, filterLink, jobLink, jobPath, queueLink, reasonOf, stateBadge } from "./common.ts";
+import {
+  breadcrumbs,
+  facts,
+  filterLink,
+  jobLink,
+  jobPath,
+  queueLink,
+  reasonOf,
+  stateBadge,
+  tagList,
+} from "./common.ts";
 import { Timeline } from "./timeline.ts";
 
 export function JobPage({ queue, id }: JobRef): View {
@@ -58,6 +68,7 @@ function factsOf(job: JobDetail): View {
     Slot: job.slot && clock(job.slot),
     Key: filterLink(job.queue, "key", job.key),
     Group: filterLink(job.queue, "group", job.group),
+    Tags: tagList(job),
     Priority: job.priority,
     "Time limit": job.timeLimitMs && duration(job.timeLimitMs),
     Debounce: text(job.debounceId),

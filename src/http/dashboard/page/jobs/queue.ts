@@ -68,6 +68,7 @@ function limitsOf({ limits = {} }: QueueInfo): View {
     number: (value) => (typeof value === "number" ? count(value) : "default"),
     fraction: (value) => `${value ?? "none"}`,
     switch: (value) => (value === true ? "yes" : "no"),
+    queue: (value) => (typeof value === "string" ? queueLink(value) : "none"),
     rate(value) {
       const rate = value as typeof limits.rate;
       return rate ? `${count(rate.limit)} per ${count(rate.perMs)} ms` : "no limit";

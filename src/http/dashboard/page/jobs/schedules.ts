@@ -8,7 +8,7 @@ import { clock, duration, formattedJson } from "../format.ts";
 import { badge, el, elWith, NONE, notice, panel, userBlock, userName, userText, type View } from "../html.ts";
 import { type Column, listing, table, usePaging } from "../table.ts";
 import { type Change, useChanges } from "./changes.ts";
-import { breadcrumbs, facts, queueCell, queueLink, scheduleHash } from "./common.ts";
+import { breadcrumbs, facts, queueCell, queueLink, scheduleHash, tagList } from "./common.ts";
 import { editSchedule } from "./forms.ts";
 
 export function Schedules({ readable }: { readonly readable: string }): View {
@@ -92,6 +92,7 @@ function factsOf(schedule: ScheduleDetail): View {
     Missed: schedule.missed,
     Key: text(schedule.key),
     Group: text(schedule.group),
+    Tags: tagList(schedule),
     Priority: text(schedule.priority),
     "Time limit": time(schedule.timeLimitMs),
     Attempts: text(schedule.attempts),

@@ -5,7 +5,7 @@
 import { h } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { TimelineRow } from "../../../../jobs/client/describing.ts";
-import type { StepRef } from "../../../../jobs/machine/journal/timeline.ts";
+import type { StepRef } from "../../../../jobs/machine/control-calls.ts";
 import type { JobDetail } from "../../api.ts";
 import { call } from "../api-client.ts";
 import { clock, count, duration, formattedJson } from "../format.ts";
