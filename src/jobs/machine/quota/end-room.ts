@@ -14,9 +14,6 @@ import { isEndJob, type Job } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { endJobMemory, endTextsMemory } from "./costs.ts";
 
-/** The most records that the primary reads to find the children which a retry would reach. */
-const MAX_VISITED_RECORDS = 4 * ENTRY_BUDGET;
-
 /** A program sets the same at every start, which must also work at the quota. */
 export function roomForConfigure({ ledger }: Tables, { queue, onEnd }: ConfigureInput): SetAside | undefined {
   if (!onEnd || onEnd === ledger.endQueueOf(queue)) return undefined;
@@ -47,17 +44,24 @@ function roomForRetries(tables: Tables, queue: string, find: () => Job[]): SetAs
       bytes += endJobMemory(job.queue, target) + endTextsMemory(job);
       involved.add(job.queue);
     }
-    const journal = new Journal(tables, job);
-    if (records > MAX_VISITED_RECORDS) continue;
-    records += journal.length;
-    for (const [index, record] of Array.from(journal.heads()).entries()) {
-      const isLastOfChild = record.kind === "child" && journal.indexOf(record.name) === index;
-      const child = isLastOfChild ? childOf(tables, job, record) : undefined;
-      if (child !== undefined) jobs.push(child);
-    }
+    if (records < ENTRY_BUDGET) records += addChildren(tables, job, jobs);
   }
   let underWayBytes = 0;
   for (const name of involved)
     underWayBytes += ledger.of(name).backlogBytes + wholeBacklogOf(ledger.of(ledger.endQueueOf(name)!));
   return bytes === 0 ? undefined : { queue, bytes, underWayBytes };
+}
+
+/** Adds the children that a retry of the job may reach, and returns how many records it has read. */
+function addChildren(tables: Tables, job: Job, jobs: Job[]): number {
+  const journal = new Journal(tables, job);
+  const { waits, undos, forgets = [], unseenFrom = journal.length } = job.extras;
+  const from = waits?.children || undos?.stuck ? 0 : forgets.reduce((a, b) => Math.min(a, b), unseenFrom);
+  for (let index = from; index < journal.length; index++) {
+    const record = journal.head(index);
+    const isLastOfChild = record.kind === "child" && journal.indexOf(record.name) === index;
+    const child = isLastOfChild ? childOf(tables, job, record) : undefined;
+    if (child !== undefined) jobs.push(child);
+  }
+  return journal.length - from;
 }
