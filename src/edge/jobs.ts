@@ -9,6 +9,7 @@ import { lowestVersion } from "../jobs/machine/lowest-version.ts";
 import { refuseUnknown } from "../protocol/option-checks.ts";
 import { methodOf, post } from "./calls.ts";
 import type { Settings } from "./send.ts";
+import { readStream } from "./streams.ts";
 import type { EdgeApp } from "./types.ts";
 
 /** The inputs of `addMany` and `schedule`. */
@@ -34,7 +35,7 @@ export function jobCalls(settings: Settings): EdgeApp["jobs"] {
       const kind = JOB_CALLS[name as CallName].kind === "query" ? "read" : "command";
       return methodOf(settings, "viewstampJobs", name, kind, version)(input, options);
     };
-  const jobs: Record<string, unknown> = {};
+  const jobs: Record<string, unknown> = { read: readStream.bind(undefined, settings) };
   for (const [name, { args, options = [] }] of Object.entries(JOB_CALLS))
     if (args !== undefined)
       jobs[name] = async (...given: unknown[]) => {

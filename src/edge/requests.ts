@@ -6,6 +6,7 @@
 import { BATCH_REPLY_TYPE, type BatchedCall, type BatchLine, MAX_BATCH_BYTES } from "../client/http/batches.ts";
 import type { Network } from "./cluster-choice.ts";
 import type { Cohort } from "./cohort.ts";
+import { linesOf } from "./lines.ts";
 import { classifyFetchError, classifyJson, classifyResponse, type Verdict } from "./responses.ts";
 
 export interface Attempt extends BatchedCall {
@@ -119,7 +120,7 @@ export class Requests {
       const response = await this.#fetch(target, "POST", common, JSON.stringify({ calls }), request.signal);
       if (response.headers.get("content-type")?.startsWith(BATCH_REPLY_TYPE)) {
         let deferred = 0;
-        await readLines(response, (line) => {
+        const take = (line: BatchLine): void => {
           this.#failed.delete(url);
           if ("deferred" in line) return void deferred++;
           const member = members[line.index] as Member;
@@ -127,7 +128,9 @@ export class Requests {
           member.settle(classifyJson(line.status, { get }, () => line.body));
           waiting.delete(member);
           abortIfUnwanted();
-        });
+        };
+        // Each line is passed on as soon as it has arrived, so that a slow call delays no other.
+        for await (const lines of linesOf(response)) for (const line of lines) take(JSON.parse(line));
         if (deferred < waiting.size) throw new Error("the reply is incomplete");
         // As many replies as did fit are likely to fit again. The number falls each time, so the repeats end.
         rest = { type: "unserved", maxCalls: members.length - deferred || 1, mayHaveRun: false };
@@ -168,18 +171,4 @@ function classifyUnbatched(response: Response, text: string): Verdict | Unserved
   const isOutage = type === "retry" && /^(?:408|429|5..)$/.test(`${response.status}`);
   if (isOutage || type === "unauthorized" || type === "misdirected") return verdict;
   return { type: "unserved", maxCalls: 1, mayHaveRun: !("mayHaveRun" in verdict) || verdict.mayHaveRun };
-}
-
-/** Passes each line on as soon as it has arrived, so that a slow call delays no other. */
-async function readLines({ body }: Response, take: (line: BatchLine) => void): Promise<void> {
-  const reader = (body as ReadableStream<Uint8Array>).getReader();
-  const decoder = new TextDecoder();
-  for (let begun = ""; ; ) {
-    const { done, value } = await reader.read();
-    if (done) return;
-    const lines = decoder.decode(value, { stream: true }).split("\n");
-    lines[0] = begun + lines[0];
-    begun = lines.pop() as string;
-    for (const line of lines) take(JSON.parse(line));
-  }
 }

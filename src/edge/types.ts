@@ -5,7 +5,7 @@
 
 import type { Caller } from "../client/connect.ts";
 import type { ClusterAddresses } from "../client/connection/cluster-list.ts";
-import type { CallOptions } from "../client/contract.ts";
+import type { CallOptions, LiveOptions } from "../client/contract.ts";
 import type { ClientCredential } from "../client/options.ts";
 import type { Commit, Committed } from "../jobs/client/commit-types.ts";
 import type { AddOptions, PauseOptions, QueueName, ScheduleOptions, UntypedQueues } from "../jobs/client/types.ts";
@@ -21,6 +21,7 @@ import type {
   QueueInfo,
   QueueLimits,
   ScheduleInfo,
+  StreamEvent,
   WorkerInfo,
 } from "../jobs/machine/calls.ts";
 import type { KvCommands, KvQueries } from "../kv/calls.ts";
@@ -193,6 +194,19 @@ export interface EdgeJobCalls<Queues extends object = UntypedQueues> {
   schedules(options?: CallOptions): Promise<ScheduleInfo[]>;
 }
 
+/** Reads what jobs stream. */
+export interface EdgeJobStreams<Queues extends object = UntypedQueues> {
+  /**
+   * Yields the events of a job's stream until the job ends, and resumes by itself at another node. `timeoutMs` limits
+   * each search for one, and `signal` ends the iteration without an error.
+   */
+  read<Value = unknown>(
+    queue: QueueName<Queues>,
+    id: string,
+    options?: Pick<LiveOptions, "signal" | "timeoutMs"> & { readonly after?: string | undefined },
+  ): AsyncGenerator<StreamEvent<Value>, void, undefined>;
+}
+
 /** What the client cannot know about a machine of which it has only the type. */
 export interface EdgeMachineOptions<Of extends AnyMachine> {
   /** Calls reject with `WrongMachine` while the cluster runs an older version. Default: any version will do. */
@@ -223,7 +237,7 @@ export interface EdgeClient<Queues extends object = UntypedQueues> {
 /** What `edgeClient` returns. Programs implement {@link EdgeClient} in their fakes, so that type gains no calls. */
 export interface EdgeApp<Queues extends object = UntypedQueues> extends EdgeClient<Queues> {
   /** The job queues. */
-  readonly jobs: EdgeJobs<Queues> & EdgeJobControl<Queues> & EdgeJobCalls<Queues>;
+  readonly jobs: EdgeJobs<Queues> & EdgeJobControl<Queues> & EdgeJobCalls<Queues> & EdgeJobStreams<Queues>;
   /**
    * Writes keys, adds jobs and releases locks, all or nothing.
    * @throws {ViewstampError} `Fenced` if a lock in `holding` is no longer held

@@ -94,6 +94,7 @@ export type {
   JobState,
   ListOptions,
   QueueLimits,
+  StreamEvent,
 } from "../jobs/machine/calls.ts";
 export type { Lock, LockMode, LockOptions } from "../locks/client/types.ts";
 export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../protocol/errors.ts";

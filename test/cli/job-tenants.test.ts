@@ -108,6 +108,17 @@ test("names the worker of a running job, and follows the job to its end", async 
   assert.equal(await watched, { code: 0, out: `running 1/3; on ${host}\ndone 1/3; result "sent"`, err: "" });
 });
 
+test("read prints a job's stream, and resumes after a position", async () => {
+  client.work("stream", async (job) => void (await job.stream("s", () => ["a\n\x1b[2J", { n: 1 }])));
+  await client.add("stream", 0, { id: "a" });
+  assert.equal(await jobs("read stream a"), { code: 0, out: '"a\\n\\u001b[2J"\n{"n":1}', err: "" });
+  const [first, last] = (await jobs("read stream a --json")).out.split("\n").map((line) => JSON.parse(line));
+  assert.equal([first.keep, first.step, last.end], [0, "s", "done"]);
+  assert.equal(JSON.parse((await jobs(`read stream a --json --after ${first.position}`)).out), last);
+  saysOnly(await jobs("read stream a --after 7"), 2, /position/);
+  saysOnly(await jobs("read stream b"), 5, /has no job "b"/);
+});
+
 test("watch tells by its exit code that a job was cancelled or is missing", async () => {
   await client.add("ended", 0, { id: "a" });
   await client.cancel("ended", "a");
@@ -130,7 +141,14 @@ test("refuses bad options and missing rights, and changes nothing", async () => 
     saysOnly(await jobs(`configure safe --concurrency 1 ${flags}`), 2, /must|Invalid/);
 
   for (const line of changes) saysOnly(await jobsWith("viewstampJobs:read:safe", `${line} --group g`), 9, /write:safe/);
-  for (const line of ["workers safe", "paused-groups safe", "watch safe a", "list safe --group g", "configure safe"])
+  for (const line of [
+    "workers safe",
+    "paused-groups safe",
+    "watch safe a",
+    "read safe a",
+    "list safe --group g",
+    "configure safe",
+  ])
     saysOnly(await jobsWith("viewstampJobs:write:other", line), 9, /read:safe/);
   assert.is((await jobs("configure safe")).out, "{}");
   assert.is((await client.get("safe", "a")).heldBy, "noWorker");

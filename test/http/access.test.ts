@@ -78,6 +78,7 @@ const singleRows: readonly Row[] = [
       `viewstampJobs:${name in JOB_QUERIES ? "read" : "write"}:${queue}`,
     ],
   ),
+  ["readStream", `GET /v1/watch/stream?queue=${queue}&id=j`, {}, `viewstampJobs:read:${queue}`],
   ["watchJob", `GET /v1/watch/job?queue=${queue}&id=j`, {}, `viewstampJobs:read:${queue}`],
   ["commit", "POST /v1/commit", { body: { writes: [{ key: "billing/key", value: "v" }] } }, "kv:write:billing/key"],
   ["addJob", "POST /v1/jobs/billing/mail", {}, "viewstampJobs:write:billing/mail"],

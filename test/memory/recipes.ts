@@ -297,6 +297,15 @@ export const RECIPES: Record<string, (d: Driver) => unknown> = {
     const next = { type: "suspend", seen: 2, isUnsure: false };
     return poll(d, { outcomes: [{ id: input.id, token: input.token, ok: false, next }] });
   },
+  "viewstampJobs.stream": (d) => ({
+    queue: d.queue,
+    ...running(d),
+    step: d.text(100),
+    sent: 0,
+    size: 1,
+    values: new Uint8Array(limits.MAX_STREAM_VALUE_BYTES),
+    buffers: note(d),
+  }),
   "viewstampJobs.send": (d) => ({ ...added(d), ...stepValue(d, limits.MAX_MESSAGE_BYTES) }),
 
   "~system.gateway: create": (d) => ({ type: "create", ...lease(d) }),

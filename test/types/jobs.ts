@@ -127,3 +127,19 @@ compiles("onDone gets the queue's result and data", async () => {
   // @ts-expect-error: the result is a number
   jobs.work("mail", () => 1, { onDone: (text: string) => text });
 });
+
+compiles("a stream step gives the values of its source", async () => {
+  const jobs = await connectJobs<{ chat: string }>({ cluster: "a:1" });
+  jobs.work("chat", async (job) => {
+    const texts = await job.stream("a", async function* ({ signal }) {
+      yield `${signal.aborted}`;
+    });
+    const bytes = await job.stream("b", async () => [new Uint8Array(1)], { undo: ([one]) => one?.byteLength });
+    yes<Same<[typeof texts, typeof bytes], [string[], Uint8Array<ArrayBuffer>[]]>>();
+    // @ts-expect-error: a number is no iterable
+    await job.stream("c", () => 1);
+  });
+  for await (const { values } of jobs.read<string>("chat", "7")) yes<Same<typeof values, readonly string[]>>();
+  // @ts-expect-error: there is no such queue
+  jobs.read("mail", "7");
+});

@@ -77,6 +77,12 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   get: { takes: ["QUEUE", "ID"], help: "print a job with its data, result, failures and steps, as JSON", run: get },
   "step-result": { takes: ["QUEUE", "ID", "NAME"], help: "print the whole result of a step, as JSON", run: stepResult },
   watch: { takes: ["QUEUE", "ID"], help: "print a job at each change, until it ends", run: watch },
+  read: {
+    takes: ["QUEUE", "ID"],
+    help: "print what a job streams, until it ends",
+    options: { after: { type: "string", value: "POSITION", help: "read: begin after the event with this position" } },
+    run: read,
+  },
   add: { takes: ["QUEUE", "[JSON]"], help: "add a job and print its id", options: ADD_FLAGS, run: add },
   "add-many": { takes: ["QUEUE"], help: 'add a job for each line of input, such as {"data":1,"id":"a"}', run: addMany },
   send: { takes: ["QUEUE", "ID", "NAME", "[JSON]"], help: "send a message to a job's waitFor", run: send },
@@ -135,7 +141,7 @@ export const jobs: Command = {
       "  ",
     ),
     "The exit code is 5 if the job or schedule does not exist, and 1 if the job's state does not allow the action.",
-    "watch exits with 0 if the job ends as done, and with 1 if it fails or is cancelled.",
+    "watch and read exit with 0 if the job ends as done, and with 1 if it fails or is cancelled.",
   ],
   run: async (args, terminal) => {
     const [name = "queues", ...given] = args.positionals;
@@ -219,6 +225,26 @@ async function watch({ client, args, terminal }: Context, queue: string, id: str
     for await (const job of client.watch(queue, id)) {
       terminal.data(args.has("json") ? jsonOf(job) : changeOf(job));
       isDone = job.state === "done";
+    }
+  } catch (error) {
+    if (!hasCode(error, "JobNotFound")) throw error;
+    return noSuchJob(terminal, queue, id);
+  }
+  return isDone ? exitCode.ok : exitCode.failed;
+}
+
+/** A line cannot be unprinted, so only the events of `--json` let a program take values back. */
+async function read({ client, args, terminal }: Context, queue: string, id: string): Promise<number> {
+  let [count, isDone] = [0, false];
+  try {
+    for await (const event of client.read(queue, id, { after: textOf(args, "after") })) {
+      const { keep, values, end } = event;
+      if (args.has("json")) terminal.data(jsonOf(event));
+      else {
+        if (keep < count) terminal.message(`viewstamp: the job has taken back all but its first ${keep} values`);
+        for (const value of values) terminal.data(jsonOf(value));
+      }
+      [count, isDone] = [keep + values.length, end === "done"];
     }
   } catch (error) {
     if (!hasCode(error, "JobNotFound")) throw error;

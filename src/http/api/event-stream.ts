@@ -2,22 +2,11 @@
  * A response of server-sent events, with its heartbeats and its end.
  * @module
  */
+import { COMMENT, EVENT_HEADERS, errorEvent, HEARTBEAT_MS } from "../../client/http/events.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import type { HttpReply, HttpRequest } from "../../protocol/http.ts";
 import { errorBody, statusOf } from "../errors.ts";
 import { type ApiCaller, cancelledError } from "./caller.ts";
-
-/** Below the idle timeouts of proxies, and the 10 seconds of `Bun.serve`. */
-const HEARTBEAT_MS = 4000;
-const RETRY_MS = 1000;
-/** A compressor holds events back unless it sees `no-transform`, and nginx unless it sees the last header. */
-const HEADERS = {
-  "content-type": "text/event-stream",
-  "cache-control": "no-store, no-transform",
-  "x-accel-buffering": "no",
-};
-
-export const COMMENT = ":\n\n";
 
 export function streamReply(request: HttpRequest, open: () => EventStream): HttpReply {
   // The server discards the body of a HEAD response without cancelling it.
@@ -29,7 +18,7 @@ export function streamReply(request: HttpRequest, open: () => EventStream): Http
  */
 export function asErrorEvent(request: HttpRequest, error: unknown): HttpReply | undefined {
   const wantsEvents = request.method === "GET" && /\btext\/event-stream\b/i.test(request.headers.get("Accept") ?? "");
-  return wantsEvents && statusOf(error) === 503 ? eventsReply(errorEvent(error)) : undefined;
+  return wantsEvents && statusOf(error) === 503 ? eventsReply(errorEvent(errorBody(error))) : undefined;
 }
 
 /** The source of one response. It asks for the next event only when the client has taken the previous one. */
@@ -125,7 +114,7 @@ export abstract class EventStream {
       yield* this.events();
     } catch (error) {
       this.letGo();
-      yield encoded(errorEvent(error));
+      yield encoded(errorEvent(errorBody(error)));
     }
   }
 }
@@ -135,9 +124,5 @@ export function encoded(text: string): Uint8Array {
 }
 
 function eventsReply(body: HttpReply["body"]): HttpReply {
-  return { status: 200, headers: { ...HEADERS }, body };
-}
-
-function errorEvent(error: unknown): string {
-  return `retry: ${RETRY_MS}\nevent: error\ndata: ${JSON.stringify(errorBody(error))}\n\n`;
+  return { status: 200, headers: { ...EVENT_HEADERS }, body };
 }

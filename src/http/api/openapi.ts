@@ -264,6 +264,23 @@ function jobPaths(): Json {
         ok: { description: "Each job event has a Job.", content: { "text/event-stream": { schema: TEXT } } },
       }),
     },
+    "/v1/watch/stream": {
+      get: operation("readStream", "Follow a job's stream to its end, as server-sent events", [], {
+        parameters: [
+          { ...parameter("query", "queue", TEXT, "The queue's name."), required: true },
+          { ...parameter("query", "id", TEXT, "The job's id."), required: true },
+          parameter("query", "after", TEXT, "The position of the last event that the reader has applied."),
+          parameter("query", "wait", FLAG, "With false, the next events come at once, as a JSON array."),
+        ],
+        ok: {
+          description: "Each event has keep, values and position, and may have step or end.",
+          content: {
+            "text/event-stream": { schema: TEXT },
+            "application/json": { schema: { type: "array", items: { type: "object" } } },
+          },
+        },
+      }),
+    },
   };
 }
 
@@ -329,6 +346,7 @@ function jobCallDescriptions(): Record<CallName, readonly [summary: string, repl
     unschedule: ["Delete a schedule", FLAG],
     work: null,
     journal: null,
+    stream: null,
     step: null,
     fire: null,
     follow: null,
@@ -344,6 +362,7 @@ function jobCallDescriptions(): Record<CallName, readonly [summary: string, repl
     stepResult: null,
     readStep: ["Read a step's result; null until it has one", { ...object({}, { value: ANY_VALUE }), nullable: true }],
     watch: null,
+    read: null,
   };
 }
 

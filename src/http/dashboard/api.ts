@@ -252,6 +252,22 @@ export type JobAction = { readonly queue: string } & (
     }
 );
 
+/** Values that a step has written together. `end` counts them with all before. */
+export interface StreamText {
+  readonly step: string;
+  readonly text: string;
+  readonly size: number;
+  readonly end: number;
+}
+
+/** What follows a position in a job's stream. */
+export interface StreamTexts {
+  readonly keep: number;
+  readonly texts: readonly StreamText[];
+  readonly position: string | undefined;
+  readonly hasMore: boolean;
+}
+
 /** The input and the result of each `POST /ui/api/NAME`. */
 export interface Calls {
   readonly overview: [input: object, result: Overview];
@@ -271,6 +287,7 @@ export interface Calls {
   readonly queue: [input: { readonly queue: string }, result: QueueDetail];
   readonly job: [input: JobRef, result: JobDetail | null];
   readonly step: [input: StepRef, result: { readonly json?: string | undefined }];
+  readonly stream: [input: JobRef & { readonly after?: string | undefined }, result: StreamTexts];
   readonly troubles: [input: object, result: JobProblems];
   readonly act: [input: JobAction, result: { readonly isChanged: boolean; readonly remaining: number }];
   readonly steal: [input: Steal, result: { readonly isStolen: boolean }];

@@ -14,6 +14,7 @@ import { invalidInput } from "../errors.ts";
 import { type Calls, PAGE_ROWS } from "./api.ts";
 import { Caller } from "./caller.ts";
 import { actOnJobs } from "./job-actions.ts";
+import { readStreamTexts } from "./job-stream.ts";
 import {
   listJobs,
   listPausedGroups,
@@ -109,6 +110,7 @@ export function dashboardRoutes(node: HttpNode): Hono {
   call("jobs", v.object({ queue, ...filter, after: v.optional(v.record(state, after)) }), listJobs);
   call("job", v.object({ queue, id: v.string() }), readJob);
   call("step", v.object({ queue, id: v.string(), name }), readStep);
+  call("stream", v.object({ queue, id: v.string(), after }), readStreamTexts);
   call("troubles", v.object({}), listProblems);
   const action = v.variant("action", [
     v.object({

@@ -66,7 +66,7 @@ export function timelineOf(job: JobInfo, now: number): TimelineRow[] {
       ({ name, at }): TimelineEntry => ({ name, kind: "step", state: "done", startedAt: at, endedAt: at }),
     );
   const rowOf = (
-    { state, result, resultBytes, endedAt, until = MAX_DATE, undo, errors, ...entry }: TimelineEntry,
+    { state, result, resultBytes, streamed, endedAt, until = MAX_DATE, undo, errors, ...entry }: TimelineEntry,
     isLeft: boolean,
   ): TimelineRow => ({
     ...entry,
@@ -81,7 +81,11 @@ export function timelineOf(job: JobInfo, now: number): TimelineRow[] {
     )[state],
     ms: Math.max(0, (endedAt ?? (isFinished ? job.at : now)) - entry.startedAt),
     until: state === "open" && !isLeft && until < MAX_DATE ? until : undefined,
-    result: resultBytes === undefined ? previewOf(result, Infinity) : `(${resultBytes} bytes)`,
+    result: streamed
+      ? `(streamed values: ${streamed})`
+      : resultBytes
+        ? `(${resultBytes} bytes)`
+        : previewOf(result, Infinity),
     isResultLarge: resultBytes !== undefined,
   });
   const undos = entries.flatMap(({ name, undo }): TimelineRow[] =>

@@ -49,7 +49,7 @@ export function revive<Value>(value: Value, buffers: string | undefined): Value 
   return value;
 }
 
-function markOf(value: unknown): string | undefined {
+export function markOf(value: unknown): string | undefined {
   const digits = byteArraysIn(value, []).map((bytes) => (runtime.Buffer?.isBuffer(bytes) ? 1 : 0));
   if (!digits.includes(1)) return undefined;
   while (digits.at(-1) === digits.at(-2)) digits.pop();

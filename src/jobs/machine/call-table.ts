@@ -48,6 +48,7 @@ import type {
 import type { JournalInput } from "./journal/calls.ts";
 import { JOB_OPTIONS } from "./options.ts";
 import type { JobsVersion } from "./rules.ts";
+import type { ReadInput, StreamInput, StreamPage } from "./stream-calls.ts";
 
 /** The commands of `viewstampJobs`. Its state is private. */
 export type JobsCommands = {
@@ -112,6 +113,8 @@ export type ControlCommands = {
   readonly step: Command<object, AttemptRef & StepValue, void>;
   /** Appends to the journal of a job that the caller's session runs, and returns what the caller lacks. */
   readonly journal: Command<object, JournalInput, JournalPage | undefined>;
+  /** Appends to the stream of a job that the caller's session runs, or takes a step's values back. */
+  readonly stream: Command<object, StreamInput, void>;
   /** Moves the next run of a job, and returns whether it could. */
   readonly reschedule: Command<object, RescheduleInput, boolean>;
   /** Lets no job of a group start. Returns false if it was paused already. */
@@ -143,6 +146,8 @@ export type ControlQueries = {
   readonly stepResult: Query<object, StepRef, unknown>;
   /** The same, but it is refused if the result is gone. */
   readonly readStep: Query<object, StepRef, StepResult | undefined>;
+  /** The next page of a job's stream, if there is one yet. */
+  readonly read: Query<object, ReadInput, StreamPage | undefined>;
   /** One job, for a live query. */
   readonly watch: Query<object, JobRef, Watched>;
 };
@@ -197,7 +202,8 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
   unschedule: { kind: "command", since: 1, args: ["name"] },
 
   work: { kind: "command", since: 1, later: { keeps: 7, "outcomes.next.alsoAwaits": 7 } },
-  journal: { kind: "command", since: 3, later: { "records.job.tags": 7 } },
+  journal: { kind: "command", since: 3, later: { "records.job.tags": 7, "records.streamed": 7 } },
+  stream: { kind: "command", since: 7 },
   step: { kind: "command", since: 2 },
   fire: { kind: "command", since: 1 },
   follow: { kind: "command", since: 1 },
@@ -220,6 +226,7 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
   stepResult: { kind: "query", since: 4, args: [...JOB, "name"] },
   readStep: { kind: "query", since: 7 },
   watch: { kind: "query", since: 6 },
+  read: { kind: "query", since: 7 },
 };
 
 /** The commands or the queries of a version, by name. */

@@ -78,6 +78,9 @@ export const UNDO_ATTEMPTS_AT_QUOTA = 5;
 export const MAX_CLEANUP_CALLS = 32;
 /** A result of this size is stored even at the quota. */
 export const RESERVED_RESULT_BYTES = 256;
+export const MAX_STREAM_VALUE_BYTES: number = 64 * KIB;
+/** Bounds the work of taking values back. A worker sends less and less often, and so stays below this. */
+export const MAX_STREAM_BATCHES = 100_000;
 export const SHOWN_ERROR_LENGTH = 200;
 export const MAX_GENERATIONS = 100;
 export const SHOWN_RESULT_BYTES = 512;

@@ -21,7 +21,9 @@ type Refusal =
   | { readonly code: "TooManySteps" | "TooManyMessages"; readonly max: number; readonly maxBytes: number }
   | { readonly code: "NoRoomForChild"; readonly queue: string }
   | { readonly code: "DateInSeconds"; readonly at: number }
-  | { readonly code: "StepRecorded"; readonly name: string }
+  | { readonly code: "StepRecorded" | "StreamGap"; readonly name: string }
+  | { readonly code: "StreamFull"; readonly isQuota: boolean }
+  | ({ readonly code: "StreamDropped" } & JobRef)
   | ({ readonly code: "StepDropped"; readonly name: string } & JobRef)
   | ({ readonly code: "Fenced" | "JobNotFound" | "DataDropped" | "JobOutOfRoom" } & JobRef);
 
@@ -116,6 +118,17 @@ export function errorOf({ code, data }: MachineError): Error | undefined {
       );
     case "NoTags":
       return error("WrongMachine", "tags need version 7 of viewstampJobs; finish the upgrade of the cluster");
+    case "StreamGap":
+      return error("InvalidInput", `the stream lacks values that step ${JSON.stringify(refused.name)} has sent`);
+    case "StreamFull":
+      return error(
+        "InvalidInput",
+        refused.isQuota
+          ? "begun jobs have used up the quota and its reserve; stream less, or give the nodes more memory"
+          : `the job and its stream have reached their limit; ${CONTINUE_ADVICE}`,
+      );
+    case "StreamDropped":
+      return error("JobDataDropped", `${jobName(refused)} has finished, and its stream is no longer retained`);
     case "Fenced":
       return error("Fenced", `this attempt of ${jobName(refused)} has ended, or the job was cancelled`);
     case "JobNotFound":

@@ -206,6 +206,7 @@ export function restarted({ tables }: Execution, job: Job): Job {
   const records = {
     journal: undefined,
     journalCharge: undefined,
+    stream: undefined,
     waits: undefined,
     steps: undefined,
     messages: undefined,

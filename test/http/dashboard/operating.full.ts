@@ -14,6 +14,7 @@ import { memoryStorage } from "../../../src/storage/memory.ts";
 import { webSocket } from "../../../transports/websocket.ts";
 import { freePorts } from "../../harness/ports.ts";
 import { until } from "../../harness/until.ts";
+import { gate } from "../../jobs/support.ts";
 import { authority } from "../../transports/certificates.ts";
 import { afterwards } from "../../transports/recorder.ts";
 import { Cluster } from "../cluster.ts";
@@ -352,5 +353,30 @@ inBrowser(
     await until("the value is stored", async () => (await kv.get("motd"))?.value === "new", 30_000);
   },
 );
+
+inBrowser("a job's page shows its stream as it grows, without what a step has taken back", async () => {
+  const cluster = await Cluster.ready(["a"], JOBS);
+  const jobs = await jobsOf(cluster);
+  const [broke, finish] = [gate(), gate<string>()];
+  let tries = 0;
+  const source = async function* () {
+    yield `<b>try ${++tries}</b>`;
+    yield tries === 1 ? broke.then(() => Promise.reject(new Error("reset"))) : finish;
+  };
+  jobs.work("chat", async (job) => {
+    await job.stream("tools", () => [{ call: "search" }]);
+    await job.stream("answer", source, { attempts: 2, backoffMs: 0 });
+  });
+  await jobs.add("chat", 1, { id: "7" });
+  const page = await open(pageUrl(cluster, "a"), "#jobs?queue=chat&id=7");
+  const stream = page.getByRole("region", { name: "Stream" });
+  await stream.getByText("<b>try 1</b>").waitFor();
+  broke.open();
+  await stream.getByText("<b>try 2</b>").waitFor();
+  finish.open(" is good");
+  await stream.getByText("3 values").waitFor();
+  assert.equal(await stream.locator("pre").allTextContents(), ['{"call":"search"}\n', "<b>try 2</b> is good"]);
+  await look(page, "stream");
+});
 
 test.run();

@@ -373,7 +373,7 @@ test("jobs are shown with the right to read their queue, and cancelled with the 
   for (const queue of ["hidden", "mine", "shared"]) await jobs.add(queue, new Map([[1n, queue]]), { id: "j" });
   const call = callerOf(cluster, "a", await credentialOf("viewstampJobs:write:mine", "viewstampJobs:read:shared"));
   assert.equal(namesOf(await call("queues", {})), ["mine", "shared"]);
-  for (const name of ["jobs", "job", "queue", "step", "workers", "paused"])
+  for (const name of ["jobs", "job", "queue", "step", "stream", "workers", "paused"])
     assert.is((await call(name, { queue: "hidden", id: "j", name: "n", search: "" })).status, 403);
   const { data, mayWrite } = await call("job", { queue: "shared", id: "j" });
   assert.equal([data, mayWrite], ['{"$map":[[{"$bigint":"1"},"shared"]]}', false]);

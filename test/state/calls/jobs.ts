@@ -1,4 +1,6 @@
 // The calls of the jobs machine.
+import { positionAt } from "../../../src/jobs/machine/stream-calls.ts";
+import { encodeValue } from "../../../src/protocol/codec/values.ts";
 import type { Loose } from "../../jobs/support.ts";
 import type { Actions, Generator } from "../generator.ts";
 import { JOBS } from "../replica.ts";
@@ -165,8 +167,7 @@ export function jobCalls(g: Generator) {
       { kind: "sleep", name: name(), waitMs: pick(0, 80, 900) },
       { kind: "wait", name: name(), waitMs: maybe(0, 90) },
     );
-  const append = (records) => {
-    const one = attempt();
+  const append = (records, one = attempt()) => {
     const input = {
       ...attemptRef(one),
       from: seldom(0) ?? one.seen,
@@ -177,6 +178,28 @@ export function jobCalls(g: Generator) {
     one.seen = run("journal", input)?.length ?? one.seen + records.length;
     one.isWaiting ||= records.some(({ kind }) => kind !== "step");
     if (records[0]?.kind === "child") parents = [...parents, ref(one)].slice(-2);
+  };
+  /** Batches of some steps, mixed; and the records that end them, or a reader that follows. */
+  let position: string | undefined;
+  const stream = () => {
+    const one = attempt();
+    one.sent ??= {};
+    for (const step of some(3, name)) {
+      const values = some(3, value);
+      const sent = seldom(0, 1) ?? one.sent[step] ?? 0;
+      const batch = pick(
+        { size: values.length, values: encodeValue(values), buffers: seldom("0") },
+        seldom({ size: 0 }),
+      );
+      if (batch === undefined) continue;
+      run("stream", { ...attemptRef(one), step, sent, ...batch });
+      one.sent[step] = sent + batch.size;
+    }
+    const page = ask("read", { ...ref(one), after: maybe(position) });
+    if (page !== undefined) position = positionAt(page.batches.at(-1) ?? page.from, page.settled);
+    const step = name();
+    if (g.versions[JOBS] >= 7 && one.sent[step] > 0 && chance(0.6))
+      append([{ kind: "step", name: step, streamed: one.sent[step] }], one);
   };
   const hasSagas = () => g.versions[JOBS] >= 4;
   const undo = () => ({ attempts: pick(1, 1, 2), backoffMs: pick(0, 40) });
@@ -309,6 +332,8 @@ export function jobCalls(g: Generator) {
     report: [8, () => work(attempt().worker)],
     step: [2, () => run("step", { ...attemptRef(attempt()), ...stepValue() })],
     journal: [7, () => append(seldom([]) ?? some(2, record))],
+    stream: [5, stream],
+    read: [0.5, () => ask("read", { ...anyJob(), after: maybe(position) })],
     children: [6, addChildren],
     undo: [isFocused ? 14 : 7, () => append(undoRecords())],
     reschedule: [

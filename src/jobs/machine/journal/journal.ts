@@ -9,7 +9,7 @@ import { decode, encode } from "../state/encoded.ts";
 import { defined, type Job, type Waits, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import type { JournalPage, JournalRecord } from "../workers/reports.ts";
-import { HAS_THROWN } from "./notes.ts";
+import { HAS_THROWN, isNote } from "./notes.ts";
 
 /** A record is stored as `[kind, state, name, at, ms, rare fields, value]`, so it can be read without its value. */
 const HEAD_ITEMS = 6;
@@ -93,6 +93,12 @@ export class Journal {
   latest(name: string): JournalRecord | undefined {
     const index = this.indexOf(name);
     return index === undefined ? undefined : this.head(index);
+  }
+
+  /** Whether a call of this name may begin, or be tried again. */
+  isFree(name: string): boolean {
+    const last = this.latest(name);
+    return last === undefined || last.state === "forgotten" || (last.state === "due" && !isNote(last));
   }
 
   *heads(from: number = 0): Generator<JournalRecord> {
@@ -270,7 +276,7 @@ export class Journal {
 
 function bytesOf(record: JournalRecord): Uint8Array {
   const { kind, state, name, at, ms, value, until, buffers, error, fault, child, isNested, valueBytes, plan } = record;
-  const rare = [until, buffers, error, fault, child, isNested, valueBytes, plan, record.outer];
+  const rare = [until, buffers, error, fault, child, isNested, valueBytes, plan, record.outer, record.streamed];
   while (rare.length > 0 && rare.at(-1) === undefined) rare.pop();
   return encodeShortLived([KINDS.indexOf(kind), STATES.indexOf(state), name, at, ms, rare, value]);
 }
@@ -279,6 +285,9 @@ function recordOf(items: unknown): JournalRecord {
   const [kind, state, name, at, ms, rare, value] = items as [0, 0, string, number, number, never[], unknown];
   const record = { kind: KINDS[kind], state: STATES[state], name, at, ms, value };
   if (rare.length === 0) return record;
-  const [until, buffers, error, fault, child, isNested, valueBytes, plan, outer] = rare;
-  return Object.assign(record, defined({ until, buffers, error, fault, child, isNested, valueBytes, plan, outer }));
+  const [until, buffers, error, fault, child, isNested, valueBytes, plan, outer, streamed] = rare;
+  return Object.assign(
+    record,
+    defined({ until, buffers, error, fault, child, isNested, valueBytes, plan, outer, streamed }),
+  );
 }

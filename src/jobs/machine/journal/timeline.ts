@@ -119,7 +119,7 @@ function nextEntry(first: TimelineEntry | undefined, record: JournalRecord, keep
   const details = defined({
     endedAt: state === "open" ? undefined : at,
     until,
-    ...(state === "done" && { result: value, resultBytes: valueBytes }),
+    ...(state === "done" && { result: value, resultBytes: valueBytes, streamed: record.streamed }),
     error,
     retries: isRetried ? (first?.retries ?? 0) + 1 : first?.retries,
     errors: isRetried && keepsErrors ? (first?.errors ?? []).concat(error ?? []).slice(-KEPT_FAILURES) : first?.errors,

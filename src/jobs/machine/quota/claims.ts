@@ -36,7 +36,7 @@ export function workClaim(tables: Tables, input: unknown, session: SessionId): C
 export function recordClaim(tables: Tables, input: unknown): Claim {
   const { queue, id } = input as JobRef;
   const job = tables.job(queue, id);
-  return job === undefined || hasBegun(job) ? "record" : "firstRecord";
+  return job === undefined || hasBegun(job) || job.extras.stream !== undefined ? "record" : "firstRecord";
 }
 
 /**

@@ -32,6 +32,7 @@ import { JobIndex, JobStore } from "../store/job-store.ts";
 import { Journals } from "../store/journals.ts";
 import { unpack } from "../store/packing.ts";
 import { type Handle, MemoryRecords, type Records } from "../store/records.ts";
+import { Stream } from "../store/streams.ts";
 import { throttledUntil } from "../workers/rate.ts";
 import { RecentChanges } from "./changes.ts";
 import { standInFor } from "./encoded.ts";
@@ -288,9 +289,19 @@ export class Tables {
 
   /** Replaces the job of this queue and id. A journal that the job no longer has is deleted. */
   writeJob(given: Job): Job {
+    if (given.extras.stream !== undefined && given.state !== "running") given = this.#withSettledStream(given);
     const job = this.openCancels.size === 0 && given.extras.enteredAt === undefined ? given : this.#withEntry(given);
     this.#replaceJob(job, job);
     return job;
+  }
+
+  /** However an attempt ends, its unrecorded steps take their values back. The caller's row may be from before that. */
+  #withSettledStream(job: Job): Job {
+    const { settled, length } = job.extras.stream!;
+    if (settled === length) return job;
+    const stream = new Stream(this.journals, this.job(job.queue, job.id)!.extras.stream);
+    stream.takeBackAll();
+    return { ...job, extras: withExtras(job.extras, { stream: stream.ref }) };
   }
 
   #withEntry(job: Job): Job {
@@ -299,8 +310,8 @@ export class Tables {
     return { ...job, extras: withExtras(job.extras, { enteredAt }) };
   }
 
-  /** A quicker `writeJob` for a held job whose followers or journal have grown. No index sorts by those. */
-  growJob(job: Job): void {
+  /** A quicker `writeJob` for a held job whose followers, journal or stream have grown. No index sorts by those. */
+  growJob(job: Job, changed: JobRef = job): void {
     const handle = this.store.recentHandleOf(job);
     const old = handle === undefined ? undefined : this.store.read(handle);
     if (old?.holder === undefined || !canSkipIndexes(old)) return this.#replaceJob(job, job);
@@ -309,7 +320,7 @@ export class Tables {
       ledger.countJob(job, handle!, 1);
     }
     this.store.replaceObject(handle!, job);
-    this.changes.note(job);
+    this.changes.note(changed);
     this.#held.get(old.holder.worker)!.set(job.id, job);
     if (job.extras.parent !== undefined) this.parentQueues?.add(job.extras.parent.queue);
     this.#indexFollowers(old, old.followers, job.followers);
@@ -326,9 +337,12 @@ export class Tables {
     const old = this.store.read(handle);
     this.changes.note(old);
     this.#countJob(queue, old, handle, -1);
-    const { journal, parent } = old.extras;
+    const { journal, parent, stream } = old.extras;
     if (parent !== undefined) this.parentQueues?.add(parent.queue);
     if (journal !== undefined && journal.id !== job?.extras.journal?.id) this.#discard(journal);
+    // A stream that has been taken back whole has no record left to free.
+    if (stream !== undefined && stream.id !== job?.extras.stream?.id && this.journals.has(stream, 0))
+      this.#discard(stream);
     if (job === undefined) {
       queue.ids.delete(old.id, handle);
       this.store.delete(handle);

@@ -139,4 +139,5 @@ export const EXTRAS: FieldCodec<Extras> = fields<Extras>({
   steps: value(),
   awaits: value(),
   mayGiveWay: FLAG,
+  stream: fields({ id: COUNT, length: COUNT, bytes: COUNT, memory: COUNT, settled: COUNT }),
 });

@@ -1,6 +1,6 @@
 /**
- * The journals of all jobs: append-only lists of byte strings, outside the heap. In a record's sort fields the date is
- * the journal's id, the order is the record's index, and the only text is its name.
+ * The journals and streams of all jobs: append-only lists of byte strings, outside the heap. In a record's sort fields
+ * the date is the list's id, the order is the record's index, and the only text is its name.
  * @module
  */
 import { Writer } from "../../../protocol/codec/bytes.ts";
@@ -55,6 +55,11 @@ export class Journals {
     const copy = copies.take(content.length);
     copy.set(content);
     return copy;
+  }
+
+  /** The result is valid until the next change of any record. */
+  view({ id }: JournalRef, index: number): Uint8Array {
+    return this.#contentOf(this.#handleOf(id, index));
   }
 
   has({ id }: JournalRef, index: number): boolean {

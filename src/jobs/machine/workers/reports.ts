@@ -86,6 +86,8 @@ export interface JournalRecord extends StepValue {
   readonly isNested?: boolean | undefined;
   /** From version 5, for a nested step in a job with an undo: the outermost step around it. */
   readonly outer?: string | undefined;
+  /** From version 7, in place of `value`: how many values the step has in the job's stream. */
+  readonly streamed?: number | undefined;
   /** How an undo is tried, and in which attempt of the job its call began. */
   readonly plan?: readonly [attempts: number, backoffMs: number, attempt: number] | undefined;
   /** The size of a value that was left out. */

@@ -22,6 +22,7 @@ import {
   stateBadge,
   tagList,
 } from "./common.ts";
+import { StreamPanel } from "./stream.ts";
 import { Timeline } from "./timeline.ts";
 
 export function JobPage({ queue, id }: JobRef): View {
@@ -43,7 +44,12 @@ export function JobPage({ queue, id }: JobRef): View {
       ),
       job ? el("div.pair", factsOf(job), valuesOf(job)) : !error && el("p.empty", absent),
     ),
-    job && [h(Timeline, { job, changes }), unreadPanel(job), failuresPanel(job)],
+    job && [
+      h(StreamPanel, { queue, id, key: JSON.stringify([queue, id]) }),
+      h(Timeline, { job, changes }),
+      unreadPanel(job),
+      failuresPanel(job),
+    ],
     changes.dialog,
   ];
 }
