@@ -146,6 +146,7 @@ const CLAIMS = {
     says`| HTTP calls in flight… | ${src("http/api/upstream")("MAX_OUTSTANDING")} |`,
     says`its result | ${jobs("MAX_DATA_BYTES")}; ${jobs("MAX_RESULT_BYTES")}; each nested at most ${jobs("MAX_VALUE_DEPTH")} levels`,
     says`an id or key | ${jobs("MAX_NAME_LENGTH")}; ${jobs("MAX_ID_LENGTH")} UTF-16`,
+    says`| a job's tags | ${jobs("MAX_TAGS")}, of ${jobs("MAX_TAG_LENGTH")} UTF-16`,
     says`| a stored error | cut to ${jobs("MAX_ERROR_LENGTH")} UTF-16…the last ${jobs("KEPT_FAILURES")} |`,
     says`waits and children | ${jobs("MAX_CALLS")}, and ${jobs("MAX_JOURNAL_BYTES")} with`,
     says`its progress | ${jobs("MAX_MESSAGES")}, and ${jobs("MAX_MESSAGE_BYTES")} together; ${jobs("MAX_PROGRESS_BYTES")} |`,

@@ -10,6 +10,7 @@ interface Inspected {
   readonly type: string;
   readonly default?: unknown;
   readonly wrapped: Inspected;
+  readonly item: Inspected;
   readonly entries: Readonly<Record<string, Inspected>>;
   readonly options: readonly string[];
   readonly pipe?: readonly { readonly type: string; readonly requirement?: number }[];
@@ -22,7 +23,7 @@ export const ANY_VALUE: Json = {
 
 /** `hidden` names the fields that only this package's clients set. */
 export function jsonSchemaOf(schema: unknown, hidden: readonly string[] = []): Json {
-  const { type, wrapped, entries, options, pipe } = schema as Inspected;
+  const { type, wrapped, item, entries, options, pipe } = schema as Inspected;
   const bound = (name: string): number | undefined => pipe?.find((check) => check.type === name)?.requirement;
   switch (type) {
     case "optional":
@@ -37,6 +38,8 @@ export function jsonSchemaOf(schema: unknown, hidden: readonly string[] = []): J
       return { type: "string", enum: options };
     case "string":
       return { type, minLength: bound("min_length"), maxLength: bound("max_length") };
+    case "array":
+      return { type, items: jsonSchemaOf(item), minItems: bound("min_length"), maxItems: bound("max_length") };
     case "number": {
       const [minimum, maximum] = [bound("min_value"), bound("max_value")];
       if (maximum === 1) return { type, minimum, maximum };

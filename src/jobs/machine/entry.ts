@@ -4,6 +4,7 @@
  */
 
 import type { StepContext } from "../../machine/definition.ts";
+import { addEndJob } from "./end-jobs.ts";
 import { type Execution, wholeDateOf } from "./execution.ts";
 import { continueDeferredWork } from "./journal/deferred.ts";
 import { ENTRY_BUDGET } from "./limits.ts";
@@ -25,6 +26,7 @@ export function execute<Result>(
     seqno: ctx.viewstamp.seqno,
     notify: ctx.notify,
     wakeUps: rules.wakesAtEnd ? { workers: undefined, queues: undefined } : undefined,
+    ended: [],
     budget: rules.boundsEntries ? ENTRY_BUDGET : Infinity,
   };
   // Earlier entries' work is left to the ticks, or every command would pay for it.
@@ -36,6 +38,7 @@ export function execute<Result>(
     if (!wasBehind) continueDeferredWork(execution);
     return result;
   } finally {
+    for (const job of execution.ended) addEndJob(execution, job);
     wakeParentQueues(execution);
     // The limit is common to all queues, and their shares above it grow when one of them goes.
     if (limitedQueues > 0 && (!isAtRunningLimit(tables) || tables.queues.size < limitedQueues))

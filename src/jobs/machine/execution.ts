@@ -7,6 +7,7 @@ import type { QueryContext } from "../../machine/definition.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { JobsNotice } from "./calls.ts";
 import type { JobsRules } from "./rules.ts";
+import type { Job } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
 
 export interface Execution {
@@ -19,6 +20,8 @@ export interface Execution {
   readonly notify: (session: SessionId, notice: JobsNotice) => void;
   /** What is woken at the entry's end. Versions without `wakesAtEnd` wake at once, and have none. */
   readonly wakeUps: WakeUps | undefined;
+  /** The jobs whose `onEnd` is applied at the entry's end. */
+  readonly ended: Job[];
   /** What is left of `ENTRY_BUDGET`. It is infinite in versions without `boundsEntries`. */
   budget: number;
 }

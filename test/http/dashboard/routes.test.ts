@@ -406,6 +406,14 @@ test("a message reaches its job once, and invalid JSON sends nothing", async () 
   assert.equal(await jobs.result("q", "j"), { by: "ada" });
 });
 
+test("a job is added with tags, which its page shows, and a queue is given an onEnd", async () => {
+  const call = callerOf(await Cluster.ready(["a"], { machines: [viewstampJobs] }), "a");
+  await call("act", { action: "add", queue: "q", json: "1", options: { id: "j", tags: ["a", "<b>"] } });
+  assert.equal((await call("job", { queue: "q", id: "j" })).tags, ["a", "<b>"]);
+  await call("act", { action: "configure", queue: "q", limits: { onEnd: "ended" } });
+  assert.equal((await call("queue", { queue: "q" })).info.limits, { onEnd: "ended" });
+});
+
 test("a step's large result is read on request, until its job is done", async () => {
   const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
   const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
