@@ -33,13 +33,21 @@ const JOB_COMMANDS = {
   cancel: { queue, id: "j" },
   reschedule: { queue, id: "j", delayMs: 1 },
   retryAll: { queue, state: "failed" },
+  prune: { queue, state: "done" },
   pruneBatch: { queue, state: "done" },
   cancelAll: { queue, state: "waiting" },
   send: { queue, id: "j", name: "m" },
   runSchedule: { queue, name: "s" },
   unschedule: { queue, name: "s" },
 };
-const JOB_QUERIES = { get: { queue, id: "j" }, list: { queue }, queue, workers: { queue }, pausedGroups: { queue } };
+const JOB_QUERIES = {
+  get: { queue, id: "j" },
+  list: { queue },
+  queue,
+  workers: { queue },
+  pausedGroups: { queue },
+  counts: queue,
+};
 
 const singleRows: readonly Row[] = [
   ["getKey", "GET /v1/kv/billing/key", {}, "kv:read:billing/key"],
@@ -71,6 +79,8 @@ const singleRows: readonly Row[] = [
       `viewstampJobs:${name in JOB_QUERIES ? "read" : "write"}:${queue}`,
     ],
   ),
+  ["jobs_queues", "POST /v1/machines/viewstampJobs/queues", { body: {} }],
+  ["jobs_schedules", "POST /v1/machines/viewstampJobs/schedules", { body: {} }],
   ["watchJob", `GET /v1/watch/job?queue=${queue}&id=j`, {}, `viewstampJobs:read:${queue}`],
   ["commit", "POST /v1/commit", { body: { writes: [{ key: "billing/key", value: "v" }] } }, "kv:write:billing/key"],
   ["addJob", "POST /v1/jobs/billing/mail", {}, "viewstampJobs:write:billing/mail"],
