@@ -23,7 +23,7 @@ async function writeMany(env) {
   let subrequests = 0;
   const { kv } = edgeClient({
     cluster: env.VIEWSTAMP_CLUSTER,
-    credential: env.VIEWSTAMP_CREDENTIAL,
+    credential: env.VIEWSTAMP_CREDENTIAL ?? "",
     fetch(url, init) {
       subrequests++;
       return fetch(url, init);

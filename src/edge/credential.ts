@@ -6,15 +6,15 @@ import type { ClientCredential } from "../client/options.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 
 /** @throws {ViewstampError} `Unauthorized` */
-export async function authorizationOf(credential: ClientCredential | undefined): Promise<Record<string, string>> {
-  let text: unknown = credential ?? "";
+export async function authorizationOf(credential: ClientCredential): Promise<Record<string, string>> {
+  let text: unknown = credential;
   try {
     if (typeof credential === "function") text = await credential();
   } catch (cause) {
     throw new ViewstampError("Unauthorized", "the credential function failed", { cause });
   }
   // `fetch` would refuse other characters with an error that quotes the header.
-  if (typeof text !== "string" || !/^[!-~]*$/.test(text.trim()))
+  if (typeof text !== "string" || /[^!-~]/.test(text.trim()))
     throw new ViewstampError("Unauthorized", "the credential is not a JWT; create one with issueCredential");
-  return text.trim() === "" ? {} : { authorization: `Bearer ${text.trim()}` };
+  return text.trim() ? { authorization: `Bearer ${text.trim()}` } : {};
 }

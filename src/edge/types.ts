@@ -42,7 +42,10 @@ export interface EdgeClientOptions {
   readonly timeoutMs?: number | undefined;
   /** The client also asks the next address when a node has not answered for this many milliseconds. Default 1000. */
   readonly silenceMs?: number | undefined;
-  /** Sends the requests, for example through a service binding. Default: the global `fetch`. */
+  /**
+   * Sends the requests, for example through a service binding. Default: the global `fetch`. With this option, calls
+   * share a request only if `credential` is given too, which may be `""`.
+   */
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
 }
 

@@ -12,6 +12,7 @@
  * @module
  */
 import { addressesOf, normalizeAddress } from "../client/connection/cluster-list.ts";
+import { MAX_BATCH_CALLS } from "../client/http/batches.ts";
 import { PendingAcks } from "../edge/acks.ts";
 import { kvCalls, machineCalls } from "../edge/calls.ts";
 import { checkOptions } from "../edge/checks.ts";
@@ -57,6 +58,8 @@ export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeC
     cluster: new ClusterChoice(urls),
     cohorts: new Cohorts(),
     requests: new Requests({ fetch, environment: systemClock }),
+    // Such a `fetch` may add each caller's identity itself, and would send a batch as its first caller.
+    maxCalls: options.fetch && options.credential === undefined ? 1 : MAX_BATCH_CALLS,
   };
   const request = (name: string, second: EdgeLockOptions | LockCallback, third: LockCallback): Promise<unknown> =>
     typeof second === "function"

@@ -155,7 +155,8 @@ test("calls behind proxies ask the addresses for their cluster once", async () =
       init,
     );
   };
-  const client = edgeClient({ cluster: "http://a.test, http://b.test, http://c.test", fetch: proxy, ...PATIENT });
+  const addresses = "http://a.test, http://b.test, http://c.test";
+  const client = edgeClient({ cluster: addresses, fetch: proxy, credential: "", ...PATIENT });
   await count(client, 100);
   assert.ok(urls.length <= 5, urls.join());
 });
@@ -243,6 +244,25 @@ test("the lines that have arrived count when a reply breaks off", async () => {
   assert.equal([values.sort(), sent.slice(1).flatMap(callsIn).length], [[1, 2, 3, 4], 3]);
 });
 
+test("a fetch that adds each user's credential itself sends no call as another user", async () => {
+  const cluster = await Cluster.ready(["a"], { secret });
+  const current = new AsyncLocalStorage<string>();
+  const { kv } = edgeClient({
+    cluster: cluster.urls,
+    fetch: (url, init) =>
+      fetch(url, { ...init, headers: { ...init.headers, authorization: `Bearer ${current.getStore()}` } }),
+  });
+  const users = await Promise.all(
+    ["ann", "bob"].map((subject) => issueCredential({ secret, subject, rights: [`kv:write:${subject}/*`] })),
+  );
+  const put = () => kv.put({ key: "ann/k", value: "v" });
+  const outcomes = await Promise.allSettled(users.map((user) => current.run(user, put)));
+  assert.equal(
+    outcomes.map(({ reason }) => reason?.code),
+    [undefined, "Forbidden"],
+  );
+});
+
 test("an unbound fetch fails each call at once, with its cause", async () => {
   const cause = new TypeError("Illegal invocation: function called with incorrect `this` reference.");
   let sent = 0;
@@ -250,7 +270,7 @@ test("an unbound fetch fails each call at once, with its cause", async () => {
     sent++;
     throw cause;
   };
-  const { kv, locks } = edgeClient({ cluster: "a:1,b:1", fetch });
+  const { kv, locks } = edgeClient({ cluster: "a:1,b:1", fetch, credential: "" });
   const calls = [kv.delete("a"), kv.delete("b"), locks.request("a", () => {})];
   for (const error of await Promise.all(calls.map((call) => rejection(call, "InvalidOptions")))) {
     assert.equal([error.outcomeUnknown, error.cause === cause], [false, true]);

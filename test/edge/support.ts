@@ -28,7 +28,7 @@ export function clientOf(
     const request = { url, method: init.method!, key, body: String(init.body ?? ""), signal: init.signal!, pass };
     return network(request, sent.push(request) - 1);
   };
-  return { ...edgeClient({ cluster: cluster.urls, fetch: through, ...options }), sent };
+  return { ...edgeClient({ cluster: cluster.urls, fetch: through, credential: "", ...options }), sent };
 }
 
 export const isBatch = ({ url }: Sent): boolean => url.endsWith("/v1/batch");
