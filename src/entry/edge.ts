@@ -39,8 +39,12 @@ import { systemClock } from "../setup/clock.ts";
 export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeClientOptions): EdgeApp<Queues> {
   checkOptions(options, ["cluster", "credential", "timeoutMs", "silenceMs", "fetch"], "edgeClient");
   const { credential = "", timeoutMs = 30_000, silenceMs = 1000, fetch = globalFetch } = options;
-  const isCredential = typeof credential === "string" || typeof credential === "function";
-  checkOption(isCredential, "credential", "a string or a function", credential);
+  checkOption(
+    typeof credential === "string" || typeof credential === "function",
+    "credential",
+    "a string or a function",
+    credential,
+  );
   checkOption(typeof fetch === "function", "fetch", "a function", fetch);
   const urls = addressesOf(options.cluster).map(({ url }) => {
     const address = normalizeAddress(url);
