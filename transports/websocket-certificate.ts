@@ -31,7 +31,7 @@ export function firstToExpire(leaf: X509Certificate, others: readonly X509Certif
   const newestFirst = [...others].sort((a, b) => endOf(b) - endOf(a));
   let first = leaf;
   const seen = new Set<string>();
-  for (let one: X509Certificate | undefined = leaf; one !== undefined && !seen.has(one.subject); ) {
+  for (let one: X509Certificate | undefined = leaf; one !== undefined && !seen.has(one.subject);) {
     const { subject, issuer }: X509Certificate = one;
     seen.add(subject);
     if (endOf(one) < endOf(first)) first = one;

@@ -108,7 +108,7 @@ class TcpConnection implements Connection {
 
   /** TCP may cut its stream anywhere, even inside a header. */
   #receive(chunk: Uint8Array): void {
-    for (let offset = 0; this.#state === "open"; ) {
+    for (let offset = 0; this.#state === "open";) {
       const { kind, bytes, filled } = this.#part;
       const piece = chunk.subarray(offset, offset + bytes.length - filled);
       bytes.set(piece, filled);

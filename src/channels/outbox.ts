@@ -65,7 +65,7 @@ export class Outbox {
   }
 
   async #drain(): Promise<void> {
-    for (let maxCount = Number.POSITIVE_INFINITY; this.#waiting.length > 0; ) {
+    for (let maxCount = Number.POSITIVE_INFINITY; this.#waiting.length > 0;) {
       const writes = this.#nextBatch(maxCount);
       const behind = this.#waiting.length - writes.length;
       maxCount *= 2;

@@ -32,7 +32,7 @@ export async function within(what: string, start: (done: () => void) => void): P
 
 /** Polls for a condition that no event announces. */
 export async function until(what: string, holds: () => boolean): Promise<void> {
-  for (const start = performance.now(); !holds(); ) {
+  for (const start = performance.now(); !holds();) {
     assert.ok(performance.now() - start < TIMEOUT_MS, `not within ${TIMEOUT_MS} ms: ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 1));
   }

@@ -174,7 +174,7 @@ function classifyUnbatched(response: Response, text: string): Verdict | Unserved
 async function readLines({ body }: Response, take: (line: BatchLine) => void): Promise<void> {
   const reader = (body as ReadableStream<Uint8Array>).getReader();
   const decoder = new TextDecoder();
-  for (let begun = ""; ; ) {
+  for (let begun = ""; ;) {
     const { done, value } = await reader.read();
     if (done) return;
     const lines = decoder.decode(value, { stream: true }).split("\n");

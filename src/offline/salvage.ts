@@ -259,7 +259,7 @@ function* readNewest({ disk, quarantine }: Source, all: readonly FileInfo[]): St
   /** The first problem that was found. */
   let corruption: string | undefined;
   let snapshotAlone: Candidate | undefined;
-  for (let files = all; ; ) {
+  for (let files = all; ;) {
     const inventory = takeInventory(files);
     const { stored, snapshot, problem } = yield* readLog(disk, inventory);
     const lacking = stored && whatLacks(stored, snapshot);

@@ -90,7 +90,7 @@ export function* scanTorn(
   durableBytes: number,
   take: (block: Block) => void,
 ): Steps<number> {
-  for (let from = range.from, watermark = durableBytes; ; ) {
+  for (let from = range.from, watermark = durableBytes; ;) {
     const end = yield* scanBlocks(disk, { ...range, from }, take);
     if (end === range.limit) return end;
     watermark = yield* highestWatermark(disk, { ...range, from: end }, watermark);
@@ -112,7 +112,7 @@ export function* scanBlocks(
   { name, id, from, limit }: Range,
   take: (block: Block) => void,
 ): Steps<number> {
-  for (let offset = from, atOnce = SCAN_BYTES, needed = 0; ; ) {
+  for (let offset = from, atOnce = SCAN_BYTES, needed = 0; ;) {
     const length = Math.max(needed, Math.min(atOnce, limit - offset));
     const piece: Uint8Array | Unreadable = yield* catching(Unreadable, readBytes(disk, name, offset, length));
     if (piece instanceof Unreadable) {
@@ -141,7 +141,7 @@ export function* scanBlocks(
  */
 function* highestWatermark(disk: DiskReader, range: Range, known: number): Steps<number> {
   let highest = known;
-  for (let { from } = range; highest <= range.from; ) {
+  for (let { from } = range; highest <= range.from;) {
     const found = yield* findBlock(disk, { ...range, from });
     if (found === undefined) break;
     highest = Math.max(highest, found.watermark);
@@ -152,7 +152,7 @@ function* highestWatermark(disk: DiskReader, range: Range, known: number): Steps
 
 /** The first intact block in the range. It searches for the file id, because earlier length fields may be corrupt. */
 export function* findBlock(disk: DiskReader, range: Range): Steps<Block | undefined> {
-  for (let offset = range.from; offset + BLOCK_HEAD_BYTES <= range.limit; ) {
+  for (let offset = range.from; offset + BLOCK_HEAD_BYTES <= range.limit;) {
     const piece = yield* readBytes(disk, range.name, offset, Math.min(PIECE_BYTES, range.limit - offset));
     const index = indexOfId(piece, range.id);
     if (index >= 0) {
@@ -187,7 +187,7 @@ function indexOfId(piece: Uint8Array, id: FileId): number {
 
 /** The block that begins at `from`, or `undefined` if none does. */
 export function* readBlock(disk: DiskReader, { name, id, from, limit }: Range): Steps<FoundBlock | undefined> {
-  for (let length = Math.min(PIECE_BYTES, Math.max(0, limit - from)), hasFailed = false; ; ) {
+  for (let length = Math.min(PIECE_BYTES, Math.max(0, limit - from)), hasFailed = false; ;) {
     const piece: Uint8Array | Unreadable = yield* catching(Unreadable, readBytes(disk, name, from, length));
     if (piece instanceof Unreadable) {
       if (hasFailed) throw piece;

@@ -69,7 +69,7 @@ function rankOf<Key>(keys: readonly Key[], key: Key, compare: Compare<Key>): num
   const first = compare(keys[0]!, key);
   if (first >= 0) return first === 0 ? 1 : 0;
   let low = 1;
-  for (let high = keys.length - 1; low < high; ) {
+  for (let high = keys.length - 1; low < high;) {
     const middle = (low + high) >>> 1;
     if (compare(keys[middle]!, key) <= 0) low = middle + 1;
     else high = middle;
@@ -79,7 +79,7 @@ function rankOf<Key>(keys: readonly Key[], key: Key, compare: Compare<Key>): num
 
 function rankOfString(keys: readonly string[], key: string): number {
   let low = 0;
-  for (let high = keys.length; low < high; ) {
+  for (let high = keys.length; low < high;) {
     const middle = (low + high) >>> 1;
     if (keys[middle]! <= key) low = middle + 1;
     else high = middle;
@@ -89,7 +89,7 @@ function rankOfString(keys: readonly string[], key: string): number {
 
 function rankOfNumber(keys: readonly number[], key: number): number {
   let low = 0;
-  for (let high = keys.length; low < high; ) {
+  for (let high = keys.length; low < high;) {
     const middle = (low + high) >>> 1;
     if (keys[middle]! <= key) low = middle + 1;
     else high = middle;
@@ -295,7 +295,7 @@ export class VersionedMap<Key, Value> {
   *#iterate(direction: "forward" | "backward", from: Key | undefined): IterableIterator<[Key, Value]> {
     const changes = this.#changes;
     const walk = direction === "forward" ? this.#walk(this.#root, from) : this.#walkBackward(this.#root, from);
-    for (let next = walk.next(); next.done !== true; ) {
+    for (let next = walk.next(); next.done !== true;) {
       const entry = next.value;
       // Read ahead before the caller can change the map. A walk after a change would depend on which snapshots exist.
       next = walk.next();

@@ -3,7 +3,8 @@ import { once } from "node:events";
 import { E_LOCK_NOT_OWNED, Verrou } from "@verrou/core";
 import express from "express";
 import { rateLimit } from "express-rate-limit";
-import Keyv from "keyv";
+import Keyv6 from "keyv";
+import Keyv5 from "keyv-5";
 import cron from "node-cron";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -129,47 +130,50 @@ test("express-rate-limit: a store without a prefix, or for a second limiter, is 
   assert.is(await store.get("ada"), undefined);
 });
 
-test("keyv: namespaces stay apart over several pages, and the cluster gets the TTL", async () => {
-  await using cluster = await startCluster({ nodes: 1, machine: kv });
-  const client = await cluster.connect();
-  const [one, other] = ["a", "a/b"].map(
-    (namespace) => new Keyv({ store: keyvStore(client), namespace, useKeyPrefix: false }),
-  );
-  await other.set("k", { n: 1 }, 600_000.5);
-  for (const half of [0, 1]) await Promise.all(Array.from({ length: 600 }, (_, n) => one.set(`b/${half}/${n}`, n)));
-  const keys = new Set();
-  for await (const [key] of one.iterator()) keys.add(key);
-  assert.is(keys.size, 1200);
-  await one.clear();
-  assert.equal(await other.get("k"), { n: 1 });
-  assert.equal(
-    (await client.list({})).entries.map(({ key }) => key),
-    ["keyv/a%2Fb/k"],
-  );
-  assert.ok((await client.getWithTtl("keyv/a%2Fb/k")).expiresInMs <= 600_001);
-});
+for (const [version, Keyv] of Object.entries({ 5: Keyv5, 6: Keyv6 })) {
+  test(`keyv ${version}: namespaces stay apart over several pages, and the cluster gets the TTL`, async () => {
+    await using cluster = await startCluster({ nodes: 1, machine: kv });
+    const client = await cluster.connect();
+    const [one, other] = ["a", "a/b"].map(
+      (namespace) => new Keyv({ store: keyvStore(client, { useKeyPrefix: false }), namespace, useKeyPrefix: false }),
+    );
+    await other.set("k", { n: 1 }, 600_000.5);
+    for (const half of [0, 1]) await Promise.all(Array.from({ length: 600 }, (_, n) => one.set(`b/${half}/${n}`, n)));
+    const keys = new Set();
+    for await (const [key] of one.iterator()) keys.add(key);
+    assert.is(keys.size, 1200);
+    await one.clear();
+    assert.equal(await other.get("k"), { n: 1 });
+    assert.equal(
+      (await client.list({})).entries.map(({ key }) => key),
+      ["keyv/a%2Fb/k"],
+    );
+    assert.ok((await client.getWithTtl("keyv/a%2Fb/k")).expiresInMs <= 600_001);
+  });
 
-test("keyv: batches and concurrent calls beyond the client's limit lose nothing", async () => {
-  await using cluster = await startCluster({ nodes: 1, machine: kv });
-  for (const options of [{}, { maxOutstanding: 100 }]) {
-    const cache = new Keyv({ store: keyvStore(await cluster.connect(options)) });
-    const keys = Array.from({ length: 1500 }, (_, n) => String(n));
-    assert.ok((await cache.setMany(keys.map((key) => ({ key, value: key })))).every(Boolean));
-    for (const values of [await cache.getMany(keys), await Promise.all(keys.map((key) => cache.get(key)))])
-      assert.ok(keys.every((key, at) => values[at] === key));
-    assert.is(await cache.deleteMany(keys), true);
-  }
-});
+  test(`keyv ${version}: batches and concurrent calls beyond the client's limit lose nothing`, async () => {
+    await using cluster = await startCluster({ nodes: 1, machine: kv });
+    for (const options of [{}, { maxOutstanding: 100 }]) {
+      const cache = new Keyv({ store: keyvStore(await cluster.connect(options)) });
+      const keys = Array.from({ length: 1500 }, (_, n) => String(n));
+      assert.ok((await cache.setMany(keys.map((key) => ({ key, value: key })))).every(Boolean));
+      for (const values of [await cache.getMany(keys), await Promise.all(keys.map((key) => cache.get(key)))])
+        assert.ok(keys.every((key, at) => values[at] === key));
+      assert.equal(await cache.deleteMany(keys), Keyv === Keyv5 ? true : keys.map(() => true));
+    }
+  });
 
-test("keyv: in an outage, the first timeout ends the calls that wait", async () => {
-  let sent = 0;
-  const get = () => Promise.reject(new ViewstampError("Timeout", `call ${++sent}`));
-  const cache = new Keyv({ store: keyvStore({ get }) });
-  const codes = [];
-  cache.on("error", ({ code }) => codes.push(code));
-  await cache.getMany(Array.from({ length: 1000 }, (_, n) => String(n)));
-  assert.equal([sent, codes.length, [...new Set(codes)]], [256, 1000, ["Timeout"]]);
-});
+  test(`keyv ${version}: in an outage, the first timeout ends the calls that wait`, async () => {
+    let sent = 0;
+    const get = () => Promise.reject(new ViewstampError("Timeout", `call ${++sent}`));
+    const cache = new Keyv({ store: keyvStore({ get }) });
+    const codes = [];
+    cache.on("error", ({ code }) => codes.push(code));
+    await cache.getMany(Array.from({ length: 1000 }, (_, n) => String(n)));
+    // Version 6 reports a failed batch once.
+    assert.equal([sent, codes.length, [...new Set(codes)]], [256, Keyv === Keyv5 ? 1000 : 1, ["Timeout"]]);
+  });
+}
 
 test("verrou: a lock has one owner, which can extend and release it from another client", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: kv });

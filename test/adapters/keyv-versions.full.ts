@@ -1,8 +1,8 @@
-// Keyv 5 beside Keyv 6. Keyv 6 is installed here, because as a development dependency it makes `npm ci` warn on
-// Node 20.
+// Keyv 5 beside Keyv 6, and both on the data of earlier releases.
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import Keyv from "keyv";
+import Keyv6 from "keyv";
+import Keyv from "keyv-5";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { keyvStore } from "../../src/adapters/keyv.ts";
@@ -12,13 +12,7 @@ import { startCluster } from "../../src/entry/cluster.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { extractRelease } from "../compat/release.ts";
 import { Cluster } from "../http/cluster.ts";
-import { Project } from "../package/project.ts";
 import { cleanUp } from "../transports/recorder.ts";
-
-const project = new Project();
-project.write({ "package.json": { private: true }, "keyv.mjs": 'export { default } from "keyv";' });
-project.install("keyv@6.2.0");
-const { default: Keyv6 } = await import(pathToFileURL(join(project.folder, "keyv.mjs")).href);
 
 test("version 6 reads what version 5 wrote, and its namespaces stay apart", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: kv });

@@ -56,9 +56,9 @@ await run();`;
 test.before(async () => {
   if (given === undefined) {
     const { devDependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-    const libraries = ["keyv", "@verrou/core"].map((name) => `${name}@${devDependencies[name]}`).join(" ");
-    // Japa 4 is the last that runs on Node 20.
-    const runners = "@keyv/test-suite@2.1.2 vitest@4 @japa/runner@4 @japa/assert@4";
+    // Keyv's published suite is that of version 5.
+    const libraries = `keyv@${devDependencies["keyv-5"]} @verrou/core@${devDependencies["@verrou/core"]}`;
+    const runners = "@keyv/test-suite@2.1.2 vitest@5 @japa/runner@5 @japa/assert@4";
     writeFileSync(join(folder, "package.json"), "{}");
     execSync(`npm install --ignore-scripts --no-audit --no-fund ${libraries} ${runners}`, { cwd: folder });
   }

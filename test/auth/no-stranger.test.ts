@@ -1,7 +1,7 @@
 // No default admits a stranger, and no refusal shows a password. Nothing here listens beyond loopback.
 import { createServer } from "node:http";
 import { inspect } from "node:util";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, startReplica } from "../../mod.ts";
@@ -79,7 +79,7 @@ test("no refusal of an address holds a part of its password", async () => {
     ])
       assert.not.match(inspect(await rejection((async () => use())(), "InvalidOptions"), { depth: 9 }), /Kq7|4mRb/);
   };
-  await fc.assert(fc.asyncProperty(start, middle, law));
+  await fc.assert(fc.property(start, middle, law));
 });
 
 test.run();

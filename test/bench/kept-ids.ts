@@ -10,7 +10,7 @@ function finish(count: number): void {
   for (const end = added + count; added < end; replica.advance(1000)) {
     const jobs = Array.from({ length: 1000 }, () => ({ id: `evt_${`${added++}`.padStart(32, "0")}` }));
     replica.run("addMany", { queue: "q", jobs });
-    for (let taken = replica.work("1.1", 1000).jobs; taken.length > 0; )
+    for (let taken = replica.work("1.1", 1000).jobs; taken.length > 0;)
       taken = replica.work(
         "1.1",
         1000,

@@ -66,7 +66,7 @@ test.before(async () => {
       () => false,
     );
   for (const path of ["backups", "backups/ready"])
-    for (const end = Date.now() + LIMIT_MS; !(await put(path, path === "backups" ? "" : "x")); ) {
+    for (const end = Date.now() + LIMIT_MS; !(await put(path, path === "backups" ? "" : "x"));) {
       assert.ok(Date.now() < end, "the S3 server starts");
       await new Promise((resume) => setTimeout(resume, 250));
     }

@@ -26,8 +26,8 @@ const call = fc.oneof(
   ),
 );
 
-test("replies and snapshots equal those of the release, for valid and invalid calls", () => {
-  fc.assert(
+test("replies and snapshots equal those of the release, for valid and invalid calls", async () => {
+  await fc.assert(
     fc.property(fc.array(call, { maxLength: 60, size: "max" }), (calls) => {
       const [released, current] = [new Kv(old.kv), new Kv(kv.previous)];
       for (const [index, [name, input]] of calls.entries()) {

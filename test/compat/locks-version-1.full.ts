@@ -43,8 +43,8 @@ const call = fc.oneof(
 );
 const step = fc.tuple(fc.constantFrom("1.1", "1.2", "1.3"), call);
 
-test("replies, notifications and snapshots equal those of the release", () => {
-  fc.assert(
+test("replies, notifications and snapshots equal those of the release", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
       const [released, current] = [replicated(Object.freeze({ ...old.locks, commands })), replicated(locks)];
       current.begin([{ name: "locks", version: 1 }]);

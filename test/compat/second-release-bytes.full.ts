@@ -76,8 +76,8 @@ const step = fc.tuple(
   fc.oneof(gateway, gateway, direct, fc.constantFrom("end", "tick")),
 );
 
-test("replies, notifications, deadlines and snapshots equal those of 0.2.0, also for calls of later versions", () => {
-  fc.assert(
+test("replies, notifications, deadlines and snapshots equal those of 0.2.0, also for calls of later versions", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
       const released = old.replicated(old.withSystem([old.kv, old.locks]));
       const current = replicated(withSystem([kv, locks]));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { forget, type Intent, type MembershipChange, nextView, type Situation } from "../../src/config/next-view.ts";
@@ -269,8 +269,8 @@ const anySituation: fc.Arbitrary<Situation> = anyView.chain((view) => {
 });
 
 /** The in-sync invariant and the rules around it (docs/internals/view-change.md), for whatever view is made. */
-test("whatever the situation, a view is made by shrink, takeover or admit", () => {
-  fc.assert(
+test("whatever the situation, a view is made by shrink, takeover or admit", async () => {
+  await fc.assert(
     fc.property(anySituation, (told) => {
       const made = nextView(told);
       if (made === undefined) return;

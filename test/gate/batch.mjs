@@ -1,5 +1,5 @@
 // Runs several suites in one process. They are named in a variable, because some read their own arguments.
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const { suites, seed } = JSON.parse(process.env.VIEWSTAMP_BATCH);
 if (seed !== undefined) fc.configureGlobal({ seed });

@@ -1,6 +1,5 @@
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
-// biome-ignore lint/correctness/noUnresolvedImports: the linter cannot see this module's exports
 import { type Browser, chromium } from "playwright-core";
 
 /** Starts the system's Chromium. */

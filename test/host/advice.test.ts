@@ -1,6 +1,6 @@
 import { utimesSync, writeFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { announceMainThread, BUNDLED, watchReloads } from "../../src/host/advice.ts";
@@ -67,7 +67,7 @@ test("a second handle gets a warning only after the module of machinesUrl was ed
   assert.match(said.join(), "ignores edits");
 });
 
-test("old workers are reported once a queue has had open workers of two handles, or with two handlers", () => {
+test("old workers are reported once a queue has had open workers of two handles, or with two handlers", async () => {
   const handlers = [() => "old", () => "new"];
   const action = fc.constantFrom("work", "work", "close worker", "reopen");
   const step = fc.record({ action, handle: fc.nat(2), queue: fc.constantFrom("a", "b"), code: fc.nat(1) });
@@ -91,7 +91,7 @@ test("old workers are reported once a queue has had open workers of two handles,
       assert.is(said.length, Number(wasMixed));
     }
   };
-  fc.assert(fc.property(fc.array(step), law), { numRuns: 500 });
+  await fc.assert(fc.property(fc.array(step), law), { numRuns: 500 });
 });
 
 test("a fall-back to the main thread is announced once, with its remedy", () => {

@@ -45,7 +45,7 @@ const loads = {
     for (let page = 0; page < 3; page++) {
       // The slow page itself may be refused.
       await busy.machines.shop.read({ ms: 1200, page }).catch(() => {});
-      for (const before = counts.queries; counts.queries < before + 10 && failures.size === 0; ) await sleep(100);
+      for (const before = counts.queries; counts.queries < before + 10 && failures.size === 0;) await sleep(100);
     }
   },
   waiting() {

@@ -34,7 +34,7 @@ write().catch(report("a call"));
 
 for await (const _ of lines) {
   // The report covers a write that began after the question, and its arrival at the watch.
-  for (const wanted = written + 2; seen < wanted && failures.length === 0; ) await sleep(10);
+  for (const wanted = written + 2; seen < wanted && failures.length === 0;) await sleep(10);
   await app.commit({ holding: [lock], writes: [{ key: `held/${key}`, value: "" }] }).catch(report("a fenced commit"));
   console.log(JSON.stringify({ event: "report", role: app.role, failures }));
 }

@@ -2,7 +2,7 @@
 // and no other handle closes. The process has one listener for each signal exactly while a handle with `exitOnStop` is
 // open.
 import process from "node:process";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster } from "../../mod.ts";
@@ -56,7 +56,7 @@ test("generated opens and closes leave the handles and listeners of a plain refe
     await closeAll();
     assert.is(listeners(), before);
   };
-  await fc.assert(fc.asyncProperty(fc.array(step, { maxLength: 5 }), law), { numRuns: 40 });
+  await fc.assert(fc.property(fc.array(step, { maxLength: 5 }), law), { numRuns: 40 });
   assert.is(calls, 0);
   await new Promise((resolve) => setImmediate(resolve));
   assert.is(processWide("replaceable handles", () => undefined).size, 0);

@@ -94,4 +94,23 @@ suites("with an ignored matcher are reported", () => {
   assert.equal(["/text/", "(error) => error instanceof TypeError", "isRefusal", "BAD_NAME"].map(found), [0, 0, 0, 0]);
 });
 
+/** A test would end, and pass, before its property has run. */
+function droppedProperties(file: Source): string[] {
+  const found: string[] = [];
+  walk(file.tree, (node) => {
+    if (!ts.isExpressionStatement(node) || !ts.isCallExpression(node.expression)) return;
+    if (node.expression.expression.getText() === "fc.assert") found.push(`${lineOf(file, node)}: await fc.assert`);
+  });
+  return found;
+}
+
+suites("await their properties", () => {
+  assert.equal(everything.flatMap(droppedProperties), []);
+  const found = (text: string) => droppedProperties(source("test/a.test.ts", text)).length;
+  assert.equal(
+    ["fc.assert(law);", "await fc.assert(law);", "test(title, () => fc.assert(law));"].map(found),
+    [1, 0, 0],
+  );
+});
+
 suites.run();

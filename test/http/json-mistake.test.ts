@@ -1,22 +1,22 @@
 // The position of a mistake in JSON.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parse } from "jsonc-parser";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { jsonMistake } from "../../src/http/api/json-mistake.ts";
 import { unlessThrown } from "../../src/util/unless-thrown.ts";
 
-test("a text has a mistake exactly if JSON.parse refuses it", () => {
+test("a text has a mistake exactly if JSON.parse refuses it", async () => {
   const inserted = fc.constantFrom("", ...'{}[],:"\\ \n\t0-.eu\0', "null");
   const law = fc.property(fc.json({ maxDepth: 3 }), fc.nat(), fc.nat(2), inserted, (json, place, removed, text) => {
     const at = place % (json.length + 1);
     const edited = json.slice(0, at) + text + json.slice(at + removed);
     assert.is(jsonMistake(edited) === undefined, unlessThrown(() => JSON.parse(edited)) !== undefined, edited);
   });
-  fc.assert(law, { seed: 1, numRuns: 3000 });
+  await fc.assert(law, { seed: 1, numRuns: 3000 });
 });
 
-test("a text with comments and trailing commas has a mistake exactly if jsonc-parser finds one", () => {
+test("a text with comments and trailing commas has a mistake exactly if jsonc-parser finds one", async () => {
   const inserted = fc.constantFrom("", ...'{}[],:"/* \n', "//a\n", "/*,*/", "/*", "//", ",]", ",}");
   const edits = fc.array(fc.tuple(fc.nat(), fc.nat(1), inserted), { maxLength: 3 });
   const law = fc.property(fc.json({ maxDepth: 3 }), edits, (json, edits) => {
@@ -28,7 +28,7 @@ test("a text with comments and trailing commas has a mistake exactly if jsonc-pa
     parse(edited, errors, { allowTrailingComma: true });
     assert.is(jsonMistake(edited, "jsonc") === undefined, errors.length === 0, edited);
   });
-  fc.assert(law, { seed: 1, numRuns: 3000 });
+  await fc.assert(law, { seed: 1, numRuns: 3000 });
 });
 
 test("a mistake is named with its line and column", () => {

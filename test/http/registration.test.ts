@@ -100,7 +100,7 @@ test("a listing has the holders and waiters under its prefix that the caller may
 
   const names = async (api: Api, prefix: string) => {
     const found: string[] = [];
-    for (let after: string | undefined = ""; after !== undefined; ) {
+    for (let after: string | undefined = ""; after !== undefined;) {
       const page = await api.ok(
         `GET /v1/locks?prefix=${prefix}&limit=2${after && `&after=${encodeURIComponent(after)}`}`,
       );

@@ -57,7 +57,7 @@ story("a stalled worker is stopped by its signal before another runs the job, an
   const worker = stalling.work("q", ({ signal }) => {
     const before = signal.aborted;
     void worker.close();
-    for (const end = performance.now() + 320; performance.now() < end; );
+    for (const end = performance.now() + 320; performance.now() < end;);
     seen.open([before, signal.aborted, signal.reason.code]);
     return "stale";
   });

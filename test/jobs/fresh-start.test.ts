@@ -104,7 +104,7 @@ test("an id is freed when only its hash is left, and only once", () => {
   const crowdOut = () => {
     for (let batch = 0; batch < 10; batch++) {
       chain.run("addMany", { queue: LEAF, jobs: Array(1000).fill({}) });
-      for (let jobs = chain.report(LEAF, 500); jobs.length > 0; )
+      for (let jobs = chain.report(LEAF, 500); jobs.length > 0;)
         jobs = chain.report(
           LEAF,
           500,

@@ -107,7 +107,7 @@ test("a job that crashes its process fails alone", () => {
     replica = new Replica();
     replica.add("poison");
     addMany(neighbours);
-    for (let jobs: Loose[] = []; (jobs = work(A, 1000, jobs.map(done)).jobs).length > 0; )
+    for (let jobs: Loose[] = []; (jobs = work(A, 1000, jobs.map(done)).jobs).length > 0;)
       if (ids({ jobs }).includes("poison")) replica.endSession(A);
     assert.equal([replica.ask("counts", queue).done, replica.stateOf("poison")], [neighbours, "failed"]);
   }
@@ -267,7 +267,7 @@ test("to free memory, the oldest done job gives up its data first, a failed one 
 test("a search pages through the matching jobs, newest first", () => {
   const all = Array.from({ length: 1500 }, (_, n) => replica.add(`${n}`).id);
   const found: string[] = [];
-  for (let page = { next: undefined }; found.length === 0 || page.next !== undefined; )
+  for (let page = { next: undefined }; found.length === 0 || page.next !== undefined;)
     found.push(
       ...ids((page = replica.ask("list", { queue, search: "7", newestFirst: true, limit: 9, after: page.next }))),
     );

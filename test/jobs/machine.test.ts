@@ -181,7 +181,7 @@ test("finished jobs are retained up to a count, a size and an age, and then noth
   const replica = new Replica();
   const finish = (count, data?) => {
     for (let n = 0; n < count; n++) replica.run("add", { queue: "q", data });
-    for (let jobs: Loose[] = []; (jobs = replica.work(A, 1000, jobs.map(done)).jobs).length > 0; );
+    for (let jobs: Loose[] = []; (jobs = replica.work(A, 1000, jobs.map(done)).jobs).length > 0;);
   };
   finish(RETAINED_JOBS + 5);
   assert.is(replica.ask("counts", "q").done, RETAINED_JOBS);
@@ -243,7 +243,7 @@ test("pages list every job once, and listings show only readable queues", () => 
   replica.run("add", { queue: "secret" });
   replica.work(A, 1);
   const listed: string[] = [];
-  for (let page = { next: undefined }; listed.length === 0 || page.next !== undefined; )
+  for (let page = { next: undefined }; listed.length === 0 || page.next !== undefined;)
     listed.push(...ids((page = replica.ask("list", { queue: "q", limit: 2, after: page.next }))));
   assert.is(listed.join(""), "0246135");
   replica.advance(5000);

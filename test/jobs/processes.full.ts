@@ -87,7 +87,7 @@ for (const [queue, name, expected] of [
     await using jobs = await connectJobs({ cluster: nodes.urls });
     const added = await jobs.addMany(queue, numbered(8, { attempts: queue === "blocks" ? 1 : 3 }));
     const outcomes = Promise.allSettled(added.map(({ id }) => jobs.result(queue, id)));
-    for (let isOver = false; !isOver; ) {
+    for (let isOver = false; !isOver;) {
       const worker = new Child("worker", getRuntime("node"), join(root, "test/jobs/faulty-worker.ts"), [
         nodes.urls.join(),
       ]);

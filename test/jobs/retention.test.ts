@@ -23,7 +23,7 @@ function runAll(replica: Replica, ids: string[], state = "done", options = {}): 
     const jobs = ids.slice(from, from + 1000).map((id) => ({ id, data: id, attempts: 1, ...options }));
     for (const { id, added } of replica.run("addMany", { queue, jobs })) if (added) free.push(id);
     if (state === "cancelled") replica.run("cancelAll", { queue, state: "waiting" });
-    for (let taken = replica.work(A, 1000).jobs; taken.length > 0; )
+    for (let taken = replica.work(A, 1000).jobs; taken.length > 0;)
       taken = replica.work(
         A,
         1000,

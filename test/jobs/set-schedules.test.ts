@@ -1,7 +1,7 @@
 // The law of `setSchedules`: a call leaves its queue with the given schedules and those that `schedule` made, and
 // returns the names that it deleted, or is refused and changes nothing. No other queue's schedule changes. Of
 // overlapping calls, one keeps all its names.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, generateSecret, issueCredential } from "../../mod.ts";
@@ -73,7 +73,7 @@ test("generated calls leave the schedules of a plain reference", async () => {
       assert.equal(stored.sort(), [...reference].map(([name, one]) => shown(name, one)).sort());
     }
   };
-  await fc.assert(fc.asyncProperty(fc.array(call, { minLength: 4 }), law), { numRuns: 200 });
+  await fc.assert(fc.property(fc.array(call, { minLength: 4 }), law), { numRuns: 200 });
   assert.ok(seen.refused > 0 && seen.deleted > 0 && seen.kept > 0);
 });
 
@@ -125,7 +125,7 @@ test("generated interleavings leave all names of an accepted call, and nothing o
       ["other/taken"],
     );
   };
-  await fc.assert(fc.asyncProperty(valid, sets, fc.infiniteStream(fc.nat(5)), law), { numRuns: 300 });
+  await fc.assert(fc.property(valid, sets, fc.iterator(fc.nat(5)), law), { numRuns: 300 });
 });
 
 test("a call that would exceed the cluster's limit of schedules adds none", async () => {

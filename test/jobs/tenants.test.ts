@@ -16,7 +16,7 @@ const gapsOf = (dates: number[]) => dates.slice(1).map((date, index) => date - d
 /** The delays that a job which always fails is given. */
 async function delaysOf(app, id: string): Promise<number[]> {
   const delays: number[] = [];
-  for (await app.advance(0); ; ) {
+  for (await app.advance(0); ;) {
     const { state, at, failures } = await app.jobs.get("q", id);
     if (state === "failed") return delays;
     await app.advance(delays[delays.push(at - failures.at(-1).at) - 1]);

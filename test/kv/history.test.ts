@@ -9,7 +9,7 @@ import { Kv } from "./support.ts";
 function batches(store: Kv, after: number, prefix = ""): { version: number; changes: KvChange[] }[] {
   const all = [];
   let changes: KvChange[] = [];
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const page = store.changes(after, prefix, changes.length)!;
     changes.push(...page.changes);
     ({ more, version: after } = page);

@@ -1,5 +1,5 @@
 // A conditional write changes a key's TTL or owner only if it says so, and otherwise the whole call changes nothing.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { outcomeOf } from "../../src/client/session/outcome.ts";
@@ -44,7 +44,7 @@ class Store extends Host {
   }
 }
 
-test("the machine agrees with a model, across outages and restarts from a snapshot", () => {
+test("the machine agrees with a model, across outages and restarts from a snapshot", async () => {
   const step = fc.record({
     name: fc.constantFrom(...WAYS, ...WAYS, "put", "increment", "wait", "end", "outage", "restart"),
     key: fc.constantFrom("a", "b"),
@@ -54,7 +54,7 @@ test("the machine agrees with a model, across outages and restarts from a snapsh
     neverEarly: fc.constantFrom(undefined, undefined, undefined, true),
     session: fc.constantFrom("1.1", "1.2"),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: "max" }), (steps) => {
       let store = new Store();
       const model = new Map<string, { value: string; left?: number; owner?: string; neverEarly?: boolean }>();

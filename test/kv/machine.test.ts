@@ -165,17 +165,17 @@ test("a page is bounded in bytes too, and holds one entry at least", () => {
   assert.is(store.pages("medium/", 1000).length, 3);
 });
 
-test("every page fits in a reply, whatever its texts take", () => {
+test("every page fits in a reply, whatever its texts take", async () => {
   const unit = fc.constantFrom("a", "é", "€", "😀", "\ud800");
   const sizes = fc.constantFrom([16_384, 8], [16_384, 200], [262_144, 8], [262_144, 2040]);
   const length = fc.oneof(fc.nat(40), fc.nat(2000));
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, unit, unit, length, ([maxReplyBytes, keyUnits], inKey, inValue, valueUnits) => {
       const host = atLevel7({ maxReplyBytes });
       const keys = Array.from({ length: 400 }, (_, at) => `${at}${inKey.repeat(keyUnits)}`).sort();
       for (const key of keys) host.value("kv", "put", { key, value: inValue.repeat(valueUnits) });
       const found: string[] = [];
-      for (let after = ""; after !== undefined; ) {
+      for (let after = ""; after !== undefined;) {
         const page = host.ask("kv", "list", { after, limit: 1000 }) as KvPage;
         found.push(...page.entries.map(({ key }) => key));
         after = page.next;
@@ -312,10 +312,10 @@ test("values are copies: what the caller does with its bytes later is its own bu
   sameBytes(store.get("a")?.value as Uint8Array, new Uint8Array([1, 2, 3]));
 });
 
-test("the machine does what a plain map does", () => {
+test("the machine does what a plain map does", async () => {
   const key = fc.string({ unit: fc.constantFrom("a", "b", "\ud800"), maxLength: 3 });
   const step = fc.record({ name: fc.constantFrom("put", "delete", "swap"), key, guess: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), key, (steps, prefix) => {
       const store = new Store();
       const model = new Map<string, { value: string; version: number }>();

@@ -1,6 +1,6 @@
 // The law: a state that is restored from the snapshot's bytes equals the one restored from its decoded values, in its
 // entries and in the quota that they take.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { EntryMap } from "../../src/kv/counted-map.ts";
@@ -15,8 +15,8 @@ const text = fc
 const value = fc.oneof(text, fc.uint8Array(), fc.constant(new Uint8Array(2000)));
 const factsOf = (state: KvState) => [[...snapshotOf(storeOf(state))], account.bytes(state), account.count?.(state)];
 
-test("generated states are restored alike from bytes and from values", () => {
-  fc.assert(
+test("generated states are restored alike from bytes and from values", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.string(), value), { maxLength: 150, size: "max" }), (entries) => {
       const state = new EntryMap();
       for (const [at, [key, value]] of entries.entries()) state.set(key, packed(value, 1 + at * at));

@@ -1,6 +1,6 @@
 // The law: a replica that restarts from a snapshot and its saved history tells a watcher exactly the changes that were
 // made, or that it no longer knows them. It knows the newest ones, and that a quiet prefix had none.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { History, type KvChange, MAX_HISTORY_CHANGES, SAVED_HISTORY_BYTES } from "../../src/kv/history.ts";
@@ -8,7 +8,7 @@ import { entryBytes, packed } from "../../src/kv/values.ts";
 
 function changesOf(history: History, prefix: string, after: number, latest: number): KvChange[] | undefined {
   const all: KvChange[] = [];
-  for (let more = true, skip = 0; more; ) {
+  for (let more = true, skip = 0; more;) {
     const page = history.page(prefix, after, skip, latest);
     if (page === undefined) return undefined;
     all.push(...page.changes);
@@ -35,8 +35,8 @@ const life = fc.record({
   late: fc.array(transaction, { maxLength: 2 }),
 });
 
-test("generated changes are known through generated restarts", () => {
-  fc.assert(
+test("generated changes are known through generated restarts", async () => {
+  await fc.assert(
     fc.property(fc.array(life, { minLength: 1, maxLength: 3 }), (lives) => {
       const made: KvChange[] = [];
       let version = 0;

@@ -280,7 +280,7 @@ test("a call is sent in the lowest version that has it", () => {
   assert.equal(inVersion1, ["put", "delete", "compareAndSet", "get", "list"]);
 });
 
-test("the machine agrees with a model, and with a replica that restarts from a snapshot before every step", () => {
+test("the machine agrees with a model, and with a replica that restarts from a snapshot before every step", async () => {
   const step = fc.record({
     name: fc.constantFrom("put", "put", "delete", "wait", "tick", "end"),
     key: fc.constantFrom("a", "b", "c"),
@@ -289,7 +289,7 @@ test("the machine agrees with a model, and with a replica that restarts from a s
     fence: fc.constantFrom(undefined, 1n, 2n, 3n),
     client: fc.constantFrom(0, 1),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: "max" }), (steps) => {
       const store = new Kv();
       const model = new Map<string, { version: number; until: number; session: string | undefined }>();

@@ -116,7 +116,7 @@ test("watchers' copies equal list after 10,000 writes with two failovers and a p
   await allReach((await writer.put({ key: `${PREFIX}last`, value: "" })).version, LIMIT_MS);
 
   const listed = [];
-  for (let page = { next: undefined }; listed.length === 0 || page.next !== undefined; ) {
+  for (let page = { next: undefined }; listed.length === 0 || page.next !== undefined;) {
     page = await writer.list({ prefix: PREFIX, after: page.next });
     listed.push(...page.entries);
   }

@@ -4,6 +4,7 @@
 import * as fc from "fast-check";
 import { test } from "uvu";
 import type { LockClientOptions } from "../../src/locks/client/options.ts";
+import { WITH_ERROR } from "../harness/properties.ts";
 import { ClientProgram } from "./model/client-program.ts";
 import { ClusterRig } from "./model/cluster-rig.ts";
 import { FakeServiceRig } from "./model/fake-service-rig.ts";
@@ -50,7 +51,7 @@ async function play(
 
 for (const { what, make, runs, steps } of rigs) {
   for (const [how, cache] of Object.entries(caches)) {
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.nat(),
       cache,
       fc.commands([step.map((one) => new StepCommand(one))], { maxCommands: steps, size: "max" }),
@@ -58,13 +59,13 @@ for (const { what, make, runs, steps } of rigs) {
         play(await make({ seed, clients: CLIENTS, cache: isCached }), isCached, commands),
     );
     test(`generated programs match the model: ${what}, cache ${how}`, async () => {
-      await fc.assert(property, { seed: FIXED_SEED, numRuns: runs, includeErrorInReport: true });
+      await fc.assert(property, { seed: FIXED_SEED, numRuns: runs, ...WITH_ERROR });
     });
     test(`programs from a fresh seed match the model (seed ${freshSeed}): ${what}, cache ${how}`, async () => {
       await fc.assert(property, {
         seed: freshSeed,
         numRuns: Number(freshRuns ?? Math.ceil(runs / 2)),
-        includeErrorInReport: true,
+        ...WITH_ERROR,
       });
     });
   }

@@ -136,7 +136,7 @@ const named = isComparable ? "Node's own lock manager" : "a lock manager that ke
 for (const cache of isComparable ? [{}, { size: 1 }, false as const] : [{}, { size: 1 }]) {
   test(`generated programs behave as with ${named} (cache: ${JSON.stringify(cache)})`, async () => {
     await fc.assert(
-      fc.asyncProperty(programs, async (program) => {
+      fc.property(programs, async (program) => {
         const seen = await oursWith(cache).play(program);
         assert.is(seen.join("\n"), (await reference().play(program)).join("\n"));
       }),

@@ -224,7 +224,7 @@ const HEALTHY = {
   },
   "reuses one object for many rows": ({ log }) => {
     const row = { n: 0 };
-    for (; row.n < 3; ) if (!log.has(++row.n)) log.set(row.n, row);
+    for (; row.n < 3;) if (!log.has(++row.n)) log.set(row.n, row);
     return [...log];
   },
   "keeps a row in a field": (state) => {

@@ -82,9 +82,9 @@ function snapshotBytes(host: Host): Uint8Array {
   return encodeValue(drain(host.machine.snapshot()));
 }
 
-test("a snapshot taken at any moment is the state of that moment, and the restored machine goes on alike", () => {
+test("a snapshot taken at any moment is the state of that moment, and the restored machine goes on alike", async () => {
   const acts = fc.array(act, { maxLength: 30 });
-  fc.assert(
+  await fc.assert(
     fc.property(acts, fc.array(fc.tuple(act, fc.boolean()), { maxLength: 30 }), acts, (before, during, after) => {
       const host = new Host([notes, kv]);
       for (const one of before) perform(host, one);

@@ -33,7 +33,7 @@ RecentChanges.prototype.note = () => {};
  */
 async function memory() {
   collectGarbage();
-  for (let before = Infinity; ; ) {
+  for (let before = Infinity; ;) {
     await setImmediate();
     collectGarbage();
     const { heapUsed, external } = process.memoryUsage();

@@ -101,7 +101,7 @@ function upgraded(replica: Replica, version: number): Replica {
 }
 
 function failAll(replica: Replica, error: string): void {
-  for (let jobs = []; ; ) {
+  for (let jobs = []; ;) {
     const outcomes = jobs.map((job) => failed(job, error));
     ({ jobs } = replica.work(A, 100, outcomes, WORKER));
     if (jobs.length === 0) return;

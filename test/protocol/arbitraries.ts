@@ -1,5 +1,5 @@
 /** Helpers for the codec tests: random values, corruption, and comparing bytes. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 
 /** Any JavaScript string: the full range of code units, lone surrogates included. */

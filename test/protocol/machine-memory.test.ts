@@ -1,5 +1,5 @@
 // The memory of an input, estimated from its encoding.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
@@ -16,8 +16,8 @@ test("with ASCII text, an encoding measures exactly as its decoded value does", 
   assert.is(measureEncoded(bytes), measured(bytes));
 });
 
-test("an encoding never measures less than its decoded value", () => {
-  fc.assert(
+test("an encoding never measures less than its decoded value", async () => {
+  await fc.assert(
     fc.property(
       carriedValue.map((value) => encodeValue(value)),
       (bytes) => measureEncoded(bytes) >= measured(bytes),
@@ -25,8 +25,8 @@ test("an encoding never measures less than its decoded value", () => {
   );
 });
 
-test("corrupt bytes are measured or refused as a bad message", () => {
-  fc.assert(
+test("corrupt bytes are measured or refused as a bad message", async () => {
+  await fc.assert(
     fc.property(corrupted(carriedValue.map((value) => encodeValue(value))), (bytes) =>
       onlyBadMessage(() => measureEncoded(bytes)),
     ),

@@ -1,5 +1,5 @@
 /** Random messages of every type; wire.test.ts compares these tables with the codec's. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ClientMessage, ConnectionMessage, ServerMessage } from "../../src/protocol/client-messages.ts";
 import { type EntryFields, makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import type { Entry } from "../../src/protocol/entry.ts";

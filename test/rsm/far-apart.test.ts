@@ -22,7 +22,7 @@ function moveAway(world: CoreCluster, far: string, delayMs: number): (ms: number
     return true;
   };
   return (ms) => {
-    for (const end = world.now + ms; world.now < end; ) {
+    for (const end = world.now + ms; world.now < end;) {
       world.run(4);
       isThrough = true;
       while (underWay[0] !== undefined && underWay[0].due <= world.now) {

@@ -67,7 +67,7 @@ function stress(g: Generator, build: Loose, groups: Actions[string][][]): void {
     group.map(([weight, act]) => [shares[index] * weight * g.pick(weight > 5 ? 1 : 0, 1, 1, 3), act] as const),
   );
   const act = (entries: number) => {
-    for (const end = g.seqno + entries; g.seqno < end; ) take(g, g.random.weighted(actions));
+    for (const end = g.seqno + entries; g.seqno < end;) take(g, g.random.weighted(actions));
   };
   const newest = versionsOf(build);
   const later = (versions, name) => g.pick(newest[name], ...versions.filter((one) => one > g.versions[name]));

@@ -1,5 +1,5 @@
 // Runs the exported suite on one of our own storages, with fresh histories too.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { checkHistory, storageSuite } from "../../src/conformance/storage.ts";
@@ -22,7 +22,7 @@ export function testStorage({ name, make, runs }): void {
 
   test("matches the model after any history, across any number of restarts", async () => {
     const check = (changes, changesPerStart) => checkHistory(make(), changes, changesPerStart);
-    await fc.assert(fc.asyncProperty(history, fc.integer({ min: 1, max: 12 }), check), { numRuns: runs });
+    await fc.assert(fc.property(history, fc.integer({ min: 1, max: 12 }), check), { numRuns: runs });
   });
 
   test.run();

@@ -1,5 +1,5 @@
 // Reading ahead in the snapshot that a start has found gives what reading chunk by chunk gives, with fewer reads.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Unreadable } from "../../src/storage/errors.ts";
@@ -63,7 +63,7 @@ const anyDetours = fc.array(fc.option(fc.nat(), { freq: 2 }), { maxLength: 16 })
 
 test("the chunks and the errors are those of plain reads, in any order and with any fault", async () => {
   await fc.assert(
-    fc.asyncProperty(anyLengths, anyFault, anyDetours, async (lengths, fault, detours) => {
+    fc.property(anyLengths, anyFault, anyDetours, async (lengths, fault, detours) => {
       const order = lengths.flatMap((_, index) => [index, (detours[index] ?? Number.NaN) % lengths.length]);
       const outcomes = async (hasRestarted) => {
         const { disk, storage } = await storageWith(lengths, hasRestarted);

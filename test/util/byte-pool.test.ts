@@ -1,11 +1,11 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { encodeReply } from "../../src/protocol/calls.ts";
 import { BytePool } from "../../src/util/byte-pool.ts";
 
-test("what a pool gives is zeros of the length asked for, and stays as its taker has filled it", () => {
-  fc.assert(
+test("what a pool gives is zeros of the length asked for, and stays as its taker has filled it", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(20), { minLength: 100, maxLength: 200 }), (lengths) => {
       const pool = new BytePool(128);
       const taken = lengths.map((length, index) => {

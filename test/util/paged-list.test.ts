@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PagedList } from "../../src/util/paged-list.ts";
@@ -9,8 +9,8 @@ const anyCount = fc
   .map(([pages, more]) => Math.max(0, 4096 * pages + more));
 const anyAct = fc.tuple(fc.constantFrom("push", "keepFirst", "dropFirst", "dropAll"), anyCount);
 
-test("whatever is done to it, it is what an array would be", () => {
-  fc.assert(
+test("whatever is done to it, it is what an array would be", async () => {
+  await fc.assert(
     fc.property(anyCount, fc.array(anyAct, { maxLength: 10 }), (first, acts) => {
       let made = 0;
       const some = (length: number): number[] => Array.from({ length }, () => made++);

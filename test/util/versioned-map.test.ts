@@ -30,8 +30,8 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.tuple(fc.constant("pull"), fc.nat(9)) },
 );
 
-test("a versioned map holds what a plain map holds, in order, and each snapshot what was there when it was taken", () => {
-  fc.assert(
+test("a versioned map holds what a plain map holds, in order, and each snapshot what was there when it was taken", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 120 }), fc.boolean(), (steps, hasOwnOrder) => {
       const map = new VersionedMap<number, number>(hasOwnOrder ? (a, b) => a - b : undefined);
       const model = new Map<number, number>();

@@ -48,7 +48,7 @@ export class Throttle {
   }
 
   async #retryingOverload<Result>(call: () => Promise<Result>): Promise<Result> {
-    for (let retries = 0; ; ) {
+    for (let retries = 0; ;) {
       const successes = this.#successes;
       try {
         const result = await call();

@@ -173,7 +173,7 @@ export class S3Store implements BackupStore {
   }
 
   async *#read(name: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       const range = { Range: `bytes=${offset}-${offset + PART_BYTES - 1}` };
       const { headers, body } = await this.#send({ method: "GET", name, headers: range }, signal);
       yield body;

@@ -51,7 +51,7 @@ class JobStream extends EventStream {
       changes.next().catch((error: unknown) => {
         throw hasCode(error, "JobNotFound") ? notFound(this.#ref) : error;
       });
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const { value: job } = yield* this.waitFor(next);
       if (job === undefined) throw stoppingError();
       isLast = isFinished(job.state);

@@ -51,7 +51,7 @@ function storedPrefixes(prefix: string): string[] {
 export async function* locksFrom(caller: Caller, name: string): AsyncGenerator<readonly Listed[], void> {
   let lock: Listed[] = [];
   let [limit, maxLimit] = [FIRST_PAGE, FULL_PAGE];
-  for (let from: ListCursor | undefined = { name, index: 0 }; from !== undefined; ) {
+  for (let from: ListCursor | undefined = { name, index: 0 }; from !== undefined;) {
     let page: ListPage;
     try {
       page = await caller.query<ListPage>("locks", "list", { ...from, limit });

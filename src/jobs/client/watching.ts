@@ -19,7 +19,7 @@ export function watchJob(
 ): AsyncGenerator<JobInfo, void, undefined> {
   return subscription(core, JOBS_SIGNATURE.name, options, async function* (pull) {
     let last: JobInfo | undefined;
-    for (let known = ""; last === undefined || !["done", "failed", "cancelled"].includes(last.state); ) {
+    for (let known = ""; last === undefined || !["done", "failed", "cancelled"].includes(last.state);) {
       const { value, body } = await pull("watch", ref, { known });
       const { job, outcome, remains } = value as Watched;
       known = fingerprintOf(body);

@@ -190,7 +190,7 @@ export function markAncestors(execution: Execution, ended: Job): void {
 }
 
 function mark(tables: Tables, ended: Job, flag: "hasDoubtBelow" | "hasStepsBelow"): void {
-  for (let link = ended.extras.parent; link !== undefined; ) {
+  for (let link = ended.extras.parent; link !== undefined;) {
     const parent = tables.job(link.queue, link.id);
     if (parent?.extras.journal === undefined || parent.state === "done" || parent.extras[flag]) return;
     tables.writeJob({ ...parent, extras: withExtras(parent.extras, { [flag]: true }) });

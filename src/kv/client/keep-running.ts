@@ -17,7 +17,7 @@ export async function keepRunning(
 ): Promise<void> {
   // A client that closes does not abort the signal, so the back-off must not keep the process alive.
   const background = { setTimer: (ms: number, run: () => void) => environment.setTimer(ms, run, true) };
-  for (let failures = 0; !signal.aborted; ) {
+  for (let failures = 0; !signal.aborted;) {
     const startedAt = environment.now();
     try {
       await step();

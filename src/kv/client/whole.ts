@@ -83,7 +83,7 @@ export async function* everyPage(
   input: KvList,
 ): AsyncGenerator<readonly KvEntry[], void, undefined> {
   let wanted = { ...input, limit: MAX_PAGE_ENTRIES };
-  for (let total = 0; ; ) {
+  for (let total = 0; ;) {
     const { entries, next } = await read(wanted);
     total += entries.reduce((sum, { key, value }) => sum + entryBytes(key, value), 0);
     if (total > MAX_LISTING_BYTES) throw tooLargeListing(`${MAX_LISTING_BYTES} bytes`);

@@ -17,7 +17,7 @@ export async function stealGrants(
   environment: Environment,
 ): Promise<bigint[]> {
   const ended: bigint[] = [];
-  for (let from = 0, attempts = 0; from < tokens.length; ) {
+  for (let from = 0, attempts = 0; from < tokens.length;) {
     const pauseMs = PAUSES_MS[attempts];
     const input = { name, tokens: tokens.slice(from, from + MAX_ENDED), isLast: pauseMs === undefined };
     const reply = (await send(input)) as EndGrantsReply;

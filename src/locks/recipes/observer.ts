@@ -94,7 +94,7 @@ class Observer {
     const { signal } = this.#end;
     let lastTerm: bigint | undefined;
     try {
-      for (let isFirst = true; !signal.aborted; ) {
+      for (let isFirst = true; !signal.aborted;) {
         const seen = await this.#read();
         if (signal.aborted) return;
         if (seen !== "unknown" && (isFirst || seen?.term !== lastTerm)) {

@@ -27,7 +27,7 @@ export const LINK = 0xdd;
 /** The state must not change until the last slice has been taken. @throws if it holds what is not plain data */
 export function* slicesOf(root: object): Generator<Uint8Array, undefined> {
   const slice = new Writer();
-  for (const walk = new Walk(root); walk.step(); ) {
+  for (const walk = new Walk(root); walk.step();) {
     const { value, repeats } = walk;
     if (repeats !== undefined) {
       slice.u8(LINK);

@@ -30,7 +30,7 @@ export class GraphRestoration {
 
   chunk(slice: unknown): void {
     if (!(slice instanceof Uint8Array)) throw badMessage("a slice of a state's snapshot is malformed");
-    for (const reader = new StoredReader(slice); reader.left > 0; ) this.#read(reader);
+    for (const reader = new StoredReader(slice); reader.left > 0;) this.#read(reader);
   }
 
   finish(): PlainState {

@@ -38,7 +38,7 @@ export class PlainState {
   takeEffect(): void {
     if (!this.#lacksMirrors) return;
     this.#lacksMirrors = false;
-    for (const walk = new Walk(this.root); walk.step(); )
+    for (const walk = new Walk(this.root); walk.step();)
       if (walk.value instanceof CollectionGuard && walk.repeats === undefined) walk.value.mirror();
   }
 
@@ -68,7 +68,7 @@ export class PlainState {
   *measure(): Generator<Measured, undefined, undefined> {
     let bytes = 0;
     let work = 0;
-    for (const walk = new Walk(this.root); walk.step(); ) {
+    for (const walk = new Walk(this.root); walk.step();) {
       const value = walk.repeats === undefined ? walk.value : undefined;
       const own = value instanceof Guard ? bytesOf(value) : measureLeaf(value);
       bytes += own;

@@ -175,7 +175,7 @@ export class StateMeter {
     if (this.#running === undefined && !this.#isDue(now, enforced)) return false;
     const running = (this.#running ??= this.#begin(now));
     this.#usage = undefined;
-    for (const slice = newSlice(); !slice.isFull; ) {
+    for (const slice = newSlice(); !slice.isFull;) {
       const step = running.steps.next();
       if (step.done === true) {
         this.#finish(running);

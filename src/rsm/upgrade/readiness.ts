@@ -113,7 +113,7 @@ export class UpgradeReadiness {
   #advance(): void {
     if (this.#dryRun === undefined) return;
     const { scheduler, endAtStart } = this.#setup;
-    for (const slice = scheduler.newSlice(); !slice.isFull; ) {
+    for (const slice = scheduler.newSlice(); !slice.isFull;) {
       const step = this.#dryRun.next();
       if (step.done === true) {
         this.#dryRun = undefined;

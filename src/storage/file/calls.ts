@@ -68,7 +68,7 @@ export function unlessGone(error: unknown): undefined {
 /** Repeats the read, because `fs.read` may return fewer bytes than requested before the end of the file. */
 export async function readFully(descriptor: number, offset: number, length: number): Promise<Uint8Array> {
   const target = new Uint8Array(length);
-  for (let had = 0; had < length; ) {
+  for (let had = 0; had < length;) {
     const count = await fsCall<number>((done) => fs.read(descriptor, target, had, length - had, offset + had, done));
     if (count === 0) return target.subarray(0, had);
     had += count;

@@ -136,7 +136,7 @@ async function awaitKernelLock(directory: string, { watchMs }: LockTimes): Promi
   let files = locksIn(directory);
   const isRenewed = seen !== undefined && files.some((file) => file.path === seen.path && verdictIn(file) !== "dead");
   let tryAt = isRenewed ? seen.livedAt + watchMs / 4 : -Infinity;
-  for (let waitedMs = 0, tries = 0, before = files; ; ) {
+  for (let waitedMs = 0, tries = 0, before = files; ;) {
     const living = files.find((file) => verdictIn(file) === "alive" || !isAmong(before, file));
     const now = monotonicClock.now();
     if (living !== undefined) throw refusedBy(directory, living, verdictIn(living) === "alive" ? undefined : now);
@@ -220,7 +220,7 @@ interface Stale {
 /** Fails with `DataInUse` if any lock file has a live owner. */
 async function judge({ directory, kernel, times }: Omit<Contender, "call">): Promise<Stale> {
   const found = locksIn(directory);
-  for (let files = found, polls = 0; ; ) {
+  for (let files = found, polls = 0; ;) {
     const living = files.find((file) => !isAmong(found, file) || verdictIn(file) === "alive");
     if (living !== undefined) throw refusedBy(directory, living, monotonicClock.now());
     // A process that was in the middle of dying may have ended by now.

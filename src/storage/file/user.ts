@@ -59,7 +59,7 @@ export function createSmallFile(path: string, text: () => string = () => ""): vo
   try {
     giveToUser(dirname(path), descriptor);
     const bytes = new TextEncoder().encode(text());
-    for (let written = 0; written < bytes.length; ) written += writeSync(descriptor, bytes, written);
+    for (let written = 0; written < bytes.length;) written += writeSync(descriptor, bytes, written);
   } finally {
     closeSync(descriptor);
   }

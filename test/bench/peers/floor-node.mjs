@@ -13,7 +13,7 @@ const store = new Map();
 
 // Overwriting zeros spares each sync the file system's journal.
 const file = openSync("log.bin", "w");
-for (let filled = 0; filled < FILE_BYTES; ) filled += writeSync(file, Buffer.alloc(64 << 10));
+for (let filled = 0; filled < FILE_BYTES;) filled += writeSync(file, Buffer.alloc(64 << 10));
 fsyncSync(file);
 let offset = 0;
 const queue = [];
@@ -33,7 +33,7 @@ function commit() {
 
 /** A put is the length of its key, the length of its value, and both texts. */
 function apply(frame) {
-  for (let at = 0; at < frame.length; ) {
+  for (let at = 0; at < frame.length;) {
     const valueAt = at + 2 + frame[at];
     const end = valueAt + frame[at + 1];
     store.set(frame.latin1Slice(at + 2, valueAt), frame.latin1Slice(valueAt, end));

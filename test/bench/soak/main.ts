@@ -104,7 +104,7 @@ async function sustainedRate(): Promise<number> {
 }
 
 async function load(rate: number): Promise<void> {
-  for (const end = performance.now() + ROUND_MS; performance.now() < end; )
+  for (const end = performance.now() + ROUND_MS; performance.now() < end;)
     await Promise.all([placeOrders(rate), sleep(1000)]);
 }
 

@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from "node:timers/promises";
-// biome-ignore lint/correctness/noUnresolvedImports: the linter cannot see this module's exports
 import type { Page } from "playwright-core";
 import { test } from "uvu";
 import * as assert from "uvu/assert";

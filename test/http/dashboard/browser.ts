@@ -1,6 +1,5 @@
 // Drives the dashboard's page in Chromium. VIEWSTAMP_TITLE selects the tests whose titles contain it.
 import { join } from "node:path";
-// biome-ignore lint/correctness/noUnresolvedImports: the linter cannot see this module's exports
 import type { Browser, Page } from "playwright-core";
 import { test } from "uvu";
 import * as assert from "uvu/assert";

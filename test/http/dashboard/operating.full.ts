@@ -3,7 +3,6 @@ import { once } from "node:events";
 import { request } from "node:http";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
-// biome-ignore lint/correctness/noUnresolvedImports: the linter cannot see this module's exports
 import type { Page } from "playwright-core";
 import { test } from "uvu";
 import * as assert from "uvu/assert";

@@ -1,6 +1,6 @@
 // The generated page, and the page's arithmetic.
 import { readFileSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { GENERATED, generate } from "../../../scripts/dashboard.mjs";
@@ -28,7 +28,7 @@ test("formatting JSON changes only white space outside strings, and stays small 
 const columnsOf = (values) =>
   inColumns(values.map((value, at) => ({ key: `${at}`, bytes: 1, row: JSON.stringify(toJson(value)) })));
 
-test("each field of a generated row is in exactly one cell, whatever the other rows hold", () => {
+test("each field of a generated row is in exactly one cell, whatever the other rows hold", async () => {
   const name = fc.constantFrom(..."abcdefg7é", "", "a b", "__proto__", "constructor", "x\u202e");
   const json = fc.jsonValue({ maxDepth: 2 }).map((value) => JSON.parse(JSON.stringify(value)));
   const record = fc.array(fc.tuple(name, json)).map(Object.fromEntries);
@@ -43,7 +43,7 @@ test("each field of a generated row is in exactly one cell, whatever the other r
       else assert.equal(sorted([...shown, ...Object.entries(JSON.parse(rest ?? "{}"))]), sorted(Object.entries(value)));
     }
   });
-  fc.assert(law, { seed: 1, numRuns: 300 });
+  await fc.assert(law, { seed: 1, numRuns: 300 });
 });
 
 test("columns come from all rows of a page, and a tag is no column", () => {

@@ -1,5 +1,5 @@
 // The calls behind the dashboard, on real nodes.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../mod.ts";
@@ -489,7 +489,7 @@ for (const limit of ["maxClients", "maxSessions"]) {
 test("the pages of all states have each matching job once, in the order of their times", async () => {
   const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
   const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
-  const kinds = fc.sample(fc.array(fc.nat(3), { minLength: 330, maxLength: 330 }), { seed: 1, numRuns: 1 })[0]!;
+  const kinds = (await fc.sample(fc.array(fc.nat(3), { minLength: 330, maxLength: 330 }), { seed: 1, numRuns: 1 }))[0]!;
   for (let from = 0; from < kinds.length; from += 30) {
     const options = (kind, at) => ({
       id: `j${from + at}`,

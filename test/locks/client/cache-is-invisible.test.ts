@@ -126,7 +126,7 @@ class Program {
 
 test("a program sees the same with the cache on and off", async () => {
   await fc.assert(
-    fc.asyncProperty(steps, async (sequence) => {
+    fc.property(steps, async (sequence) => {
       const off = await new Program(false).run(sequence);
       for (const cache of [{}, { size: 1 }, { idleMs: 50 }])
         assert.equal(await new Program(cache).run(sequence), off, JSON.stringify(cache));

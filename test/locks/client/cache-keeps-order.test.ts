@@ -4,6 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { LockClientOptions } from "../../../src/locks/client/options.ts";
 import type { AcquiredLock, LockMode } from "../../../src/locks/client/types.ts";
+import { WITH_ERROR } from "../../harness/properties.ts";
 import { FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, inTime } from "../support.ts";
 
@@ -152,7 +153,7 @@ const generators: Readonly<Record<string, Generators>> = {
 };
 for (const [title, how] of Object.entries(generators))
   test(`requests of one event-loop iteration have the same outcome with the cache on and off: ${title}`, () =>
-    fc.assert(fc.asyncProperty(scenes(how), compare), { numRuns: runs, includeErrorInReport: true }));
+    fc.assert(fc.property(scenes(how), compare), { numRuns: runs, ...WITH_ERROR }));
 
 const wait = { client: 0, names: ["a"], mode: "exclusive", how: "wait", lasts: true, patience: undefined } as const;
 const tryIt = { ...wait, how: "ifAvailable" } as const;

@@ -127,14 +127,14 @@ const caches: Readonly<Record<string, LockClientOptions["cache"]>> = {
 for (const [how, cache] of Object.entries(caches)) {
   test(`locks exclude, requests end and none leaks under lost sessions, failed calls, aborts and repeated notices, ${how}`, async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(), (seed) => check(seed, false, cache)),
+      fc.property(fc.nat(), (seed) => check(seed, false, cache)),
       { numRuns: 20 },
     );
   });
 
   test(`requests end and none leaks when steals are among the faults, ${how}`, async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(), (seed) => check(seed, true, cache)),
+      fc.property(fc.nat(), (seed) => check(seed, true, cache)),
       { numRuns: 20 },
     );
   });

@@ -49,7 +49,7 @@ test("a listing and its cursors show each readable name once, and no other", () 
     const readable = rights.map((right) => ({ name: right.replace("*", ""), isPrefix: right.endsWith("*") }));
     const pages = [1, 100].map((limit) => {
       const names = [];
-      for (let from = { name: "", index: 0 }; from !== undefined; ) {
+      for (let from = { name: "", index: 0 }; from !== undefined;) {
         const { requests, next } = locks.queries.list(table, { ...from, limit }, queryContext(0, readable));
         if (from.name !== "") assert.is(requests[0].name, from.name);
         names.push(...requests.map(({ name }) => name));

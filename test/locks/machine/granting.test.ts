@@ -162,7 +162,7 @@ test("clients are served round-robin, whatever each has requested", () => {
   for (let xid = 1; xid <= 2; xid++) acquire(log, "1.2", { xid });
   acquire(log, "1.3", { xid: 1 });
   const order: string[] = [];
-  for (let [session, xid] = ["1.1", 1]; ; ) {
+  for (let [session, xid] = ["1.1", 1]; ;) {
     release(log, session, token, { xid });
     const [next] = log.told;
     if (next === undefined) break;

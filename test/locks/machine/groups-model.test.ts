@@ -105,7 +105,7 @@ class Model {
   }
 
   #advance(): void {
-    for (let isMoving = true; isMoving; ) {
+    for (let isMoving = true; isMoving;) {
       const moved =
         this.waiting.find((one) => this.#isGranted(one) || this.#isDeclined(one)) ??
         this.waiting.find(({ probes, names }) => probes && names.some((name) => this.#isStuck(name)));
@@ -489,8 +489,8 @@ const stealsInOrder: Step[] = [
   { do: "steal", session: "1.2", name: "a" },
 ];
 
-test("groups, permits and lock delays match a model with one list of requests, oldest first", () => {
-  fc.assert(
+test("groups, permits and lock delays match a model with one list of requests, oldest first", async () => {
+  await fc.assert(
     fc.property(steps, (sequence) => {
       const run = new Run();
       for (const step of sequence) run.take(step);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { NameMap } from "../../../src/locks/machine/name-map.ts";
@@ -18,8 +18,8 @@ function play(map, changes) {
   return map;
 }
 
-test("a NameMap has the entries and the order of a Map, for names of any length", () => {
-  fc.assert(
+test("a NameMap has the entries and the order of a Map, for names of any length", async () => {
+  await fc.assert(
     fc.property(steps, (changes) => {
       const [actual, expected] = [play(new NameMap(), changes), play(new Map(), changes)];
       assert.equal([...actual], [...expected]);
@@ -29,8 +29,8 @@ test("a NameMap has the entries and the order of a Map, for names of any length"
   );
 });
 
-test("SortedNames orders names as strings are ordered, so snapshots and listings do not change", () => {
-  fc.assert(
+test("SortedNames orders names as strings are ordered, so snapshots and listings do not change", async () => {
+  await fc.assert(
     fc.property(steps, name, (changes, from) => {
       const actual = play(new SortedNames(), changes);
       const expected = [...play(new Map(), changes)].sort(([a], [b]) => (a < b ? -1 : 1));
@@ -44,9 +44,9 @@ test("SortedNames orders names as strings are ordered, so snapshots and listings
   );
 });
 
-test("SortedNames reads what was written last, whichever name was used before", () => {
+test("SortedNames reads what was written last, whichever name was used before", async () => {
   const reads = fc.array(fc.tuple(fc.constantFrom("set", "delete", "get"), fc.nat(3)), { maxLength: 60, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.tuple(name, name, name, name), reads, (names, calls) => {
       const [actual, expected] = [new SortedNames<number>(), new Map<string, number>()];
       for (const [at, [call, index]] of calls.entries()) {

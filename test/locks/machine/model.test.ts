@@ -459,8 +459,8 @@ function idOf({ session, xid }: Request): string {
 }
 
 for (const level of [0, 5, 6])
-  test(`any sequence of commands matches a simple model of the locks, at feature level ${level}`, () => {
-    fc.assert(
+  test(`any sequence of commands matches a simple model of the locks, at feature level ${level}`, async () => {
+    await fc.assert(
       fc.property(steps, (sequence) => {
         const run = new Run(level);
         for (const step of sequence) run.take(step);

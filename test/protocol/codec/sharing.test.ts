@@ -1,5 +1,5 @@
 // The law: bytes that are shared to spare an allocation equal those that a plain encoding gives.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { decodeCall, encodeCall } from "../../../src/protocol/calls.ts";
@@ -18,11 +18,11 @@ const entryOf = (seqno: number, bytes: number) =>
     ...{ session: { vid: 1, seqno: 1 }, body: new Uint8Array(bytes).fill(seqno) },
   });
 
-test("a text of a call is encoded as any other, and retains little more than itself", () => {
+test("a text of a call is encoded as any other, and retains little more than itself", async () => {
   const text = fc
     .tuple(fc.constantFrom("a", "é", "€", "😀", "\ud800"), fc.constantFrom(1025, 6000, 17_000, 30_000))
     .map(([unit, count]) => unit.repeat(count));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(text, { minLength: 1, maxLength: 2 }), text, (texts, other) => {
       decodeCall(encodeCall("kv", "put", texts));
       for (const one of [...texts, other]) {

@@ -1,6 +1,6 @@
 // The value codec: what it carries, what it refuses, and that no bytes can hurt it.
 import { runInNewContext } from "node:vm";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { decodeValue, encodeValue } from "../../../src/protocol/codec/values.ts";
@@ -200,19 +200,19 @@ test("a getter may encode in turn", () => {
   assert.equal(roundTrip(value), { before: 1, inner: encodeValue("x") });
 });
 
-test("anything carried comes back", () => {
-  fc.assert(fc.property(carriedValue, sameValue), { numRuns: 500 });
-  fc.assert(fc.property(anyString, (text) => roundTrip(text) === text));
+test("anything carried comes back", async () => {
+  await fc.assert(fc.property(carriedValue, sameValue), { numRuns: 500 });
+  await fc.assert(fc.property(anyString, (text) => roundTrip(text) === text));
 });
 
-test("no bytes do anything else than give a value or BadMessage", () => {
-  fc.assert(
+test("no bytes do anything else than give a value or BadMessage", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       onlyBadMessage(() => decodeValue(bytes));
     }),
     { numRuns: 2000 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(corrupted(carriedValue.map((value) => encodeValue(value))), (bytes) => {
       onlyBadMessage(() => decodeValue(bytes));
     }),

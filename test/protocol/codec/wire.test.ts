@@ -1,5 +1,5 @@
 // The wire codec: every message comes back as it was, and no bytes reach the core unchecked.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import type { ClientMessage, ServerMessage } from "../../../src/protocol/client-messages.ts";
@@ -62,24 +62,24 @@ function direction<M>(one: Direction<M>): void {
   const frames = suite(`frames of ${one.name}`);
   const frame = fc.array(one.message, { maxLength: 6 });
 
-  frames("come back as they were", () => {
-    fc.assert(
+  frames("come back as they were", async () => {
+    await fc.assert(
       fc.property(frame, (messages) => assert.equal(one.decode(one.encode(messages)), messages)),
       { numRuns: 400 },
     );
   });
 
-  frames("that were corrupted are taken whole or refused as BadMessage", () => {
-    fc.assert(
+  frames("that were corrupted are taken whole or refused as BadMessage", async () => {
+    await fc.assert(
       fc.property(corrupted(frame.map(one.encode)), (bytes) => onlyBadMessage(() => one.decode(bytes))),
       { numRuns: 2000 },
     );
   });
 
-  frames("of random bytes are refused as BadMessage", () => {
+  frames("of random bytes are refused as BadMessage", async () => {
     const types = fc.integer({ min: 0, max: 160 });
     const content = fc.uint8Array({ maxLength: 120 });
-    fc.assert(
+    await fc.assert(
       fc.property(types, content, (type, bytes) => {
         onlyBadMessage(() => one.decode(Uint8Array.from([1, type, 0, 0, 0, bytes.length, ...bytes])));
         onlyBadMessage(() => one.decode(bytes));
@@ -88,8 +88,8 @@ function direction<M>(one: Direction<M>): void {
     );
   });
 
-  frames("are split below a limit, in order", () => {
-    fc.assert(
+  frames("are split below a limit, in order", async () => {
+    await fc.assert(
       fc.property(fc.array(one.message, { maxLength: 30 }), (messages) => {
         const many = one.encodeMany(messages, 3000);
         assert.ok(many.every((some) => some.length <= 3000));
@@ -196,9 +196,9 @@ wire("a number that no counter can have is a broken invariant where it is sent",
   }
 });
 
-wire("a long refusal or problem text is cut, not refused in turn", () => {
+wire("a long refusal or problem text is cut, not refused in turn", async () => {
   const text = "x".repeat(5000);
-  const [status] = fc.sample(
+  const [status] = await fc.sample(
     anyServerMessage.filter(({ type }) => type === "status"),
     { numRuns: 1, seed: 1 },
   );
@@ -317,8 +317,8 @@ logs.run();
 
 const entries = suite("entries");
 
-entries("come back as they were, without copying", () => {
-  fc.assert(
+entries("come back as they were, without copying", async () => {
+  await fc.assert(
     fc.property(anyEntry, fc.uint8Array({ maxLength: 5 }), (one, before) => {
       const source = Uint8Array.from([...before, ...one.bytes, 7]);
       const { entry: read, end } = readEntry(source, before.length);
@@ -341,9 +341,9 @@ entries("do not hold the frame that their body came in", () => {
   assert.is(made.body.buffer, made.bytes.buffer);
 });
 
-entries("that are corrupt are refused as BadMessage", () => {
+entries("that are corrupt are refused as BadMessage", async () => {
   const bytes = corrupted(anyEntry.map((one) => one.bytes));
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, (some) => onlyBadMessage(() => readEntry(some))),
     { numRuns: 1000 },
   );
@@ -370,14 +370,16 @@ entries.run();
 
 const hellos = suite("hellos");
 
-hellos("come back as they were", () => {
-  fc.assert(fc.property(anyHello, (hello) => assert.equal(decodeHello(encodeHello(hello)), hello)));
-  fc.assert(fc.property(anyHelloReply, (reply) => assert.equal(decodeHelloReply(encodeHelloReply(reply)), reply)));
+hellos("come back as they were", async () => {
+  await fc.assert(fc.property(anyHello, (hello) => assert.equal(decodeHello(encodeHello(hello)), hello)));
+  await fc.assert(
+    fc.property(anyHelloReply, (reply) => assert.equal(decodeHelloReply(encodeHelloReply(reply)), reply)),
+  );
 });
 
-hellos("that are corrupt are refused as BadMessage", () => {
+hellos("that are corrupt are refused as BadMessage", async () => {
   const bytes = corrupted(fc.oneof(anyHello.map(encodeHello), anyHelloReply.map(encodeHelloReply)));
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, (some) => {
       onlyBadMessage(() => decodeHello(some));
       onlyBadMessage(() => decodeHelloReply(some));
@@ -390,15 +392,15 @@ hellos("that are corrupt are refused as BadMessage", () => {
   );
 });
 
-hellos("of a later version are still read: what is new is left out", () => {
-  const hello = { ...fc.sample(anyHello, 1)[0]!, colour: "blue" };
+hellos("of a later version are still read: what is new is left out", async () => {
+  const hello = { ...(await fc.sample(anyHello, 1))[0]!, colour: "blue" };
   assert.not("colour" in decodeHello(encodeHello(hello)));
   const refusal = { accepted: false, code: "TooBlue", text: "no" } as unknown as Parameters<typeof encodeHelloReply>[0];
   assert.equal(decodeHelloReply(encodeHelloReply(refusal)), { accepted: false, code: "WrongProtocol", text: "no" });
 });
 
-hellos("of a peer identify it", () => {
-  const hello = fc.sample(anyHello, 1)[0]!;
+hellos("of a peer identify it", async () => {
+  const hello = (await fc.sample(anyHello, 1))[0]!;
   assert.match(
     badMessageOf(() => decodeHello(encodeHello({ ...hello, role: "peer", node: undefined }))),
     "a peer",

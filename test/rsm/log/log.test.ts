@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { LazyEntry } from "../../../src/protocol/codec/lazy-entry.ts";
@@ -224,8 +224,8 @@ test("constructing a long log does not scan every entry", () => {
   assert.ok(looks < 100, `${looks} looks`);
 });
 
-test("a log behaves like a plain list under any operations", () => {
-  fc.assert(
+test("a log behaves like a plain list under any operations", async () => {
+  await fc.assert(
     fc.property(fc.array(anyAct, { maxLength: 25 }), (acts) => {
       const log = new Log(ORIGIN, []);
       const naive = new NaiveLog();
@@ -285,8 +285,8 @@ function naiveCommon(one: NaiveLog, two: NaiveLog): Viewstamp | undefined {
   return undefined;
 }
 
-test("the last common position of two logs matches a linear search", () => {
-  fc.assert(
+test("the last common position of two logs matches a linear search", async () => {
+  await fc.assert(
     fc.property(anyTwoLogs, ([one, two]) => {
       const { base, runs } = realLog(two);
       assert.equal(realLog(one).lastCommon(base, runs), naiveCommon(one, two));
@@ -317,9 +317,9 @@ test("packing changes nothing that can be read, also across views, long entries,
   change((log) => log.append(entriesOf("9 ".repeat(190), 300)));
 });
 
-test("entries that a start has read are not packed, later ones are, and all decode to what was written", () => {
+test("entries that a start has read are not packed, later ones are, and all decode to what was written", async () => {
   const lengths = fc.array(fc.nat(300), { maxLength: 300, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(lengths, fc.nat(300), (bodyBytes, stored) => {
       const entries = bodyBytes.map((bytes, at) => entryAt(at + 1, 1 + Math.floor(at / 50), bytes));
       const read = entries.slice(0, stored).map((entry) => new LazyEntry(entry));

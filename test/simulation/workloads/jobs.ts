@@ -154,8 +154,7 @@ class JobLoad implements Load {
     await client.sleep(client.random.fork("schedule").pick([0, 1000]));
     await insist(client, () => jobs.schedule("tick", this.#schedule));
     const worker = this.#work(client, jobs, SLOT_QUEUE, 1);
-    for (const wanted = this.#model.slots + SLOTS_PER_CLIENT; this.#model.slots < wanted; )
-      await client.sleep(RETRY_MS);
+    for (const wanted = this.#model.slots + SLOTS_PER_CLIENT; this.#model.slots < wanted;) await client.sleep(RETRY_MS);
     await worker.close();
   }
 

@@ -76,7 +76,7 @@ export class KvCalls {
 
   /** Lists all pages. Each page counts as a read of the keys that it covers. */
   async #list(client: number, core: ClientCore, limit: number, options: { timeoutMs: number }): Promise<void> {
-    for (let after: string | undefined = PREFIX; after !== undefined; ) {
+    for (let after: string | undefined = PREFIX; after !== undefined;) {
       const from: string = after;
       const ops = this.#keys
         .filter((key) => key > from)

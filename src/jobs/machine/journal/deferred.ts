@@ -52,7 +52,7 @@ function passOn(execution: Execution, cascade: Cascade, open: JournalRecord): vo
 
 /** Has a budget of its own, because the account no longer counts these records. */
 function freeJournals({ journals, cascades, discardedJournals }: Tables): void {
-  for (let budget = ENTRY_BUDGET; budget > 0 && discardedJournals.size > 0; ) {
+  for (let budget = ENTRY_BUDGET; budget > 0 && discardedJournals.size > 0;) {
     const [id, length] = firstEntry(discardedJournals)!;
     if (cascades.has(id)) return;
     const kept = Math.max(0, length - budget);

@@ -18,7 +18,7 @@ const MAX_FORMER_RUNS = 32;
 /** The job and its ancestors. Ids can be reused, so the links may form a cycle. */
 export function lineageOf(tables: Tables, job: Job): Job[] {
   const jobs: Job[] = [];
-  for (let next: Job | undefined = job; next !== undefined && jobs.length < MAX_GENERATIONS; ) {
+  for (let next: Job | undefined = job; next !== undefined && jobs.length < MAX_GENERATIONS;) {
     jobs.push(next);
     const link: Job["extras"]["parent"] = next.extras.parent;
     next = link && tables.job(link.queue, link.id);

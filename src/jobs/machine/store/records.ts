@@ -186,7 +186,7 @@ export class MemoryRecords implements Records {
     this.#searchAt = victim === undefined ? this.#garbage + this.#segmentBytes : 0;
     if (victim === undefined) return;
     const { bytes, used, number } = victim;
-    for (let at = 0; at < used; ) {
+    for (let at = 0; at < used;) {
       const handle = u32At(bytes, at);
       const start = at + PREFIX_BYTES;
       const end = start + lengthBefore(bytes, start);

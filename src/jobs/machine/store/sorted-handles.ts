@@ -187,7 +187,7 @@ export class SortedHandles<Key> {
     }
     const previous = leaves.length > 2 ? leaves[this.#leaf - 1] : undefined;
     let low = previous && this.#order(key, previous.handles[previous.end - 1]!) > 0 ? this.#leaf : 0;
-    for (let high = leaves.length - 1; low < high; ) {
+    for (let high = leaves.length - 1; low < high;) {
       const middle = (low + high) >>> 1;
       const { handles, end } = leaves[middle]!;
       if (this.#order(key, handles[end - 1]!) > 0) low = middle + 1;
@@ -196,7 +196,7 @@ export class SortedHandles<Key> {
     this.#leaf = low;
     const { handles, start, end } = leaves[low]!;
     low = start;
-    for (let high = end; low < high; ) {
+    for (let high = end; low < high;) {
       this.#at = (low + high) >>> 1;
       const sign = this.#order(key, handles[this.#at]!);
       if (sign === 0) return true;

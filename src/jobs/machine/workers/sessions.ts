@@ -164,7 +164,7 @@ function take(
   const worker = workerKey(session, input.worker);
   const count = Math.min(wanted, freeSlotsOf(queue, date));
   const taken: WorkReply["jobs"][number][] = [];
-  for (let bytes = 0; taken.length < count; ) {
+  for (let bytes = 0; taken.length < count;) {
     const job = nextJob(tables, queue, { session, host, level });
     if (job === undefined) break;
     bytes += sizeOf(job) + (level === 4 ? DETAIL_BYTES : 0);
