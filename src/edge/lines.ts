@@ -7,7 +7,7 @@
 export async function* linesOf({ body }: Response): AsyncGenerator<string[], void> {
   const reader = (body as ReadableStream<Uint8Array>).getReader();
   const decoder = new TextDecoder();
-  for (let begun = ""; ; ) {
+  for (let begun = ""; ;) {
     const { done, value } = await reader.read();
     if (done) return;
     const lines = decoder.decode(value, { stream: true }).split("\n");

@@ -33,6 +33,7 @@ const JOB_COMMANDS = {
   cancel: { queue, id: "j" },
   reschedule: { queue, id: "j", delayMs: 1 },
   retryAll: { queue, state: "failed" },
+  prune: { queue, state: "done" },
   pruneBatch: { queue, state: "done" },
   cancelAll: { queue, state: "waiting" },
   send: { queue, id: "j", name: "m" },
@@ -46,6 +47,7 @@ const JOB_QUERIES = {
   queue,
   workers: { queue },
   pausedGroups: { queue },
+  counts: queue,
 };
 
 const singleRows: readonly Row[] = [
@@ -79,6 +81,8 @@ const singleRows: readonly Row[] = [
     ],
   ),
   ["readStream", `GET /v1/watch/stream?queue=${queue}&id=j`, {}, `viewstampJobs:read:${queue}`],
+  ["jobs_queues", "POST /v1/machines/viewstampJobs/queues", { body: {} }],
+  ["jobs_schedules", "POST /v1/machines/viewstampJobs/schedules", { body: {} }],
   ["watchJob", `GET /v1/watch/job?queue=${queue}&id=j`, {}, `viewstampJobs:read:${queue}`],
   ["commit", "POST /v1/commit", { body: { writes: [{ key: "billing/key", value: "v" }] } }, "kv:write:billing/key"],
   ["addJob", "POST /v1/jobs/billing/mail", {}, "viewstampJobs:write:billing/mail"],

@@ -196,7 +196,7 @@ for (const [what, source, text] of [
   [
     "a source without end",
     function* () {
-      for (const value = "x".repeat(60_000); ; ) yield value;
+      for (const value = "x".repeat(60_000); ;) yield value;
     },
     /reached their limit/,
   ],

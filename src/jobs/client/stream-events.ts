@@ -37,7 +37,7 @@ export async function valuesBySteps(
 ): Promise<Map<string, unknown[]>> {
   let batches: StreamPage["batches"] = [];
   const found = new Map<string, unknown[]>(steps.map((step) => [step, []]));
-  for (let page = await ask(undefined); page !== undefined; ) {
+  for (let page = await ask(undefined); page !== undefined;) {
     const { from, settled, hasMore } = page;
     batches = [
       ...batches.filter(({ count }) => count <= from.count),
