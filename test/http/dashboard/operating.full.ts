@@ -70,6 +70,22 @@ inBrowser("a refused form names the field and the limit, keeps its text, and can
   assert.is(await field(page, "Id").inputValue(), "");
 });
 
+inBrowser("a job's page shows its tags as text, and a step's whole result", async () => {
+  const cluster = await Cluster.ready(["a"], JOBS);
+  const jobs = await jobsOf(cluster);
+  jobs.work("agent", (job) => job.step("draft", () => `${"word ".repeat(400)}the end`).then(() => job.waitFor("yes")));
+  const page = await open(pageUrl(cluster, "a"), "#jobs?queue=agent");
+  await change(page, "Edit limits…", { "On end: queue": "ended" });
+  await page.getByRole("link", { name: "ended" }).waitFor();
+  await change(page, "Add job…", { Id: "task", "Tags: a, b": `<b>acme</b>, ${"x".repeat(128)}` });
+  await page.getByRole("link", { name: "task" }).click();
+  await page.locator("dd").getByText("<b>acme</b>").waitFor();
+  await press(page, "draft");
+  await page.getByText("word the end").waitFor();
+  await look(page, "tags");
+  assert.equal((await jobs.get("agent", "task"))?.tags, ["<b>acme</b>", "x".repeat(128)]);
+});
+
 inBrowser("a key's draft outlasts another tab, a reload and an expired credential, but not a sign-out", async () => {
   const secret = generateSecret();
   const cluster = await Cluster.ready(["a"], { ...CALM, secret });
