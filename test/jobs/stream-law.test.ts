@@ -1,11 +1,14 @@
 // A reader that applies every event ends with exactly the recorded stream steps' values, wherever it resumed. This
-// checks the machine against a plain list. The arguments are the number of histories and the first seed.
+// checks the machine against a plain list, and then real workers against their handlers' results.
+// The arguments are the number of histories and the first seed.
 import process from "node:process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { openTest } from "../../src/entry/testing.ts";
 import { eventsOf } from "../../src/jobs/client/stream-events.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
 import { SeededRandom } from "../../src/util/random.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { type Loose, Replica } from "./support.ts";
 
 const [runs = 40, firstSeed = 1] = process.argv.slice(2).map(Number).filter(Boolean);
@@ -147,6 +150,81 @@ test("every reader ends with the recorded steps' values, through kills, retries 
   for (let seed = firstSeed; seed < firstSeed + runs; seed++) history(seed, seen);
   const ends = ["cancelled", "done", "failed", "undefined"].map((state) => `end ${state}`);
   assert.equal([...seen].sort(), [...ends, "took all back", "took some back"]);
+});
+
+/** Rounds of parallel stream steps, some inside other steps, whose tries fail or lose their workers at random. */
+async function handlers(seed: number) {
+  const random = new SeededRandom(seed);
+  const below = (limit: number) => Math.floor(random.next() * limit);
+  const pause = async () => {
+    for (let turns = below(4); turns > 0; turns--) await new Promise(setImmediate);
+  };
+  await using app = await openTest({ replay: seed % 2 === 0 });
+  const rounds = Array.from({ length: 1 + below(3) }, (_, round) =>
+    Array.from({ length: 1 + below(3) }, (_, branch) => ({ name: `${round}.${branch}`, form: below(3) })),
+  );
+  /** What each step's latest try has yielded. */
+  const yielded = new Map<string, string[]>();
+  let [faults, written] = [6, 0];
+  async function* source(name: string, kill: () => void) {
+    const own: string[] = [];
+    yielded.set(name, own);
+    for (let left = below(8); left > 0; left--) {
+      // Large values fill a batch before its interval has passed.
+      own.push(`${written++}`.padEnd(below(2) * 50_000));
+      yield own.at(-1);
+      await pause();
+      if (below(8) > 0 || faults-- <= 0) continue;
+      if (below(2) === 0) throw new Error("reset");
+      kill();
+    }
+  }
+  const work = () => {
+    let isKilled = false;
+    const kill = () => {
+      if (isKilled) return;
+      isKilled = true;
+      void worker.close({ graceMs: 0 }).then(work);
+    };
+    const handler = async (job: Loose) => {
+      const results: Record<string, string[]> = {};
+      for (const steps of rounds) {
+        const run = async ({ name, form }) => {
+          const retries = { attempts: 9, backoffMs: 0 };
+          const stream = () => job.stream(name, () => source(name, kill), form === 0 ? retries : {});
+          if (form === 2) await job.step(`outer ${name}`, async () => void (await stream()), retries);
+          else results[name] = await stream();
+        };
+        await Promise.all(steps.map(run));
+      }
+      for (const name in results) assert.equal(results[name], yielded.get(name));
+    };
+    const worker = app.jobs.work("q", handler, { onError() {} });
+  };
+  await app.jobs.add("q", 0, { id: "j", attempts: 9, backoffMs: 0 });
+  work();
+  const read = async (resumeEvery: number) => {
+    let [list, after] = [[] as Written[], undefined as string | undefined];
+    for (;;)
+      for await (const { keep, step, values, position, end } of app.jobs.read("q", "j", { after })) {
+        list = [...list.slice(0, keep), ...values.map((value) => ({ step, value }) as Written)];
+        if (end !== undefined) return { list, end };
+        after = position;
+        await pause();
+        if (below(resumeEvery) === 0) break;
+      }
+  };
+  const [first, ...others] = [...(await Promise.all([read(1), read(3), read(1000)])), await read(1000)];
+  assert.is(first!.end, "done", `seed ${seed}`);
+  for (const other of others) assert.is(JSON.stringify(other), JSON.stringify(first), `seed ${seed}`);
+  for (const [name, values] of yielded) {
+    const own = first!.list.flatMap(({ step, value }) => (step === name ? value : []));
+    assert.is(own.join(), values.join(), `seed ${seed}, step ${name}`);
+  }
+}
+
+test("every reader, and every run of the handler, ends with the values of each step's last try", async () => {
+  for (let seed = firstSeed; seed < firstSeed + runs; seed++) await within(HANG_MS, `seed ${seed}`, handlers(seed));
 });
 
 test.run();

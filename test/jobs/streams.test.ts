@@ -3,9 +3,11 @@ import { Buffer } from "node:buffer";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError } from "../../src/entry/jobs.ts";
+import { encodeValue } from "../../src/protocol/codec/values.ts";
 import { start, story } from "./cluster.ts";
 import { DAY, fail, hang, rule } from "./journal-support.ts";
-import { gate, type Loose } from "./support.ts";
+import { gate, type Loose, Replica } from "./support.ts";
+import { jobsVersion } from "./versions.ts";
 
 const codeOf = (promise: Promise<unknown>) => promise.then(undefined, ({ code }) => code);
 const tokens = (count: number, length = 0) => Array.from({ length: count }, (_, n) => `t${n} `.padEnd(length, "x"));
@@ -295,5 +297,37 @@ story(
     await stalled.return();
   },
 );
+
+story("before the switch, a stream step fails at its first value, and reading is refused", async () => {
+  await using world = await start({ machine: jobsVersion(6) });
+  const jobs = await world.connect();
+  jobs.work("q", (job) => codeOf(job.stream("s", () => ["a"])));
+  await jobs.add("q", 0, { id: "j" });
+  assert.equal(
+    [await jobs.result("q", "j"), await codeOf(jobs.read("q", "j").next())],
+    ["WrongMachine", "WrongMachine"],
+  );
+});
+
+story("with a small maxBodyBytes, batches and pages still fit", async () => {
+  await using world = await start({ maxBodyBytes: 8192 });
+  const jobs = await world.connect();
+  const all = [...tokens(3000), ..."x".repeat(9000), "y".repeat(4000)];
+  jobs.work("q", async (job) => {
+    const values = await job.stream("s", () => all);
+    await job.sleep("nap", 1);
+    return values.length;
+  });
+  await jobs.add("q", 0, { id: "j" });
+  assert.equal([await jobs.result("q", "j"), await follow(jobs).ended], [all.length, all]);
+});
+
+test("a batch wakes the job's readers, and not its watches", () => {
+  const replica = new Replica();
+  replica.add("j");
+  const [{ token }] = replica.work("1.1", 1).jobs;
+  replica.run("stream", { queue: "q", id: "j", token, step: "s", sent: 0, size: 1, values: encodeValue([1]) });
+  assert.equal(replica.state.changes.since(replica.seqno - 1), ["", "q\0j\0stream"]);
+});
 
 test.run();

@@ -59,6 +59,11 @@ export function meetFate(replica: Replica, seed: number): void {
     const name = pick(...NAMES);
     const write = (...records) => run("journal", { queue, id, token: holder.token, from: 0, records });
     if (extras.undoing !== undefined) return write({ kind: "undo", name, state: "done" });
+    if (hasTags && random.chance(0.2)) {
+      const values = new Uint8Array(pick(2, 900));
+      run("stream", { queue, id, token: holder.token, step: name, sent: 0, size: 1, values });
+      return random.chance(0.6) && write({ kind: "step", name, streamed: 1 });
+    }
     if (random.chance(0.7)) return write(record(name));
     write({ kind: "undo", name, state: "started", undo }, { kind: "step", name });
   };

@@ -114,7 +114,7 @@ export type ControlCommands = {
   /** Appends to the journal of a job that the caller's session runs, and returns what the caller lacks. */
   readonly journal: Command<object, JournalInput, JournalPage | undefined>;
   /** Appends to the stream of a job that the caller's session runs, or takes a step's values back. */
-  readonly stream: Command<object, StreamInput, void>;
+  readonly stream: Command<object, StreamInput, number>;
   /** Moves the next run of a job, and returns whether it could. */
   readonly reschedule: Command<object, RescheduleInput, boolean>;
   /** Lets no job of a group start. Returns false if it was paused already. */

@@ -27,7 +27,8 @@ export function streamNameOf({ queue, id }: JobRef): JobRef {
   return { queue, id: `${id}\0stream` };
 }
 
-export function writeStream(execution: Execution, input: StreamInput, session: SessionId): void {
+/** Returns how many batches the stream has. */
+export function writeStream(execution: Execution, input: StreamInput, session: SessionId): number {
   const { tables, seqno, date } = execution;
   const job = runningJob(tables, session, input);
   const stream = new Stream(tables.journals, job.extras.stream);
@@ -35,6 +36,7 @@ export function writeStream(execution: Execution, input: StreamInput, session: S
   if (input.sent === 0) stream.takeBack(input.step);
   if (input.size > 0) stream.append(input, [seqno, date]);
   tables.growJob({ ...job, extras: withExtras(job.extras, { stream: stream.ref }) }, streamNameOf(job));
+  return stream.length;
 }
 
 function admit(execution: Execution, job: Job, stream: Stream, batch: StreamInput): void {

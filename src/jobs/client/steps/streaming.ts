@@ -21,7 +21,7 @@ import { type Ending, unstorableTry } from "./step-records.ts";
 
 const INTERVAL_MS = 100;
 /** The interval doubles after this many batches, so that a stream of weeks stays within the limit on batches. */
-const BATCHES_PER_DOUBLING = 5000;
+const BATCHES_PER_DOUBLING = 10_000;
 /** The source is not pulled while this much has not been stored. */
 const MAX_UNSENT_BYTES = 128 * 1024;
 
@@ -32,6 +32,7 @@ export class Streams {
   readonly #attempt: AttemptControl;
   /** The last command of each step. Those of a step go one at a time, so that no try overtakes the one before. */
   readonly #last: Map<string, Promise<unknown>> = new Map();
+  /** How many the job's stream had at the last reply. */
   #batches = 0;
 
   constructor(attempt: AttemptControl) {
@@ -80,14 +81,14 @@ export class Streams {
       for (let retries = 0; isWanted(); retries++)
         try {
           connection.flushAdds();
-          return await connection.unchecked.stream(input, { session, timeoutMs: Infinity });
+          this.#batches = await connection.unchecked.stream(input, { session, timeoutMs: Infinity });
+          return;
         } catch (error) {
           if (!isTransient(error, { QuotaExceeded: true })) throw error;
           owner.refused(error);
           await backOff(connection, retries, this.#attempt.isLive ? job.signal : connection.closed);
         }
     };
-    this.#batches++;
     const sent = this.#last.get(batch.step)?.then(send, send) ?? send();
     this.#last.set(batch.step, sent);
     return sent;
