@@ -69,6 +69,7 @@ test("the edge client reads on at another node", async () => {
     gates[1]!.open(2n);
   }
   assert.equal(all, ["\n\nevent: error", 1n, 2n]);
+  assert.equal(await jobs.stepResult("q", "a", "s"), all);
   assert.is(
     await jobs
       .read("q", "b")

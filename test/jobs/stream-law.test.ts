@@ -220,6 +220,7 @@ async function handlers(seed: number) {
   for (const [name, values] of yielded) {
     const own = first!.list.flatMap(({ step, value }) => (step === name ? value : []));
     assert.is(own.join(), values.join(), `seed ${seed}, step ${name}`);
+    assert.is((await app.jobs.stepResult<string[]>("q", "j", name))!.join(), own.join(), `seed ${seed}`);
   }
 }
 

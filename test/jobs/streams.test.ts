@@ -47,6 +47,7 @@ for (const replay of [false, true])
       assert.equal([job.state, job.result, pulls], ["done", [], 1]);
       assert.equal([job.timeline[0].streamed, job.timeline[0].resultBytes], [10_000, undefined]);
       assert.equal(await follow(app.jobs).ended, all);
+      assert.equal([await app.jobs.stepResult("q", "j", "s"), await app.jobs.stepResult("q", "j", "empty")], [all, []]);
     },
     { replay },
   );
@@ -66,6 +67,7 @@ rule("values keep their types, and are copied as they are yielded", async ({ app
     await job.sleep("nap", 1000);
   });
   assert.equal([...results, await follow(app.jobs).ended], [expected, expected, expected]);
+  assert.equal(await app.jobs.stepResult("q", "j", "s"), expected);
 });
 
 rule("a try that fails takes back its own values, and a position survives that", async ({ app }) => {

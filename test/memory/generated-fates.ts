@@ -1,6 +1,7 @@
 // Seeded calls of today's clients and workers, which lead jobs through every way to wait, fail, be undone and retried.
 import { Journal } from "../../src/jobs/machine/journal/journal.ts";
 import { TIME_LIMIT_EXCEEDED } from "../../src/jobs/machine/limits.ts";
+import { encodeValue } from "../../src/protocol/codec/values.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { done, failed, type Loose, type Replica } from "../jobs/support.ts";
 
@@ -60,7 +61,7 @@ export function meetFate(replica: Replica, seed: number): void {
     const write = (...records) => run("journal", { queue, id, token: holder.token, from: 0, records });
     if (extras.undoing !== undefined) return write({ kind: "undo", name, state: "done" });
     if (hasTags && random.chance(0.2)) {
-      const values = new Uint8Array(pick(2, 900));
+      const values = encodeValue(["v".repeat(pick(1, 900))]);
       run("stream", { queue, id, token: holder.token, step: name, sent: 0, size: 1, values });
       return random.chance(0.6) && write({ kind: "step", name, streamed: 1 });
     }

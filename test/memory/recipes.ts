@@ -1,6 +1,8 @@
 // The costliest legal uses of each built-in command. A recipe prepares the state and returns the command's input. Its
 // title is the command, and after a colon the variant.
+
 import * as limits from "../../src/jobs/machine/limits.ts";
+import { encodeValue } from "../../src/protocol/codec/values.ts";
 import type { Driver } from "./driver.ts";
 
 const HOUR = 3_600_000;
@@ -303,7 +305,7 @@ export const RECIPES: Record<string, (d: Driver) => unknown> = {
     step: d.text(100),
     sent: 0,
     size: 1,
-    values: new Uint8Array(limits.MAX_STREAM_VALUE_BYTES),
+    values: encodeValue([d.value(limits.MAX_STREAM_VALUE_BYTES - 4096)]),
     buffers: note(d),
   }),
   "viewstampJobs.send": (d) => ({ ...added(d), ...stepValue(d, limits.MAX_MESSAGE_BYTES) }),

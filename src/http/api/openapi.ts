@@ -320,6 +320,11 @@ function jobCallDescriptions(): Record<CallName, readonly [summary: string, repl
     { isPaused: FLAG, pausedGroups: WHOLE, failedAttempts: WHOLE, finished: countsOf(BULK_STATES.prune), limits },
   );
   const schedule = object({ name: TEXT, queue: TEXT, nextAt: WHOLE }, fieldsOf("schedule", SCHEDULE_FIELDS));
+  const batches = { type: "array", items: object({ values: { type: "array", items: ANY_VALUE } }) };
+  const streamed = {
+    ...object({ count: WHOLE, batches }),
+    description: "For a stream step: a page of its count values. For the next, give the number so far as from.",
+  };
   const matched = object({ changed: WHOLE, skipped: WHOLE }, { next: NEXT });
   const worker = object({ name: TEXT, session: TEXT, running: WHOLE }, { host: TEXT });
   return {
@@ -360,7 +365,10 @@ function jobCallDescriptions(): Record<CallName, readonly [summary: string, repl
     schedules: ["List schedules, a page at a time", page("items", schedule)],
     getSchedule: null,
     stepResult: null,
-    readStep: ["Read a step's result; null until it has one", { ...object({}, { value: ANY_VALUE }), nullable: true }],
+    readStep: [
+      "Read a step's result; null until it has one",
+      { ...object({}, { value: ANY_VALUE, stream: streamed }), nullable: true },
+    ],
     watch: null,
     read: null,
   };

@@ -39,6 +39,7 @@ import type {
   MatchingReply,
   PruneBatchInput,
   QueuePageInput,
+  ReadStepInput,
   RescheduleInput,
   StepRef,
   StepResult,
@@ -145,7 +146,7 @@ export type ControlQueries = {
   /** The result of a step, also if the timeline leaves it out. */
   readonly stepResult: Query<object, StepRef, unknown>;
   /** The same, but it is refused if the result is gone. */
-  readonly readStep: Query<object, StepRef, StepResult | undefined>;
+  readonly readStep: Query<object, ReadStepInput, StepResult | undefined>;
   /** The next page of a job's stream, if there is one yet. */
   readonly read: Query<object, ReadInput, StreamPage | undefined>;
   /** One job, for a live query. */

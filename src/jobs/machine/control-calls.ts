@@ -74,8 +74,19 @@ export interface Watched {
 /** Names one step, message or child of a job. */
 export type StepRef = JobRef & { readonly name: string };
 
+/** Input of `readStep`. For a stream step, `from` is the number of values that earlier pages have given. */
+export type ReadStepInput = StepRef & { readonly from?: number | undefined };
+
+/** Values that a stream step has written together. */
+export interface StepValues {
+  readonly values: readonly unknown[];
+  readonly buffers?: string | undefined;
+}
+
 /** The result of `readStep`. */
 export interface StepResult {
+  /** For a stream step, in place of `value`: when it was recorded, how many values it has, and a page of them. */
+  readonly stream?: { readonly at: number; readonly count: number; readonly batches: readonly StepValues[] };
   readonly value?: unknown;
   /** As in `AddInput`. */
   readonly buffers?: string;

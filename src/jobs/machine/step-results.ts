@@ -3,7 +3,7 @@
  * @module
  */
 import type { QueryContext } from "../../machine/definition.ts";
-import type { StepRef, StepResult } from "./control-calls.ts";
+import type { ReadStepInput, StepRef, StepResult } from "./control-calls.ts";
 import { wholeDateOf } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
 import { refusal } from "./refusals.ts";
@@ -11,16 +11,18 @@ import { outcomeOfDeleted } from "./retention.ts";
 import { decode } from "./state/encoded.ts";
 import { defined, isDropped, type Job } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
+import { streamedValuesOf } from "./streaming.ts";
 
 /** `undefined` unless the call has ended well. @throws {MachineError} `JobNotFound`, `StepDropped` */
-export function readStep(tables: Tables, step: StepRef, ctx: QueryContext): StepResult | undefined {
+export function readStep(tables: Tables, step: ReadStepInput, ctx: QueryContext): StepResult | undefined {
   const { queue, id, name } = step;
   const job = tables.job(queue, id);
   if (job === undefined && outcomeOfDeleted({ tables, date: wholeDateOf(ctx) }, step) === undefined)
     throw refusal({ code: "JobNotFound", queue, id });
   const result = job === undefined || isDropped(job) ? "dropped" : resultOf(tables, job, name);
   if (result === "dropped") throw refusal({ code: "StepDropped", queue, id, name });
-  return result;
+  if (result?.stream === undefined) return result;
+  return { stream: { ...result.stream, batches: streamedValuesOf(tables, job!, step, ctx) } };
 }
 
 /** The query of version 4, whose reply cannot tell a dropped result from a missing one. */
@@ -37,6 +39,7 @@ function resultOf(tables: Tables, job: Job, name: string): StepResult | "dropped
     const head = journal.head(index);
     if (head.name !== name) continue;
     if (head.state !== "done") return undefined;
+    if (head.streamed !== undefined) return { stream: { at: head.at, count: head.streamed, batches: [] } };
     return head.valueBytes === undefined ? defined({ value: journal.value(index), buffers: head.buffers }) : "dropped";
   }
   const checkpoint = job.extras.steps?.find((step) => step.name === name);

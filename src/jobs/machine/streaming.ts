@@ -3,8 +3,10 @@
  * @module
  */
 import type { QueryContext } from "../../machine/definition.ts";
+import { decodeValue } from "../../protocol/codec/values.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { JobRef } from "./calls.ts";
+import type { ReadStepInput, StepValues } from "./control-calls.ts";
 import { type Execution, wholeDateOf } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
 import { MAX_BATCH, MAX_REPLY_BYTES, MAX_STREAM_BATCHES, RESERVED_RESULT_BYTES } from "./limits.ts";
@@ -70,7 +72,7 @@ export function readStream(tables: Tables, input: ReadInput, ctx: QueryContext):
   const [own, fallback] = after === undefined ? [0] : marksOf(after).map((mark) => stream.indexAfter(mark));
   const start = own ?? fallback ?? 0;
   const batches: (Batch & Mark)[] = [];
-  let free = Math.min(MAX_REPLY_BYTES, ctx.maxReplyBytes ?? Infinity) - PAGE_BYTES;
+  let free = pageBytesIn(ctx);
   let index = start;
   for (; index < stream.length; index++) {
     const batch = stream.batch(index);
@@ -83,6 +85,22 @@ export function readStream(tables: Tables, input: ReadInput, ctx: QueryContext):
   const end = !hasMore && isFinished(job.state) ? job.state : undefined;
   if (own !== undefined && batches.length === 0 && end === undefined) return undefined;
   return { from: stream.markBefore(start), batches, settled: stream.settled, hasMore, end };
+}
+
+/** A page of a recorded step's values. They are decoded, because the edge client could not do that. */
+export function streamedValuesOf(tables: Tables, job: Job, step: ReadStepInput, ctx: QueryContext): StepValues[] {
+  const page: StepValues[] = [];
+  let free = pageBytesIn(ctx);
+  for (const batch of new Stream(tables.journals, job.extras.stream).batchesOf(step.name, step.from ?? 0)) {
+    free -= bytesOf(batch);
+    if (free < 0 && page.length > 0) break;
+    page.push({ values: decodeValue(batch.values!) as unknown[], buffers: batch.buffers });
+  }
+  return page;
+}
+
+function pageBytesIn({ maxReplyBytes = Infinity }: QueryContext): number {
+  return Math.min(MAX_REPLY_BYTES, maxReplyBytes) - PAGE_BYTES;
 }
 
 function bytesOf({ step, values, buffers = "" }: Batch): number {

@@ -18,12 +18,12 @@ export interface Mark {
 export interface Batch {
   readonly step: string;
   readonly size: number;
-  /** An encoded array, which nodes decode only for HTTP. */
+  /** An encoded array, which no command decodes. */
   readonly values?: Uint8Array | undefined;
   readonly buffers?: string | undefined;
 }
 
-/** The mark is that of the batch's end. `first` is the index of the step's first batch, and `sent` its values so far. */
+/** The mark is the batch's end. `first` is the index of the step's first batch, and `sent` its values so far. */
 interface Head extends Mark, Pick<Batch, "step" | "size"> {
   readonly first: number;
   readonly sent: number;
@@ -82,6 +82,15 @@ export class Stream {
   batch(index: number): Batch & Mark {
     const [step, size, count, tag, , , values, buffers] = decodeValue(this.#store.view(this.#ref!, index)) as Stored;
     return { step, size, count, tag, values, buffers };
+  }
+
+  /** The batches of a recorded step, after its first values. */
+  *batchesOf(step: string, skipped: number): Generator<Batch> {
+    const seal = this.#store.find(this.#ref, step)!;
+    for (let index = this.#head(seal).first; index < seal; index++) {
+      const head = this.#head(index);
+      if (head.step === step && head.sent > skipped) yield this.batch(index);
+    }
   }
 
   /** `stamp` tells this write from any other, also from those of a cluster with the same past. */
