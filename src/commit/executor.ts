@@ -5,7 +5,7 @@
  */
 import * as v from "valibot";
 import { keepsIds } from "../jobs/machine/quota/claims.ts";
-import { addSchema2, addSchema6, addSchema7, completionSchema2 } from "../jobs/machine/schemas.ts";
+import { addSchema2, addSchema6, addSchema7, completionSchema2, completionSchema7 } from "../jobs/machine/schemas.ts";
 import { statedTransactionFields, transactionFields } from "../kv/schemas.ts";
 import { transactionGrows } from "../kv/state.ts";
 import { shownName } from "../locks/machine/names.ts";
@@ -33,17 +33,21 @@ const holdingSchema = v.strictObject({
   token: v.bigint(),
   release: v.boolean(),
 });
-const commitSchema = schemaWith(statedTransactionFields, addSchema7);
+const commitSchema = schemaWith(statedTransactionFields, addSchema7, completionSchema7);
 const untaggedSchema = schemaWith(statedTransactionFields, addSchema6);
 /** For clusters without `statedLifetimes` and `backoffInCommit`. */
 const earlierSchema = schemaWith(transactionFields, addSchema2);
 
-function schemaWith(fields: typeof transactionFields, job: typeof addSchema2): v.GenericSchema<CommitInput> {
+function schemaWith(
+  fields: typeof transactionFields,
+  job: typeof addSchema2,
+  completion: typeof completionSchema2 = completionSchema2,
+): v.GenericSchema<CommitInput> {
   return v.strictObject({
     holding: v.optional(v.pipe(v.array(holdingSchema), v.maxLength(MAX_COMMIT_ITEMS))),
     ...fields,
     jobs: v.optional(v.pipe(v.array(job), v.maxLength(MAX_COMMIT_ITEMS))),
-    outcome: v.optional(completionSchema2),
+    outcome: v.optional(completion),
   });
 }
 

@@ -64,3 +64,5 @@ export function sizeText(bytes: number): string {
 
 /** A refusal has only a code and a text, so workers recognize this one by its words. They must not change. */
 export const STATE_IS_FULL = "the cluster's state has reached its";
+/** The same for a large value that would not fit into an empty cluster, so that waiting is of no use. */
+export const NEVER_FITS = "the value is too large for the cluster's whole";

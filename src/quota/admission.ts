@@ -4,8 +4,16 @@
  */
 import type { CallAccess } from "../protocol/access.ts";
 import { RESERVES, SHORTAGE } from "../protocol/heap-shares.ts";
-import type { Claim, MachineMemory, SetAside } from "../protocol/machine-memory.ts";
-import { areIdsLarger, freeForClients, freeForJobs, freeForWrites, freeInReserve, type Usage } from "./free-quota.ts";
+import { type Claim, type MachineMemory, NOTHING_COUNTED, type SetAside } from "../protocol/machine-memory.ts";
+import {
+  areIdsLarger,
+  freeForClients,
+  freeForJobs,
+  freeForWrites,
+  freeInReserve,
+  type Usage,
+  usageOf,
+} from "./free-quota.ts";
 import { freeForFirstRecords } from "./shortage.ts";
 
 /** The kinds of commands that use quota. Each is refused at another level. */
@@ -72,11 +80,21 @@ export function freeForAddedJobs(
 }
 
 /** What would be left for new jobs. Failed jobs may have taken all of that, and a retry must still drain them. */
-export function freeAfter({ queue, bytes, underWayBytes }: SetAside, usage: Usage, memory: MachineMemory): number {
-  const charge = bytes * usage.jobWeight;
+export function freeAfter(setAside: SetAside, usage: Usage, memory: Pick<MachineMemory, "backlogOf">): number {
+  const { queue, bytes, underWayBytes, value } = setAside;
+  const charge = bytes * (value === undefined ? usage.jobWeight : usage.outsideWeight);
+  // A large value must leave a part of the reserve to the small steps of other jobs.
+  if (value === "work")
+    return freeForWrites(usage) + usage.quota * RESERVES.work * (1 - SHORTAGE.keptForBegunJobs) - charge;
   const free = freeForJobs(usage, memory.backlogOf(queue)) - charge * (1 + 1 / SHORTAGE.backlogPerFree);
   const drains = underWayBytes !== undefined && underWayBytes * usage.jobWeight < usage.quota * RESERVES.work;
   return drains ? Math.max(free, freeInReserve(usage, "work") - charge) : free;
+}
+
+/** Whether a large value would be refused even if the state were empty. */
+export function neverFits(setAside: SetAside, usage: Usage): boolean {
+  const empty = usageOf(usage.quota, usage.outsideWeight, NOTHING_COUNTED, NOTHING_COUNTED);
+  return freeAfter(setAside, empty, { backlogOf: () => 0 }) <= 0;
 }
 
 /** Jobs are counted and need no measurement, and waiting for one would hold up the handlers that share the session. */

@@ -23,7 +23,14 @@ test("a job added over HTTP reaches a worker once, and bad or forbidden requests
   const request = { body: { data: { $bigint: "7" }, at: "2001-01-01T00:00Z" }, headers: { "Idempotency-Key": "k" } };
   const { id } = await api.ok("POST /v1/jobs/mail/eu", request);
   assert.equal(await api.ok("POST /v1/jobs/mail/eu", request), { id, added: true });
-  for (const body of [{ to: "ada" }, [1], 5, { at: "tomorrow" }, { attempts: 0 }, { data: "x".repeat(140_000) }])
+  for (const body of [
+    { to: "ada" },
+    [1],
+    5,
+    { at: "tomorrow" },
+    { attempts: 0 },
+    { data: "x".repeat(140_000), key: 1 },
+  ])
     assert.is(await api.outcome("POST /v1/jobs/mail/eu", { body }), "400 InvalidInput");
   assert.is(await api.outcome("POST /v1/jobs/other"), "403 Forbidden");
   const body = { queue: "mail/eu", worker: 1, outcomes: [], take: 1 };

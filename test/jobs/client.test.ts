@@ -40,7 +40,7 @@ story("`result` rejects with JobFailed after the last attempt, and `retry` runs 
 story("a result that cannot be stored does not make the job run again", async () => {
   await using world = await start();
   const jobs = await world.connect();
-  const results = [new Response(), "x".repeat(70_000)];
+  const results = [new Response(), "x".repeat(11 * 2 ** 20)];
   jobs.work("q", ({ data }) => results[data]);
   for (const index of results.keys()) {
     const { id } = await jobs.add("q", index);
@@ -220,7 +220,7 @@ story("bad input gets a typed error that names it, and changes nothing", async (
     [() => jobs.add("q", 1, { attempts: 0 }), "InvalidInput", "attempts"],
     [() => jobs.add("", 1), "InvalidInput", "queue"],
     [() => jobs.add("q", () => {}), "InvalidInput", "function"],
-    [() => jobs.add("q", "x".repeat(200_000)), "InvalidInput", "the limit is 131072"],
+    [() => jobs.add("q", "x".repeat(11 * 2 ** 20)), "InvalidInput", "the limit is 10486784"],
     [async () => jobs.work("q", () => {}, { concurrency: 0 }), "InvalidOptions", "concurrency"],
     [async () => jobs.work("q"), "InvalidOptions", "handler"],
     [() => jobs.result("q", 7), "InvalidOptions", "id"],

@@ -53,7 +53,7 @@ story("misuse of steps gets a typed error in the handler", async () => {
       [() => sleep("once", 1), "InvalidInput", "used twice"],
       [() => step("outer", () => sleep("inner", 1)), "InvalidInput", "while a step runs"],
       [() => step("class", () => new Response()), "InvalidInput", "cannot be encoded"],
-      [() => step("large", () => "x".repeat(140_000)), "InvalidInput", "131072"],
+      [() => step("large", () => "x".repeat(11 * 2 ** 20)), "InvalidInput", "10486784"],
       [() => step("", () => 1), "InvalidOptions", "name"],
       [() => sleep("s", "1h"), "InvalidOptions", "ms"],
       [() => waitFor("w", { timeout: 1 }), "InvalidOptions", "timeout"],
@@ -93,7 +93,7 @@ story("a journal that exceeds maxBodyBytes is replayed in pages, and get shows w
     for (let n = 0; n < 20; n++) await step(`s${n}`, () => `${runs++}`.padEnd(400));
     await sleep("nap", 1);
     await rejection(
-      step("large", () => "x".repeat(4000)),
+      step("large", () => "x".repeat(5000)),
       "InvalidInput",
     );
   });

@@ -84,6 +84,15 @@ export class Replica {
   }
 }
 
+/** Stages a value of this many bytes, and returns its `parts`. */
+export function stage(replica: Replica, queue: string, bytes: number, session = "1.1") {
+  const ref = { queue, number: replica.seqno };
+  const parts = replica.run("stage", { ...ref, bytes, use: "work" }, session);
+  for (let at = 0; at < bytes; at += 4096)
+    replica.run("stagePart", { ...ref, index: at / 4096, part: new Uint8Array(Math.min(4096, bytes - at)) }, session);
+  return parts;
+}
+
 export const done = ({ id, token }, result?: unknown) => ({ id, token, ok: true, result });
 export const failed = ({ id, token }, error = "boom") => ({ id, token, ok: false, error });
 export const ids = ({ jobs }) => jobs.map(({ id }) => id);

@@ -3,7 +3,7 @@ import { Journal } from "../../src/jobs/machine/journal/journal.ts";
 import { TIME_LIMIT_EXCEEDED } from "../../src/jobs/machine/limits.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
 import { Random } from "../../src/simulator/world/random.ts";
-import { done, failed, type Loose, type Replica } from "../jobs/support.ts";
+import { done, failed, type Loose, type Replica, stage } from "../jobs/support.ts";
 
 const SESSIONS = ["1.1", "1.2"];
 export const QUEUES = ["q", "rated €"];
@@ -46,6 +46,10 @@ export function meetFate(replica: Replica, seed: number): void {
     ...pick({}, {}, { id: `id ${seed % 9}` }),
   });
   const job = () => pick(options(), options(), { ...options(), id: undefined, debounce: { id: "d", ms: 60 } });
+  const orLarge = (to: string, input, field: string) => {
+    if (replica.machine.version < 7 || !random.chance(0.15)) return input;
+    return { ...input, [field]: undefined, parts: stage(replica, to, pick(300, 20_000), session) };
+  };
   const undo = { attempts: 2, backoffMs: 10 };
   const record = (name: string) =>
     pick(
@@ -56,6 +60,10 @@ export function meetFate(replica: Replica, seed: number): void {
       { kind: "child", name, job: { queue: pick(...QUEUES), ...options() }, undo: maybe(undo) },
       { kind: "undo", name, state: "started", undo },
     );
+  const withLargeValue = (one) => {
+    if (one.kind === "child") return { ...one, job: orLarge(one.job.queue, one.job, "data") };
+    return one.kind === "step" && one.error === undefined ? orLarge(queue, one, "value") : one;
+  };
   const append = ({ id, holder, extras }) => {
     const name = pick(...NAMES);
     const write = (...records) => run("journal", { queue, id, token: holder.token, from: 0, records });
@@ -65,7 +73,7 @@ export function meetFate(replica: Replica, seed: number): void {
       run("stream", { queue, id, token: holder.token, step: name, sent: 0, size: 1, values });
       return random.chance(0.6) && write({ kind: "step", name, streamed: 1 });
     }
-    if (random.chance(0.7)) return write(record(name));
+    if (random.chance(0.7)) return write(withLargeValue(record(name)));
     write({ kind: "undo", name, state: "started", undo }, { kind: "step", name });
   };
   const outcome = ({ id, holder: { token }, extras: { journal } }) => {
@@ -75,7 +83,7 @@ export function meetFate(replica: Replica, seed: number): void {
     const failure = { ...failed({ id, token }, error()), detail: maybe("d".repeat(1500)) };
     const indexes = [...Array(length).keys()];
     return pick(
-      { ...done({ id, token }, maybe("r".repeat(300))), error: undefined },
+      { ...done({ id, token }, maybe("r".repeat(300))), error: maybe("it cannot be stored") },
       failure,
       failed({ id, token }, `${TIME_LIMIT_EXCEEDED} of 1 ms`),
       { ...failure, forgets: indexes, cleanup: maybe(indexes.slice(0, 2)) },
@@ -93,9 +101,12 @@ export function meetFate(replica: Replica, seed: number): void {
       queue,
       worker,
       host: "host",
-      level: 4,
+      level: hasTags ? 5 : 4,
       take: pick(0, 1, 3),
-      outcomes: held.slice(pick(0, 1, 9)).map(outcome),
+      outcomes: held
+        .slice(pick(0, 1, 9))
+        .map(outcome)
+        .map((one) => (one.ok ? orLarge(queue, one, "result") : one)),
       progress: maybe(held.map(({ id, holder }) => ({ id, token: holder.token, value: "p".repeat(500) }))),
     });
   const retention = () => ({ [pick("done", "failed", "cancelled")]: { ms: pick(9000, 365 * 86_400_000) } });
@@ -103,7 +114,7 @@ export function meetFate(replica: Replica, seed: number): void {
     ...Array(7).fill(work),
     ...Array(7).fill(() => held.length > 0 && append(pick(...held))),
     () => run("add", { queue, ...job() }),
-    () => run("add", { queue, ...job() }),
+    () => run("add", orLarge(queue, { queue, ...job() }, "data")),
     () => run(pick("cancel", "retry", "retry", "remove"), { queue, id }),
     () => replica.advance(pick(-30, 50, 200, 1000)),
     () => replica.advance(200),
@@ -111,7 +122,7 @@ export function meetFate(replica: Replica, seed: number): void {
       () => run("retryAll", { queue, state: pick("failed", "failed", "cancelled") }),
       () => run("cancel", { queue, id, undo: false }),
       () => run("follow", { queue, ids: [id] }),
-      () => run("send", { queue, id, name: pick(...NAMES), value: 1 }),
+      () => run("send", orLarge(queue, { queue, id, name: pick(...NAMES), value: 1 }, "value")),
     ),
     pick(
       () => replica.endSession(session, random.chance(0.7)),

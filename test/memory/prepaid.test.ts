@@ -71,6 +71,8 @@ function checkLaw(seed: number, step: (replica: Replica, seed: number) => unknow
     return run(name, input, session);
   };
   const isChecked = ([name, input]: (typeof calls)[0]): boolean => {
+    // `stage` may add only what it has set aside.
+    if (name === "stage") return false;
     const { grows = true } = replica.machine.commands[name];
     return typeof grows === "function" ? grows(input) : grows;
   };

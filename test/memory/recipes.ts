@@ -129,6 +129,14 @@ const onLease = (type: string) => (d: Driver) => {
   return { type, ...origin(d), subject, lease: ticket };
 };
 
+let lastStaged = 0;
+
+function staged(d) {
+  const ref = { queue: d.queue, number: ++lastStaged };
+  d.call("viewstampJobs.stage", { ...ref, bytes: limits.PART_BYTES, use: "data" });
+  return ref;
+}
+
 export const RECIPES: Record<string, (d: Driver) => unknown> = {
   "kv.put": entry,
   "kv.put: bytes with attributes": (d) => ({
@@ -276,6 +284,9 @@ export const RECIPES: Record<string, (d: Driver) => unknown> = {
     }
     return d.newSession() && input;
   },
+  "viewstampJobs.stage": (d) => ({ queue: d.text(256), number: 1, bytes: limits.MAX_VALUE_BYTES, use: "work" }),
+  "viewstampJobs.stagePart": (d) => ({ ...staged(d), index: 0, part: new Uint8Array(limits.PART_BYTES) }),
+  "viewstampJobs.unstage": staged,
   "viewstampJobs.step": (d) => ({ queue: d.queue, ...running(d), ...stepValue(d, limits.MAX_STEP_BYTES) }),
   "viewstampJobs.journal": (d) => journal(d, [{ kind: "step", ...stepValue(d, limits.MAX_DATA_BYTES) }]),
   "viewstampJobs.journal: many steps": (d) =>

@@ -1,4 +1,5 @@
 // The quota's law for single jobs (docs/internals/jobs.md#prepaid-jobs). test/memory/prepaid.test.ts checks the sums.
+import { partsMemory } from "../../src/jobs/machine/quota/lists.ts";
 import { type Entry, JOBS, type Replica, shown } from "./replica.ts";
 
 /** A job that has stored nothing since it was added keeps no more than it has paid for. */
@@ -16,6 +17,8 @@ export function checkPrepaid({ router }: Replica, { seqno }: Entry): void {
     if (job.extras.droppedAt !== undefined && (job.error ?? job.extras.unreported) !== undefined) continue;
     const length = state.store.packedLengthOf(state.queueOf(job).handleOf(job.id));
     const { bytes, droppable } = state.ledger.$costs.job(job, length);
-    if (bytes - droppable > job.prepaid) throw new Error(`a job keeps more than it has paid for\n${shown(job)}`);
+    // `stage` has paid for large data.
+    if (bytes - droppable > job.prepaid + partsMemory(job.extras.dataParts))
+      throw new Error(`a job keeps more than it has paid for\n${shown(job)}`);
   }
 }

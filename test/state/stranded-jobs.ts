@@ -1,5 +1,6 @@
 // Replicas can agree on a state in which a job waits for something that will never happen. These checks find such
 // states.
+import type { Loose } from "../jobs/support.ts";
 import { type Entry, JOBS, type Replica, shown } from "./replica.ts";
 
 /** While an idle worker could take a job, a worker of its queue is woken or a tick is due. */
@@ -24,6 +25,22 @@ export function checkJobs({ router, build }: Replica): void {
       const reason = strandingOf(job, queue, state, build);
       if (reason !== undefined) throw new Error(`a job ${reason}\n${shown(job)}`);
     }
+  checkLargeValues(state, build);
+}
+
+/** The values that are kept are exactly those that are staged or referred to, and the latter are whole. */
+function checkLargeValues(state, { Journal }): void {
+  if (state.largeValues === undefined) return;
+  const used = Array.from(state.recentOutcomes.rows, ([, row]: Loose) => row.parts);
+  for (const [, queue] of state.queues)
+    for (const job of queue.ids) {
+      const { dataParts, resultParts, messages = [] } = job.extras;
+      used.push(dataParts, resultParts, ...[...messages, ...new Journal(state, job).heads()].map(({ parts }) => parts));
+    }
+  const kept = [...state.largeValues.rows].filter(([, row]) => row.staged === undefined);
+  const wanted = new Map(used.filter(Boolean).map(({ id, bytes }) => [id, bytes]));
+  if (kept.length !== wanted.size || kept.some(([id, { list }]) => list.bytes !== wanted.get(id)))
+    throw new Error(`the large values ${shown(kept)} are kept, and ${shown([...wanted])} are used`);
 }
 
 const isOver = ({ state, holder }) => ["done", "failed", "cancelled"].includes(state) && holder === undefined;

@@ -6,9 +6,9 @@
 import process from "node:process";
 import { toJson } from "../../client/http/json.ts";
 import { connectJobs, type JobClient, type JobInfo, type QueueInfo } from "../../entry/jobs.ts";
-import { jobsWithoutWorker, previewOf, standingOf } from "../../jobs/client/describing.ts";
+import { jobsWithoutWorker, previewOf, previewOfField, standingOf } from "../../jobs/client/describing.ts";
 import { BULK_STATES } from "../../jobs/machine/controls.ts";
-import { JOB_STATES, MAX_BATCH } from "../../jobs/machine/limits.ts";
+import { JOB_STATES, MAX_BATCH, MAX_JSON_BYTES } from "../../jobs/machine/limits.ts";
 import { defined } from "../../jobs/machine/state/rows.ts";
 import { hasCode } from "../../protocol/errors.ts";
 import type { Arguments } from "../arguments.ts";
@@ -140,6 +140,7 @@ export const jobs: Command = {
       Object.entries(ACTIONS).map(([name, { takes, help }]) => [[name, ...takes].join(" "), help]),
       "  ",
     ),
+    'add and send read a JSON of "-" from standard input.',
     "The exit code is 5 if the job or schedule does not exist, and 1 if the job's state does not allow the action.",
     "watch and read exit with 0 if the job ends as done, and with 1 if it fails or is cancelled.",
   ],
@@ -211,7 +212,10 @@ async function list(context: Context, queue: string): Promise<undefined> {
 function cellsOf(job: JobInfo): unknown[] {
   const { id, state, attempts, at, key } = job;
   const { attempt, reason } = standingOf(job);
-  const [error, data] = [job.error?.slice(0, MAX_SHOWN_ERROR_LENGTH), previewOf(job.data, MAX_SHOWN_DATA_LENGTH)];
+  const [error, data] = [
+    job.error?.slice(0, MAX_SHOWN_ERROR_LENGTH),
+    previewOfField(job, "data", MAX_SHOWN_DATA_LENGTH),
+  ];
   return [id, state, `${attempt}/${attempts}`, dateText(at), key, error, reason ?? placeOf(job), data];
 }
 
@@ -261,6 +265,7 @@ function changeOf(job: JobInfo): string {
     reason ?? placeOf(job),
     job.state === "running" && shown("last step", job.steps?.at(-1)?.name),
     ...(["progress", "result", "error"] as const).map((field) => shown(field, job[field])),
+    job.resultBytes && `result of ${job.resultBytes} bytes`,
   ];
   return [`${job.state} ${attempt}/${job.attempts}`, ...details].filter(Boolean).join("; ");
 }
@@ -292,10 +297,16 @@ async function stepResult({ client, args, terminal }: Context, queue: string, id
 }
 
 async function add({ client, args, terminal }: Context, queue: string): Promise<undefined> {
-  const result = await client.add(queue, dataOf(args.positionals[2]), addOptionsOf(args));
+  const result = await client.add(queue, await givenValue(args.positionals[2]), addOptionsOf(args));
   terminal.data(args.has("json") ? jsonOf(result) : result.id);
   if (!result.added && !args.has("debounce-id"))
     terminal.message("viewstamp: the queue already has a job with this id, so nothing was added");
+}
+
+/** An argument cannot be large. */
+async function givenValue(json: string | undefined): Promise<unknown> {
+  if (json !== "-") return dataOf(json);
+  return parseLines((await inputLines(MAX_JSON_BYTES)).join("\n"), 1, "the input must be one JSON value");
 }
 
 /** Reads all lines first, so that a malformed one adds nothing. */
@@ -321,7 +332,7 @@ function jobOf(json: string, line: number): unknown {
 async function send({ client, args, terminal }: Context, queue: string, id: string): Promise<number> {
   const [name = "", json] = args.positionals.slice(3);
   if ((await client.get(queue, id)) === undefined) return noSuchJob(terminal, queue, id);
-  const changed = await client.send(queue, id, name, dataOf(json));
+  const changed = await client.send(queue, id, name, await givenValue(json));
   if (args.has("json")) terminal.data(jsonOf({ queue, id, changed }));
   if (!changed) terminal.message("viewstamp: the job has finished, or has already got a message of this name");
   return changed ? exitCode.ok : exitCode.failed;

@@ -355,6 +355,10 @@ function jobCallDescriptions(): Record<CallName, readonly [summary: string, repl
     step: null,
     fire: null,
     follow: null,
+    stage: null,
+    stagePart: null,
+    unstage: null,
+    part: null,
     get: ["Read a job; null if there is none", { ...jobSchema(), nullable: true }],
     list: ["List jobs, a page at a time", page("jobs", { $ref: "#/components/schemas/Job" })],
     counts: ["Count the jobs of the queue of this name", countsOf(JOB_STATES)],
@@ -382,6 +386,7 @@ function jobSchema(): Json {
     description: "Why a waiting job cannot start, or the job that has a blocked job's key.",
   };
   const tags = { type: "array", items: TEXT };
+  const size = { ...WHOLE, description: "The size of a large value, which a listing leaves out." };
   const host = { ...TEXT, description: "The host of the worker that runs it." };
   return object(
     { queue: TEXT, id: TEXT, state, attempt: WHOLE, attempts: WHOLE, addedAt: WHOLE, at: WHOLE },
@@ -389,6 +394,8 @@ function jobSchema(): Json {
       data: ANY_VALUE,
       progress: ANY_VALUE,
       result: ANY_VALUE,
+      dataBytes: size,
+      resultBytes: size,
       error: TEXT,
       key: TEXT,
       group: TEXT,

@@ -2,6 +2,7 @@
  * The JSON between the dashboard's page and the node that served it. Both ship together, so this is not a public API.
  * @module
  */
+
 import type { ClusterReport, NodeAnswer } from "../../client/admin/cluster-report.ts";
 import type { RowSearch, RowText } from "../../client/admin/tables.ts";
 import type { Standing, TimelineRow } from "../../jobs/client/describing.ts";
@@ -15,6 +16,7 @@ import type {
   WorkerInfo,
 } from "../../jobs/machine/calls.ts";
 import type { StepRef } from "../../jobs/machine/control-calls.ts";
+import type { PartRef, Parts } from "../../jobs/machine/part-calls.ts";
 import type { TableInfo } from "../../machine/table-listing.ts";
 import type { Gauge } from "../../protocol/machine.ts";
 import type { NodeId } from "../../protocol/view.ts";
@@ -286,8 +288,10 @@ export interface Calls {
   readonly paused: [input: PageOfQueue, result: Page<{ readonly name: string }, string>];
   readonly queue: [input: { readonly queue: string }, result: QueueDetail];
   readonly job: [input: JobRef, result: JobDetail | null];
-  readonly step: [input: StepRef, result: { readonly json?: string | undefined }];
   readonly stream: [input: JobRef & { readonly after?: string | undefined }, result: StreamTexts];
+  readonly step: [input: StepRef, result: { readonly json?: string | undefined; readonly parts?: Parts | undefined }];
+  /** The bytes are in the JSON of the HTTP API. */
+  readonly part: [input: PartRef, result: { readonly part?: unknown }];
   readonly troubles: [input: object, result: JobProblems];
   readonly act: [input: JobAction, result: { readonly isChanged: boolean; readonly remaining: number }];
   readonly steal: [input: Steal, result: { readonly isStolen: boolean }];

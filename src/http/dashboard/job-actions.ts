@@ -2,16 +2,20 @@
  * Changes queues, jobs and schedules.
  * @module
  */
+
 import type { GenericSchema } from "valibot";
 import { type MachineClient, typedClient } from "../../client/connect.ts";
+import type { ClientCore } from "../../client/contract.ts";
 import { commit } from "../../commit/client.ts";
 import { changeSelected, type Send } from "../../jobs/client/bulk.ts";
 import { JobClient } from "../../jobs/client/client.ts";
 import { setPaused } from "../../jobs/client/managing.ts";
+import { Upload, uploading } from "../../jobs/client/parts.ts";
 import type { FoundSchedule, ScheduleInput } from "../../jobs/machine/calls.ts";
 import { type JobsMachine, viewstampJobs } from "../../jobs/machine/machine.ts";
 import { MachineError } from "../../protocol/errors.ts";
 import { parsedSchedule, withDate } from "../api/jobs.ts";
+import { slotsOf, takeLargeValues } from "../api/large-values.ts";
 import { jsonOf } from "../api/request.ts";
 import { invalidInput } from "../errors.ts";
 import type { Calls, JobAction } from "./api.ts";
@@ -28,7 +32,7 @@ export async function actOnJobs(caller: Caller, input: JobAction): Promise<Calls
   const client = typedClient(core, viewstampJobs) as Client;
   const jobs = new JobClient(core, commit, { timeoutMs: CALL_TIMEOUT_MS });
   try {
-    if (!("state" in input)) return { isChanged: await perform(input, client, jobs), remaining: 0 };
+    if (!("state" in input)) return { isChanged: await perform(input, client, jobs, core), remaining: 0 };
     const { action, ...selection } = input;
     const { changed, skipped } = await changeSelected(senderOf(client), action, selection);
     return { isChanged: changed > 0, remaining: skipped };
@@ -42,6 +46,7 @@ async function perform(
   input: Exclude<JobAction, { state: string }>,
   client: Client,
   jobs: JobClient,
+  core: ClientCore,
 ): Promise<boolean> {
   const { queue } = input;
   switch (input.action) {
@@ -70,13 +75,14 @@ async function perform(
       return true;
     case "add": {
       const job = valid("add", { ...input.options, queue, data: parsed("the data", input.json) });
-      return (await client.add(job)).added || "debounce" in job;
+      return (await withParts(core, "add", job, (options) => client.add(job, options))).added || "debounce" in job;
     }
     case "addMany": {
       const list = parsed("the list", input.json);
       if (!Array.isArray(list)) throw invalidInput('the jobs must be a JSON array, such as [{"data":1,"id":"a"}]');
       const dated = list.map((job) => (job?.at ? withDate(job) : job));
-      const answers = await client.addMany(valid("addMany", { queue, jobs: dated }));
+      const batch = valid("addMany", { queue, jobs: dated });
+      const answers = await withParts(core, "addMany", batch, (options) => client.addMany(batch, options));
       return answers.some(({ added }, index) => added || "debounce" in list[index]);
     }
     case "schedule": {
@@ -100,6 +106,20 @@ async function perform(
     case "runSchedule":
       return (await client.runSchedule({ queue, name: input.name }))?.added === true;
   }
+}
+
+/** Puts `parts` in the place of the input's large values before it is sent. */
+async function withParts<Result>(
+  core: ClientCore,
+  name: "add" | "addMany",
+  input: object,
+  send: (options: Upload["options"]) => Promise<Result>,
+): Promise<Result> {
+  const values = takeLargeValues(slotsOf({ name, input }), (await core.openSession()).maxBodyBytes);
+  return uploading(new Upload(core, "data", {}), async (upload) => {
+    await values?.stage(upload);
+    return send(upload.options);
+  });
 }
 
 /** It leaves out `madeBy`, so the machine keeps that. */

@@ -2,7 +2,7 @@
  * Finds a queue's jobs. The machine lists one state after the other, so the states are merged here by time.
  * @module
  */
-import { previewOf, standingOf } from "../../jobs/client/describing.ts";
+import { previewOf, previewOfField, standingOf } from "../../jobs/client/describing.ts";
 import type { JobInfo, JobPage, JobState } from "../../jobs/machine/calls.ts";
 import { JOB_STATES } from "../../jobs/machine/limits.ts";
 import { viewstampJobs } from "../../jobs/machine/machine.ts";
@@ -81,6 +81,6 @@ async function pageOfState(
 
 function rowOf(job: JobInfo): JobRow {
   const { result, failures, steps, timeline, ...row } = job;
-  const [data, progress] = [job.data, job.progress].map((value) => previewOf(value, PREVIEW_LENGTH));
+  const [data, progress] = [previewOfField(job, "data", PREVIEW_LENGTH), previewOf(job.progress, PREVIEW_LENGTH)];
   return { ...row, ...standingOf(job), data, progress };
 }

@@ -2,12 +2,14 @@
  * Reads queues, jobs and schedules.
  * @module
  */
+
 import { toJson } from "../../client/http/json.ts";
 import { jobsWithoutWorker, previewOf, standingOf, timelineOf } from "../../jobs/client/describing.ts";
 import { stepResultOf } from "../../jobs/client/step-results.ts";
 import type { FoundSchedule, JobInfo, JobRef, NamePage, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
-import type { StepRef } from "../../jobs/machine/control-calls.ts";
+import type { StepRef, StepResult } from "../../jobs/machine/control-calls.ts";
 import { viewstampJobs } from "../../jobs/machine/machine.ts";
+import type { PartRef } from "../../jobs/machine/part-calls.ts";
 import type { Need } from "../../protocol/access.ts";
 import { MachineError } from "../../protocol/errors.ts";
 import type {
@@ -129,16 +131,23 @@ export async function readJob(caller: Caller, { queue, id }: JobRef): Promise<Jo
   };
 }
 
-export async function readStep(caller: Caller, step: StepRef): Promise<{ readonly json: string | undefined }> {
+/** The page decodes a large value itself, so that the node never holds it whole. */
+export async function readPart(caller: Caller, ref: PartRef): Promise<Calls["part"][1]> {
+  caller.require(queueRight("read", ref.queue));
+  return toJson({ part: await caller.query(MACHINE, "part", ref, 7) }) as Calls["part"][1];
+}
+
+export async function readStep(caller: Caller, step: StepRef): Promise<Calls["step"][1]> {
   caller.require(queueRight("read", step.queue));
-  return { json: previewOf(await resultOf(caller, step), Infinity) };
+  const { value, parts } = (await resultOf(caller, step)) ?? {};
+  return { json: previewOf(value, Infinity), parts };
 }
 
 /** `undefined` if it is gone. */
-async function resultOf(caller: Caller, step: StepRef): Promise<unknown> {
-  if ((await caller.versionOf(MACHINE)) < 7) return await caller.query(MACHINE, "stepResult", step, 4);
+async function resultOf(caller: Caller, step: StepRef): Promise<StepResult | undefined> {
+  if ((await caller.versionOf(MACHINE)) < 7) return { value: await caller.query(MACHINE, "stepResult", step, 4) };
   try {
-    return (await stepResultOf((name, input) => caller.query(MACHINE, name, input, 7), step))?.value;
+    return await stepResultOf((name, input) => caller.query(MACHINE, name, input, 7), step);
   } catch (error) {
     if (error instanceof MachineError) return undefined;
     throw error;

@@ -23,6 +23,7 @@ import {
   listSchedules,
   listWorkers,
   readJob,
+  readPart,
   readQueue,
   readSchedule,
   readStep,
@@ -111,6 +112,7 @@ export function dashboardRoutes(node: HttpNode): Hono {
   call("job", v.object({ queue, id: v.string() }), readJob);
   call("step", v.object({ queue, id: v.string(), name }), readStep);
   call("stream", v.object({ queue, id: v.string(), after }), readStreamTexts);
+  call("part", v.object({ queue, id: count, index: count }), readPart);
   call("troubles", v.object({}), listProblems);
   const action = v.variant("action", [
     v.object({

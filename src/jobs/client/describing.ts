@@ -102,6 +102,12 @@ export function jobsWithoutWorker({ workers, isPaused, counts }: QueueInfo): num
   return workers > 0 || isPaused ? 0 : counts.waiting + counts.delayed + counts.blocked;
 }
 
+/** The same for a job's data or result. A listing has only the size of a large one. */
+export function previewOfField(job: JobInfo, field: "data" | "result", maxLength: number): string | undefined {
+  const bytes = job[`${field}Bytes`];
+  return job[field] === undefined && bytes !== undefined ? `(${bytes} bytes)` : previewOf(job[field], maxLength);
+}
+
 /** The beginning of a value's JSON. */
 export function previewOf(value: unknown, maxLength: number): string | undefined {
   if (value === undefined) return undefined;

@@ -6,7 +6,7 @@
 
 import { offAbort, onAbort } from "../../client/aborts.ts";
 import type { CallOptions } from "../../client/contract.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { FollowAnswer, JobOutcome, JobRef } from "../machine/calls.ts";
 import { NOT_UNDONE } from "../machine/journal/notes.ts";
 import { MAX_BATCH } from "../machine/limits.ts";
@@ -70,7 +70,7 @@ export class Results {
     const awaited = this.#queues.get(job.queue);
     if (awaited?.waiters.has(job.id) !== true) return;
     if (outcome === undefined) this.#follow(job.queue, awaited, [job.id]);
-    else settle(awaited, job, outcome);
+    else this.#settle(awaited, job, outcome);
   }
 
   followAllAgain(): void {
@@ -120,8 +120,24 @@ export class Results {
       // A caller that began to wait after this call was sent needs a newer answer.
       if (!awaited.waiters.has(id) || awaited.unsent.has(id)) continue;
       if (answer === undefined) awaited.unsent.add(id);
-      else if (answer !== "followed") settle(awaited, { queue, id }, answer);
+      else if (answer !== "followed") this.#settle(awaited, { queue, id }, answer);
     }
+  }
+
+  #settle(awaited: Awaited, job: JobRef, answer: Exclude<FollowAnswer, "followed">): void {
+    if (typeof answer === "string" || answer.parts === undefined) return settle(awaited, job, answer);
+    // A later waiter may be for another job of this id.
+    const waiters = [...(awaited.waiters.get(job.id) ?? [])];
+    const remaining = (): Waiter[] => waiters.filter((waiter) => awaited.waiters.get(job.id)?.has(waiter));
+    this.#connection
+      .download(job.queue, answer.parts, () => remaining().length > 0)
+      .then((result) => {
+        for (const waiter of remaining()) waiter.resolve(revive(result!.decode(), answer.buffers));
+      })
+      .catch((error: unknown) => {
+        const reason = hasCode(error, "JobDataDropped") ? errorOf(job, { ...answer, isDropped: true }) : error;
+        for (const waiter of remaining()) waiter.reject(reason);
+      });
   }
 }
 

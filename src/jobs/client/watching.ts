@@ -42,7 +42,8 @@ function ended(
     openWaits,
     ...last
   }: Omit<JobInfo, "state" | "attempt" | "result" | "error" | "isDropped">,
-  { buffers: resultBuffers, ...outcome }: JobOutcome,
+  { buffers: resultBuffers, parts, ...outcome }: JobOutcome,
 ): JobInfo {
-  return { ...last, ...outcome, ...(resultBuffers && { resultBuffers }) };
+  const large = parts && { error: undefined, resultBytes: parts.bytes };
+  return { ...last, ...outcome, ...large, ...(resultBuffers && { resultBuffers }) };
 }

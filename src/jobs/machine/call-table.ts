@@ -3,6 +3,7 @@
  * clients' methods and the OpenAPI paths derive from this table. It has no schema, so the edge client can bundle it.
  * @module
  */
+
 import type { Command, Query } from "../../machine/definition.ts";
 import type {
   Added,
@@ -41,6 +42,7 @@ import type {
   QueuePageInput,
   ReadStepInput,
   RescheduleInput,
+  SendInput,
   StepRef,
   StepResult,
   StepValue,
@@ -48,6 +50,7 @@ import type {
 } from "./control-calls.ts";
 import type { JournalInput } from "./journal/calls.ts";
 import { JOB_OPTIONS } from "./options.ts";
+import type { PartInput, PartRef, Parts, StagedRef, StageInput } from "./part-calls.ts";
 import type { JobsVersion } from "./rules.ts";
 import type { ReadInput, StreamInput, StreamPage } from "./stream-calls.ts";
 
@@ -129,7 +132,13 @@ export type ControlCommands = {
   /** Deletes some of the jobs that had ended in a state at the first call. */
   readonly pruneBatch: Command<object, PruneBatchInput, MatchingReply>;
   /** Gives a job a message. Returns false if it comes too late, or is not the first of its name. */
-  readonly send: Command<object, JobRef & StepValue, boolean>;
+  readonly send: Command<object, SendInput, boolean>;
+  /** Begins a large value, which a later command of the same queue can use in place of its own. */
+  readonly stage: Command<object, StageInput, Parts>;
+  /** Adds the next part to a value that the caller's session has staged. */
+  readonly stagePart: Command<object, PartInput, void>;
+  /** Frees a staged value that no command has used. */
+  readonly unstage: Command<object, StagedRef, void>;
 };
 
 /**
@@ -149,6 +158,8 @@ export type ControlQueries = {
   readonly readStep: Query<object, ReadStepInput, StepResult | undefined>;
   /** The next page of a job's stream, if there is one yet. */
   readonly read: Query<object, ReadInput, StreamPage | undefined>;
+  /** One part of a large value. */
+  readonly part: Query<object, PartRef, Uint8Array | undefined>;
   /** One job, for a live query. */
   readonly watch: Query<object, JobRef, Watched>;
 };
@@ -208,6 +219,11 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
   step: { kind: "command", since: 2 },
   fire: { kind: "command", since: 1 },
   follow: { kind: "command", since: 1 },
+
+  stage: { kind: "command", since: 7 },
+  stagePart: { kind: "command", since: 7 },
+  unstage: { kind: "command", since: 7 },
+  part: { kind: "query", since: 7 },
 
   get: { kind: "query", since: 1, args: JOB },
   list: {

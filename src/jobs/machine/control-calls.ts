@@ -2,6 +2,7 @@
  * The inputs of the calls that control queues, record steps and deliver messages.
  * @module
  */
+
 import type {
   AddInput,
   JobFilter,
@@ -12,6 +13,8 @@ import type {
   NamePageInput,
   QueueLimits,
 } from "./calls.ts";
+import type { Parts } from "./part-calls.ts";
+import type { StepValue } from "./workers/reports.ts";
 
 /** Input of `addMany`. */
 export interface AddManyInput {
@@ -88,9 +91,14 @@ export interface StepResult {
   /** For a stream step, in place of `value`: when it was recorded, how many values it has, and a page of them. */
   readonly stream?: { readonly at: number; readonly count: number; readonly batches: readonly StepValues[] };
   readonly value?: unknown;
+  /** In place of a large `value`. */
+  readonly parts?: Parts;
   /** As in `AddInput`. */
   readonly buffers?: string;
 }
+
+/** Input of `send`. */
+export type SendInput = JobRef & StepValue;
 
 /** Input of `cancel`. */
 export type CancelInput = JobRef & { readonly undo?: boolean | undefined };

@@ -25,7 +25,7 @@ export function supersededJob(tables: Tables, input: AddInput): Job | undefined 
 /** Gives the data to a job of its series, and returns that job's id. Without one, the caller adds a job. */
 export function mergeData(execution: Execution, input: AddInput, data: Encoded, dueAt: number): string | undefined {
   const { tables, date } = execution;
-  const { queue, debounce, buffers, trace } = input;
+  const { queue, debounce, parts: dataParts, buffers, trace } = input;
   const stale = jobInBackoff(tables, input);
   // Recorded steps belong to the old data, and the new data must not overtake the jobs that wait for the key.
   const isReused =
@@ -43,7 +43,7 @@ export function mergeData(execution: Execution, input: AddInput, data: Encoded, 
     data,
     at,
     state,
-    extras: withExtras(job.extras, { buffers, trace, tags: tagsOf(input) }),
+    extras: withExtras(job.extras, { dataParts, buffers, trace, tags: tagsOf(input) }),
   };
   return tables.writeJob(execution.rules.prepaysJobs ? prepaid(merged) : merged).id;
 }

@@ -39,6 +39,7 @@ export function execute<Result>(
     return result;
   } finally {
     for (const job of execution.ended) addEndJob(execution, job);
+    tables.largeValues.freeUnused();
     wakeParentQueues(execution);
     // The limit is common to all queues, and their shares above it grow when one of them goes.
     if (limitedQueues > 0 && (!isAtRunningLimit(tables) || tables.queues.size < limitedQueues))

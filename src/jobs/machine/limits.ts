@@ -11,6 +11,15 @@ const HOUR_MS = 3_600_000;
 export const MAX_NAME_LENGTH = 256;
 export const MAX_ID_LENGTH = 512;
 export const MAX_ERROR_LENGTH = 1000;
+/** The limit on data, a result, a step's result and a message. The last KiB is for the encoding of 10 MiB. */
+export const MAX_VALUE_BYTES: number = 10 * MIB + KIB;
+/** The limit on a job's data, journal, unread messages and stream together. */
+export const MAX_JOB_BYTES: number = 64 * MIB;
+/** The most JSON that a node or the CLI reads for such values. It takes more space than their encoding. */
+export const MAX_JSON_BYTES: number = 32 * MIB;
+export const PART_BYTES: number = 120 * KIB;
+export const MIN_PART_BYTES: number = 4 * KIB;
+/** Larger data travels in parts, and so do results, steps' results and messages above their own limits. */
 export const MAX_DATA_BYTES: number = 128 * KIB;
 export const MAX_RESULT_BYTES: number = 64 * KIB;
 /** Replies wrap data and results in further levels, and must stay within the 64 that can be encoded. */
@@ -35,6 +44,8 @@ export const OUT_OF_QUOTA =
 export const TIME_LIMIT_EXCEEDED = "the attempt exceeded its time limit";
 /** How often a new step gives a job its attempts back after a lost worker or a time limit. */
 export const MAX_COMEBACKS = 10;
+/** Precedes the reason in the error of a job that has failed with all its steps done. */
+export const RESULT_NOT_STORED = "the handler has returned, but its result cannot be stored: ";
 export const ERROR_DROPPED = "the error was dropped to free memory";
 export const MAX_TAGS = 10;
 export const MAX_TAG_LENGTH = 128;
@@ -62,6 +73,7 @@ export const MAX_STEP_NAME_LENGTH = 100;
 export const SHOWN_STEPS = 50;
 
 export const MAX_STEP_RESULT_BYTES: number = 128 * KIB;
+/** Before version 7, in place of `MAX_JOB_BYTES`. */
 export const MAX_JOURNAL_BYTES: number = 16 * MIB;
 /** The most steps, waits and children of a job. The worker checks this, so that it can refuse a step before it runs. */
 export const MAX_CALLS = 10_000;

@@ -16,6 +16,7 @@ import { checkResult } from "./refusals.ts";
 import type { JobsRules } from "./rules.ts";
 import type { Completion } from "./schemas.ts";
 import { addSchema2, addSchema6, addSchema7 } from "./schemas.ts";
+import { checkParts } from "./staging.ts";
 import type { Tables } from "./state/tables.ts";
 import { completeAttempt, heldJob } from "./workers/attempts.ts";
 
@@ -32,6 +33,7 @@ export function operationsOf(tables: Tables, rules: JobsRules): Operations["view
     completion(session, outcome: Completion) {
       const job = heldJob(tables, session, outcome);
       checkResult(outcome.result);
+      if (outcome.parts !== undefined) checkParts(tables, job.queue, outcome.parts, outcome.result);
       return (ctx) => execute(tables, ctx, rules, (execution) => completeAttempt(execution, job, outcome));
     },
     call(session, step: CallStep) {

@@ -6,7 +6,7 @@
  */
 import type { AddInput, RunOptions } from "./calls.ts";
 
-export type JobOption = Exclude<keyof AddInput, "queue" | "data" | "buffers" | "trace">;
+export type JobOption = Exclude<keyof AddInput, "queue" | "data" | "parts" | "buffers" | "trace">;
 
 /** Whether a schedule has the option too. */
 const IS_RUN_OPTION: { readonly [Name in JobOption]: Name extends keyof RunOptions ? true : false } = {

@@ -60,7 +60,8 @@ export function findJob(
 ): JobInfo | undefined {
   const job = tables.job(queue, id);
   if (job === undefined) return undefined;
-  const info = { ...infoOf(tables, job), ...journalInfoOf(tables, job) };
+  const { dataParts, resultParts } = job.extras;
+  const info = { ...infoOf(tables, job), ...journalInfoOf(tables, job), ...defined({ dataParts, resultParts }) };
   return withTimeline(tables, job, info, maxReplyBytes);
 }
 
@@ -68,7 +69,7 @@ export function findJob(
 export function watchJob(tables: Tables, ref: JobRef, ctx: QueryContext): Watched {
   const found = findJob(tables, ref, ctx);
   if (found === undefined) return watchDeleted(tables, ref, wholeDateOf(ctx));
-  const { heldBy, ...job } = found;
+  const { heldBy, dataParts, resultParts, ...job } = found;
   return { job };
 }
 
@@ -93,6 +94,7 @@ function infoOf(tables: Tables, job: Job): JobInfo {
     ...{ queue, id, state, data, key, attempt, attempts, addedAt, at, slot, result, error },
     ...defined({ priority, group, timeLimitMs, debounceId, progress, failures, steps, awaits, buffers, resultBuffers }),
     ...(extras.tags && { tags: extras.tags }),
+    ...defined({ dataBytes: extras.dataParts?.bytes, resultBytes: extras.resultParts?.bytes }),
     ...(isDropped(job) && { isDropped: true, ...defined({ finishedSteps: extras.finishedSteps }) }),
     ...explanationOf(tables, job),
   };
@@ -251,7 +253,7 @@ function oldestDueAt(queue: JobQueue): number {
 function oldestWaiting({ jobs, pausedGroups, ready }: JobQueue): Job | undefined {
   const job = jobs.waiting.firstJob();
   if (!pausedGroups?.has(job?.extras.group ?? "")) return job;
-  return ready.next({ level: 4, lostAttempts: 1, onlyBegun: false });
+  return ready.next({ level: 5, lostAttempts: 1, onlyBegun: false });
 }
 
 function scheduleInfoOf({

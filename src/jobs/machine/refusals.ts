@@ -16,9 +16,10 @@ type Refusal =
       readonly code: "DataTooDeep" | "TooManyQueues" | "TooManySchedules" | "TooManyWorkers" | "TooManyRecords";
       readonly max: number;
     }
-  | { readonly code: "WorkerOfOtherQueue" | "ScheduleChanged" | "NoTags" }
+  | { readonly code: "WorkerOfOtherQueue" | "ScheduleChanged" | "NoTags" | "BadParts" }
+  | { readonly code: "JobTooLarge"; readonly bytes: number; readonly max: number }
   | { readonly code: "QueueFull"; readonly queue: string; readonly group?: string; readonly max: number }
-  | { readonly code: "TooManySteps" | "TooManyMessages"; readonly max: number; readonly maxBytes: number }
+  | { readonly code: "TooManySteps" | "TooManyMessages"; readonly max: number; readonly maxBytes?: number }
   | { readonly code: "NoRoomForChild"; readonly queue: string }
   | { readonly code: "DateInSeconds"; readonly at: number }
   | { readonly code: "StepRecorded" | "StreamGap"; readonly name: string }
@@ -69,6 +70,16 @@ export function errorOf({ code, data }: MachineError): Error | undefined {
         "InvalidInput",
         `the data of a job has ${refused.bytes} bytes, and the limit is ${refused.max}; store it elsewhere and pass a reference`,
       );
+    case "JobTooLarge":
+      return error(
+        "InvalidInput",
+        `a message of ${refused.bytes} bytes would take the job past its limit of ${refused.max}; store it elsewhere and pass a reference`,
+      );
+    case "BadParts":
+      return error(
+        "InvalidInput",
+        "the parts of a large value are missing or out of order; send the whole value again",
+      );
     case "DataTooDeep":
       return error("InvalidInput", `the data of a job is nested more than ${refused.max} levels deep; flatten it`);
     case "DateInSeconds":
@@ -108,7 +119,10 @@ export function errorOf({ code, data }: MachineError): Error | undefined {
         `the job's steps and their retries have reached ${refused.max} records; ${CONTINUE_ADVICE}`,
       );
     case "TooManyMessages":
-      return error("InvalidInput", `a job may have ${refused.max} unread messages of ${refused.maxBytes} bytes in all`);
+      return error(
+        "InvalidInput",
+        `a job may have ${refused.max} unread messages${refused.maxBytes ? ` of ${refused.maxBytes} bytes in all` : ""}`,
+      );
     case "StepRecorded":
       return error("InvalidInput", `the job already has a step named ${JSON.stringify(refused.name)}`);
     case "StepDropped":

@@ -37,7 +37,7 @@ export function isPlainFollow(input: unknown): boolean {
 }
 
 /** From version 4. */
-export function isPlainWork(input: unknown): boolean {
+export function isPlainWork(input: unknown, newestLevel: number = 4): boolean {
   return (
     hasOnly(input, WORK) &&
     isQueue(input.queue) &&
@@ -46,7 +46,7 @@ export function isPlainWork(input: unknown): boolean {
     isWhole(input.take, 0, MAX_CONCURRENCY) &&
     isReplyLimit(input.maxBytes) &&
     isText(input.host, MAX_HOST_LENGTH) &&
-    input.level === 4
+    (input.level === 4 || input.level === newestLevel)
   );
 }
 

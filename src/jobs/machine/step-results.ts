@@ -40,7 +40,8 @@ function resultOf(tables: Tables, job: Job, name: string): StepResult | "dropped
     if (head.name !== name) continue;
     if (head.state !== "done") return undefined;
     if (head.streamed !== undefined) return { stream: { at: head.at, count: head.streamed, batches: [] } };
-    return head.valueBytes === undefined ? defined({ value: journal.value(index), buffers: head.buffers }) : "dropped";
+    const { valueBytes, parts, buffers } = head;
+    return valueBytes === undefined ? defined({ value: journal.value(index), parts, buffers }) : "dropped";
   }
   const checkpoint = job.extras.steps?.find((step) => step.name === name);
   if (checkpoint === undefined) return undefined;

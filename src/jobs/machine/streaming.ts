@@ -49,7 +49,7 @@ function admit(execution: Execution, job: Job, stream: Stream, batch: StreamInpu
   if (!journal.isFree(batch.step)) throw refusal({ code: "StepRecorded", name: batch.step });
   if (batch.sent > 0 && batch.sent !== stream.openCountOf(batch.step))
     throw refusal({ code: "StreamGap", name: batch.step });
-  if (stream.length >= MAX_STREAM_BATCHES || (extras.stream?.bytes ?? 0) > 64e6)
+  if (stream.length >= MAX_STREAM_BATCHES || !journal.hasRoomFor(bytesOf(batch)))
     throw refusal({ code: "StreamFull", isQuota: false });
   if (extras.undos === undefined) {
     if (failIfOutOfQuota(execution, job)) throw refusal({ code: "JobOutOfRoom", queue, id });

@@ -3,24 +3,33 @@
  * @module
  */
 
-import type { JobRef } from "./calls.ts";
-import type { NextRun, StepValue } from "./control-calls.ts";
+import type { NextRun, SendInput } from "./control-calls.ts";
 import type { Execution } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
 import { writeAndWake } from "./journal/suspension.ts";
 import { keeperOf } from "./kept-ids.ts";
 import { isIn, recordOf, suspendedAtCheckpoint, withStep } from "./legacy/checkpoints.ts";
 import { continueUndoing, stateAt } from "./lifecycle.ts";
-import { MAX_DATE, MAX_MESSAGE_BYTES, MAX_MESSAGES } from "./limits.ts";
+import { MAX_DATE, MAX_JOB_BYTES, MAX_MESSAGE_BYTES, MAX_MESSAGES } from "./limits.ts";
 import { resumeAt } from "./quota/thresholds.ts";
 import { refusal } from "./refusals.ts";
-import { checkpointsSize, hasBegun, isFinished, isUndoing, type Job, withExtras } from "./state/rows.ts";
+import { checkParts, storeWhole } from "./staging.ts";
+import { encode, lengthOf } from "./state/encoded.ts";
+import {
+  type Checkpoint,
+  checkpointsSize,
+  hasBegun,
+  isFinished,
+  isUndoing,
+  type Job,
+  withExtras,
+} from "./state/rows.ts";
 import { wakeForJobs } from "./workers/waking.ts";
 
 /** Returns false if the job is finished, has had a message of this name, or has stopped waiting for it. */
-export function send(execution: Execution, input: JobRef & StepValue): boolean {
-  const { tables, date } = execution;
-  const { queue, id, name } = input;
+export function send(execution: Execution, input: SendInput): boolean {
+  const { tables, date, rules } = execution;
+  const { queue, id, name, parts } = input;
   const job = tables.job(queue, id);
   if (job === undefined && keeperOf(execution, input) !== undefined) return false;
   if (job === undefined) throw refusal({ code: "JobNotFound", queue, id });
@@ -30,19 +39,45 @@ export function send(execution: Execution, input: JobRef & StepValue): boolean {
   const open = journal.latest(name);
   if (open !== undefined && (open.kind !== "wait" || open.state !== "open" || (open.until ?? Infinity) <= date))
     return false;
-  const message = recordOf(input, date);
+  if (parts !== undefined) checkParts(tables, queue, parts, input.value);
+  const message = { ...recordOf(input, date), ...(parts && { parts }) };
   // Unread messages must not keep out the one that the job waits for.
   const messages = awaits === name || open !== undefined ? [message] : earlier.concat(message);
-  if (messages.length > MAX_MESSAGES || checkpointsSize(messages) > MAX_MESSAGE_BYTES)
-    throw refusal({ code: "TooManyMessages", max: MAX_MESSAGES, maxBytes: MAX_MESSAGE_BYTES });
+  const fitsRow = checkpointsSize(messages) <= MAX_MESSAGE_BYTES;
+  // The checkpoints of a worker of version 2 cannot have parts.
+  if (!rules.holdsLargeValues || awaits === name) {
+    if (messages.length > MAX_MESSAGES || !fitsRow || parts !== undefined)
+      throw refusal({ code: "TooManyMessages", max: MAX_MESSAGES, maxBytes: MAX_MESSAGE_BYTES });
+  } else checkRoom(journal, messages);
   if (open !== undefined) {
     journal.expire(date);
-    journal.end(open, { state: "done", at: date, value: input.value, buffers: input.buffers });
+    journal.end(
+      open,
+      { state: "done", at: date, value: input.value, parts, buffers: input.buffers },
+      rules.holdsLargeValues,
+    );
     writeAndWake(execution, journal.row(job));
   } else if (awaits === name) tables.writeJob({ ...withStep(job, message), state: "waiting", at: date });
-  else tables.writeJob({ ...job, extras: withExtras(job.extras, { messages }) });
+  else {
+    // A message that is held as a string is smaller than a large value's row.
+    if (!fitsRow && typeof message.value === "object")
+      messages[earlier.length] = {
+        ...message,
+        value: encode(undefined),
+        parts: storeWhole(tables, queue, message.value),
+      };
+    tables.writeJob({ ...job, extras: withExtras(job.extras, { messages }) });
+  }
   wakeForJobs(execution, queue);
   return true;
+}
+
+/** The new message is the last. */
+function checkRoom(journal: Journal, messages: readonly Checkpoint[]): void {
+  if (messages.length > MAX_MESSAGES) throw refusal({ code: "TooManyMessages", max: MAX_MESSAGES });
+  const { parts, value } = messages.at(-1)!;
+  const bytes = parts?.bytes ?? lengthOf(value);
+  if (!journal.hasRoomFor(bytes)) throw refusal({ code: "JobTooLarge", bytes, max: MAX_JOB_BYTES });
 }
 
 /** The row of a job whose handler has asked to run again later, or the reason why the job fails instead. */

@@ -8,9 +8,9 @@
 import { ANY_QUEUE, type CallAccess } from "../../protocol/access.ts";
 import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
-import { RESERVES } from "../../protocol/heap-shares.ts";
+import { RESERVES, SHORTAGE } from "../../protocol/heap-shares.ts";
 import type { Callee, MemoryUse, QuotaTick } from "../../protocol/machine-memory.ts";
-import { ID_ADVICE, isReadable, largestUseText, STATE_IS_FULL } from "../../protocol/memory-uses.ts";
+import { ID_ADVICE, isReadable, largestUseText, NEVER_FITS, STATE_IS_FULL } from "../../protocol/memory-uses.ts";
 import {
   FirstRecordWait,
   freeAfter,
@@ -19,6 +19,7 @@ import {
   isRefusedAtOnce,
   type Kind,
   kindOf,
+  neverFits,
 } from "../../quota/admission.ts";
 import { areIdsLarger, freeForWrites, leastFreeForJobs, type Usage } from "../../quota/free-quota.ts";
 import { Queue } from "../../util/queue.ts";
@@ -50,6 +51,7 @@ interface Demand {
   readonly kind: Kind;
   readonly callee: Callee | undefined;
   readonly free: number;
+  readonly isLargeValue?: boolean;
 }
 
 export interface Refusal {
@@ -213,7 +215,8 @@ export class MemoryLimits {
     const { memory } = this.#node.state.machine;
     const callee = memory.calleeOf(body);
     const setAside = memory.setAsideBy?.(body);
-    if (setAside !== undefined) return { kind: "jobs", callee, free: freeAfter(setAside, usage, memory) };
+    if (setAside !== undefined)
+      return { kind: "jobs", callee, free: freeAfter(setAside, usage, memory), isLargeValue: "value" in setAside };
     const claim = access.invalid === undefined ? memory.claimOf(body, session.id) : undefined;
     const freeJobBytes = access.grows ? freeForAddedJobs(usage, memory, access, claim) : undefined;
     // A user's command changes its own machine too, so its growth is estimated as that of any write.
@@ -223,9 +226,11 @@ export class MemoryLimits {
   }
 
   /** Whether the growth that is not measured yet leaves free quota. If it may not, the measurement is hurried. */
-  #fits({ kind, callee, free }: Demand, { reserve }: CallAccess, { quota }: Usage): boolean {
+  #fits({ kind, callee, free, isLargeValue }: Demand, { reserve }: CallAccess, { quota }: Usage): boolean {
     const { meter, state } = this.#node;
     const isCounted = callee?.isCounted === true;
+    // Values that are admitted together must all leave quota for their jobs, or each would keep out the others.
+    if (isLargeValue) return this.#pending.bytes * (1 + 1 / SHORTAGE.backlogPerFree) < free;
     const own = this.#unmeasuredOf(kind);
     // What a counted command adds is known once it is executed, so it waits only for pending commands.
     own.measured(isCounted && kind !== "locks" ? state.appliedSeqno : meter.through);
@@ -275,7 +280,12 @@ export class MemoryLimits {
       cause = `${subject} part of the ${quota}: ${largest}; ${advice}`;
     }
     const setAside = memory.setAsideBy?.(body);
-    if (setAside !== undefined)
+    if (setAside?.value !== undefined)
+      cause =
+        usage !== undefined && neverFits(setAside, usage)
+          ? `${NEVER_FITS} ${quota}; store it elsewhere`
+          : `the value needs ${setAside.bytes} bytes, which the ${quota} lacks: ${largest}; delete data`;
+    else if (setAside !== undefined)
       cause = `the jobs of onEnd need ${setAside.bytes} more bytes, which the ${quota} lacks: ${largest}; let the jobs of both queues run first`;
     const text = `${cause}, or raise ${isAutomatic ? "the memory" : "maxStateBytes (--max-state-bytes)"} and the heap limit on every node`;
     return { code: "QUOTA_EXCEEDED", text };

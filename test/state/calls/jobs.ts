@@ -76,7 +76,21 @@ export function jobCalls(g: Generator) {
   });
   const debounce = () => ({ id: pick("d", "e"), ms: pick(0, 60), maxMs: maybe(200) });
   const job = () => (chance(0.15) ? { data: value(), ...runOptions(), debounce: debounce() } : child());
-  const queuedJob = () => ({ queue: queue(), ...job() });
+  const hasParts = () => g.versions[JOBS] >= 7;
+  let lastNumber = 0;
+  /** Mostly a whole value. Its sender may also stop halfway, or give it up. */
+  const staged = (queue: string) => {
+    const [ref, bytes] = [{ queue, number: seldom(1) ?? ++lastNumber }, pick(1, 300, 4096, 9000)];
+    const parts = run("stage", { ...ref, bytes, use: pick("data", "work") });
+    for (let index = 0; index * 4096 < bytes && chance(0.95); index++)
+      run("stagePart", { ...ref, index, part: new Uint8Array(Math.min(4096, bytes - index * 4096)).fill(index) });
+    if (chance(0.05)) run("unstage", ref);
+    return parts;
+  };
+  const orLarge = (queue: string, input, field: string) =>
+    hasParts() && !g.relay && chance(0.15) ? { ...input, [field]: undefined, parts: staged(queue) } : input;
+  const withLargeData = (job) => orLarge(job.queue, job, "data");
+  const queuedJob = () => withLargeData({ queue: queue(), ...job() });
   const stepValue = () => ({ name: name(), value: value(), buffers: seldom("0") });
 
   const suspend = ({ seen }) => ({
@@ -101,7 +115,11 @@ export function jobCalls(g: Generator) {
     const { id, token, seen, isWaiting } = one;
     if (isWaiting && chance(0.6)) return { id, token, ok: false, next: suspend(one) };
     if (chance(isFocused ? 0.2 : 0.45))
-      return { id, token, ok: true, result: value(), buffers: seldom("0"), error: seldom("lost") };
+      return orLarge(
+        one.queue,
+        { id, token, ok: true, result: value(), buffers: seldom("0"), error: seldom("lost") },
+        "result",
+      );
     const error = pick(undefined, "boom", "e".repeat(200));
     const forgets = (isFocused ? pick : maybe)(Array.from({ length: Math.min(seen + 1, 40) }, (_, index) => index));
     const cleanup = g.versions[JOBS] >= 5 && maybe({ cleanup: [0, seen] });
@@ -109,7 +127,9 @@ export function jobCalls(g: Generator) {
   };
   /** A worker of level 1 names no host, and one of level 2 no level. */
   const identity = () => {
-    const level = Math.min(4, g.versions[JOBS]) - (hasOldWorkers ? (seldom(0) ?? g.sessions.indexOf(g.session)) : 0);
+    const level =
+      (hasParts() ? 5 : Math.min(4, g.versions[JOBS])) -
+      (hasOldWorkers ? (seldom(0) ?? g.sessions.indexOf(g.session)) : 0);
     return {
       ...(level > 1 && { host: "h" }),
       ...(level > 2 && { level }),
@@ -171,7 +191,12 @@ export function jobCalls(g: Generator) {
     const input = {
       ...attemptRef(one),
       from: seldom(0) ?? one.seen,
-      records,
+      records: records.map((record) => {
+        if (record.kind === "child") return { ...record, job: withLargeData(record.job) };
+        const mayBeLarge =
+          record.kind === "undo" || (record.kind === "step" && (record.error === undefined || chance(0.1)));
+        return mayBeLarge ? orLarge(one.queue, record, "value") : record;
+      }),
       maxBytes: maybe(100, 99_999),
       ...maybe({ waitsForRoom: true }),
     };
@@ -290,7 +315,10 @@ export function jobCalls(g: Generator) {
   };
   const get = () => {
     const ref = anyJob();
-    for (const { name } of ask("get", ref)?.timeline ?? []) ask(pick("stepResult", "readStep"), { ...ref, name });
+    const { timeline = [], dataParts, resultParts } = ask("get", ref) ?? {};
+    const steps = timeline.map(({ name }) => ask(pick("stepResult", "readStep"), { ...ref, name }));
+    for (const parts of [dataParts, resultParts, ...steps.map((step) => step?.parts)])
+      if (parts) ask("part", { queue: seldom("r") ?? ref.queue, id: parts.id, index: pick(0, 1, 3) });
   };
   const list = () => {
     const input = {
@@ -320,11 +348,16 @@ export function jobCalls(g: Generator) {
     const step = { ...attemptRef(one), from: one.seen, maxBytes: pick(100, 99_999), name: name() };
     return { ...step, ...seldom({ isNested: true, outer: name() }), ...maybe({ undo: undo() }) };
   };
-  const completion = () => ({ ...attemptRef(attempt()), result: value(), buffers: seldom("0") });
+  const completion = () => {
+    const ref = attemptRef(attempt());
+    return orLarge(ref.queue, { ...ref, result: value(), buffers: seldom("0") }, "result");
+  };
+  const addMany = (queue: string) => run("addMany", { queue, jobs: some(3, () => orLarge(queue, job(), "data")) });
+  const send = (ref) => run("send", orLarge(ref.queue, { ...ref, ...stepValue() }, "value"));
 
   const actions: Actions = {
     add: [6 * load, () => run("add", queuedJob())],
-    addMany: [3 * load, () => run("addMany", { queue: queue(), jobs: some(3, job) })],
+    addMany: [3 * load, () => addMany(queue())],
     addInvalidJob: [0.2, () => g.callsOf("outbox").run("now", [{ ...queuedJob(), attempts: 0 }])],
     addJob: [1, () => g.callsOf("outbox").run(pick("now", "evenAtQuota", "inTick"), some(2, queuedJob))],
     work: [12, work],
@@ -342,7 +375,7 @@ export function jobCalls(g: Generator) {
     ],
     restartParent: [isFocused ? 6 : 1, restartParent],
     tryStep: [isFocused ? 6 : 1, tryStep],
-    send: [4, () => run("send", { ...jobIn("delayed", "running"), ...stepValue() })],
+    send: [4, () => send(jobIn("delayed", "running"))],
     cancel: [2, () => run("cancel", { ...jobIn(...UNFINISHED), ...(hasSagas() && { undo: maybe(true, false) }) })],
     retry: [
       3,

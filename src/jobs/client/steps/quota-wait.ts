@@ -5,7 +5,7 @@
  * @module
  */
 import { hasCode } from "../../../protocol/errors.ts";
-import { STATE_IS_FULL } from "../../../protocol/memory-uses.ts";
+import { NEVER_FITS, STATE_IS_FULL } from "../../../protocol/memory-uses.ts";
 import type { AttemptControl } from "../attempt-control.ts";
 import { backOff } from "../connection.ts";
 import { TIMEOUTS } from "../timeouts.ts";
@@ -28,10 +28,10 @@ export async function retryForQuota(attempt: AttemptControl, retry: () => Promis
 
 /**
  * What a refusal has met: a `limit` such as `maxWaiting`, the part of the quota for new `jobs`, or that of the whole
- * `state`. On the wire the last two differ only in their text.
+ * `state`. On the wire the last two differ only in their text. A value that can never fit has met none of them.
  */
 export function quotaRefusalIn(error: unknown): "limit" | "jobs" | "state" | undefined {
-  if (!hasCode(error, "QuotaExceeded")) return undefined;
+  if (!hasCode(error, "QuotaExceeded") || String(error).includes(NEVER_FITS)) return undefined;
   if (Object(Object(error).data).max !== undefined) return "limit";
   return String(error).includes(STATE_IS_FULL) ? "state" : "jobs";
 }

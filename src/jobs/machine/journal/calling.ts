@@ -35,7 +35,7 @@ export function fitsCall(tables: Tables, { queue, id, maxBytes, undo }: CallStep
   const journal = new Journal(tables, tables.job(queue, id)!);
   const hasQuota = undo !== undefined || journal.undos?.started ? hasQuotaForUndoable : hasQuotaForOther;
   return (
-    bytes <= Math.min(maxBytes, MAX_CALL_REPLY_BYTES) && journal.hasCapacityFor(bytes) && hasQuota(tables, queue, bytes)
+    bytes <= Math.min(maxBytes, MAX_CALL_REPLY_BYTES) && journal.hasRoomFor(bytes) && hasQuota(tables, queue, bytes)
   );
 }
 

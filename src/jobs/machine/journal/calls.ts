@@ -10,7 +10,10 @@ import type { JournalRecord } from "../workers/reports.ts";
  * @internal
  */
 export interface RecordInput
-  extends Pick<JournalRecord, "name" | "kind" | "value" | "buffers" | "isNested" | "outer" | "fault" | "streamed"> {
+  extends Pick<
+    JournalRecord,
+    "name" | "kind" | "value" | "parts" | "buffers" | "isNested" | "outer" | "fault" | "streamed"
+  > {
   readonly ms?: number | undefined;
   /** The text of a step's error. `value` then describes the error. */
   readonly error?: string | undefined;
@@ -54,8 +57,8 @@ export interface CallStep
 
 /** For any input but a child or an undo. */
 export function recordOf(input: RecordInput, at: number): JournalRecord {
-  const { name, kind, ms, value, buffers, error, fault, isNested, outer, waitMs, streamed } = input;
+  const { name, kind, ms, value, parts, buffers, error, fault, isNested, outer, waitMs, streamed } = input;
   const until = waitMs === undefined ? undefined : Math.ceil(at + waitMs);
   const state = kind === "wait" || until !== undefined ? "open" : error === undefined ? "done" : "failed";
-  return { name, kind, state, at, ms, until, value, buffers, error, fault, isNested, outer, streamed };
+  return { name, kind, state, at, ms, until, value, parts, buffers, error, fault, isNested, outer, streamed };
 }

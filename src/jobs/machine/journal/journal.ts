@@ -2,10 +2,13 @@
  * A job's journal: how each step, wait and child ended, and in which order (docs/internals/jobs.md#the-journal).
  * @module
  */
+
 import { decodeFirstItems, decodeValue, encodeShortLived } from "../../../protocol/codec/values.ts";
 import type { JobRef } from "../calls.ts";
-import { MAX_DATE, MAX_JOURNAL_BYTES, SHOWN_RESULT_BYTES } from "../limits.ts";
-import { decode, encode } from "../state/encoded.ts";
+import { MAX_DATE, MAX_JOB_BYTES, MAX_JOURNAL_BYTES, SHOWN_RESULT_BYTES } from "../limits.ts";
+import type { Parts } from "../part-calls.ts";
+import { partsMemory } from "../quota/lists.ts";
+import { decode, encode, lengthOf } from "../state/encoded.ts";
 import { defined, type Job, type Waits, withExtras } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import type { JournalPage, JournalRecord } from "../workers/reports.ts";
@@ -30,12 +33,21 @@ export class Journal {
   readonly #store: Tables["journals"];
   readonly #cascades: Tables["cascades"];
   readonly #rules: Tables["rules"];
+  readonly #largeValues: Tables["largeValues"];
+  readonly #job: Pick<Job, "extras"> & Partial<Job>;
   #ref: Job["extras"]["journal"];
+  #partBytes: number | undefined;
+  /** What large values have added since the last `row`. They must not take what the job has paid for in advance. */
+  #newPartMemory = 0;
   readonly #waits: { -readonly [Field in keyof Waits]: Waits[Field] };
   /** Decoded on first use, so that a step costs the same however many waits are open. */
   #timers: Timer[] | undefined;
 
-  constructor({ journals, cascades, rules }: Tables, { extras }: Pick<Job, "extras">) {
+  constructor({ journals, largeValues, cascades, rules }: Tables, job: Pick<Job, "extras">) {
+    const { extras } = job;
+    this.#job = job;
+    this.#largeValues = largeValues;
+    this.#partBytes = extras.journal?.partBytes;
     this.#cascades = cascades;
     this.#rules = rules;
     this.#store = journals;
@@ -55,7 +67,13 @@ export class Journal {
   row(job: Job): Job {
     if (this.#timers !== undefined) this.#waits.timers = encode(this.#timers);
     const waits = this.#waits.open === 0 ? undefined : { ...this.#waits };
-    const extras = this.#ref === undefined ? job.extras : { ...job.extras, journal: this.#ref };
+    let extras = this.#ref === undefined ? job.extras : { ...job.extras, journal: this.#ref };
+    if (this.#partBytes !== undefined) {
+      const { journalCharge: paid } = extras;
+      const journal = { ...this.#ref!, partBytes: this.#partBytes };
+      extras = withExtras(extras, { journal, journalCharge: paid && paid + this.#newPartMemory });
+      this.#newPartMemory = 0;
+    }
     const hasOnlyGrown = waits === extras.waits && this.undos === extras.undos;
     return { ...job, extras: hasOnlyGrown ? extras : withExtras(extras, { waits, undos: this.undos }) };
   }
@@ -72,6 +90,10 @@ export class Journal {
   /** A record whose value, if that is too large to be shown, is replaced by its size. */
   preview(index: number): JournalRecord {
     const bytes = this.#read(index);
+    if (this.#partBytes !== undefined) {
+      const { parts, ...head } = this.head(index);
+      if (parts !== undefined) return { ...head, valueBytes: parts.bytes };
+    }
     if (bytes.length > SHOWN_RESULT_BYTES) {
       const head = this.head(index);
       const valueBytes = bytes.length - bytesOf(head).length + 1;
@@ -85,8 +107,15 @@ export class Journal {
     return this.#store.find(this.#ref, name);
   }
 
-  hasCapacityFor(bytes: number): boolean {
-    return (this.#ref?.bytes ?? 0) + bytes <= MAX_JOURNAL_BYTES;
+  /** Whether the job stays within its limit on size. Its result is exempt, since that replaces its steps' results. */
+  hasRoomFor(bytes: number): boolean {
+    let total = bytes + (this.#ref?.bytes ?? 0);
+    if (!this.#rules.holdsLargeValues) return total <= MAX_JOURNAL_BYTES;
+    const { data, extras } = this.#job;
+    total += (this.#partBytes ?? 0) + (extras.dataParts?.bytes ?? lengthOf(data)) + (extras.stream?.bytes ?? 0);
+    if (extras.messages !== undefined)
+      for (const { parts, value } of extras.messages) total += parts?.bytes ?? lengthOf(value);
+    return total <= MAX_JOB_BYTES;
   }
 
   /** The head of the last record of a name. */
@@ -139,9 +168,10 @@ export class Journal {
    * its work is not repeated.
    */
   append(record: JournalRecord, isReserved: boolean = false): boolean {
-    const { name, kind, state, at, until, value, error } = record;
+    const { name, kind, state, at, until, value, parts, error } = record;
     let bytes = bytesOf(record);
-    const isFull = (value ?? error) !== undefined && !isReserved && !this.hasCapacityFor(bytes.length);
+    const isFull =
+      (value ?? parts ?? error) !== undefined && !isReserved && !this.hasRoomFor(bytes.length + (parts?.bytes ?? 0));
     if (isFull) bytes = bytesOf(state === "open" ? { name, kind, state, at, until } : this.lost(record, "full"));
     if (state === "open") this.#count(kind, 1);
     if (until !== undefined) {
@@ -150,6 +180,7 @@ export class Journal {
       this.#setTimers(timers);
     }
     this.#ref = this.#store.append(this.#ref, bytes, name);
+    if (parts !== undefined && !isFull) this.#keep(parts);
     return !isFull;
   }
 
@@ -160,7 +191,7 @@ export class Journal {
   }
 
   /** Ends the open record of a message or a child. */
-  end(open: JournalRecord, ending: Omit<JournalRecord, "name" | "kind">): void {
+  end(open: JournalRecord, ending: Omit<JournalRecord, "name" | "kind">, isReserved: boolean = false): void {
     const { name, kind, until } = open;
     if (until !== undefined) {
       const ended = this.#store.find(this.#ref, name);
@@ -168,7 +199,7 @@ export class Journal {
     }
     if (kind === "child") this.#waits.endedChildren++;
     this.#count(kind, -1);
-    this.append({ name, kind, ...ending });
+    this.append({ name, kind, ...ending }, isReserved);
   }
 
   /**
@@ -248,11 +279,20 @@ export class Journal {
   /** Keeps only what the timeline shows, and returns how many records it copied. Writing the row frees the old ones. */
   dropLargeValues(): number {
     // Small records are not worth copying.
-    if ((this.#ref?.bytes ?? 0) <= this.length * SHOWN_RESULT_BYTES) return 0;
+    if (this.#partBytes === undefined && (this.#ref?.bytes ?? 0) <= this.length * SHOWN_RESULT_BYTES) return 0;
     let ref: Job["extras"]["journal"];
     for (let index = 0; index < this.length; index++) ref = this.#store.append(ref, bytesOf(this.preview(index)));
     this.#ref = ref;
+    this.#partBytes = undefined;
     return this.length;
+  }
+
+  #keep(parts: Parts): void {
+    const ref = this.#ref!;
+    this.#largeValues.addToJournal(parts, ref.id);
+    this.#ref = { ...ref, memory: ref.memory + partsMemory(parts) };
+    this.#partBytes = (this.#partBytes ?? 0) + parts.bytes;
+    this.#newPartMemory += partsMemory(parts);
   }
 
   #read(index: number): Uint8Array {
@@ -276,7 +316,19 @@ export class Journal {
 
 function bytesOf(record: JournalRecord): Uint8Array {
   const { kind, state, name, at, ms, value, until, buffers, error, fault, child, isNested, valueBytes, plan } = record;
-  const rare = [until, buffers, error, fault, child, isNested, valueBytes, plan, record.outer, record.streamed];
+  const rare = [
+    until,
+    buffers,
+    error,
+    fault,
+    child,
+    isNested,
+    valueBytes,
+    plan,
+    record.outer,
+    record.streamed,
+    record.parts,
+  ];
   while (rare.length > 0 && rare.at(-1) === undefined) rare.pop();
   return encodeShortLived([KINDS.indexOf(kind), STATES.indexOf(state), name, at, ms, rare, value]);
 }
@@ -285,9 +337,9 @@ function recordOf(items: unknown): JournalRecord {
   const [kind, state, name, at, ms, rare, value] = items as [0, 0, string, number, number, never[], unknown];
   const record = { kind: KINDS[kind], state: STATES[state], name, at, ms, value };
   if (rare.length === 0) return record;
-  const [until, buffers, error, fault, child, isNested, valueBytes, plan, outer, streamed] = rare;
+  const [until, buffers, error, fault, child, isNested, valueBytes, plan, outer, streamed, parts] = rare;
   return Object.assign(
     record,
-    defined({ until, buffers, error, fault, child, isNested, valueBytes, plan, outer, streamed }),
+    defined({ until, buffers, error, fault, child, isNested, valueBytes, plan, outer, streamed, parts }),
   );
 }

@@ -209,7 +209,8 @@ export function endChild(execution: Execution, link: ParentLink, ref: JobRef, ch
   const { parent, open } = call;
   const journal = new Journal(tables, parent);
   journal.expire(date);
-  // Reports of workers are never refused, so this is the only bound on the results that parents collect.
+  // Reports of workers are never refused, so this is the only bound on the results that parents collect. The quota
+  // has admitted a large one when it was staged.
   const bytes = lengthOf(child?.result);
   const hasUndo = undoOf(journal, link.name)?.child !== undefined;
   const smallBytes = rules.endsSagasAtQuota ? RESERVED_RESULT_BYTES : OUT_OF_QUOTA.length;
@@ -222,6 +223,7 @@ export function endChild(execution: Execution, link: ParentLink, ref: JobRef, ch
     child && { ...child, error: isTooLarge ? OUT_OF_QUOTA : errorForParent(tables, parent, child) },
     date,
   );
+  if (ending.parts !== undefined) tables.largeValues.shareWith(ending.parts, parent.queue);
   journal.end(open, ending.fault === undefined ? ending : { ...ending, child: open.child });
   if (hasUndo) endCall(journal, link.name, date, child);
   let { extras } = withValuePaid(parent, (isTooLarge ? 0 : bytes) + utf8Length(ending.error ?? ""));
@@ -255,7 +257,7 @@ function endingOf(child: Job | undefined, at: number): Omit<JournalRecord, "name
   const { state, result, error, attempt, extras } = child;
   if (state === "failed") return { state, at, fault: "failed", error, value: attempt };
   if (error !== undefined) return { state: "failed", at, fault: "unstorable", error };
-  return { state: "done", at, value: decode(result), buffers: extras.resultBuffers };
+  return { state: "done", at, value: decode(result), parts: extras.resultParts, buffers: extras.resultBuffers };
 }
 
 function dueAt({ tables, date }: Execution, job: Job, at: number): Job {

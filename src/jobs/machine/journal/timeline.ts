@@ -6,10 +6,11 @@
 import { encodeShortLived } from "../../../protocol/codec/values.ts";
 import type { JobInfo, TimelineEntry } from "../calls.ts";
 import { KEPT_FAILURES, MAX_DATE, SHOWN_ERROR_LENGTH, SHOWN_RESULT_BYTES, SHOWN_STEPS } from "../limits.ts";
+import type { JobsRules } from "../rules.ts";
 import { decode, lengthOf } from "../state/encoded.ts";
 import { defined, isFinished, isUndoing, type Job } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
-import { FAULT_TEXTS, type JournalRecord } from "../workers/reports.ts";
+import { FAULT_TEXTS, type Fault, type JournalRecord } from "../workers/reports.ts";
 import { Journal } from "./journal.ts";
 import { callOf, type History, isChangeNote } from "./notes.ts";
 import { nextUndo } from "./undos.ts";
@@ -82,7 +83,7 @@ function entriesOf(tables: Tables, job: Job): TimelineEntry[] {
     if (kind === "undo" || kind === "history") {
       const undo = kind === "undo" && (state === "done" || state === "failed") ? undoOf(record) : undefined;
       entries.set(name, { ...(entry ?? { name, kind: "step", state: "open", startedAt: at }), ...defined({ undo }) });
-    } else if (state !== "due") entries.set(name, nextEntry(entry, record, tables.rules.renewsAttempts));
+    } else if (state !== "due") entries.set(name, nextEntry(entry, record, tables.rules));
   }
   for (const [name, history] of histories) {
     const { errors = [], retries = 0, ...entry } = entries.get(name)!;
@@ -108,13 +109,13 @@ function entriesOf(tables: Tables, job: Job): TimelineEntry[] {
   return [...entries.values()];
 }
 
-function nextEntry(first: TimelineEntry | undefined, record: JournalRecord, keepsErrors: boolean): TimelineEntry {
+function nextEntry(first: TimelineEntry | undefined, record: JournalRecord, rules: JobsRules): TimelineEntry {
   const { name, kind, at, ms = 0, until, value, valueBytes, fault, child } = record;
   const isForgotten = record.state === "forgotten";
   const state = isForgotten ? "open" : record.state;
   const error = isForgotten
     ? first?.error
-    : (record.error?.slice(0, SHOWN_ERROR_LENGTH) ?? (fault && FAULT_TEXTS[fault]));
+    : (record.error?.slice(0, SHOWN_ERROR_LENGTH) ?? (fault && faultTextOf(fault, rules)));
   const isRetried = kind === "step" && (isForgotten ? first?.state === "failed" : state === "open");
   const details = defined({
     endedAt: state === "open" ? undefined : at,
@@ -122,10 +123,18 @@ function nextEntry(first: TimelineEntry | undefined, record: JournalRecord, keep
     ...(state === "done" && { result: value, resultBytes: valueBytes, streamed: record.streamed }),
     error,
     retries: isRetried ? (first?.retries ?? 0) + 1 : first?.retries,
-    errors: isRetried && keepsErrors ? (first?.errors ?? []).concat(error ?? []).slice(-KEPT_FAILURES) : first?.errors,
+    errors:
+      isRetried && rules.renewsAttempts
+        ? (first?.errors ?? []).concat(error ?? []).slice(-KEPT_FAILURES)
+        : first?.errors,
     child: child ?? first?.child,
   });
   return { name, kind, state, startedAt: first?.startedAt ?? at - ms, ...details } as TimelineEntry;
+}
+
+function faultTextOf(fault: Fault, { holdsLargeValues }: JobsRules): string {
+  if (fault !== "full" || holdsLargeValues) return FAULT_TEXTS[fault];
+  return "its result cannot be stored, because the job's steps have reached 16 MiB; store large results elsewhere";
 }
 
 function undoOf({ state, at, ms = 0, error, value }: JournalRecord): TimelineEntry["undo"] {

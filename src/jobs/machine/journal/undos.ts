@@ -2,6 +2,7 @@
  * The state of each call's undo, as notes in the journal (docs/internals/jobs.md#undoing-a-job).
  * @module
  */
+import { RESULT_NOT_STORED } from "../limits.ts";
 import { hasUndosLeft, type Job, type Undos } from "../state/rows.ts";
 import type { JournalRecord } from "../workers/reports.ts";
 import type { RecordInput } from "./calls.ts";
@@ -62,10 +63,10 @@ export function moveStart(journal: Journal, name: string, attempt: number, at: n
 }
 
 /** A worker says how a try has ended that has no record of its own. */
-export function endTry(journal: Journal, { name, state, value, buffers }: RecordInput, at: number): void {
+export function endTry(journal: Journal, { name, state, value, parts, buffers }: RecordInput, at: number): void {
   const note = undoOf(journal, name);
   if (note?.state === "started" && note.child === undefined)
-    noteUndo(journal, name, { state: state!, at, value, buffers });
+    noteUndo(journal, name, { state: state!, at, value, parts, buffers });
 }
 
 /** Call after the end of a step or child is recorded. */
@@ -82,7 +83,8 @@ export function remainsOf(child: Job | undefined): Pick<JournalRecord, "state" |
   if (hasUndosLeft(child)) return { state: "started", fault: "failed" };
   const { state, holder, error, extras } = child;
   const isCutShort = state === "cancelled" && extras.undoing === undefined && (holder ?? extras.journal) !== undefined;
-  const isClean = (state === "failed" || state === "cancelled") && !isCutShort && !error?.startsWith(NOT_UNDONE);
+  const hasEffects = error?.startsWith(NOT_UNDONE) || error?.startsWith(RESULT_NOT_STORED);
+  const isClean = (state === "failed" || state === "cancelled") && !isCutShort && !hasEffects;
   return { state: isClean ? "void" : "started" };
 }
 

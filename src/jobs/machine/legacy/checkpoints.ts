@@ -32,6 +32,8 @@ export function suspendedAtCheckpoint(
   if (next.type === "sleep") return { ...withStep(job, { name, at: date }), state: stateAt(at, date), at };
   const message = messages.find((one) => one.name === name);
   if (message === undefined) return { ...job, state: "delayed", at, extras: withExtras(job.extras, { awaits: name }) };
+  if (message.parts !== undefined)
+    return `the message ${JSON.stringify(name)} is too large for this worker; upgrade it`;
   const extras = withExtras(job.extras, { messages: messages.filter((one) => one !== message) });
   return { ...withStep({ ...job, extras }, message), state: "waiting", at: date };
 }

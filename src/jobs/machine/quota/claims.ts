@@ -3,15 +3,19 @@
  * @module
  */
 
+import type { Hints } from "../../../machine/hints.ts";
 import { SHORTAGE } from "../../../protocol/heap-shares.ts";
-import type { Claim } from "../../../protocol/machine-memory.ts";
+import type { Claim, SetAside } from "../../../protocol/machine-memory.ts";
 import type { SessionId } from "../../../protocol/session.ts";
 import type { AddInput, JobRef, WorkInput } from "../calls.ts";
 import type { ConfigureInput } from "../control-calls.ts";
 import type { JournalInput } from "../journal/calls.ts";
+import { MAX_VALUE_BYTES } from "../limits.ts";
+import type { StageInput } from "../part-calls.ts";
 import { hasBegun, workerKey } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { QUEUE_MEMORY, SETTINGS_MEMORY } from "./costs.ts";
+import { partsMemory } from "./lists.ts";
 
 /** Typical sizes. They only divide a reserve, and the account has the real ones. */
 const WORKER_BYTES = 1500;
@@ -77,4 +81,16 @@ export function queueClaim({ queues }: Tables, input: unknown): Claim | undefine
 export function keepsIds(input: unknown): boolean {
   const { jobs = [input as AddInput] } = input as { readonly jobs?: readonly AddInput[] };
   return jobs.some(({ id }) => id !== undefined);
+}
+
+export const STAGE_HINTS: Hints<Tables> = {
+  setsAside: (_, input) => roomForValue(input),
+  overhead: (_, input) => roomForValue(input)?.bytes ?? 0,
+};
+
+/** No schema has checked the input yet. */
+function roomForValue(input: unknown): SetAside | undefined {
+  const { queue, bytes, use } = Object(input) as StageInput;
+  if (typeof queue !== "string" || !Number.isInteger(bytes) || bytes < 0 || bytes > MAX_VALUE_BYTES) return undefined;
+  return { queue, bytes: partsMemory({ bytes }), value: use === "work" ? use : "data" };
 }

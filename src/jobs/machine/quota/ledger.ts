@@ -7,6 +7,7 @@
 import { wholeBacklogOf } from "../../../protocol/machine-memory.ts";
 import type { GroupRef } from "../control-calls.ts";
 import type { JobsRules } from "../rules.ts";
+import type { LargeValue } from "../state/large-values.ts";
 import {
   type GroupState,
   hasBegun,
@@ -29,6 +30,7 @@ import {
   hasGeneratedId,
   runningMemory,
 } from "./costs.ts";
+import { partsMemory } from "./lists.ts";
 
 /** The account of one queue, or of all. */
 export class Balance {
@@ -198,6 +200,19 @@ export class Ledger extends Balance {
     queue.idBytes += signed(change, bytes);
     this.idBytes += signed(change, bytes);
     this.outsideBytes += signed(change, outside);
+  }
+
+  /** A staged value counts as what it is about to become. */
+  countStaged(row: LargeValue, change: 1 | -1): void {
+    const name = row.queues[0]!;
+    const queue = this.#queue(name);
+    const bytes = signed(change, partsMemory(row));
+    this.#add(name, queue, bytes);
+    this.#keep(queue, "backlog", bytes);
+    this.outsideBytes += bytes;
+    if (row.staged!.use === "data") return;
+    queue.begunBytes += bytes;
+    this.begunBytes += bytes;
   }
 
   countGroupRow(row: GroupState, change: 1 | -1): void {

@@ -33,6 +33,7 @@ import {
   undosMemory,
   wholeChargeOf,
 } from "./costs.ts";
+import { withLists } from "./lists.ts";
 import { shortened, withoutTexts } from "./texts.ts";
 
 /** What attempts, lost workers, the job's end and a retry add to a record: counters, two stock errors and a mask. */
@@ -57,7 +58,8 @@ const MAX_NOTES_MEMORY = 1000;
 
 /** Jobs that earlier versions stored keep their charge. */
 export const PREPAID_COSTS: CostModel = {
-  job: (job, packedLength) => (job.prepaid === undefined ? wholeChargeOf : prepaidChargeOf)(job, packedLength),
+  job: (job, packedLength) =>
+    withLists((job.prepaid === undefined ? wholeChargeOf : prepaidChargeOf)(job, packedLength), job, keepsAll),
   group: groupMemory,
 };
 

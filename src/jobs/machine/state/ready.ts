@@ -167,7 +167,7 @@ export class ReadyJobs {
 
   #laneOf(job: Job, onlyBegun: boolean): Lane {
     const level = levelNeededBy(job);
-    const number = level + (job.extras.maxLostTogether === undefined ? 0 : 4) + (onlyBegun ? 8 : 0);
+    const number = level + (job.extras.maxLostTogether === undefined ? 0 : 8) + (onlyBegun ? 16 : 0);
     for (const lane of this.#lanes) if (lane.number === number) return lane;
     const jobs = new SortedHandles(this.#store.byGroup);
     const lane: Lane = { number, level, onlyBegun, jobs, heads: new VersionedMap(byTurn) };

@@ -7,8 +7,11 @@
 import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
 import type { JobInfo, JobOutcome, JobRef } from "../calls.ts";
 import { MAX_VALUE_DEPTH } from "../limits.ts";
+import type { Parts } from "../part-calls.ts";
+import { partsMemory } from "../quota/lists.ts";
 import type { JobsRules } from "../rules.ts";
 import { decode, type Encoded, encode } from "./encoded.ts";
+import type { LargeValues } from "./large-values.ts";
 import { defined, type Job, jobKey } from "./rows.ts";
 
 export const RECENT_MS = 60_000;
@@ -23,6 +26,8 @@ export interface RecentOutcome {
   readonly order: number;
   readonly expiresAt: number;
   readonly outcome: Encoded;
+  /** Its result, if that is large. */
+  readonly parts?: Parts;
 }
 
 /** What `watch` shows of a deleted job besides its outcome. */
@@ -43,6 +48,13 @@ export class RecentOutcomes {
   /** What the rows count towards the quota. All of it can be dropped. */
   bytes = 0;
   readonly #byKey: Map<string, RecentOutcome> = new Map();
+  readonly #largeValues: LargeValues;
+  /** The part of `bytes` that large results take. Only the quota bounds it. */
+  #largeBytes = 0;
+
+  constructor(largeValues: LargeValues) {
+    this.#largeValues = largeValues;
+  }
 
   get deadline(): number {
     return this.#oldest?.expiresAt ?? Infinity;
@@ -62,14 +74,15 @@ export class RecentOutcomes {
       : outcome;
     const encoded = encode(kept, MAX_VALUE_DEPTH + (remembersDeepResults ? 1 : 0));
     const expiresAt = Math.ceil((job.at + RECENT_MS) / EXPIRY_STEP_MS) * EXPIRY_STEP_MS;
-    this.insert({ key: jobKey(job.queue, job.id), order: job.order, expiresAt, outcome: encoded });
-    this.shrinkTo(MAX_RECENT_OUTCOME_BYTES);
+    const large = defined({ parts: extras.resultParts });
+    this.insert({ key: jobKey(job.queue, job.id), order: job.order, expiresAt, outcome: encoded, ...large });
+    while (this.bytes - this.#largeBytes > MAX_RECENT_OUTCOME_BYTES) this.#delete(this.#oldest);
   }
 
   insert(row: RecentOutcome): void {
     this.rows.set(row.order, row);
     this.#byKey.set(row.key, row);
-    this.bytes += memoryOf(row);
+    this.#count(row, 1);
   }
 
   forget({ queue, id }: JobRef): void {
@@ -92,7 +105,13 @@ export class RecentOutcomes {
     if (row === undefined) return;
     this.rows.delete(row.order);
     this.#byKey.delete(row.key);
-    this.bytes -= memoryOf(row);
+    this.#count(row, -1);
+  }
+
+  #count(row: RecentOutcome, change: 1 | -1): void {
+    this.bytes += change * (memoryOf(row) + partsMemory(row.parts));
+    if (row.parts !== undefined) this.#largeBytes += change * partsMemory(row.parts);
+    this.#largeValues.count(row.parts, change);
   }
 }
 

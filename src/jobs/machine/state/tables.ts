@@ -37,6 +37,7 @@ import { throttledUntil } from "../workers/rate.ts";
 import { RecentChanges } from "./changes.ts";
 import { standInFor } from "./encoded.ts";
 import { type Index, newIndex } from "./indexes.ts";
+import { LargeValues } from "./large-values.ts";
 import { JobQueue } from "./queue.ts";
 import { type FinishCounts, RecentOutcomes } from "./recent.ts";
 import {
@@ -100,6 +101,9 @@ export class Tables {
   readonly records: Records = new MemoryRecords();
   readonly store: JobStore = new JobStore(this.records);
   readonly journals: Journals = new Journals(this.records);
+  readonly largeValues: LargeValues = new LargeValues(this.journals, (row, change) =>
+    this.ledger.countStaged(row, change),
+  );
   /** By `workerKey`. */
   readonly workers: VersionedMap<string, Worker> = new VersionedMap();
   /** By `order`. */
@@ -125,7 +129,7 @@ export class Tables {
   readonly cascades: VersionedMap<number, Cascade> = new VersionedMap((a, b) => a - b);
   /** The length of each journal that has lost its job and is not freed yet, by its id. */
   readonly discardedJournals: VersionedMap<number, number> = new VersionedMap((a, b) => a - b);
-  readonly recentOutcomes: RecentOutcomes = new RecentOutcomes();
+  readonly recentOutcomes: RecentOutcomes = new RecentOutcomes(this.largeValues);
   finishCounts: FinishCounts = new Map();
   lastOrder = 0;
   /** Part of the idempotency keys of the jobs that were added after it came. */
@@ -319,6 +323,8 @@ export class Tables {
       ledger.countJob(old, handle!, -1);
       ledger.countJob(job, handle!, 1);
     }
+    this.largeValues.countJob(old, -1);
+    this.largeValues.countJob(job, 1);
     this.store.replaceObject(handle!, job);
     this.changes.note(changed);
     this.#held.get(old.holder.worker)!.set(job.id, job);
@@ -353,6 +359,7 @@ export class Tables {
   }
 
   #discard(journal: JournalRef): void {
+    if (journal.partBytes !== undefined) this.largeValues.releaseJournal(journal.id);
     const isDeferred = this.rules.boundsEntries && (journal.length > SHORT_JOURNAL || this.cascades.has(journal.id));
     if (isDeferred) this.discardedJournals.set(journal.id, journal.length);
     else this.journals.delete(journal);
@@ -542,6 +549,7 @@ export class Tables {
   #countJob(queue: JobQueue, job: Job, handle: Handle, change: 1 | -1): void {
     queue.count(job, handle, change);
     this.counts[job.state] += change;
+    this.largeValues.countJob(job, change);
     const keptIds = queue.keptIds?.get(job.state as KeptState);
     if (keptIds !== undefined) this.#retimeIds(keptIds, idTimerOf(queue, keptIds));
     for (const ledger of this.#ledgers) ledger.countJob(job, handle, change);

@@ -3,10 +3,12 @@
  * Snapshots of version 7 hold these bytes and its account counts them, so a change needs a new machine version.
  * @module
  */
+
 import type { Reader, Writer } from "../../../protocol/codec/bytes.ts";
 import { readValue, writeValue } from "../../../protocol/codec/values.ts";
 import { NOT_UNDONE } from "../journal/notes.ts";
 import { ERROR_DROPPED, OUT_OF_QUOTA } from "../limits.ts";
+import type { Parts } from "../part-calls.ts";
 import type { Extras } from "../state/rows.ts";
 
 export interface FieldCodec<Value> {
@@ -80,6 +82,8 @@ function fields<Row extends object>(
   };
 }
 
+const PARTS: FieldCodec<Parts> = fields<Parts>({ id: COUNT, bytes: COUNT });
+
 /** A field that a job can gain without a check of the quota needs a budget in `quota/prepaid.ts`. */
 export const EXTRAS: FieldCodec<Extras> = fields<Extras>({
   keyOrder: COUNT,
@@ -89,7 +93,7 @@ export const EXTRAS: FieldCodec<Extras> = fields<Extras>({
   apartMs: COUNT,
   unreported: ERROR,
   crowdedRuns: COUNT,
-  journal: fields({ id: COUNT, length: COUNT, bytes: COUNT, memory: COUNT }),
+  journal: fields({ id: COUNT, length: COUNT, bytes: COUNT, memory: COUNT, partBytes: COUNT }),
   placeInKey: COUNT,
   droppedAt: COUNT,
   forgets: value(),
@@ -140,4 +144,6 @@ export const EXTRAS: FieldCodec<Extras> = fields<Extras>({
   awaits: value(),
   mayGiveWay: FLAG,
   stream: fields({ id: COUNT, length: COUNT, bytes: COUNT, memory: COUNT, settled: COUNT }),
+  dataParts: PARTS,
+  resultParts: PARTS,
 });

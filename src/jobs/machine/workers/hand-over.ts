@@ -1,16 +1,18 @@
 /**
- * What a worker of level 4 is told besides: more about each job that it takes, and the failures that no handler has
+ * What a worker from level 4 on is told besides: more about each job that it takes, and the failures that no handler has
  * seen.
  * @module
  */
+
 import { encodeShortLived } from "../../../protocol/codec/values.ts";
 import type { UptimeReading } from "../../../protocol/uptime.ts";
 import { crc32 } from "../../../util/crc32.ts";
-import type { WorkReply } from "../calls.ts";
+import type { WorkInput, WorkReply } from "../calls.ts";
 import type { Execution } from "../execution.ts";
 import { Journal } from "../journal/journal.ts";
 import { NOT_UNDONE } from "../journal/notes.ts";
 import { nextUndo } from "../journal/undos.ts";
+import { MAX_REPLY_BYTES } from "../limits.ts";
 import { isLastAttempt } from "../retry-policy.ts";
 import { decode } from "../state/encoded.ts";
 import type { JobQueue } from "../state/queue.ts";
@@ -20,6 +22,8 @@ import { wakeAll } from "./waking.ts";
 
 /** An upper bound on what `detailsOf` adds to a job in a reply. */
 export const DETAIL_BYTES = 96;
+
+export const wantsDetails = ({ level }: WorkInput): boolean => (level ?? 0) >= 4;
 
 export function detailsOf(tables: Tables, job: Job): Partial<WorkReply["jobs"][number]> {
   const idempotencyKey = idempotencyKeyOf(tables, job);
@@ -55,13 +59,14 @@ function idempotencyKeyOf(
   return `${origin}-${addedAt.toString(36)}-${keyOrder.toString(36)}`;
 }
 
-export function takeUnreported(execution: Execution, queue: JobQueue, maxBytes: number): WorkReply["failed"] {
+export function takeUnreported(execution: Execution, queue: JobQueue, input: WorkInput): WorkReply["failed"] {
+  const { maxBytes = MAX_REPLY_BYTES, level } = input;
   if (queue.unreported.size === 0) return undefined;
   const failed: NonNullable<WorkReply["failed"]>[number][] = [];
   let bytes = 0;
   for (let job = queue.unreported.firstJob(); job !== undefined; job = queue.unreported.firstJob()) {
     const { id, data, key, attempt, slot, extras } = job;
-    const { group, buffers } = extras;
+    const { group, buffers, dataParts: parts } = extras;
     const error = extras.unreported!;
     bytes += sizeOf(job) + 3 * error.length;
     if (bytes > maxBytes && failed.length > 0) break;
@@ -77,7 +82,8 @@ export function takeUnreported(execution: Execution, queue: JobQueue, maxBytes: 
       buffers,
       error,
       isUndoing,
-      isDropped: data === undefined,
+      isDropped: data === undefined || (parts !== undefined && level !== 5),
+      ...(parts && level === 5 && { parts }),
     });
     execution.tables.writeJob({ ...job, extras: withExtras(extras, { unreported: undefined }) });
   }

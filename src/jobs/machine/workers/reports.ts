@@ -2,6 +2,7 @@
  * What workers from version 2 on report and receive besides plain outcomes.
  * @module
  */
+import type { Parts } from "../part-calls.ts";
 
 /**
  * What becomes of a job whose handler has not returned. Only `fail` uses up the attempt.
@@ -57,7 +58,7 @@ export type Fault = "unstorable" | "full" | "failed" | "cancelled" | "idTaken" |
 
 export const FAULT_TEXTS: Readonly<Record<Fault, string>> = {
   unstorable: "its result cannot be stored",
-  full: "its result cannot be stored, because the job's steps have reached 16 MiB; store large results elsewhere",
+  full: "its result cannot be stored, because the job has reached its limit on size; store large results elsewhere",
   failed: "the child failed",
   cancelled: "the child was cancelled",
   idTaken: "the queue already has a job with the child's id; choose another id, or none",
@@ -125,6 +126,8 @@ export interface ProgressReport {
 export interface StepValue {
   readonly name: string;
   readonly value?: unknown;
+  /** From version 7, in place of a large `value`. */
+  readonly parts?: Parts | undefined;
   /** As in `AddInput`. */
   readonly buffers?: string | undefined;
 }

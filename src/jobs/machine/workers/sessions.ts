@@ -25,6 +25,7 @@ import { isHeldBack } from "../quota/thresholds.ts";
 import { checkQueueLimit, refusal } from "../refusals.ts";
 import { outcomeOf, outcomeOfDeleted } from "../retention.ts";
 import { offerSchedules } from "../schedules.ts";
+import { isStaged, unstageAll } from "../staging.ts";
 import { decode, lengthOf, tryEncode } from "../state/encoded.ts";
 import type { JobQueue } from "../state/queue.ts";
 import {
@@ -43,7 +44,7 @@ import {
 } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { beginAttempt, endAttempt, handBack, type Loss, loseAttempt } from "./attempts.ts";
-import { DETAIL_BYTES, detailsOf, takeUnreported } from "./hand-over.ts";
+import { DETAIL_BYTES, detailsOf, takeUnreported, wantsDetails } from "./hand-over.ts";
 import { freeKey, keepKeys, keptKeysOf } from "./kept-keys.ts";
 import { withStarts } from "./rate.ts";
 import { freeSlotsOf, nextJob } from "./starting.ts";
@@ -80,8 +81,7 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
 
   const held = tables.heldBy(key);
   const indexes = tables.queues.get(queue);
-  const failed =
-    indexes && level === 4 ? takeUnreported(execution, indexes, input.maxBytes ?? MAX_REPLY_BYTES) : undefined;
+  const failed = indexes && wantsDetails(input) ? takeUnreported(execution, indexes, input) : undefined;
   // The failures may fill the reply. The worker is then not idle, and so calls again.
   const wanted = failed === undefined ? Math.min(input.take, MAX_CONCURRENCY - held.length) : 0;
   const jobs = indexes
@@ -142,6 +142,9 @@ function record(execution: Execution, key: string, { queue, progress = [], outco
       resume(execution, tables.job(queue, outcome.id), outcome.token, outcome.next.ms);
     else if (job === undefined) stale.push(outcome.token);
     else endAttempt(execution, job, outcome, host);
+    // A worker does not learn whether its result was used.
+    if (outcome.parts !== undefined && isStaged(tables, queue, outcome.parts))
+      tables.largeValues.unstage(outcome.parts.id);
   }
   return stale;
 }
@@ -167,7 +170,7 @@ function take(
   for (let bytes = 0; taken.length < count;) {
     const job = nextJob(tables, queue, { session, host, level });
     if (job === undefined) break;
-    bytes += sizeOf(job) + (level === 4 ? DETAIL_BYTES : 0);
+    bytes += sizeOf(job) + (wantsDetails(input) ? DETAIL_BYTES : 0);
     if (bytes > maxBytes && taken.length > 0) break;
     const token = (BigInt(execution.seqno) << TOKEN_SHIFT) + BigInt(taken.length);
     const running = beginAttempt(execution, job, worker, token);
@@ -177,7 +180,7 @@ function take(
       : [];
     bytes += journalBytes;
     const plain = { id, data: decode(data), key, attempt, token, slot };
-    if (level === 4) Object.assign(plain, detailsOf(tables, running));
+    if (wantsDetails(input)) Object.assign(plain, detailsOf(tables, running));
     const { group, timeLimitMs, buffers, trace } = extras;
     if (extras === NO_EXTRAS) taken.push(plain);
     else
@@ -187,6 +190,7 @@ function take(
           group,
           timeLimitMs,
           buffers,
+          parts: extras.dataParts,
           trace,
           steps: stepValuesOf(job),
           journal,
@@ -196,7 +200,7 @@ function take(
   }
   if (queue.settings?.limits.rate && taken.length > 0)
     tables.writeSettings(input.queue, withStarts(queue.settings, date, taken.length));
-  if (level !== 4 || queue.ready.unstopped === 0) return taken;
+  if (!wantsDetails(input) || queue.ready.unstopped === 0) return taken;
   return taken.map((job) => (job.patienceMs === undefined ? job : { ...job, hasBacklog: true }));
 }
 
@@ -250,6 +254,7 @@ function addFollower(execution: Execution, job: Job, session: SessionId): boolea
 
 export function endSession(execution: Execution, session: SessionId, isLost: boolean): void {
   const { tables } = execution;
+  unstageAll(execution, session);
   const index = tables.sessions.get(session);
   if (index === undefined) return;
   const held = [...index.workers.keys()].reduce(

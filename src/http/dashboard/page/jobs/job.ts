@@ -2,9 +2,11 @@
  * The page of one job, with its failed attempts and its timeline.
  * @module
  */
+
 import { h } from "preact";
 import type { FailedAttempt, JobRef } from "../../../../jobs/machine/calls.ts";
 import { MAX_DATE } from "../../../../jobs/machine/limits.ts";
+import type { Parts } from "../../../../jobs/machine/part-calls.ts";
 import type { JobDetail, JobRow } from "../../api.ts";
 import { call, usePoll } from "../api-client.ts";
 import { clock, duration, formattedJson } from "../format.ts";
@@ -22,6 +24,7 @@ import {
   stateBadge,
   tagList,
 } from "./common.ts";
+import { Download } from "./download.ts";
 import { StreamPanel } from "./stream.ts";
 import { Timeline } from "./timeline.ts";
 
@@ -81,12 +84,21 @@ function factsOf(job: JobDetail): View {
   });
 }
 
-function valuesOf({ data, progress, result, error, failures }: JobDetail): View {
+function valuesOf({ queue, data, dataParts, progress, result, resultParts, error, failures }: JobDetail): View {
   const ownError = error === failures?.at(-1)?.error ? undefined : error;
-  const blocks = Object.entries({ Data: data, Progress: progress, Result: result, Error: ownError });
+  const blocks = Object.entries({
+    Data: dataParts ?? data,
+    Progress: progress,
+    Result: resultParts ?? result,
+    Error: ownError,
+  });
+  const blockOf = (title: string, value: string | Parts): View =>
+    typeof value === "string"
+      ? userBlock(formattedJson(value) ?? value)
+      : h(Download, { queue, parts: value, name: title.toLowerCase() });
   return el(
     "div.body.blocks",
-    blocks.map(([title, text]) => text !== undefined && [el("h3", title), userBlock(formattedJson(text) ?? text)]),
+    blocks.map(([title, value]) => value !== undefined && [el("h3", title), blockOf(title, value)]),
   );
 }
 

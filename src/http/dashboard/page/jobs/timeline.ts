@@ -2,6 +2,7 @@
  * A job's steps, waits and children on one axis of time.
  * @module
  */
+
 import { h } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { TimelineRow } from "../../../../jobs/client/describing.ts";
@@ -13,6 +14,7 @@ import { badge, el, elWith, NONE, notice, panel, type Tone, userBlock, userText,
 import { type Column, expander, table } from "../table.ts";
 import type { Changes } from "./changes.ts";
 import { jobPath } from "./common.ts";
+import { Download } from "./download.ts";
 import { sendMessage } from "./forms.ts";
 import { timeAxis } from "./time-axis.ts";
 
@@ -100,7 +102,7 @@ function LargeResult({ queue, id, name }: StepRef): View {
       : userBlock(formattedJson(json) ?? json);
   useEffect(() => {
     call("step", { queue, id, name }).then(
-      ({ json }) => setView(shown(json)),
+      ({ json, parts }) => setView(parts ? h(Download, { queue, parts, name: "step" }) : shown(json)),
       (error: Error) => setView(notice("bad", error.message)),
     );
   }, [queue, id, name]);

@@ -3,8 +3,10 @@
  * `structuredClone`, so this keeps the contents of each object, and compares them.
  * @module
  */
+
 import { unlessThrown } from "../../../../util/unless-thrown.ts";
 import { contentsOf, isContainer, typeOf } from "../../contents.ts";
+import { wasLarge } from "../../values.ts";
 
 export type Key = string | number;
 /** `null` stands for what no key reaches: the size of a collection, the time of a date, or all of a byte array. */
@@ -31,6 +33,8 @@ export const DATA = "";
  */
 const watchedAfter = (steps: number): number => (steps > 1000 ? 150 : steps > 100 ? 500 : MAX_WATCHED);
 const MAX_WATCHED = 10_000;
+/** Of a value that came in parts, only this much is watched, from its top. */
+const MAX_WATCHED_OF_LARGE = 2000;
 /** A large object counts as several. */
 const PARTS_PER_OBJECT = 16;
 const BYTES_PER_OBJECT = 512;
@@ -90,14 +94,14 @@ export class WatchedData {
     const root = newNode(job, "Job", true, undefined, DATA, read);
     // The handler has had the data already, so it may have made cycles and getters.
     const seen = new Set<object>();
-    this.#addOriginals(root, this.#data, (value) => seen.size < seen.add(value).size, read);
+    this.#addOriginals(root, this.#data, (value) => seen.size < seen.add(value).size, read, job.data);
   }
 
   /** Call before the handler gets it. */
   addResult(call: string, value: unknown): void {
     if (!isContainer(value)) return;
     const root = newNode(value, typeOf(value), true, undefined, call, readPlain);
-    this.#resultsWeight += this.#addOriginals(root, this.#results, () => true, readPlain);
+    this.#resultsWeight += this.#addOriginals(root, this.#results, () => true, readPlain, value);
     this.#trim();
   }
 
@@ -136,13 +140,41 @@ export class WatchedData {
   }
 
   /** Returns the weight that it has added. */
-  #addOriginals(root: Node, list: Node[], isNew: (value: object) => boolean, fill: typeof read): number {
+  #addOriginals(
+    root: Node,
+    list: Node[],
+    isNew: (value: object) => boolean,
+    fill: typeof read,
+    whole: unknown,
+  ): number {
+    if (wasLarge(whole)) return this.#addTop(root, list, isNew, fill);
     let weight = 0;
     for (let next = list.push(root) - 1; next < list.length; next++) {
       const node = list[next]!;
       weight += weightOf(node);
       this.#unindexed.push(node);
       eachChild(node, (value, key) => isNew(value) && list.push(newNode(value, typeOf(value), true, node, key, fill)));
+    }
+    return weight;
+  }
+
+  /** The same for a large value. The objects that do not fit are only known, so that they never count as attached. */
+  #addTop(root: Node, list: Node[], isNew: (value: object) => boolean, fill: typeof read): number {
+    let weight = 0;
+    const found = [root];
+    for (const node of found) {
+      this.#unindexed.push(node);
+      if (weight < MAX_WATCHED_OF_LARGE) fill(node);
+      if (weight + weightOf(node) > MAX_WATCHED_OF_LARGE) {
+        node.contents = [];
+        continue;
+      }
+      weight += weightOf(node);
+      list.push(node);
+      eachChild(
+        node,
+        (value, key) => isNew(value) && found.push(newNode(value, typeOf(value), true, node, key, () => {})),
+      );
     }
     return weight;
   }

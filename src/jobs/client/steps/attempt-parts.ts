@@ -1,0 +1,71 @@
+/**
+ * The large values that an attempt stores and receives.
+ * @module
+ */
+import { isTransient } from "../../../client/retry.ts";
+import { hasCode } from "../../../protocol/errors.ts";
+import type { Parts } from "../../machine/part-calls.ts";
+import { type AttemptControl, fenced } from "../attempt-control.ts";
+import { backOff } from "../connection.ts";
+import { PermanentError, textOf } from "../failures.ts";
+import { Upload } from "../parts.ts";
+import { quotaRefusalIn, retryForQuota } from "./quota-wait.ts";
+
+export function newUpload({ owner, session }: AttemptControl): Upload {
+  return new Upload(owner.connection.core, "work", { session, timeoutMs: Infinity });
+}
+
+/**
+ * Repeats `stage` after a transient error. The value's work is done, so with `waitsForQuota` it also waits for that.
+ * @throws {ViewstampError} what the last try has thrown
+ */
+export async function stagePatiently<Input>(
+  attempt: AttemptControl,
+  upload: Upload,
+  stage: () => Promise<Input>,
+  waitsForQuota: boolean = true,
+): Promise<Input> {
+  const { owner } = attempt;
+  let staged!: Input;
+  let refusal: unknown;
+  const findsQuota = async (): Promise<boolean> => {
+    for (let retries = 0; ; retries++)
+      try {
+        staged = await stage();
+        return true;
+      } catch (error) {
+        upload.release();
+        refusal = error;
+        if (waitsForQuota && quotaRefusalIn(error) !== undefined) return false;
+        if (!isTransient(error) || !attempt.holdsJob) throw error;
+        await backOff(owner.connection, retries, owner.connection.closed);
+      }
+  };
+  if (await findsQuota()) return staged;
+  owner.refused(refusal);
+  if (await retryForQuota(attempt, findsQuota)) return staged;
+  throw refusal;
+}
+
+/** Whether the cluster has refused the value itself, and the attempt can go on. */
+export function isUnstorable(error: unknown): error is Error {
+  return hasCode(error, "QuotaExceeded", "WrongMachine", "InvalidInput");
+}
+
+/**
+ * A running job keeps its values, so one that is gone means that the attempt has ended.
+ * @throws {ViewstampError} `Fenced`
+ * @throws {PermanentError} if the parts are no value, which nodes do not check
+ */
+export async function receive(attempt: AttemptControl, parts: Parts): Promise<unknown> {
+  const { connection, queue } = attempt.owner;
+  const value = await connection
+    .download(queue, parts, () => attempt.holdsJob)
+    .catch((error: unknown) => (hasCode(error, "JobDataDropped") ? undefined : Promise.reject(error)));
+  if (value === undefined) throw fenced(attempt);
+  try {
+    return value.decode();
+  } catch (cause) {
+    throw new PermanentError(`a large value of the job cannot be read: ${textOf(cause)}`, { cause });
+  }
+}
