@@ -125,7 +125,7 @@ const CLAIMS = {
     says`their reserve is used up, which is ${RESERVES.lockRequests} above`,
     says`two more with an undo | ${jobs("MAX_RECORDS")} |`,
     says`| the result of one step | ${jobs("MAX_STEP_RESULT_BYTES")} |`,
-    says`the batches of a job's stream | ${jobs("MAX_STREAM_VALUE_BYTES")}; ${jobs("MAX_STREAM_BATCHES")}. Workers send half as often after each ${src("jobs/client/steps/streaming")("BATCHES_PER_DOUBLING")}.`,
+    says`stream step began | ${jobs("MAX_STREAM_VALUE_BYTES")}; ${jobs("MAX_UNSETTLED_BATCHES")}. Workers send half as often after each ${src("jobs/client/steps/streaming")("BATCHES_PER_DOUBLING")}.`,
     says`| generations of children | ${jobs("MAX_GENERATIONS")} |`,
     says`| maxSessions | ${core.maxSessions} |`,
     says`| maxSubscriptions | ${core.maxSubscriptions} |`,

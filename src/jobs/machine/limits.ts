@@ -92,7 +92,7 @@ export const MAX_CLEANUP_CALLS = 32;
 export const RESERVED_RESULT_BYTES = 256;
 export const MAX_STREAM_VALUE_BYTES: number = 64 * KIB;
 /** Bounds the work of taking values back. A worker sends less and less often, and so stays below this. */
-export const MAX_STREAM_BATCHES = 100_000;
+export const MAX_UNSETTLED_BATCHES = 40_000;
 export const SHOWN_ERROR_LENGTH = 200;
 export const MAX_GENERATIONS = 100;
 export const SHOWN_RESULT_BYTES = 512;

@@ -9,7 +9,7 @@ import type { JobRef } from "./calls.ts";
 import type { ReadStepInput, StepValues } from "./control-calls.ts";
 import { type Execution, wholeDateOf } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";
-import { MAX_BATCH, MAX_REPLY_BYTES, MAX_STREAM_BATCHES, RESERVED_RESULT_BYTES } from "./limits.ts";
+import { MAX_BATCH, MAX_REPLY_BYTES, MAX_UNSETTLED_BATCHES, RESERVED_RESULT_BYTES } from "./limits.ts";
 import { failIfOutOfQuota } from "./quota/shortage.ts";
 import { hasQuotaForOther, hasQuotaForUndoable } from "./quota/thresholds.ts";
 import { refusal } from "./refusals.ts";
@@ -29,7 +29,7 @@ export function streamNameOf({ queue, id }: JobRef): JobRef {
   return { queue, id: `${id}\0stream` };
 }
 
-/** Returns how many batches the stream has. */
+/** Returns how many of the stream's batches are unsettled. */
 export function writeStream(execution: Execution, input: StreamInput, session: SessionId): number {
   const { tables, seqno, date } = execution;
   const job = runningJob(tables, session, input);
@@ -38,7 +38,7 @@ export function writeStream(execution: Execution, input: StreamInput, session: S
   if (input.sent === 0) stream.takeBack(input.step);
   if (input.size > 0) stream.append(input, [seqno, date]);
   tables.growJob({ ...job, extras: withExtras(job.extras, { stream: stream.ref }) }, streamNameOf(job));
-  return stream.length;
+  return stream.unsettledBatches;
 }
 
 function admit(execution: Execution, job: Job, stream: Stream, batch: StreamInput): void {
@@ -49,7 +49,7 @@ function admit(execution: Execution, job: Job, stream: Stream, batch: StreamInpu
   if (!journal.isFree(batch.step)) throw refusal({ code: "StepRecorded", name: batch.step });
   if (batch.sent > 0 && batch.sent !== stream.openCountOf(batch.step))
     throw refusal({ code: "StreamGap", name: batch.step });
-  if (stream.length >= MAX_STREAM_BATCHES || !journal.hasRoomFor(bytesOf(batch)))
+  if (stream.unsettledBatches >= MAX_UNSETTLED_BATCHES || !journal.hasRoomFor(bytesOf(batch)))
     throw refusal({ code: "StreamFull", isQuota: false });
   if (extras.undos === undefined) {
     if (failIfOutOfQuota(execution, job)) throw refusal({ code: "JobOutOfRoom", queue, id });

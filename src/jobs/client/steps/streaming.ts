@@ -20,8 +20,8 @@ import { isTry, scopesOf, type TryScope } from "./delivery.ts";
 import { type Ending, unstorableTry } from "./step-records.ts";
 
 const INTERVAL_MS = 100;
-/** The interval doubles after this many batches, so that a stream of weeks stays within the limit on batches. */
-const BATCHES_PER_DOUBLING = 10_000;
+/** The interval doubles for this many unsettled batches, so that a step of days stays within their limit. */
+const BATCHES_PER_DOUBLING = 4000;
 /** The source is not pulled while this much has not been stored. */
 const MAX_UNSENT_BYTES = 128 * 1024;
 
@@ -32,7 +32,7 @@ export class Streams {
   readonly #attempt: AttemptControl;
   /** The last command of each step. Those of a step go one at a time, so that no try overtakes the one before. */
   readonly #last: Map<string, Promise<unknown>> = new Map();
-  /** How many the job's stream had at the last reply. */
+  /** How many were unsettled at the last reply. */
   #batches = 0;
 
   constructor(attempt: AttemptControl) {

@@ -52,6 +52,11 @@ export class Stream {
     return this.#ref?.length ?? 0;
   }
 
+  /** How many batches follow the mark `settled`. Taking values back may touch them all. */
+  get unsettledBatches(): number {
+    return this.length - (this.#ref?.settled ?? 0);
+  }
+
   /** Only a fresh start takes back what precedes this mark. */
   get settled(): Mark {
     return this.markBefore(this.#ref?.settled ?? 0);
