@@ -1,4 +1,5 @@
 // Tags, steps' results and `onEnd` through a real node: every client, the rights, the quota, and an older cluster.
+import { isDeepStrictEqual } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
@@ -62,6 +63,32 @@ test("HTTP, the edge client and the CLI add and find tagged jobs, and read their
   assert.is(await codeOf(edge.jobs.stepResult("q", "none", "draft")), "JobNotFound");
   assert.equal((await edge.jobs.list("ended")).jobs[0].data, { queue: "q", id: "edge", state: "done" });
   assert.equal(JSON.parse((await cli("configure q --on-end none")).out), {});
+});
+
+test("every client reads a large result and a stream step's values whole", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  const [jobs, edge] = [await jobsOf(cluster), clientOf(cluster)];
+  const values = { large: { text: "é".repeat(400_000) }, stream: ["a", "b".repeat(60_000), "c"] };
+  jobs.work("q", async (job) => {
+    await job.step("large", () => values.large);
+    await job.step("bytes", () => Buffer.alloc(300_000, 7));
+    await job.stream("stream", () => values.stream);
+    await job.waitFor("approval");
+  });
+  await jobs.add("q", "x".repeat(200_000), { id: "j", tags: ["a"] });
+  await until("it waits", async () => (await jobs.list("q", { tags: ["a"], awaits: "" })).jobs.length === 1);
+  const printed = async (name: string) =>
+    JSON.parse(
+      (await viewstampWith({ VIEWSTAMP_CLUSTER: cluster.urls[0]! }, "jobs", "step-result", "q", "j", name)).out,
+    );
+  const readers = [jobs, edge.jobs].map((client) => (name: string) => client.stepResult("q", "j", name));
+  for (const read of [...readers, printed])
+    for (const [name, value] of Object.entries(values))
+      assert.ok(isDeepStrictEqual(await read(name), value), `${read}`);
+  assert.ok(isDeepStrictEqual(await jobs.stepResult("q", "j", "bytes"), Buffer.alloc(300_000, 7)));
+  await jobs.send("q", "j", "approval");
+  await jobs.result("q", "j");
+  assert.is(await codeOf(jobs.stepResult("q", "j", "large")), "JobDataDropped");
 });
 
 test("setting onEnd needs the right to write to the other queue, and ending a job does not", async () => {

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { request } from "node:http";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
+import { json } from "node:stream/consumers";
 import type { Page } from "playwright-core";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -73,7 +74,12 @@ inBrowser("a refused form names the field and the limit, keeps its text, and can
 inBrowser("a job's page shows its tags as text, and a step's whole result", async () => {
   const cluster = await Cluster.ready(["a"], JOBS);
   const jobs = await jobsOf(cluster);
-  jobs.work("agent", (job) => job.step("draft", () => `${"word ".repeat(400)}the end`).then(() => job.waitFor("yes")));
+  jobs.work("agent", async (job) => {
+    await job.step("draft", () => `${"word ".repeat(400)}the end`);
+    await job.step("large", () => `${"word ".repeat(40_000)}the last`);
+    await job.stream("answer", () => ["first value", "second value"]);
+    await job.waitFor("yes");
+  });
   const page = await open(pageUrl(cluster, "a"), "#jobs?queue=agent");
   await change(page, "Edit limits…", { "On end: queue": "ended" });
   await page.getByRole("link", { name: "ended" }).waitFor();
@@ -83,6 +89,11 @@ inBrowser("a job's page shows its tags as text, and a step's whole result", asyn
   await press(page, "draft");
   await page.getByText("word the end").waitFor();
   await look(page, "tags");
+  await press(page, "large");
+  const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Download step as JSON")]);
+  assert.ok((await json(await download.createReadStream())) === `${"word ".repeat(40_000)}the last`);
+  await press(page, "answer");
+  await page.locator("tbody").getByText("second value").first().waitFor();
   assert.equal((await jobs.get("agent", "task"))?.tags, ["<b>acme</b>", "x".repeat(128)]);
 });
 
