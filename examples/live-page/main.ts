@@ -74,6 +74,7 @@ const balancer = createServer(({ method, url: path }, response) => {
   copy.requests++;
   response.on("close", () => copy.requests--);
   request({ host: "127.0.0.1", port: copy.port, method, path }, (answer) => {
+    if (response.destroyed) return void answer.destroy(); // the visitor has left, and pipeline would throw
     pipeline(answer, response.writeHead(answer.statusCode ?? 502, answer.headers), () => {});
   })
     .on("error", fail)

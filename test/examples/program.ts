@@ -18,9 +18,9 @@ export function startExample(file: string, env: Record<string, string> = { PORT:
       const describe = () => `${pattern} in ${program.output}`;
       return (await until(describe, () => pattern.exec(program.output), LIMIT_MS))[1];
     },
-    /** Uses the command that main.ts prints. */
+    /** Uses the command that main.ts has printed last. */
     async killCopy(id: string): Promise<void> {
-      process.kill(Number(await program.printed(new RegExp(`${id}: .*kill -9 (\\d+)`))), "SIGKILL");
+      process.kill(Number(await program.printed(new RegExp(`^[^]*\\b${id}: .*kill -9 (\\d+)`))), "SIGKILL");
     },
     /** Sends SIGTERM, and gives the exit code. */
     async stop(): Promise<number | null> {

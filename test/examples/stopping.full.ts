@@ -16,7 +16,7 @@ test.after(() => rmSync(scratch, { recursive: true, force: true }));
 
 for (const { name, put, events, working, finished } of [
   { name: "live-page", put: "orders/tea/1", events: "events", working: /brewing/, finished: "brewedBy" },
-  { name: "streaming-answer", put: "answers/1", events: "answers/1/events", working: /the answer/, finished: '"done"' },
+  { name: "agent", put: "tasks/1", events: "tasks/1/events", working: /the draft/, finished: "May I send" },
 ]) {
   test(`${name} exits with 0 during a job and an open stream, and its next start has lost nothing`, async () => {
     const env = { PORT: `${await freePorts(1)}`, VIEWSTAMP_DATA: join(scratch, name) };
@@ -49,7 +49,7 @@ async function isRefused(port: number) {
   return code === "ECONNREFUSED";
 }
 
-for (const name of ["live-page", "streaming-answer", "web-service", "webhooks"]) {
+for (const name of ["agent", "live-page", "web-service", "webhooks"]) {
   test(`${name} answers and ends a kept-alive connection that is busy at SIGTERM`, async () => {
     const [port] = await freePorts(1);
     const env = { PORT: `${port}`, VIEWSTAMP_DATA: join(scratch, `busy-${name}`) };

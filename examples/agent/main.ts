@@ -16,7 +16,7 @@ import { fileURLToPath } from "node:url";
 const IDS = ["a", "b", "c"];
 const RESTART_MS = 5000;
 const isCheck = process.argv.includes("--check");
-const folder = mkdtempSync(join(tmpdir(), "streaming-answer-"));
+const folder = mkdtempSync(join(tmpdir(), "agent-"));
 const children = new Map<string, ChildProcess>();
 const serving = new Map<string, { readonly port: number; requests: number }>();
 
@@ -75,18 +75,27 @@ const balancer = createServer((incoming, response) => {
   copy.requests++;
   response.on("close", () => copy.requests--);
   const outgoing = request({ host: "127.0.0.1", port: copy.port, method, path, headers }, (answer) => {
+    if (response.destroyed) return void answer.destroy(); // the visitor has left, and pipeline would throw
     pipeline(answer, response.writeHead(answer.statusCode ?? 502, answer.headers), () => {});
   });
   incoming.pipe(outgoing.on("error", fail));
 });
 
-async function askOne(url: string): Promise<void> {
-  await fetch(url, { method: "PUT", body: "Does it work?" });
-  const events = await (await fetch(`${url}/events`)).text();
-  const streamed = [...events.matchAll(/^data: (.*)/gm)].map(([, data = ""]) => JSON.parse(data).text ?? "").join("");
-  const { result } = await (await fetch(url)).json();
-  if (streamed !== result.plan + result.answer) throw new Error(`FAIL: the stream is not the result: ${events}`);
-  console.log("ok: the stream equals the job's result");
+async function runOne(url: string): Promise<void> {
+  await fetch(`${url}tasks/1`, { method: "PUT", body: "Does it work?" });
+  await fetch(`${url}tasks/1/approvals/0`, { method: "PUT", body: "yes" });
+  const events = await (await fetch(`${url}tasks/1/events`)).text();
+  const words: string[] = [];
+  for (const [, data = ""] of events.matchAll(/^data: (.*)/gm)) {
+    const { keep, values } = JSON.parse(data);
+    words.splice(keep, Infinity, ...values);
+  }
+  const [transcript, credits] = await Promise.all(
+    ["tasks/1/transcript", "credits"].map(async (path) => (await fetch(url + path)).json()),
+  );
+  if (words.join("") !== transcript.join("")) throw new Error(`FAIL: the stream is not the transcript: ${events}`);
+  if (credits !== 98) throw new Error(`FAIL: two turns have left ${credits} of 100 credits`);
+  console.log("ok: the stream equals the transcript, and two turns have cost two credits");
 }
 
 const deadline = setTimeout(() => {
@@ -96,9 +105,9 @@ const url = `http://127.0.0.1:${await listen(balancer, isCheck ? 0 : Number(proc
 const nodes = await Promise.all(IDS.map(async (id) => `${id}=ws://127.0.0.1:${await freePort()}`));
 await Promise.all(IDS.map((id) => start(id, nodes.join())));
 if (isCheck) {
-  await askOne(`${url}answers/1`);
+  await runOne(url);
   process.exit();
 }
 clearTimeout(deadline);
 for (const node of nodes) console.log(`${node.replace("=ws", ": its dashboard is at http")}/ui`);
-console.log(`Open ${url} and ask a question. Ctrl-C ends all copies.`);
+console.log(`Open ${url} and start a task. Ctrl-C ends all copies.`);

@@ -1,0 +1,137 @@
+// examples/agent in Chromium. VIEWSTAMP_SCREENSHOTS names a folder for pictures.
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { launchChromium } from "../harness/chromium.ts";
+import { until } from "../harness/until.ts";
+import { root } from "../runtimes.ts";
+import { LIMIT_MS, startExample } from "./program.ts";
+
+const TASK = `Is <img src=x onerror="alert(1)"> text? ${"Looo".repeat(15)}ng 🙂`;
+const sourceOf = (file: string) => readFileSync(join(root, "examples/agent", file), "utf8");
+
+async function newPage(browser, faults: unknown[]) {
+  const page = await browser.newPage({ viewport: { width: 360, height: 740 } });
+  page.setDefaultTimeout(LIMIT_MS);
+  page.on("pageerror", (error) => faults.push(error));
+  return page;
+}
+
+const transcriptOn = (page): Promise<string[]> => page.locator("main p").allTextContents();
+
+async function screenshot(page, name: string) {
+  const folder = process.env["VIEWSTAMP_SCREENSHOTS"];
+  if (folder !== undefined) await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true });
+}
+
+/** The copy that writes this turn now. */
+async function writerOf(page, turn: string): Promise<string> {
+  return /Copy (\w)/.exec(await page.getByText(new RegExp(`Copy \\w writes the ${turn}`)).textContent())[1];
+}
+
+/** The primary, once all three nodes are in its view. */
+async function primaryOf(main): Promise<string> {
+  const urls = await Promise.all(
+    [..."abc"].map((id) => main.printed(new RegExp(`${id}: its dashboard is at (\\S+)/ui`))),
+  );
+  const ask = async (url: string) => (await fetch(`${url}/status`)).json();
+  const find = async () => {
+    const statuses = await Promise.all(urls.map((url) => ask(url).catch(() => ({}))));
+    return statuses.find(({ role, active, members }) => role === "primary" && active && members.length === 3)?.id;
+  };
+  return until("three nodes have a primary", find, LIMIT_MS);
+}
+
+test("the service has at most 100 lines", () => {
+  const lines = (sourceOf("server.ts") + sourceOf("ledger.ts")).trimEnd().split("\n").length;
+  assert.ok(lines <= 100, `it has ${lines}`);
+});
+
+test("every tab ends with the transcript and exact credits, through a kill of the primary and of a worker", async () => {
+  await using browser = await launchChromium();
+  await using main = startExample("agent/main.ts");
+  const url = await main.printed(/Open (\S+) /);
+  const [tabs, faults] = [[], []];
+  while (tabs.length < 3) tabs.push(await newPage(browser, faults));
+  const [first, second, reloaded] = tabs;
+  for (const page of tabs) await page.goto(url);
+  await first.getByText("100 credits").waitFor();
+  const primary = await primaryOf(main);
+  await first.getByLabel("Task").fill(TASK);
+  await first.getByRole("button", { name: "Start" }).click();
+  await first.waitForURL(/#/);
+  for (const page of [second, reloaded]) await page.goto(first.url());
+
+  await writerOf(first, "draft");
+  await main.killCopy(primary);
+  await reloaded.reload();
+  await second.getByRole("button", { name: "Approve" }).waitFor();
+  await screenshot(second, "agent-approval");
+  await primaryOf(main);
+  const task = first.url();
+  await reloaded.goto(url);
+  await reloaded.getByText("99 credits").waitFor();
+  await reloaded.getByRole("link", { name: TASK }).click();
+  await reloaded.getByRole("button", { name: "Approve" }).click();
+  assert.is(reloaded.url(), task);
+
+  const worker = await writerOf(first, "summary");
+  await main.killCopy(worker);
+  for (const page of tabs) await page.getByText("The task is done.").waitFor();
+  assert.is.not(await writerOf(first, "summary"), worker, "the dead worker's words are taken back");
+  const transcript = await (await fetch(`${url}tasks/${task.split("#")[1]}/transcript`)).json();
+  assert.equal([transcript.length, transcript[0], transcript[3]], [5, TASK, "The mail is sent."]);
+  assert.match(transcript[1], "from 470000 characters of sources");
+  for (const page of tabs) {
+    assert.equal(await transcriptOn(page), transcript);
+    await page.getByText("98 credits").waitFor();
+  }
+  assert.is(await (await fetch(`${url}credits`)).json(), 98);
+  assert.equal(
+    [/sending the mail/g, /writing the summary/g].map((line) => main.output.match(line).length),
+    [1, 2],
+  );
+  assert.is(await first.locator("img").count(), 0);
+  assert.is(await first.evaluate("document.documentElement.scrollWidth"), 360);
+  await screenshot(first, "agent");
+
+  await first.getByRole("button", { name: "Start" }).click();
+  await first.getByRole("button", { name: "Refuse" }).click();
+  await first.getByText("The task is done.").waitFor();
+  assert.is((await transcriptOn(first))[3], "Not approved.");
+  await first.getByText("96 credits").waitFor();
+  assert.is(main.output.match(/sending the mail/g).length, 1);
+
+  assert.is((await fetch(`${url}tasks/refused`, { method: "PUT", body: "x".repeat(10_001) })).status, 413);
+  assert.is((await fetch(`${url}tasks/refused/approvals/0`, { method: "PUT", body: "yes" })).status, 404);
+  await first.goto(`${url}#refused`);
+  await first.getByText("This task does not exist").waitFor();
+  assert.equal([await transcriptOn(first), faults], [[], []]);
+});
+
+test("the page connects again after a load balancer's error page", async () => {
+  let streams = 0;
+  const server = createServer(({ url, method }, response) => {
+    if (url === "/") return response.end(sourceOf("index.html"));
+    if (!url.endsWith("/events") || method === "HEAD") return response.end("[]");
+    if (++streams === 1) return response.writeHead(502).end("Bad Gateway");
+    response.writeHead(200, { "content-type": "text/event-stream" });
+    response.write(`data: ${JSON.stringify({ keep: 0, step: "prompt", values: [`stream ${streams}`] })}\n\n`);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  try {
+    await using browser = await launchChromium();
+    const faults = [];
+    const page = await newPage(browser, faults);
+    await page.goto(`http://127.0.0.1:${server.address().port}/#1`);
+    await page.getByText("stream 2").waitFor();
+    assert.equal([await transcriptOn(page), faults], [["stream 2"], []]);
+  } finally {
+    server.close().closeAllConnections();
+  }
+});
+
+test.run();
