@@ -12,6 +12,7 @@ import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { Cluster } from "../http/cluster.ts";
 import { fail, rule } from "../jobs/journal-support.ts";
 import type { Loose } from "../jobs/support.ts";
+import { jobsVersion } from "../jobs/versions.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 import { ledger } from "./ledger.ts";
 import { SESSION, SteppedMachines } from "./support.ts";
@@ -217,6 +218,30 @@ test("a command of another cluster's client is refused", async () => {
   own.jobs.work("q", (job) => codeOf(job.call("a", other.machines.ledger.charge, { note: "a" })));
   assert.is(await own.jobs.result("q", (await own.jobs.add("q", 0)).id), "WrongCluster");
   for (const { machines } of apps) assert.equal(await machines.ledger.notes(), []);
+});
+
+test("at the quota a call that stores is refused as the step's error, and one that deletes goes on", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: MACHINES, maxStateBytes: 2_000_000 });
+  const app = await open({ cluster: cluster.urls });
+  afterwards(app.close);
+  const { id } = await app.jobs.add("q", 0);
+  const value = "x".repeat(50_000);
+  for (let n = 0; (await codeOf(app.kv.put({ key: `k${n}`, value }))) !== "QuotaExceeded"; n++);
+  app.jobs.work("q", async (job) => [
+    await codeOf(job.call("put", app.kv.put, { key: "more", value })),
+    await job.call("delete", app.kv.delete, "k0").then(() => "deleted"),
+  ]);
+  assert.equal(await app.jobs.result("q", id), ["QuotaExceeded", "deleted"]);
+  assert.equal([await app.kv.get("more"), await app.kv.get("k0")], [undefined, undefined]);
+});
+
+test("before the switch a call is refused as the step's error", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [locks, kv, jobsVersion(6)] });
+  const app = await open({ cluster: cluster.urls });
+  afterwards(app.close);
+  app.jobs.work("q", (job) => job.call("a", app.kv.increment, { key: "n" }).catch(String));
+  assert.match(await app.jobs.result("q", (await app.jobs.add("q", 0)).id), "job.call needs");
+  assert.is(await app.kv.get("n"), undefined);
 });
 
 function callBody(attempt: object, body: Uint8Array): Uint8Array {
