@@ -1,5 +1,7 @@
 // `job.stream`, `jobs.read` and `jobs.events`, with real workers.
 import { Buffer } from "node:buffer";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError } from "../../src/entry/jobs.ts";
@@ -299,6 +301,22 @@ story(
     await stalled.return();
   },
 );
+
+story("the events end at the request's signal, also if the caller has kept no reference to the request", async () => {
+  await using world = await start();
+  const jobs = await world.connect();
+  await jobs.add("q", 0, { id: "j" });
+  const stop = new AbortController();
+  const text = (await jobs.events("q", "j", new Request("http://localhost/", { signal: stop.signal }))).text();
+  await new Promise(setImmediate);
+  // Only Node lets a running program expose its collector.
+  if (process.versions.bun === undefined && !("Deno" in globalThis)) {
+    setFlagsFromString("--expose-gc");
+    runInNewContext("gc")();
+  }
+  stop.abort();
+  assert.match(await text, '"keep":0');
+});
 
 story("before the switch, a stream step fails at its first value, and reading is refused", async () => {
   await using world = await start({ machine: jobsVersion(6) });

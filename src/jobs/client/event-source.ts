@@ -89,10 +89,15 @@ export async function eventsResponse(
   const cancel = (): void => {
     state = "cancelled";
     endPull();
+    leave();
+  };
+  // This keeps the request alive. Once a `Request` is collected, its signal no longer follows the one it was made with.
+  const leave = (): void => {
+    request.signal.removeEventListener("abort", leave);
     left.abort();
   };
-  if (request.signal.aborted) left.abort();
-  request.signal.addEventListener("abort", () => left.abort());
+  request.signal.addEventListener("abort", leave);
+  if (request.signal.aborted) leave();
   return new Response(new ReadableStream({ pull, cancel }, { highWaterMark: 0 }), init);
 }
 
