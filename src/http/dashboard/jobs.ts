@@ -5,7 +5,6 @@
 
 import { toJson } from "../../client/http/json.ts";
 import { jobsWithoutWorker, previewOf, standingOf, timelineOf } from "../../jobs/client/describing.ts";
-import { stepResultOf } from "../../jobs/client/step-results.ts";
 import type { FoundSchedule, JobInfo, JobRef, NamePage, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
 import type { StepRef, StepResult } from "../../jobs/machine/control-calls.ts";
 import { viewstampJobs } from "../../jobs/machine/machine.ts";
@@ -143,11 +142,11 @@ export async function readStep(caller: Caller, step: StepRef): Promise<Calls["st
   return { json: previewOf(value, Infinity), parts };
 }
 
-/** `undefined` if it is gone. */
+/** `undefined` if it is gone. A stream's values have their own panel, so the node never collects them. */
 async function resultOf(caller: Caller, step: StepRef): Promise<StepResult | undefined> {
   if ((await caller.versionOf(MACHINE)) < 7) return { value: await caller.query(MACHINE, "stepResult", step, 4) };
   try {
-    return await stepResultOf((name, input) => caller.query(MACHINE, name, input, 7), step);
+    return await caller.query(MACHINE, "readStep", step, 7);
   } catch (error) {
     if (error instanceof MachineError) return undefined;
     throw error;

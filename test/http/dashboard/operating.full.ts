@@ -92,8 +92,8 @@ inBrowser("a job's page shows its tags as text, and a step's whole result", asyn
   await press(page, "large");
   const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Download step as JSON")]);
   assert.ok((await json(await download.createReadStream())) === `${"word ".repeat(40_000)}the last`);
-  await press(page, "answer");
-  await page.locator("tbody").getByText("second value").first().waitFor();
+  await row(page, "(streamed values: 2)").waitFor();
+  await page.getByText("second value").waitFor();
   assert.equal((await jobs.get("agent", "task"))?.tags, ["<b>acme</b>", "x".repeat(128)]);
 });
 
