@@ -315,7 +315,7 @@ story("the events end at the request's signal, also if the caller has kept no re
     runInNewContext("gc")();
   }
   stop.abort();
-  assert.match(await text, '"keep":0');
+  assert.is((await text).trim(), ":");
 });
 
 story("before the switch, a stream step fails at its first value, and reading is refused", async () => {
