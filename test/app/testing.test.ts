@@ -258,7 +258,7 @@ scenario("bad input and a client's limits are refused as in production", async (
     { machines: [1] },
   ])
     assert.is(await codeOf(openTest(options)), "InvalidOptions");
-  assert.is(await codeOf(app.jobs.add("q", "x".repeat(300_000))), "InvalidInput");
+  assert.is(await codeOf(app.jobs.add("q", "x".repeat(11 * 2 ** 20))), "InvalidInput");
   const codes = await Promise.all(Array.from({ length: 1025 }, () => codeOf(app.kv.get("k"))));
   assert.equal(codes.slice(-2), ["resolved", "Overloaded"]);
   await app.close();

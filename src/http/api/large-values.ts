@@ -93,7 +93,7 @@ export function takeLargeValues(slots: readonly Slot[], maxBodyBytes: number): T
     return isLarge(value) ? { ...slot, value } : [];
   });
   if (taken.length === 0) return undefined;
-  for (const { owner, field } of taken) Object.assign(owner, { [field]: undefined, parts: undefined });
+  for (const { owner, field } of taken) owner[field] = undefined;
   return {
     encodings: taken.map(({ value }) => value.encoded),
     owners: taken.map(({ owner }) => owner),

@@ -103,7 +103,7 @@ export const JOURNAL_MUTANTS = [
     "() => true",
     "stays recorded",
   ),
-  mutant("a journal has no limit", JOURNAL, "<= MAX_JOURNAL_BYTES", "<= Infinity", "16 MiB"),
+  mutant("a journal has no limit", JOURNAL, "<= MAX_JOB_BYTES", "<= Infinity", "64 MiB"),
   mutant(
     "a renamed step is not reported",
     ATTEMPT,

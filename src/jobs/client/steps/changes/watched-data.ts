@@ -164,11 +164,9 @@ export class WatchedData {
     const found = [root];
     for (const node of found) {
       this.#unindexed.push(node);
-      if (weight < MAX_WATCHED_OF_LARGE) fill(node);
-      if (weight + weightOf(node) > MAX_WATCHED_OF_LARGE) {
-        node.contents = [];
-        continue;
-      }
+      const free = MAX_WATCHED_OF_LARGE - weight;
+      if (free <= 0 || weightOf({ type: node.type, contents: { length: lengthOf(node) } }) > free) continue;
+      fill(node);
       weight += weightOf(node);
       list.push(node);
       eachChild(
@@ -310,7 +308,13 @@ function read(node: Node): void {
   }
 }
 
-function weightOf({ type, contents }: Node): number {
+/** Of the contents that a node would have, without reading them. */
+function lengthOf({ value, type }: Node): number {
+  if (type === "Object") return 2 * (unlessThrown(() => Object.keys(value).length) ?? 0);
+  return (value as unknown[]).length ?? 2 * ((value as Set<unknown>).size ?? 0);
+}
+
+function weightOf({ type, contents }: Pick<Node, "type" | "contents">): number {
   return 1 + Math.floor(contents.length / (type === "Uint8Array" ? BYTES_PER_OBJECT : PARTS_PER_OBJECT));
 }
 
