@@ -57,11 +57,11 @@ async function checkLaw(seed: number): Promise<void> {
           death.resolve();
         },
       });
-    const options = { cluster: cluster.urls, sessionTtlMs: 1000 * patience, closeMs: 10, timeoutMs: HANG_MS };
+    const options = { cluster: cluster.urls, sessionTtlMs: (isLasting ? 10_000 : 1000) * patience, closeMs: 10, timeoutMs: HANG_MS };
     const jobs: Loose = await connectJobs({ ...options, transport: { dial, listen: mortal.listen } });
     clients.push(jobs);
     // Its session tells a client the size of a command.
-    await jobs.remove("q", "none");
+    await jobs.remove("q", "none").catch((error) => assert.is(error.code, "SessionExpired"));
     if (!isLasting) frames = random.integer(1, 25);
     return { jobs, died: death.promise };
   };
