@@ -1,4 +1,4 @@
-// What values of 10 MiB cost a worker and a cluster. Run with `node --import tsx`, and `steps` or `link` as the argument.
+// What values of 10 MiB cost a worker and a cluster. Run with `node --import tsx`, and `steps` or `link`.
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
@@ -45,7 +45,11 @@ async function timeSteps(): Promise<void> {
       const worker = jobs.work(queue, handler, { onError: (error) => errors.push(error) });
       await jobs.result(queue, id);
       const { user, system } = process.cpuUsage(cpu);
-      const figures = { ms: performance.now() - began, cpuMs: (user + system) / 1000, longestPauseMs: delays.max / 1e6 };
+      const figures = {
+        ms: performance.now() - began,
+        cpuMs: (user + system) / 1000,
+        longestPauseMs: delays.max / 1e6,
+      };
       const rounded = Object.entries(figures).map(([name, value]) => `${name} ${Math.round(value)}`);
       console.log(`${queue}: ${rounded.join(", ")}, errors ${errors.length}`);
       await worker.close();

@@ -110,6 +110,21 @@ test("sets, shows and removes limits, and pauses a queue", async () => {
   assert.is((await jobs("resume", "sms", "--json")).out, '{"queue":"sms","changed":true}');
 });
 
+test("reads large data and a large message from standard input, and lists only the size", async () => {
+  const text = "é".repeat(500_000);
+  const fed = (...args: string[]) => piped(JSON.stringify(text), "jobs", ...args, "--cluster", url);
+  assert.is(String(fed("add", "large", "-", "--id", "a").out), "a\n");
+  assert.is(fed("send", "large", "a", "more", "-").code, 0);
+  assert.ok((await jobs("list", "large")).out.length < 1000);
+  const client = await connectJobs(url);
+  try {
+    client.work("large", async (job) => job.data === text && (await job.waitFor("more")) === text);
+    assert.is(await client.result("large", "a"), true);
+  } finally {
+    await client.close();
+  }
+});
+
 test("adds many jobs, searches them, and cancels and retries them all", async () => {
   const lines = Array.from({ length: 1500 }, (_, n) => JSON.stringify({ id: `user/${n}`, at: "2001-01-01T00:00Z" }));
   const addMany = (last: string) => piped([...lines, last].join("\r\n"), "jobs", "add-many", "bulk", "--cluster", url);

@@ -127,6 +127,7 @@ const CLAIMS = {
     says`and stream together | ${jobs("MAX_JOB_BYTES")} |`,
     says`that a machine adds | ${jobs("MAX_DATA_BYTES")} |`,
     says`stream step began | ${jobs("MAX_STREAM_VALUE_BYTES")}; ${jobs("MAX_UNSETTLED_BATCHES")}. Workers send half as often after each ${src("jobs/client/steps/streaming")("BATCHES_PER_DOUBLING")}.`,
+    says`the reply to a job.call | ${jobs("MAX_CALL_REPLY_BYTES")}, or half`,
     says`| generations of children | ${jobs("MAX_GENERATIONS")} |`,
     says`| maxSessions | ${core.maxSessions} |`,
     says`| maxSubscriptions | ${core.maxSubscriptions} |`,

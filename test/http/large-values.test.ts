@@ -38,7 +38,10 @@ test("an edge client adds, sends, commits and reads large values", async () => {
   jobs.work("q", async (job) => (await job.waitFor<string>("m")) + job.data.length);
   await jobs.result("q", "j");
   // These go into one batch.
-  const [j, ...others] = await Promise.all([edge.jobs.get("q", "j"), ...[..."abc"].map((id) => edge.jobs.get("other", id))]);
+  const [j, ...others] = await Promise.all([
+    edge.jobs.get("q", "j"),
+    ...[..."abc"].map((id) => edge.jobs.get("other", id)),
+  ]);
   assert.ok(Buffer.from(j.data).equals(bytes) && j.result === text("m") + 10 * MIB);
   assert.ok(JSON.stringify(others.map(({ data }) => data)) === JSON.stringify([text("a"), [text("b")], text("c")]));
   const [listed] = (await edge.jobs.list("q")).jobs;

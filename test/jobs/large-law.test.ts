@@ -24,7 +24,8 @@ function referenceOf(name: string) {
   const size = random.pick(SIZES);
   const kind = random.pick(["text", "bytes", "objects"]);
   const content = Buffer.from(Array.from({ length: size }, () => random.integer(0, 255)));
-  if (kind === "objects") return Array.from({ length: size >> 5 }, (_, at) => ({ at, part: content.subarray(at, at + 9) }));
+  if (kind === "objects")
+    return Array.from({ length: size >> 5 }, (_, at) => ({ at, part: content.subarray(at, at + 9) }));
   return kind === "text" ? content.toString("latin1") : content;
 }
 
@@ -57,7 +58,12 @@ async function checkLaw(seed: number): Promise<void> {
           death.resolve();
         },
       });
-    const options = { cluster: cluster.urls, sessionTtlMs: (isLasting ? 10_000 : 1000) * patience, closeMs: 10, timeoutMs: HANG_MS };
+    const options = {
+      cluster: cluster.urls,
+      sessionTtlMs: (isLasting ? 10_000 : 1000) * patience,
+      closeMs: 10,
+      timeoutMs: HANG_MS,
+    };
     const jobs: Loose = await connectJobs({ ...options, transport: { dial, listen: mortal.listen } });
     clients.push(jobs);
     // Its session tells a client the size of a command.
@@ -67,7 +73,7 @@ async function checkLaw(seed: number): Promise<void> {
   };
   const work = (jobs) => {
     const options = { concurrency: 3, onError() {} };
-    jobs.work("child", ({ id, data }) => (check(`${id} data`, data) ?? made(`${id} result`)), options);
+    jobs.work("child", ({ id, data }) => check(`${id} data`, data) ?? made(`${id} result`), options);
     const handler = async (job) => {
       const { id } = job;
       check(`${id} data`, job.data);
@@ -83,7 +89,7 @@ async function checkLaw(seed: number): Promise<void> {
   const { jobs: reader } = await connect(true);
   /** Repeats a call until a sender outlives it. */
   const deliver = async (call: (jobs: Loose) => Promise<unknown>) => {
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const { jobs, died } = await connect(random.chance(0.4));
       const sent = call(jobs).then(
         () => true,

@@ -1,6 +1,6 @@
 /**
- * What a worker from level 4 on is told besides: more about each job that it takes, and the failures that no handler has
- * seen.
+ * What a worker from level 4 on is told besides: more about each job that it takes, and the failures that no handler
+ * has seen.
  * @module
  */
 
