@@ -162,7 +162,13 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     "this.abort(error); this.#report(",
     "this.#report(",
   ),
-  mutant("a step is recorded twice", [38], JOURNAL_COMMAND, "if (!isFree || names?.has(name))", "if (false)"),
+  mutant(
+    "a step is recorded twice",
+    [38],
+    JOURNAL_COMMAND,
+    "if (!journal.isFree(name) || names?.has(name))",
+    "if (false)",
+  ),
   mutant(
     "an attempt that has ended records a step",
     [38],

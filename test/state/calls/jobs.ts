@@ -225,6 +225,7 @@ export function jobCalls(g: Generator) {
     const step = name();
     if (g.versions[JOBS] >= 7 && one.sent[step] > 0 && chance(0.6))
       append([{ kind: "step", name: step, streamed: one.sent[step] }], one);
+    ask("readStep", { ...ref(one), name: step, from: pick(0, 1) });
   };
   const hasSagas = () => g.versions[JOBS] >= 4;
   const undo = () => ({ attempts: pick(1, 1, 2), backoffMs: pick(0, 40) });
