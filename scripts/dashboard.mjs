@@ -21,7 +21,7 @@ async function bundle(contents, loader) {
     bundle: true,
     minify: true,
     format: "iife",
-    target: "es2022",
+    target: "es2024",
     legalComments: "none",
     // Otherwise `sideEffects` in package.json would drop the page.
     ignoreAnnotations: true,

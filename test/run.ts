@@ -10,9 +10,8 @@ import { runJobs } from "./gate/queue.ts";
 import { Report } from "./gate/report.ts";
 import { openVerdicts, type Verdicts } from "./gate/verdicts.ts";
 import {
-  fetchNode,
+  fetchNewerNode,
   findRuntime,
-  isNewerNode,
   presentRuntimes,
   type Runtime,
   type RuntimeName,
@@ -33,8 +32,8 @@ npm run release:check -- [options]  also mutants,seeds,soak; reuses the verdicts
 
   --only=LIST      run only these of the groups above; implies --all
   --match=TEXT     run only the suites whose path contains TEXT; implies --all
-  --runtime=LIST   runtimes for unit and consumer: node, bun, deno, lts, current
-                   (the last two are the newest LTS and the newest Node, which micromamba or conda downloads)
+  --runtime=LIST   runtimes for unit and consumer: node, bun, deno, newer
+                   (newer runs only if named: a later line of Node, which micromamba or conda downloads)
   --strict         fail if a test is skipped because a program or a right is missing
   --jobs=N         run N processes at once (default 2), and up to three times as many while a core is idle
   --patience=N     multiply every time limit by N (default VIEWSTAMP_PATIENCE, or 1; ${SHORT_PATIENCE} in the short tier)
@@ -66,7 +65,7 @@ async function main(): Promise<void> {
   const tier = full ? "full" : options.all || options.only !== undefined || match !== "" ? "all" : "short";
   options.patience ??= process.env["VIEWSTAMP_PATIENCE"] ?? (tier === "short" ? SHORT_PATIENCE : "1");
   const [atOnce, patience] = [positive("jobs"), positive("patience")];
-  const usualRuntimes = (full ? runtimeNames : presentRuntimes()).join(",");
+  const usualRuntimes = full ? "node,bun,deno" : presentRuntimes().join(",");
   const runtimes = meetRuntimes(report, chosen(options.runtime ?? usualRuntimes, runtimeNames, "runtime"));
   // The first runtime takes every suite.
   const own = thisRuntime().name;
@@ -112,28 +111,25 @@ function positive(name: "jobs" | "patience"): number {
 function meetRuntimes(report: Report, names: readonly RuntimeName[]): Runtime[] {
   const found: Runtime[] = [];
   for (const name of names) {
-    const obstacle = isNewerNode(name) ? fetchNode(name) : undefined;
+    const obstacle = name === "newer" ? fetchNewerNode() : undefined;
     const runtime = findRuntime(name);
     if (runtime !== undefined) {
-      // For part of the year, the newest Node is the newest LTS, which runs the same checks.
-      const isRepeat = name === "current" && found.some((one) => one.name === "lts" && one.version === runtime.version);
-      if (!isRepeat) found.push(runtime);
-      console.log(`${title[name].padEnd(15)} ${runtime.version}${isRepeat ? `, which is the ${title.lts}` : ""}`);
+      found.push(runtime);
+      console.log(`${title[name].padEnd(15)} ${runtime.version}`);
       continue;
     }
-    if (!isNewerNode(name)) throw new Error(`${name} is not installed; run npm ci`);
-    const reason = `needs the ${title[name]}: ${obstacle ?? "it does not start here"}`;
+    if (name !== "newer") throw new Error(`${name} is not installed; run npm ci`);
+    const reason = `needs a ${title[name]}: ${obstacle ?? "it does not start here"}`;
     // GitHub shows such a line on the page of the run.
     console.log(`${process.env["GITHUB_ACTIONS"] ? "::warning::" : "WARNING: "}this run ${reason}`);
-    report.skip({ title: `every test on the ${title[name]}`, reason, kind: "missing" });
+    report.skip({ title: `every test on a ${title[name]}`, reason, kind: "missing" });
   }
   return found;
 }
 
 const title: Readonly<Record<RuntimeName, string>> = {
   node: "installed Node",
-  lts: "newest LTS",
-  current: "newest Node",
+  newer: "newer Node",
   bun: "Bun",
   deno: "Deno",
 };

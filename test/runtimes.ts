@@ -5,14 +5,8 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
-/** The newest LTS and the newest Node, as conda names them. Raise the first when a new line becomes LTS. */
-const NEWER_NODES = { lts: "nodejs=26", current: "nodejs>=26" };
-type NewerNode = keyof typeof NEWER_NODES;
-
-/** `node` is the installed Node. */
-export type RuntimeName = "node" | NewerNode | "bun" | "deno";
-
-export const isNewerNode = (name: RuntimeName): name is NewerNode => name in NEWER_NODES;
+/** `node` is the installed Node, and `newer` the newest of a later line. */
+export type RuntimeName = "node" | "newer" | "bun" | "deno";
 
 export interface Runtime {
   readonly name: RuntimeName;
@@ -21,14 +15,15 @@ export interface Runtime {
   readonly version: string;
 }
 
-export const runtimeNames: readonly RuntimeName[] = ["node", "lts", "current", "bun", "deno"];
+export const runtimeNames: readonly RuntimeName[] = ["node", "newer", "bun", "deno"];
 
 /** The root of the checkout. */
 export const root: string = fileURLToPath(new URL("..", import.meta.url));
 
 /** Any of these installs packages of conda-forge. */
 const CONDA: readonly string[] = ["micromamba", "mamba", "conda"];
-const cacheFolder = join(root, "node_modules", ".cache", "viewstamp");
+const newerFolder = join(root, "node_modules", ".cache", "viewstamp", "nodejs-newer");
+const newerBinary = join(newerFolder, "bin", "node");
 const OWN_NAME = (["bun", "deno"] as const).find((name) => name in process.versions) ?? "node";
 const require = createRequire(import.meta.url);
 
@@ -70,13 +65,12 @@ export function thisRuntime(): Runtime {
  *
  * @returns undefined when it is there, else why it is not.
  */
-export function fetchNode(name: NewerNode): string | undefined {
-  if (existsSync(nodeBinary(name))) return undefined;
+export function fetchNewerNode(): string | undefined {
+  if (existsSync(newerBinary)) return undefined;
   const installer = CONDA.find((program) => versionOf(program) !== undefined);
   if (installer === undefined) return `none of ${CONDA.join(", ")} is here to install it`;
-  const target = nodeFolder(name);
-  const staging = `${target}.${process.pid}`;
-  const spec = NEWER_NODES[name];
+  const staging = `${newerFolder}.${process.pid}`;
+  const spec = `nodejs>=${Number.parseInt(getRuntime("node").version, 10) + 1}`;
   const from = ["-c", "conda-forge", "--override-channels"];
   try {
     const done = spawnSync(installer, ["create", "-y", "-p", staging, ...from, spec], {
@@ -84,8 +78,8 @@ export function fetchNode(name: NewerNode): string | undefined {
       timeout: 120_000,
     });
     if (done.status !== 0) return `${installer} could not install ${spec}: ${done.error ?? lastLine(done.stderr)}`;
-    if (!existsSync(target)) renameSync(staging, target);
-    return existsSync(nodeBinary(name)) ? undefined : `${spec} has no bin/node`;
+    if (!existsSync(newerFolder)) renameSync(staging, newerFolder);
+    return existsSync(newerBinary) ? undefined : `${spec} has no bin/node`;
   } catch (error) {
     return String(error);
   } finally {
@@ -109,16 +103,14 @@ export const PREBUNDLED: string | undefined = process.env["VIEWSTAMP_PREBUNDLED"
 
 const flags: Record<RuntimeName, () => string[]> = {
   node: () => (PREBUNDLED ? [] : ["--import", tsxLoader()]),
-  lts: () => ["--import", tsxLoader()],
-  current: () => ["--import", tsxLoader()],
+  newer: () => ["--import", tsxLoader()],
   bun: () => [],
   deno: () => ["run", "--no-check", "--allow-all"],
 };
 
 const binaries: Record<RuntimeName, () => string | undefined> = {
   node: nodeOnPath,
-  lts: () => existing(nodeBinary("lts")),
-  current: () => existing(nodeBinary("current")),
+  newer: () => existing(newerBinary),
   bun: () =>
     packagedBinary([
       [bunPackage(), executable("bin/bun")],
@@ -151,14 +143,6 @@ function executable(name: string): string {
 function bunPackage(): string {
   const platform = process.platform === "win32" ? "windows" : process.platform;
   return `@oven/bun-${platform}-${process.arch === "arm64" ? "aarch64" : process.arch}`;
-}
-
-function nodeFolder(name: NewerNode): string {
-  return join(cacheFolder, `nodejs-${name}`);
-}
-
-function nodeBinary(name: NewerNode): string {
-  return join(nodeFolder(name), "bin", "node");
 }
 
 /** Looks into the platform package first: after `npm ci --ignore-scripts` only that one has the binary. */

@@ -21,25 +21,17 @@ jobs:
   linux:
     runs-on: ubuntu-latest
     timeout-minutes: 30
-    strategy:
-      fail-fast: false
-      matrix:
-        # The oldest supported Node, the newest LTS and the newest. Bun and Deno come with npm ci, and need one run.
-        include:
-          - { node: "20", runtimes: "node,bun,deno" }
-          - { node: "lts/*", runtimes: node }
-          - { node: latest, runtimes: node }
     steps:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
-      - run: npm install --global npm@11
       - run: npm ci
-      - run: npm test -- --all --runtime=${{ matrix.runtimes }}
+      # Bun and Deno come with npm ci.
+      - run: npm test -- --all
 
   other-systems:
     runs-on: ${{ matrix.os }}
@@ -57,7 +49,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: lts/*
+          node-version: 26
           cache: npm
       - run: npm ci
       - run: npm run build

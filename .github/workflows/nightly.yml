@@ -17,11 +17,11 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { name: full, node: "20", runtimes: "node,bun,deno" }
-          - { name: full, node: "lts/*", runtimes: node }
+          - { name: full, node: "26", runtimes: "node,bun,deno" }
+          # This finds what a later line of Node breaks.
           - { name: full, node: latest, runtimes: node }
-          - { name: mutants, node: "lts/*", sim: --mutants }
-          - { name: fresh seeds, node: "lts/*", sim: --seeds 2000 }
+          - { name: mutants, node: "26", sim: --mutants }
+          - { name: fresh seeds, node: "26", sim: --seeds 2000 }
     env:
       VIEWSTAMP_PATIENCE: 3
     steps:
@@ -47,7 +47,6 @@ jobs:
           sudo apt-get install --yes btrfs-progs haproxy iproute2 nftables nginx postgresql prometheus redis-server spin \
             strace wine wine64 xfsprogs
           echo "VIEWSTAMP_POSTGRES=$(find /usr/lib/postgresql -type d -name bin | sort | tail -n 1)" >> "$GITHUB_ENV"
-      - run: npm install --global npm@11
       - run: npm ci
       # Network faults, power cuts, units and containers need root.
       # With --strict, a missing program or right fails the run.

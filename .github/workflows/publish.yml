@@ -31,7 +31,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: lts/*
+          node-version: 26
       - name: Check that the tag names the version
         run: |
           for file in package.json deno.json; do

@@ -17,7 +17,7 @@ async function bundle(file: string, define: Record<string, string> = {}): Promis
     entryPoints: [pathOf(file)],
     bundle: true,
     minify: true,
-    target: "es2022",
+    target: "es2024",
     // Only a node that listens on a socket loads these.
     external: ["node:*"],
     define,

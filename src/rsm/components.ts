@@ -53,7 +53,7 @@ export interface StoredNode {
   readonly upgrades?: readonly Entry[];
   /** The longest pause that restoring `state` caused. */
   readonly restorePauseMs?: number;
-  /** For example `"node 20.20.2"`. */
+  /** For example `"node 26.15.1"`. */
   readonly runtime: string;
 }
 

@@ -13,7 +13,7 @@ function processVersions(): Versions {
   return globalThis.process?.versions ?? {};
 }
 
-/** `"node 20.20.2"`, `"bun 1.4.5"` or `"deno 2.9.5"`. */
+/** `"node 26.15.1"`, `"bun 1.4.5"` or `"deno 2.9.5"`. */
 export function runtimeName(): string {
   const versions = processVersions();
   // Bun and Deno report a Node version too.

@@ -68,7 +68,7 @@ test.before(async () => {
     bundle: true,
     format: "esm",
     platform: "node",
-    target: "es2022",
+    target: "node26",
     external: ["@verrou/core"],
     banner: { js: 'const require = (await import("node:module")).createRequire(import.meta.url);' },
   });

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { isNode } from "../harness/program.ts";
-import { getRuntime, isNewerNode, type Runtime, type RuntimeName, root, thisRuntime } from "../runtimes.ts";
+import { getRuntime, type Runtime, type RuntimeName, root, thisRuntime } from "../runtimes.ts";
 import { bundleSuites } from "./bundles.ts";
 import type { Job } from "./queue.ts";
 import { judgeSuite, type Report } from "./report.ts";
@@ -101,7 +101,7 @@ export function groupsOf({ runtimes, report, match, tier, home }: Plan): Record<
         }),
       ),
       ...runtimes
-        .filter(({ name }) => !isNewerNode(name))
+        .filter(({ name }) => name !== "newer")
         .map(({ name }) =>
           check(`consumer with only ${name}`, [...run, "test/package/one-runtime.ts", name], {
             ...(name === "node" && { needs, env: { VIEWSTAMP_TARBALL: tarball } }),

@@ -3,7 +3,7 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { basename, join, relative } from "node:path";
 import { type BuildOptions, buildSync } from "esbuild";
-import { isNewerNode, PREBUNDLED, type Runtime, root } from "../runtimes.ts";
+import { PREBUNDLED, type Runtime, root } from "../runtimes.ts";
 
 /** Inside the checkout, so that packages are found from there. */
 const cacheFolder = join(root, "node_modules", ".cache", "viewstamp");
@@ -14,14 +14,14 @@ export const FOR_NODE: BuildOptions = {
   packages: "external",
   format: "esm",
   platform: "node",
-  target: "node20",
+  target: "node26",
   logLevel: "error",
 };
 
 const bundles = new Map<string, string>();
 
 export function isNode({ name }: Runtime): boolean {
-  return name === "node" || isNewerNode(name);
+  return name === "node" || name === "newer";
 }
 
 export function commandFor(runtime: Runtime, file: string): readonly string[] {

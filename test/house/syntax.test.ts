@@ -1,18 +1,15 @@
-// JSR's npm compatibility only strips types, so the oldest supported Node must parse what is left. The CLI is exempt,
-// because JSR does not export it.
+// JSR's npm compatibility only strips types, so browsers must parse what is left. The CLI is exempt, because JSR does
+// not export it.
 
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { build } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { libraryEntries } from "../../scripts/entries.mjs";
 import { root } from "../runtimes.ts";
 
-const json = (name) => JSON.parse(readFileSync(join(root, name), "utf8"));
-const oldest = `node${/[\d.]+/.exec(json("package.json").engines.node)[0]}`;
+const TARGET = "es2024";
 
-/** The lines that esbuild has to rewrite for the oldest Node. */
+/** The lines that esbuild has to rewrite for the target. */
 async function tooNew(contents) {
   const options = {
     stdin: { contents, resolveDir: root },
@@ -20,15 +17,13 @@ async function tooNew(contents) {
     packages: "external",
     format: "esm",
     write: false,
-    // Node 20 has these, but lacks the scripts of newer Unicode versions.
-    supported: { "regexp-unicode-property-escapes": true },
   };
   const linesFor = async (target) => (await build({ ...options, target })).outputFiles[0].text.split("\n");
-  const lowered = new Set(await linesFor(oldest));
+  const lowered = new Set(await linesFor(TARGET));
   return (await linesFor("esnext")).filter((line) => !lowered.has(line));
 }
 
-test("the exported sources need no syntax that the oldest Node lacks", async () => {
+test("the exported sources need no syntax newer than ES2024", async () => {
   const entries = Object.values(libraryEntries()).map((path, index) => `export * as e${index} from "${path}";`);
   assert.equal((await tooNew(entries.join("\n"))).slice(0, 10), []);
 });

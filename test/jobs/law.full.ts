@@ -40,7 +40,7 @@ async function outputOf(suite: string, patches, title = "", seed?: number) {
     bundle: true,
     platform: "node",
     format: "esm",
-    target: "node20",
+    target: "node26",
     packages: "external",
     logLevel: "error",
     plugins: [{ name: "patches", setup: (bundler) => bundler.onLoad({ filter: /jobs/ }, load as never) }],

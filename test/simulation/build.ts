@@ -23,7 +23,7 @@ export async function bundleSimulator({ entry, outfile, patches = [] }: BundleOp
     bundle: true,
     format: "esm",
     platform: "node",
-    target: "node20",
+    target: "node26",
     logLevel: "error",
     plugins: [planting(patched)],
   });

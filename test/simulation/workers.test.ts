@@ -103,7 +103,7 @@ test("a runtime is named as it is called, and any that is here does without a na
   assert.is(parseOptions([]).runtime, undefined);
   assert.throws(() => parseOptions(["--work=calls", "--faults=newer program"]), /nothing is upgraded/);
   assert.throws(() => parseOptions(["--nodes=1", "--faults=kill,lost disk"]), /"lost disk" needs at least three/);
-  assert.throws(() => parseOptions(["--runtime=rhino"]), /--runtime must be one of node, lts, current, bun, deno/);
+  assert.throws(() => parseOptions(["--runtime=rhino"]), /--runtime must be one of node, newer, bun, deno/);
   assert.ok(workerCommand().length > 0);
 });
 

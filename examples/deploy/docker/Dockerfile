@@ -1,4 +1,4 @@
-FROM node:22-slim
+FROM node:26-slim
 
 # The tarball comes from "npm pack --pack-destination examples/deploy/docker".
 COPY viewstamp-*.tgz /tmp/viewstamp.tgz
