@@ -26,13 +26,11 @@ const sources = {
 /** `ws` requires these at once, but uses them only for `wss:` and for compression. */
 const RARELY_USED = ["https", "tls", "zlib"];
 
-/**
- * An import would load the module at once and read every export, which for `http` loads all of undici. Node before
- * 20.16 needs the fallback.
- */
-const builtinSource = (name) => `import modules from "node:module";
-  const load = () => globalThis.process?.getBuiltinModule?.("${name}") ?? Reflect.get(modules, "createRequire")(process.execPath)("${name}");
-  module.exports = ${RARELY_USED.includes(name) ? lazily("load()") : "load()"};`;
+/** An import would load the module at once and read every export, which for `http` loads all of undici. */
+function builtinSource(name) {
+  const load = `globalThis.process.getBuiltinModule("${name}")`;
+  return `module.exports = ${RARELY_USED.includes(name) ? lazily(load) : load};`;
+}
 
 /** Replaces each `require` of a built-in module, which an ES module lacks. */
 const virtualModules = {

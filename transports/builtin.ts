@@ -13,9 +13,9 @@ interface Builtins {
   readonly tls: typeof import("node:tls");
 }
 
-export async function builtin<Name extends keyof Builtins>(name: Name): Promise<Builtins[Name]> {
-  // `getBuiltinModule` also works where `import()` does not, as in Jest. Node has it from 20.16 on.
+/** @throws in a browser or an edge runtime that lacks the module */
+export function builtin<Name extends keyof Builtins>(name: Name): Builtins[Name] {
   const loaded = globalThis.process?.getBuiltinModule?.(name) as Builtins[Name] | undefined;
-  const specifier = `node:${name}`;
-  return loaded ?? (await import(/* webpackIgnore: true */ /* @vite-ignore */ specifier)).default;
+  if (loaded === undefined) throw new Error(`node:${name} is not available in this runtime`);
+  return loaded;
 }

@@ -45,7 +45,7 @@ export class Resolver {
 
 /** Resolves to at least one address. */
 export async function lookUp(host: string, hints = 0): Promise<Addresses> {
-  const dns = await builtin("dns");
+  const dns = builtin("dns");
   return new Promise((resolve, reject) => {
     dns.lookup(host, { all: true, hints }, (error, addresses) => (error ? reject(error) : resolve(addresses)));
   });

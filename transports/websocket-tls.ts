@@ -22,13 +22,9 @@ export interface ServerTls {
 }
 
 /** @throws {ViewstampError} `InvalidOptions` if there is no usable certificate */
-export async function serverTls(
-  url: string,
-  { firstTls, currentTls }: Settings,
-  warn: (text: string) => void,
-): Promise<ServerTls> {
-  const tls = await builtin("tls");
-  const { X509Certificate, createPrivateKey } = await builtin("crypto");
+export function serverTls(url: string, { firstTls, currentTls }: Settings, warn: (text: string) => void): ServerTls {
+  const tls = builtin("tls");
+  const { X509Certificate, createPrivateKey } = builtin("crypto");
   // The runtime's TLS decides whether a bundle is usable. A part that cannot be parsed only has no known expiry.
   const parsed = (pem: string): X509Certificate[] => unlessThrown(() => [new X509Certificate(pem)]) ?? [];
   const load = ({ cert, key, ca = "" }: TlsOptions): { secureContext: SecureContext; validity: Validity } => {

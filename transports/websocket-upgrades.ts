@@ -2,7 +2,6 @@
  * Turns HTTP upgrade requests into connections. It works on the listener's own server and on the application's.
  * @module
  */
-import type { EventEmitter } from "node:events";
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 // biome-ignore lint/suspicious/noTsIgnore: it is an error only where the sources are installed, without @types/ws
@@ -127,23 +126,11 @@ export function wantsWebSocket({ headers }: IncomingMessage): boolean {
 }
 
 /**
- * Bun, Deno and newer versions of Node ask this whether a request that offers an upgrade is one. Java's HTTP client and
- * `curl --http2` offer HTTP/2 with every request, and expect a plain answer from a server that lacks it.
+ * A server asks this whether a request that offers an upgrade is one. Java's HTTP client and `curl --http2` offer
+ * HTTP/2 with every request, and expect a plain answer from a server that lacks it.
  */
 export interface UpgradeChoice {
-  shouldUpgradeCallback?: (request: IncomingMessage) => boolean;
-}
-
-/** For versions of Node without `UpgradeChoice`: makes a server read an upgrade request again as a plain one. */
-export function declineUpgrade(server: EventEmitter, request: IncomingMessage, socket: Duplex, head: Buffer): void {
-  const { method, url, httpVersion, rawHeaders } = request;
-  const headers = rawHeaders.flatMap((name, at) =>
-    at % 2 === 1 || name.toLowerCase() === "upgrade" ? [] : `${name}: ${rawHeaders[at + 1]}\r\n`,
-  );
-  const text = `${method} ${url} HTTP/${httpVersion}\r\n${headers.join("")}\r\n`;
-  if (head.length > 0) socket.unshift(head);
-  socket.unshift(text, "latin1");
-  server.emit(server.listenerCount("secureConnection") > 0 ? "secureConnection" : "connection", socket);
+  shouldUpgradeCallback: (request: IncomingMessage) => boolean;
 }
 
 const NOT_FOUND = answer("404 Not Found", "");

@@ -1,4 +1,4 @@
-// Node before 20.5 and some browsers lack the symbol. esbuild, Babel and SWC compile `await using` to this fallback.
+// Some browsers lack the symbol. esbuild, Babel and SWC compile `await using` to this fallback.
 const { asyncDispose = Symbol.for("Symbol.asyncDispose") } = Symbol;
 
 export { asyncDispose as "Symbol.asyncDispose" };

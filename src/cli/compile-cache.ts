@@ -17,10 +17,10 @@ const TRIAL_BYTES = { client: 2 ** 20, serve: 5 * 2 ** 20, other: 5 * 2 ** 20 };
 /** In a user namespace, Linux shows this id for every owner that the namespace does not map. */
 const OVERFLOW_UID = 65534;
 
-/** Turns on the cache of Node 22.8 or later. In Node's default directory, other users could plant code. */
+/** Turns on the cache. In Node's default directory, other users could plant code. */
 export function keepCompiledCode(command: "client" | "serve" | "other"): void {
-  const { enableCompileCache, flushCompileCache } = Object(process.getBuiltinModule("module"));
-  if (enableCompileCache === undefined || process.env["NODE_DISABLE_COMPILE_CACHE"]) return;
+  const { enableCompileCache, flushCompileCache } = process.getBuiltinModule("module");
+  if (process.env["NODE_DISABLE_COMPILE_CACHE"]) return;
   try {
     const directory = privateDirectory();
     if (directory !== undefined) {
@@ -31,7 +31,7 @@ export function keepCompiledCode(command: "client" | "serve" | "other"): void {
     // The disk is read-only, or a quota is reached.
   }
   // Node writes the cache at exit, which a node that is killed never reaches.
-  if (command === "serve" && flushCompileCache !== undefined) setTimeout(flushCompileCache, FLUSH_AFTER_MS).unref();
+  if (command === "serve") setTimeout(flushCompileCache, FLUSH_AFTER_MS).unref();
 }
 
 /** A directory that is known to belong to this user, on a disk with space to spare. */

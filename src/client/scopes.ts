@@ -1,6 +1,5 @@
 /**
- * Tells a job's calls whether they are made inside a step or inside the callback of a lock. `AsyncLocalStorage` slows
- * down every promise on Node 20 and 22, so it is first used when a handler runs.
+ * Tells a job's calls whether they are made inside a step or inside the callback of a lock.
  * @module
  */
 
@@ -75,7 +74,7 @@ export function currentContext(): AsyncContext | undefined {
   return runtime.process?.getBuiltinModule?.("node:async_hooks")?.AsyncLocalStorage.snapshot();
 }
 
-/** For browsers and Node before 20.16. A scope then reaches only as far as its first `await`. */
+/** For browsers. A scope then reaches only as far as its first `await`. */
 class SynchronousStorage implements Storage {
   #scopes: readonly Scope[] | undefined;
 

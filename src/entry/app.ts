@@ -42,7 +42,7 @@ export async function open<
   for (const name of ["exitOnStop", "replace"])
     if (name in Object(options)) throw invalidOption(name, `${name} needs a process, and the open of "viewstamp"`);
   refuseUnknown(options, APP_OPTION_NAMES, "open");
-  const source = await environmentSource();
+  const source = environmentSource();
   const tls = options.transport === undefined ? readTls(source) : undefined;
   const completed = { ...withEnvironment(options, source), ...(tls && { transport: webSocketDialer({ tls }) }) };
   try {

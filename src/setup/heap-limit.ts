@@ -7,7 +7,7 @@ import { hasEveryPermission, isGranted } from "./runtime.ts";
 
 const MIB = 1024 * 1024;
 
-/** For an unknown limit: Bun has none, workerd reports 0, and Node before 20.16 cannot be asked without an import. */
+/** For an unknown limit: Bun has none, and workerd reports 0. */
 const ASSUMED_BYTES = 2048 * MIB;
 
 /**

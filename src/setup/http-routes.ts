@@ -7,7 +7,4 @@ import { nodeRoutes } from "../http/app.ts";
 import type { HttpRoutes } from "../replica/monitor.ts";
 
 export const httpRoutes: HttpRoutes = (node) =>
-  nodeRoutes(node, async () => {
-    const { createHash } = await builtin("crypto");
-    return (bytes) => createHash("sha256").update(bytes).digest("base64");
-  });
+  nodeRoutes(node, (bytes) => builtin("crypto").createHash("sha256").update(bytes).digest("base64"));

@@ -4,15 +4,16 @@
  */
 import { builtin } from "../../transports/builtin.ts";
 import type { HostUptime } from "../replica/uptime-watch.ts";
+import { unlessThrown } from "../util/unless-thrown.ts";
 import { hasEveryPermission } from "./runtime.ts";
 
 /** A time namespace shifts the uptime that its processes see. */
 const OFFSETS_FILE = "/proc/self/timens_offsets";
 
 /** A sandbox may hide the uptime. The node then counts no downtime. */
-export async function loadUptime(): Promise<HostUptime | undefined> {
+export function hostUptime(): HostUptime | undefined {
   if (!hasEveryPermission()) return undefined;
-  const [fs, os] = await Promise.all([builtin("fs"), builtin("os")]).catch(() => []);
+  const [fs, os] = unlessThrown(() => [builtin("fs"), builtin("os")] as const) ?? [];
   if (fs === undefined || os === undefined) return undefined;
   const read = (path: string): string => fs.readFileSync(path, "utf8").replace(/\s+/g, " ");
   return () => {

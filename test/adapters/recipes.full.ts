@@ -2,7 +2,6 @@
 // the programs in recipes/ uses them in a user's project.
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { transformSync } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readFile } from "../house/source.ts";
@@ -17,15 +16,13 @@ cpSync(join(root, "test/adapters/recipes"), project.folder, { recursive: true })
 
 const page = readFile("examples/libraries.md");
 const blocks = [...page.matchAll(/^```[jt]s\n(.*?)^```$/gms)].map(([, code]) => code);
-/** Node 20 does not strip types. */
-const printed = (text) =>
-  transformSync(blocks.find((code) => code.includes(text)).replace('.ts"', '.js"'), { loader: "ts" }).code;
+const printed = (text) => blocks.find((code) => code.includes(text));
 project.write({
-  "orders.js": printed("// orders.ts"),
+  "orders.ts": printed("// orders.ts"),
   "schema.js": printed("// schema.js"),
   "router.js": printed("// router.js"),
   "session-store.js": printed("// session-store.js"),
-  "worker.js": printed("app.jobs.work("),
+  "worker.ts": printed("app.jobs.work("),
 });
 
 /** Runs a program in a folder of its own, where `./data` is new. */

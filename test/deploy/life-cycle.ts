@@ -1,6 +1,5 @@
 // What systemd.full.ts and compose.full.ts put a cluster through, with each node limited to 512 MiB.
 import { randomBytes } from "node:crypto";
-import { get } from "node:http";
 import * as assert from "uvu/assert";
 import { connect } from "../../src/entry/client.ts";
 import { kv } from "../../src/kv/machine.ts";
@@ -46,12 +45,11 @@ export interface Deployment {
   remove(): Promise<void>;
 }
 
-/** Docker's proxy closes a connection to a node that is down at once, and then Node 20's `fetch` may never settle. */
 function isReady(url: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const request = get(`${url.replace(/.*ws:/, "http:")}/readyz`, { agent: false });
-    request.on("response", (answer) => resolve(answer.resume().statusCode === 200)).on("error", () => resolve(false));
-  });
+  return fetch(`${url.replace(/.*ws:/, "http:")}/readyz`).then(
+    ({ ok }) => ok,
+    () => false,
+  );
 }
 
 export async function liveThrough(deployment: Deployment): Promise<void> {

@@ -43,7 +43,7 @@ export async function bundleSuites(files: readonly string[], drive = ""): Promis
 }
 
 /**
- * Lays out the thread's program as the package does. Otherwise Node 24 strips the types of all sources in every `open`.
+ * Lays out the thread's program as the package does. Otherwise Node strips the types of all sources in every `open`.
  */
 async function bundleThread(folder: string, drive: string): Promise<void> {
   const program = join(root, "src/host/viewstamp-thread.ts");

@@ -10,7 +10,7 @@ import { readFile } from "./source.ts";
 
 const project = new Project();
 const { devDependencies, peerDependencies } = JSON.parse(readFile("package.json"));
-const packages = ["tsx", "zod", "express", ...Object.keys(peerDependencies)];
+const packages = ["zod", "express", ...Object.keys(peerDependencies)];
 
 test.before(() => project.installPackage(...packages.map((name) => `${name}@${devDependencies[name]}`)));
 
@@ -19,7 +19,7 @@ for (const program of programs)
     const { name = "main.ts", code, modules, output } = program;
     const files = { "package.json": { type: "module" }, ...modules, [name]: code };
     for (const [file, text] of Object.entries(files)) project.write({ [join(directoryOf(program), file)]: text });
-    const { stdout, stderr, status } = spawnSync(process.execPath, ["--import", "tsx", name], {
+    const { stdout, stderr, status } = spawnSync(process.execPath, [name], {
       cwd: join(project.folder, directoryOf(program)),
       env: project.env,
       encoding: "utf8",

@@ -1,5 +1,5 @@
-// The same generated programs against our lock manager and against the one that Node has from 24 on: what it is called
-// back with, in which order, how each promise ends and what a query shows. Where there is none (older Nodes, Bun) our
+// The same generated programs against our lock manager and against Node's: what it is called
+// back with, in which order, how each promise ends and what a query shows. Where there is none (Bun) our
 // own that keeps nothing stands in; also on Deno, whose own (2.9) never answers `ifAvailable` beside a waiter.
 import * as fc from "fast-check";
 import { test } from "uvu";

@@ -1,5 +1,5 @@
 // The packed tarball under the tools that users build and test with. The tools are installed into a temporary folder.
-import { copyFileSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { test } from "uvu";
@@ -215,22 +215,6 @@ test("a Next.js 15 production build takes a lock in a Node route and in an edge 
   } finally {
     server.stop();
   }
-});
-
-test("Node 20.0, which lacks Symbol.asyncDispose and require of ES modules, runs both builds", () => {
-  project.install("node@20.0.0");
-  const node = join(project.folder, "node_modules/node/bin/node");
-  assert.is(project.run(node, ["--version"]), "v20.0.0\n");
-  copyFileSync(join(root, "test/package/two-builds.mjs"), join(project.folder, "two-builds.mjs"));
-  assert.match(project.run(node, ["two-builds.mjs"]), "the two builds work together");
-  project.write({
-    "using.js": `import { connectLocks } from "viewstamp/locks";
-      await using locks = await connectLocks({ cluster: ${cluster} });
-      { await using lock = await locks.acquire("using"); }
-      console.log(await locks.request("using", { ifAvailable: true }, (lock) => lock === null ? "held" : "released"));`,
-  });
-  bundle("using.js", "using.mjs", { platform: "node", format: "esm", target: "node20", packages: "external" });
-  assert.is(project.run(node, ["using.mjs"]), "released\n");
 });
 
 test("Bun 1.3.14 takes a lock, and refuses to be a node with the version needed", () => {

@@ -15,7 +15,7 @@ import { httpRoutes } from "../../setup/http-routes.ts";
 import { refuseLostSecret } from "../../setup/lost-secret.ts";
 import { resolveSetup } from "../../setup/replica-setup.ts";
 import { readSettings } from "../../setup/settings.ts";
-import { loadUptime } from "../../setup/uptime.ts";
+import { hostUptime } from "../../setup/uptime.ts";
 import { fileStorage } from "../../storage/file.ts";
 import { memoryStorage } from "../../storage/memory.ts";
 import { type Arguments, sourceOf } from "../arguments.ts";
@@ -126,7 +126,7 @@ async function startOne(
     ...(readSettings(sourceOf(args), CORE_NAMES) as Partial<TuningOptions>),
   };
   refuseLostSecret(options);
-  return startDriver({ ...resolveSetup(options, { uptime: await loadUptime() }), http: httpRoutes });
+  return startDriver({ ...resolveSetup(options, { uptime: hostUptime() }), http: httpRoutes });
 }
 
 /** Resolves only if the replica fails. The failure has already been logged as an event. */

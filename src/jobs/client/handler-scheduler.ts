@@ -25,10 +25,7 @@ export class HandlerScheduler {
     this.#session = session;
   }
 
-  /**
-   * Calls `run` in a callback of its own, with the caller's async context. A promise would not do: on Node 20, those
-   * made before the first `enterWith` of the process share one context.
-   */
+  /** Calls `run` in a callback of its own, with the caller's async context. */
   take(run: () => void): void {
     if (this.#pause !== undefined) void this.#pause.then(() => this.take(run));
     else this.#environment.afterIteration(() => (this.#hasTime() ? run() : this.take(run)));

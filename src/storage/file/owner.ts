@@ -138,11 +138,10 @@ export function ownerIn(text: string): Partial<Owner> & { readonly id?: unknown 
   return typeof owner === "object" && owner !== null ? owner : {};
 }
 
-/** Linux's abstract sockets belong to a network namespace. libuv before 1.48 pads their names, and so has its own. */
+/** Linux's abstract sockets belong to a network namespace. */
 export function ownSocketScope(): string {
   if (process.platform !== "linux") return process.platform;
-  const isPadded = Number.parseInt(process.versions.node, 10) < 22 && Number(process.versions.uv.split(".")[1]) < 48;
-  return `${unlessThrown(() => readlinkSync("/proc/self/ns/net")) ?? unlessThrown(hostname)}${isPadded ? " padded" : ""}`;
+  return `${unlessThrown(() => readlinkSync("/proc/self/ns/net")) ?? unlessThrown(hostname)}`;
 }
 
 let cachedPidScope: { readonly scope: string | undefined } | undefined;

@@ -20,7 +20,7 @@ client.on("report", (id) => heard.push(id));
 const [socket] = await once(io, "connection");
 socket.join("users/ada");
 
-const worker = spawn(process.execPath, ["../worker.js"], { stdio: "inherit" });
+const worker = spawn(process.execPath, ["../worker.ts"], { stdio: "inherit" });
 process.on("exit", () => worker.kill("SIGKILL"));
 await servers(2);
 await app.jobs.add("reports", { user: "bea" }, { id: "of bea" });

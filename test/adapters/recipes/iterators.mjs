@@ -15,7 +15,7 @@ EventEmitter.prototype.on = function (name, listener) {
 };
 const listening = (count) => until(() => local?.listenerCount("orders/7") === count);
 
-const { channels } = await import("./orders.js");
+const { channels } = await import("./orders.ts");
 const { schema } = await import("./schema.js");
 const { router } = await import("./router.js");
 const server = createHTTPServer({ router }).listen(0, "127.0.0.1");

@@ -1,7 +1,7 @@
 // Jobs with recorded steps, from start to result, beside Restate, DBOS and BullMQ. All sync their writes. The products
 // of a table run at once and take turns under load. It needs Linux, `redis-server`, and PostgreSQL on the PATH or in
-// VIEWSTAMP_POSTGRES. The rest is installed in a temporary folder. Restate also needs Node 22 or later, and root and
-// `ip`, for a network namespace.
+// VIEWSTAMP_POSTGRES. The rest is installed in a temporary folder. Restate also needs root and `ip`, for a network
+// namespace.
 //
 //   --rows=0:1,3:1,3:64            steps and jobs in flight; `3:quiet` rests 20 ms, and gives 1 / the median time
 //   --ms=700                       the length of a turn
@@ -43,9 +43,6 @@ const TURN_MS = Number(options.ms);
 const others = options.beside.split(",").filter(Boolean);
 for (const name of others)
   if (!(name in PACKAGES) && !RELEASE_NAMES.includes(name)) throw new Error(`--beside has no product ${name}`);
-
-if (others.includes("Restate") && Number.parseInt(process.versions.node, 10) < 22)
-  throw new Error("Restate's handlers never answer on Node 20; use a newer Node, or leave it out with --beside");
 
 const project = new Project();
 const packages = others.flatMap((name) => PACKAGES[name] ?? []);

@@ -84,7 +84,7 @@ test("if the delivery of a grant finds the session expired, the grants behind it
 });
 
 test("a request's signal that reads another lock's signal runs no listener in a turn", async () => {
-  /** Does on every runtime what `AbortSignal.any` does on Node 24. */
+  /** Does on every runtime what `AbortSignal.any` does on Node. */
   const following = (source) => {
     const signal = AbortSignal.any([source]);
     const { addEventListener } = signal;

@@ -3,5 +3,5 @@
  * @module
  */
 
-/** Awaiting a plain value makes one promise more, and `AsyncLocalStorage` runs a hook for each on Node 20 and 22. */
+/** Awaiting a plain value makes one promise more. */
 export const MICROTASK: Promise<void> = Promise.resolve();
