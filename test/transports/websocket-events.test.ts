@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { connect } from "node:net";
 import { Hono } from "hono";
+import { mount } from "hono/mount";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { memoryStorage, startReplica } from "../../mod.ts";
@@ -60,7 +61,7 @@ for (const [where, started] of [
 
 test("mounted in hono and the runtime's own server, watches stream and a waiter that leaves is noticed", async () => {
   const { replica, untilClients } = await start();
-  const app = new Hono().mount("/mounted", replica.fetch);
+  const app = new Hono().all("/mounted/*", mount(replica.fetch));
   const { Bun, Deno } = globalThis as Record<string, never> as Record<string, { serve: (...all: unknown[]) => never }>;
   const hostname = "127.0.0.1";
   const server: { port?: number; addr?: { port: number }; stop?(now: boolean): void; shutdown?(): void } | undefined =
