@@ -153,7 +153,38 @@ test("native code finds the bytes of a map as the handler has changed them, and 
 test("the dry run makes the facades in steps, so that the switch to feature level 7 need not", () => {
   const { machine } = replicaOf({ init: () => Array.from({ length: 5000 }, () => new Set()) }, 6).host;
   assert.ok(drain(machine.dryRunMigration()).length > 50);
-  assert.equal(machine.plainStateOf("m").root.base.filter((guard) => guard.makeFacade()).length, 0);
+  assert.equal(machine.plainStateOf("m").root.base.filter((guard) => guard.makeShown()).length, 0);
+});
+
+test("a load at feature level 6 leaves the proxies to the dry run", () => {
+  const [untried, tried] = [false, true].map((hasDryRun) => {
+    const replica = replicaOf({ init: () => Array.from({ length: 100 }, (_, at) => (at % 2 ? [] : {})) }, 6);
+    replica.restart();
+    const { machine } = replica.host;
+    if (hasDryRun) drain(machine.dryRunMigration());
+    return machine.plainStateOf("m").root.base.filter((guard) => guard.makeShown()).length;
+  });
+  assert.equal([untried, tried], [100, 0]);
+});
+
+test("the switch to feature level 7 mirrors each collection, wherever it lies", () => {
+  const init = () => {
+    const shared = new Set<unknown>([1]);
+    const state = { list: [{ shared }], map: new Map([[new Set([2]), new Map([[3, 4]])]]), empty: new Set() };
+    shared.add(new Set([5])).add(state);
+    return state;
+  };
+  const sizes = ({ list: [{ shared }], map, empty }) =>
+    [shared, [...shared][1], map, ...[...map][0], empty].map((one) =>
+      Reflect.get(Object.getPrototypeOf(one), "size", one),
+    );
+  const members = ({ map }) => [...Set.prototype.values.call([...map.keys()][0])];
+  const replica = replicaOf({ init });
+  const { machine } = replica.host;
+  const newest = machine.versions;
+  machine.begin(replicaOf({ init }, 6).host.machine.versions);
+  assert.ok(machine.upgrade(newest));
+  assert.equal(replica.run((state) => [sizes(state), members(state)]).value, [sizes(init()), [2]]);
 });
 
 test("a refused delete keeps the order of a large map", () => {

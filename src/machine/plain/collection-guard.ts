@@ -13,6 +13,7 @@ import { type Change, Guard, stored, unwrap } from "./guard.ts";
 
 /** A deleted entry returns to the end of a mirror. Up to this size, an undo restores the order too. */
 const MAX_REORDERED = 4096;
+const FACADE_WORK = 512;
 
 function refuse(): never {
   throw new TypeError("a native function cannot read a Map or a Set of the state; pass it a structuredClone");
@@ -50,9 +51,8 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
     return this.#facade;
   }
 
-  /** Returns false if there is one already. */
-  makeFacade(): boolean {
-    return this.#facade === undefined && this.shown !== undefined;
+  override makeShown(): number {
+    return this.#facade === undefined && this.shown ? FACADE_WORK : 0;
   }
 
   newTwin(): object {
@@ -61,9 +61,16 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
 
   /** Makes the facade a mirror of the base. */
   mirror(): void {
+    // Clearing allocates a table, which is most of the cost for a small collection.
+    const unreadable = this.#isMirrored ? undefined : this.firstInFacade();
+    if (this.#isMirrored) this.clearMirror();
     this.#isMirrored = true;
-    this.clearMirror();
     this.base.forEach((value, key) => void this.reflect(key, value));
+    if (unreadable !== undefined) (this.isMap ? Map : Set).prototype.delete.call(this.shown, unreadable);
+  }
+
+  private firstInFacade(): unknown {
+    return (this.isMap ? Map : Set).prototype.keys.call(this.shown).next().value;
   }
 
   private reflect(key: unknown, value: unknown): void {

@@ -95,6 +95,11 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
   /** What a handler gets. */
   abstract get shown(): object;
 
+  /** Makes `shown` ahead of its first use. Returns the work that this took, which is 0 if there is one already. */
+  makeShown(): number {
+    return 0;
+  }
+
   /** What the facade of a collection holds for this object. It stays true for as long as the guard lives. */
   abstract newTwin(): object;
 

@@ -13,8 +13,17 @@ import { ObjectGuard } from "./object-guard.ts";
 
 const NAMED_STEPS = 8;
 
-/** The guard takes `base` over. With `isMirrored`, the caller fills a collection's mirror. */
-export function newGuard(base: object, kind: Kind, isMirrored: boolean): Guard {
+/**
+ * The guard takes `base` over. With `isExact`, the caller fills a collection's mirror. Without, the next measurement
+ * makes the proxy or facade.
+ */
+export function newGuard(base: object, kind: Kind, isExact: boolean): Guard {
+  const guard = guardOfKind(base, kind, isExact);
+  if (isExact) guard.makeShown();
+  return guard;
+}
+
+function guardOfKind(base: object, kind: Kind, isMirrored: boolean): Guard {
   if (kind === "Object") return new ObjectGuard(base as Fields);
   if (kind === "Array") return new ArrayGuard(base as unknown[]);
   if (kind === "Map" || kind === "Set") return new CollectionGuard(base as Collection, isMirrored);
@@ -47,7 +56,7 @@ export function guarded(root: object, shape: "tree" | "graph"): object {
 
 function withGuards(base: object, guardOf: (value: unknown) => unknown): object {
   if (Array.isArray(base)) {
-    base.forEach((item, index) => void (base[index] = guardOf(item)));
+    for (let index = 0; index < base.length; index++) if (isObject(base[index])) base[index] = guardOf(base[index]);
     // The copy has no spare slots.
     return base.length <= FEW_ITEMS ? base.slice() : base;
   }
@@ -65,6 +74,29 @@ function withGuards(base: object, guardOf: (value: unknown) => unknown): object 
 /** The data of a guard, with guards inside it. Any other object stands for itself. */
 export function dataOf(value: object): object {
   return value instanceof Guard ? (value.data as object) : value;
+}
+
+/** Visits the guard of each container once, in no particular order, which is faster than a `Walk`. */
+export function forEachContainer(root: object, visit: (guard: Guard) => unknown): void {
+  const met = new Set<Guard>();
+  const unvisited: Guard[] = [];
+  const meet = (value: unknown): void => {
+    if (!(value instanceof Guard) || value instanceof LeafGuard || (value.isShared && met.has(value))) return;
+    if (value.isShared) met.add(value);
+    unvisited.push(value);
+  };
+  const meetEntry = (value: unknown, key: unknown): void => {
+    meet(key);
+    meet(value);
+  };
+  meet(root);
+  for (let guard = unvisited.pop(); guard !== undefined; guard = unvisited.pop()) {
+    visit(guard);
+    const { base } = guard;
+    if (base instanceof Map) base.forEach(meetEntry);
+    else if (Array.isArray(base) || base instanceof Set) base.forEach(meet);
+    else Object.values(base as Fields).forEach(meet);
+  }
 }
 
 /**

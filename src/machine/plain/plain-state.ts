@@ -9,7 +9,7 @@ import { CollectionGuard } from "./collection-guard.ts";
 import { deepCopy } from "./data.ts";
 import { GRAPH_FORMAT, slicesOf } from "./graph-format.ts";
 import { Guard } from "./guard.ts";
-import { dataOf, Walk } from "./guarding.ts";
+import { dataOf, forEachContainer, Walk } from "./guarding.ts";
 
 /**
  * What guards add to the figures of `measureLeaf`, on a 64-bit V8. These include what a run holds for each object that
@@ -19,7 +19,6 @@ export const GUARD_BYTES: Overhead = { object: 160, largeObject: 700 };
 /** An entry of a mirror, and the twin of an object in it. */
 const MIRRORED_BYTES = 40;
 const TWIN_BYTES = 32;
-const FACADE_WORK = 512;
 
 export class PlainState {
   /** A guard, unless the state is an instance of a class. */
@@ -38,8 +37,7 @@ export class PlainState {
   takeEffect(): void {
     if (!this.#lacksMirrors) return;
     this.#lacksMirrors = false;
-    for (const walk = new Walk(this.root); walk.step();)
-      if (walk.value instanceof CollectionGuard && walk.repeats === undefined) walk.value.mirror();
+    forEachContainer(this.root, (guard) => guard instanceof CollectionGuard && guard.mirror());
   }
 
   /** The state for reading outside a run. */
@@ -62,8 +60,8 @@ export class PlainState {
   }
 
   /**
-   * Like `measureValue`, with the guards. It also makes the facades that are still missing. The switch to feature level
-   * 7 needs them all, and would stall the node if it had to make them in its one step.
+   * Like `measureValue`, with the guards. It also makes the proxies and facades that are still missing. A load at
+   * feature level 6 and the switch to level 7 would stall the node if they had to make them in their one step.
    */
   *measure(): Generator<Measured, undefined, undefined> {
     let bytes = 0;
@@ -73,7 +71,7 @@ export class PlainState {
       const own = value instanceof Guard ? bytesOf(value) : measureLeaf(value);
       bytes += own;
       work += workOf(value, own);
-      if (value instanceof CollectionGuard && value.makeFacade()) work += FACADE_WORK;
+      if (value instanceof Guard) work += value.makeShown();
       if (work < STEP_WORK) continue;
       yield { bytes, work };
       bytes = 0;

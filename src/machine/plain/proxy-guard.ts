@@ -5,6 +5,7 @@
 import { notPlain } from "./data.ts";
 import { GUARD, Guard, type GuardLink, INSPECT } from "./guard.ts";
 
+const PROXY_WORK = 32;
 const TWINS_OBJECT = {};
 const TWINS_ARRAY: unknown[] = [];
 
@@ -31,7 +32,7 @@ function toJSON(this: { [GUARD]: GuardLink }): unknown {
  * cannot be thawed, so the guard gets a new proxy when the run ends.
  */
 export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Base, Changes> {
-  #proxy: object = newProxy(this);
+  #proxy: object | undefined;
 
   constructor(base: Base) {
     super(base);
@@ -40,7 +41,11 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
   }
 
   get shown(): object {
-    return this.#proxy;
+    return (this.#proxy ??= newProxy(this));
+  }
+
+  override makeShown(): number {
+    return this.#proxy === undefined && this.shown ? PROXY_WORK : 0;
   }
 
   /** A second proxy, which no handler gets and so none freezes. */
