@@ -25,6 +25,9 @@ const MAX_INTERVALS = 4;
 const SHRUNK_SHARE = 1 / 3;
 const SHRUNK_FOR_MS = 5000;
 
+/** A state of so many chunks, a megabyte or two, is encoded within a heartbeat. */
+const QUICK_CHUNKS = 32;
+
 /** The state's size is read after this time, or this part of an interval. */
 const SAMPLE_MS = 1000;
 const SAMPLE_INTERVALS = 1 / 32;
@@ -63,6 +66,8 @@ export class SnapshotPolicy {
   #failure = "";
   /** A snapshot that covers this seqno is due, however short the log is. */
   #dueThrough = 0;
+  /** The last upgrade, until its snapshot is due. */
+  #upgrade: { readonly seqno: number; savesAt?: number } | undefined;
   #nextRetryAt = Number.NEGATIVE_INFINITY;
   /** The log is retained for a learner until this time. */
   retainUntil: number = Number.NEGATIVE_INFINITY;
@@ -132,8 +137,21 @@ export class SnapshotPolicy {
     // A small entry counts as more than its bytes, so every bound on the log's bytes also bounds its entries.
     this.#sinceSnapshot += Math.max(entry.bytes.length, Math.ceil(snapshotEveryBytes / snapshotEveryEntries));
     this.#executedBytes += entry.bytes.length;
-    // A snapshot after an upgrade lets later builds drop the older machine versions.
-    if (entry.kind === "upgrade") this.#dueThrough = entry.seqno;
+    if (entry.kind === "upgrade") this.#upgrade = { seqno: entry.seqno };
+  }
+
+  /**
+   * A snapshot after an upgrade lets later builds drop the older machine versions. Each of the two may block the node
+   * for as long as it takes to encode a plain state, so with a large state, heartbeats must pass between them. Call
+   * this before asking what is due, with the number of chunks in the newest snapshot.
+   */
+  followUpgrade(chunks: number, now: number): void {
+    const upgrade = this.#upgrade;
+    if (upgrade === undefined) return;
+    upgrade.savesAt ??= now + (chunks > QUICK_CHUNKS ? 2 * this.#options.suspectMs : 0);
+    if (now < upgrade.savesAt) return;
+    this.#dueThrough = Math.max(this.#dueThrough, upgrade.seqno);
+    this.#upgrade = undefined;
   }
 
   /** Call before asking what is due. */
