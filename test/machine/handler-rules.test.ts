@@ -396,8 +396,10 @@ test("a reducer may freeze the next state deeply, as Immer does, and the next co
     return value;
   };
   const { host, run } = runner(() => ({ doc: { n: 0, list: [{ tags: new Set([1]) }] } }));
-  const reduce = (state) => inspect((state.doc = frozen({ ...state.doc, n: state.doc.n + 1 })).list, { depth: 9 });
-  assert.equal([run(reduce).value, run(reduce).value], Array(2).fill(inspect([{ tags: new Set([1]) }], { depth: 9 })));
+  // Node labels a frozen proxy as `Proxy(…)`.
+  const printed = (value) => inspect(value, { depth: 9 }).replace(/Proxy|[()]/g, "");
+  const reduce = (state) => printed((state.doc = frozen({ ...state.doc, n: state.doc.n + 1 })).list);
+  assert.equal([run(reduce).value, run(reduce).value], Array(2).fill(printed([{ tags: new Set([1]) }])));
   assert.is(run((state) => frozen(state).doc.list.push(2)).code, "MachineFailed");
   run((state) => state.doc.list.push(3));
   assert.equal(host.ask("box", "state"), { doc: { n: 2, list: [{ tags: new Set([1]) }, 3] } });
