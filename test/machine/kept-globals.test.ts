@@ -36,6 +36,28 @@ test("level 6, and a check that is turned off, keep the real values", () => {
   assert.equal(replication(7, { randomness: false }), [true, false]);
 });
 
+const { Temporal } = globalThis;
+const testTemporal = Temporal === undefined ? test.skip : test;
+
+testTemporal("Temporal.Now gives the cluster's date in a handler from level 7, and the real one elsewhere", () => {
+  const { Now } = Temporal;
+  const zoned = Temporal.Instant.fromEpochMilliseconds(DATE).toZonedDateTimeISO("Asia/Tokyo");
+  const expected = [zoned.toInstant(), zoned, zoned.toPlainDate(), zoned.toPlainTime(), zoned.toPlainDateTime()];
+  const clocks = ["instant", "zonedDateTimeISO", "plainDateISO", "plainTimeISO", "plainDateTimeISO"];
+  let kept = Now;
+  const host = hostOf(() => {
+    kept = Temporal.Now;
+    return [...clocks.map((clock) => `${kept[clock]("Asia/Tokyo")}`), kept.zonedDateTimeISO().timeZoneId];
+  });
+  for (const seen of [host.value("game", "run"), host.ask("game", "read")])
+    assert.equal(seen, [...expected.map(String), Now.timeZoneId()]);
+  assert.is(Temporal.Now, Now);
+  const isReal = (now = Temporal.Now) => now.instant().epochMilliseconds < DATE;
+  assert.ok(isReal(kept));
+  assert.is(hostOf(() => isReal(), 6).value("game", "run"), true);
+  assert.is(hostOf(() => isReal(), 7, { clock: false }).value("game", "run"), true);
+});
+
 test("the values are real again after a handler that throws", () => {
   const draws = [1, 2].map(() => {
     hostOf(() => undefined.field).run("game", "run");

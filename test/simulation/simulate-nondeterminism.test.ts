@@ -66,9 +66,9 @@ interface TemporalNow {
 }
 const { Temporal } = globalThis as { Temporal?: TemporalNow };
 
-// Where it is not there yet, no machine can read it.
-for (const read of Temporal === undefined ? [] : ["instant", "plainDateISO", "timeZoneId", "zonedDateTimeISO"]) {
-  outside(`that is Temporal.Now.${read}() is caught in the act`, async () => {
+// Where it is not there yet, no machine can read it. Its clock is the cluster's, but its default time zone is not.
+for (const read of Temporal === undefined ? [] : ["plainDateISO", "timeZoneId", "zonedDateTimeISO"]) {
+  outside(`that is the time zone of Temporal.Now.${read}() is caught in the act`, async () => {
     const machine = defineMachine({
       name: "diary",
       version: 1,
@@ -77,7 +77,7 @@ for (const read of Temporal === undefined ? [] : ["instant", "plainDateISO", "ti
     });
     const { failure } = await simulate({ machine, seeds: 1, workload: ({ client }) => client.write() });
     assert.is(failure?.rule, 10);
-    assert.match(failure?.text ?? "", `Temporal.Now.${read}()`);
+    assert.match(failure?.text ?? "", "Temporal.Now.timeZoneId()");
   });
 }
 

@@ -1,0 +1,41 @@
+/**
+ * A `Temporal.Now` that reads another clock.
+ * @module
+ */
+
+interface Zoned {
+  toPlainDate(): unknown;
+  toPlainTime(): unknown;
+  toPlainDateTime(): unknown;
+}
+
+interface Instant {
+  toZonedDateTimeISO(zone: unknown): Zoned;
+}
+
+export interface TemporalNow {
+  instant(): Instant;
+  timeZoneId(): string;
+}
+
+/** The part of `Temporal` that this needs. */
+export interface TemporalApi {
+  Now: TemporalNow;
+  readonly Instant: { fromEpochMilliseconds(ms: number): Instant };
+}
+
+/** While `date` gives `undefined`, the result reads `real`. The default time zone stays the host's, as for a `Date`. */
+export function nowAt(date: () => number | undefined, real: TemporalNow, api: TemporalApi): TemporalNow {
+  const instant = (): Instant => {
+    const ms = date();
+    return ms === undefined ? real.instant() : api.Instant.fromEpochMilliseconds(ms);
+  };
+  const zoned = (zone: unknown = real.timeZoneId()): Zoned => instant().toZonedDateTimeISO(zone);
+  return Object.assign(Object.create(real), {
+    instant,
+    zonedDateTimeISO: zoned,
+    plainDateISO: (zone?: unknown) => zoned(zone).toPlainDate(),
+    plainTimeISO: (zone?: unknown) => zoned(zone).toPlainTime(),
+    plainDateTimeISO: (zone?: unknown) => zoned(zone).toPlainDateTime(),
+  });
+}
