@@ -11,7 +11,7 @@ export interface HandlerRules {
   readonly keepsKinds: boolean;
   /** A changed row that is not stored fails a command however many rows it has read since. */
   readonly watchesEveryRow: boolean;
-  /** The cluster's values also reach `Temporal.Now`, and a library that kept `Math.random` or `Date.now` when it loaded. */
+  /** The cluster's values also reach `Temporal.Now`, and a library that has kept `Math.random` or `Date.now`. */
   readonly reachesLibraries: boolean;
   /** A failed command leaves a state unchanged that has its own `snapshot` and consists of `VersionedMap`s. */
   readonly undoesMaps: boolean;
