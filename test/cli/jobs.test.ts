@@ -116,7 +116,7 @@ test("reads large data and a large message from standard input, and lists only t
   assert.is(String(fed("add", "large", "-", "--id", "a").out), "a\n");
   assert.is(fed("send", "large", "a", "more", "-").code, 0);
   assert.ok((await jobs("list", "large")).out.length < 1000);
-  const client = await connectJobs(url);
+  const client = await connectJobs({ cluster: url });
   try {
     client.work("large", async (job) => job.data === text && (await job.waitFor("more")) === text);
     assert.is(await client.result("large", "a"), true);
