@@ -183,7 +183,11 @@ const HEALTHY = {
     for (const take of Object.values(CHANGES)) take(copy)();
     return copy;
   },
-  "prints and serializes": ({ rows }) => [inspect(rows.get(0), { depth: 9 }), JSON.stringify(rows.get(0))],
+  "prints and serializes": ({ rows }) => [
+    // Node labels a proxy as `Proxy(…)`.
+    inspect(rows.get(0), { depth: 9 }).replace(/^Proxy\((.*)\)$/s, "$1"),
+    JSON.stringify(rows.get(0)),
+  ],
   compares: ({ rows }) => [rows.get(1), newRow(), {}].map((other) => isDeepStrictEqual(rows.get(0), other)),
   freezes: ({ rows }) => {
     const row = Object.freeze(rows.get(0));
