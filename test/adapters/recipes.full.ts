@@ -9,7 +9,7 @@ import { Project } from "../package/project.ts";
 import { root } from "../runtimes.ts";
 
 const project = new Project();
-const libraries = ["graphql@16", "@trpc/server@11", "express@5", "express-session@1"];
+const libraries = ["graphql@17", "@trpc/server@11", "express@5", "express-session@1"];
 project.installPackage(...libraries, "socket.io@4.8", "socket.io-client@4.8");
 project.run("npm", ["pkg", "set", "type=module"]);
 cpSync(join(root, "test/adapters/recipes"), project.folder, { recursive: true });

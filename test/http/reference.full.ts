@@ -56,7 +56,7 @@ scenario(
     const folder = mkdtempSync(join(tmpdir(), "viewstamp-openapi-"));
     try {
       writeFileSync(join(folder, "package.json"), "{}");
-      execFileSync("npm", ["install", "--ignore-scripts", "@apidevtools/swagger-parser@10.1.1"], {
+      execFileSync("npm", ["install", "--ignore-scripts", "@apidevtools/swagger-parser@13"], {
         cwd: folder,
         stdio: "pipe",
       });
