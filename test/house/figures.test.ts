@@ -51,10 +51,10 @@ const CLAIMS = {
     says`at most ${kv("MAX_VALUE_BYTES") / 2} characters of JSON, or ${kv("MAX_VALUE_BYTES")} of bytes`,
   ],
   "guides/shutdown": [
-    says`graceMs, by default ${src("client/last-writes")("DEFAULT_GRACE_MS")} ms`,
+    says`a *grace period* of ${src("client/last-writes")("DEFAULT_GRACE_MS")} to end`,
     says`callbacks still get ${src("client/last-writes")("MIN_DRAIN_MS")}.`,
-    says`It waits ${src("host/leaving")("SKEW_MS")} for`,
   ],
+  "internals/lock-protocol": [says`It waits ${src("host/leaving")("SKEW_MS")} for`],
   "internals/divergence": [
     says`is due ${src("rsm/snapshots/pause-saves")("PAUSE_MS")} after`,
     says`takes at most ${src("rsm/snapshots/pause-saves")("MAX_STATE_BYTES")}.`,
@@ -128,6 +128,8 @@ const CLAIMS = {
     says`that a machine adds | ${jobs("MAX_DATA_BYTES")} |`,
     says`stream step began | ${jobs("MAX_STREAM_VALUE_BYTES")}; ${jobs("MAX_UNSETTLED_BATCHES")}. Workers send half as often after each ${src("jobs/client/steps/streaming")("BATCHES_PER_DOUBLING")}.`,
     says`the reply to a job.call | ${jobs("MAX_CALL_REPLY_BYTES")}, or half`,
+    says`a straggler does so for at most ${src("jobs/client/timeouts")("stragglerMs")}.`,
+    says`a straggler does so for at most ${jobs("KEPT_KEY_MS")}.`,
     says`| generations of children | ${jobs("MAX_GENERATIONS")} |`,
     says`| maxSessions | ${core.maxSessions} |`,
     says`| maxSubscriptions | ${core.maxSubscriptions} |`,
@@ -189,7 +191,7 @@ const CLAIMS = {
     says`| key | any string of up to ${kv("MAX_KEY_LENGTH")} UTF-16`,
     says`| value | ${kv("MAX_VALUE_BYTES")} of bytes, or a string of ${kv("MAX_VALUE_BYTES") / 2} code units`,
     says`| ttlMs | a whole number from 1, up to ${kv("MAX_TTL_MS")} |`,
-    says`| transact | ${kvSchemas("MAX_BATCH")} checks and ${kvSchemas("MAX_BATCH")} writes, …(${core.maxBodyBytes} by default)`,
+    says`| transact | ${kvSchemas("MAX_BATCH")} checks and ${kvSchemas("MAX_BATCH")} writes,`,
     says`| getMany | ${kvSchemas("MAX_BATCH")} keys and ${kvMachine("MAX_GET_MANY_BYTES")} of values`,
     says`| page of list | …at most ${src("kv/pages")("MAX_PAGE_ENTRIES")}) or about ${src("kv/pages")("MAX_LIST_BYTES")} |`,
     says`in atomic batches of ${src("kv/state")("MAX_DELETES")} keys`,
@@ -226,7 +228,6 @@ const CLAIMS = {
   ],
   "guides/locks": [
     says`after sessionTtlMs (${clientDefault("sessionTtlMs")})`,
-    says`within timeoutMs (${clientDefault("timeoutMs")})`,
     says`| minReuses | ${lockCache("minReuses")} |`,
     says`| idleMs | ${lockCache("idleMs")} |`,
     says`| size | ${lockCache("size")} |`,
