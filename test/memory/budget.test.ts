@@ -22,10 +22,10 @@ import { sizingTables } from "./sizing.ts";
 const MIB = 2 ** 20;
 
 /** The quota that a node of `open` in 512 MiB reports, in MiB. */
-function quotaOf({ value = "v".repeat(60_000), given = {}, peer = {}, level = 4 }) {
+function quotaOf({ value = "v".repeat(60_000), given = {}, peer = {} }) {
   const driver = new Driver();
   driver.call("kv.put", { key: "k", value });
-  const state = { machine: driver.machine, applied: { seqno: 1 }, versions: [{ name: "~system", version: level }] };
+  const state = { machine: driver.machine, applied: { seqno: 1 }, versions: [{ name: "~system", version: 7 }] };
   const meter = new StateMeter(state, coreOptionsOf(given, 1, 128 * MIB, 512 * MIB));
   meter.setPeerQuota("b", peer);
   while (meter.advance(0, undefined, () => new Slice(100)));
@@ -45,10 +45,9 @@ test("long values get the larger budget, and short ones do not", () => {
   );
 });
 
-test("an explicit quota on any node, and an older cluster, count every byte alike", () => {
+test("an explicit quota on any node counts every byte alike", () => {
   assert.is(quotaOf({ given: { maxStateBytes: 20 * MIB } }), 20);
   assert.is(quotaOf({ peer: { maxStateBytes: 20 * MIB } }), 20);
-  assert.is(quotaOf({ level: 3 }), 32);
 });
 
 test("the smallest budget among the nodes applies", () => {

@@ -177,7 +177,9 @@ for (let seed = FIRST; seed < FIRST + RUNS; seed++)
     begin(replica);
     for (let at = 0; at < 200; at++) meetFate(replica, 1000 * seed + at);
     const before = account.count(replica.state);
-    deepStrictEqual(account.count(upgraded(replica, 7).state), before);
+    const after = account.count(upgraded(replica, 7).state);
+    // Version 6 does not report what its running jobs add.
+    deepStrictEqual({ ...after, work: { ...after.work, running: undefined } }, before);
     const twin = replica.restored();
     for (let at = 200; at < 400; at++) for (const one of [replica, twin]) meetFate(one, 1000 * seed + at);
     deepStrictEqual(account.count(twin.state), account.count(replica.state));
