@@ -56,6 +56,7 @@ const CLAIMS = {
   ],
   "internals/lock-protocol": [says`It waits ${src("host/leaving")("SKEW_MS")} for`],
   "internals/divergence": [
+    says`at most ${src("replica/checks/state-flaws")("MAX_EXAMINED_VALUES")} values`,
     says`is due ${src("rsm/snapshots/pause-saves")("PAUSE_MS")} after`,
     says`takes at most ${src("rsm/snapshots/pause-saves")("MAX_STATE_BYTES")}.`,
     says`must leave ${src("storage/file/spare-files")("SPARE_RESERVE_BYTES")} of`,
@@ -242,7 +243,6 @@ const CLAIMS = {
     says`at most ${values("STATE_DEPTH")} levels deep`,
     says`may add ${src("machine/job-outbox")("MAX_JOBS_PER_STEP")} jobs or ${src("machine/job-outbox")("MAX_JOB_BYTES_PER_STEP")}.`,
     says`queues have ${src("machine/job-outbox")("MAX_BACKLOG_BYTES")} of unfinished`,
-    says`at most ${src("replica/checks/state-flaws")("MAX_EXAMINED_VALUES")} values`,
   ],
   "operations/security": [
     says`Token of at most ${src("auth/credentials")("MAX_CREDENTIAL_LENGTH")} characters`,
