@@ -62,6 +62,7 @@ const CLAIMS = {
     says`must leave ${src("storage/file/spare-files")("SPARE_RESERVE_BYTES")} of`,
   ],
   "internals/messages": [
+    says`list up to ${src("gateway/calls")("MAX_ACKS")} of their keys`,
     says`at most ${kvPins("MAX_PINS")} pins, with up to ${kvPins("MAX_PINNED_BYTES")} of old values in total. A pin expires after ${kvPins("PIN_IDLE_MS")} without`,
   ],
   "internals/view-change": [says`never exceeds ${src("client/connection/dial-timer")("OUTAGE_MAX_MS")}.`],
@@ -175,7 +176,6 @@ const CLAIMS = {
     says`in the queue, up to ${leases("MAX_WAIT_MS")}.…for up to ${leases("CACHE_ANSWER_MS")},`,
     says`the same answer again for ${src("http/api/caller")("KEY_TTL_MS")},`,
     says`A key has 1 to ${src("http/api/answer-budget")("MAX_KEY_LENGTH")} characters`,
-    says`list up to ${src("gateway/calls")("MAX_ACKS")} of their keys`,
     says`the headers together exceed ${constantsOf("transports/websocket-listener.ts")("MAX_HEADER_BYTES")}.`,
     says`did not answer within ${src("http/api/upstream")("TIMEOUT_MS")}.`,
     says`stays open between requests for ${webSocket("idleTimeoutMs")} (`,
@@ -220,7 +220,7 @@ const CLAIMS = {
     says`a worker runs ${src("jobs/client/client")("concurrency")} job at`,
   ],
   "guides/elections": [
-    says`after ${src("locks/recipes/election")("WARN_AFTER_MS")} of such a term`,
+    says`it warns after ${src("locks/recipes/election")("WARN_AFTER_MS")}.`,
     says`stored, up to ${locks("MAX_ONCE_TTL_MS")}.`,
     says`up to ${src("locks/machine/flight-messages")("MAX_RESULT_BYTES")} encoded`,
     says`Keys have up to ${locks("MAX_NAME_LENGTH")} characters`,
