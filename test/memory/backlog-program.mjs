@@ -9,6 +9,7 @@ process.on("disconnect", () => process.exit(1));
 const { open } = await import(pathToFileURL(`${folder}/dist/mod.js`));
 const app = await open({ ...JSON.parse(options), timeoutMs: 300_000, observer() {} });
 const dataOf = (number, bytes) => `${number} `.padEnd(bytes, "x");
+const wordOf = (number) => `word ${number} `;
 
 const actions = {
   counts: (queue) => app.jobs.counts(queue),
@@ -84,6 +85,32 @@ const actions = {
     await Promise.all(Array.from({ length: 64 }, lane));
     await worker.close();
     return longestMs;
+  },
+
+  /** Runs jobs that each stream so many short values, 100 at a time. */
+  async stream({ queue, count, values }) {
+    function* words() {
+      for (let number = 0; number < values; number++) yield wordOf(number);
+    }
+    const worker = app.jobs.work(queue, async (job) => void (await job.stream("words", words)), { concurrency: 100 });
+    const run = async (_, id) => app.jobs.result(queue, (await app.jobs.add(queue, 0, { id: `${id}` })).id);
+    await Promise.all(Array.from({ length: count }, run));
+    await worker.close();
+  },
+
+  /** Reads the jobs of `stream`, and returns how many still have all their values. */
+  async countWholeStreams({ queue, count, values }) {
+    let whole = 0;
+    for (let id = 0; id < count; id++)
+      try {
+        let read = 0;
+        for await (const event of app.jobs.read(queue, `${id}`))
+          for (const value of event.values) if (value !== wordOf(read++)) throw new Error(`job ${id} has ${value}`);
+        if (read === values) whole++;
+      } catch (error) {
+        if (error.code !== "JobDataDropped" && error.code !== "JobNotFound") throw error;
+      }
+    return whole;
   },
 };
 
