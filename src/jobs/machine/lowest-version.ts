@@ -12,17 +12,29 @@ export function lowestVersion(name: string, input: unknown): VersionedInput {
   const { since = 0, later } = JOB_CALLS[name as CallName] ?? {};
   let version: number = Math.max(OLDEST_VERSION, since);
   for (const path in later) {
-    // A version refuses an unknown field even if it is `undefined`, so such a field is removed.
-    const visit = (value: unknown, [field, ...rest]: string[]): unknown => {
-      if (Array.isArray(value)) return value.map((item) => visit(item, [field!, ...rest]));
-      if (!(field! in Object(value))) return value;
-      const { [field!]: part, ...others } = value as Record<string, unknown>;
-      if (rest.length > 0) return { ...(value as object), [field!]: visit(part, rest) };
-      if (part === undefined) return others;
+    const fields = path.split(".");
+    // Every step's record passes through here, so an object is copied only if it changes.
+    const visit = (value: unknown, depth: number): unknown => {
+      if (Array.isArray(value)) {
+        const items = value.map((item) => visit(item, depth));
+        return items.every((item, index) => item === value[index]) ? value : items;
+      }
+      const field = fields[depth]!;
+      if (!(field in Object(value))) return value;
+      const object = value as Record<string, unknown>;
+      if (depth + 1 < fields.length) {
+        const part = visit(object[field], depth + 1);
+        return part === object[field] ? value : { ...object, [field]: part };
+      }
+      // A version refuses an unknown field even if it is `undefined`, so such a field is removed.
+      if (object[field] === undefined) {
+        const { [field]: _, ...others } = object;
+        return others;
+      }
       version = Math.max(version, later[path]!);
       return value;
     };
-    input = visit(input, path.split("."));
+    input = visit(input, 0);
   }
   return { version, input };
 }
