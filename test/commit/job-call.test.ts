@@ -3,7 +3,16 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, connect, defineMachine, generateSecret, issueCredential, MachineError, query } from "../../mod.ts";
+import {
+  command,
+  connect,
+  defineMachine,
+  generateSecret,
+  issueCredential,
+  MachineError,
+  query,
+  VersionedMap,
+} from "../../mod.ts";
 import { open } from "../../src/entry/app.ts";
 import { connectJobs, PermanentError, viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
@@ -36,12 +45,33 @@ const tally = defineMachine({
   },
 });
 
+const sliced = defineMachine({
+  name: "sliced",
+  version: 1,
+  init: () => new VersionedMap<number, true>(),
+  commands: {
+    add: command(v.number(), (state, replyBytes) => {
+      state.set(replyBytes, true);
+      if (replyBytes < 0) throw new MachineError("NEGATIVE");
+      return "x".repeat(replyBytes);
+    }),
+  },
+  queries: { added: query(v.undefined(), (state) => REPLY_BYTES.filter((bytes) => state.get(bytes))) },
+  snapshot: (state) => state.snapshot(),
+  restore() {
+    const state = new VersionedMap<number, true>();
+    return { chunk: (slice) => void state.set(...(slice as [number, true])), finish: () => state };
+  },
+});
+/** For a command that succeeds, one that throws after its change, and one whose reply is too large. */
+const REPLY_BYTES = [1, -1, 140_000];
+
 const codeOf = (promise: Promise<unknown>) => promise.catch(({ code }) => code);
 
 for (const replay of [false, true]) {
   const story = (name: string, body: (world: Loose) => Promise<void>) =>
     rule(`${name}${replay ? ", with replays" : ""}`, (world) => body({ ...world, ...world.app.machines.ledger }), {
-      machines: [ledger, tally],
+      machines: [ledger, tally, sliced],
       replay,
     });
 
@@ -166,11 +196,20 @@ for (const replay of [false, true]) {
     assert.is(job.result, 130_000);
   });
 
-  story("a machine that cannot roll back keeps the effect of a reply that is too large", async ({ app, run }) => {
+  story("a machine that cannot roll back refuses every call, and serves a step", async ({ app, run }) => {
     const { add, count } = app.machines.tally;
-    const job = await run((job) => job.call("a", add, 140_000));
-    assert.equal([job.state, job.attempt, await count()], ["failed", 1, 1]);
-    assert.match(job.error, "its result cannot be stored");
+    const job = await run(async (job) => [
+      ...(await Promise.all(REPLY_BYTES.map((bytes) => job.call(`${bytes}`, add, bytes).catch(String)))),
+      await job.step("step", () => add(1)),
+    ]);
+    assert.equal([job.result.pop(), job.result.length, await count()], ["x", 3, 1]);
+    for (const refusal of job.result) assert.match(refusal, /tally\.add.*a machine that can undo a failed command/);
+  });
+
+  story("a machine of VersionedMaps keeps only the calls that succeed", async ({ app, run }) => {
+    const { add, added } = app.machines.sliced;
+    const job = await run((job) => Promise.all(REPLY_BYTES.map((bytes) => codeOf(job.call(`${bytes}`, add, bytes)))));
+    assert.equal([job.result, await added()], [["x", "NEGATIVE", "InvalidInput"], [1]]);
   });
 
   story("a rehearsal for job.version makes no call", async ({ run, charge, notes }) => {

@@ -33,6 +33,14 @@ export const NO_DATE: Uint8Array = encodeReply({
   text: "the cluster has not agreed on the date yet; if this lasts, see the notes of viewstamp status",
 });
 
+const CANNOT_UNDO = encodeReply({
+  type: "failed",
+  code: "InvalidInput",
+  text:
+    "job.call needs a machine that can undo a failed command, and nothing was changed; " +
+    "keep its state in tables, plain data or VersionedMaps alone, or call the command inside job.step",
+});
+
 export class Calls {
   /** What each command added when it last added jobs. Only the primary's admission consults this, never execution. */
   readonly queuesFedBy: Map<string, JobOutbox["fed"]> = new Map();
@@ -125,6 +133,7 @@ export class Calls {
     this.#thrown = undefined;
     try {
       const isLogged = context !== undefined;
+      if (context?.checkReply !== undefined && run?.isAtomic === false) return CANNOT_UNDO;
       const parsed = isLogged ? parseInput(call.schema, input) : parseNewInput(call.schema, input);
       if ("issue" in parsed) {
         const what = `${machine.name}.${name}`;
@@ -145,7 +154,7 @@ export class Calls {
       const result = run === undefined ? value : run.encodable(value);
       if (!isLogged) return this.#bounded(encodeAnswer(result));
       let reply = this.#bounded(encodeReply({ type: "ok", value: result }));
-      if (context.checkReply !== undefined && run?.isAtomic) reply = context.checkReply(reply);
+      if (context.checkReply !== undefined && run !== undefined) reply = context.checkReply(reply);
       if (run !== undefined && isOkReply(reply)) run.commit(context);
       return reply;
     } catch (error) {
