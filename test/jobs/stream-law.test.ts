@@ -59,7 +59,7 @@ function history(seed: number, seen: Set<string>) {
   const call = (name: string, input: object) =>
     replica.run(name, { ...JOB, token: world.token, ...input }, world.session);
   const work = (take: number, outcomes: object[] = []) =>
-    replica.work(world.session, take, outcomes, { host: "h", level: 4 });
+    replica.work(world.session, take, outcomes, { host: "h", level: 5 });
   const attemptEnded = () => {
     world.list = world.list.filter(({ step }) => world.recorded.includes(step));
     world.token = undefined;

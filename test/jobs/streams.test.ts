@@ -342,6 +342,37 @@ story("with a small maxBodyBytes, batches and pages still fit", async () => {
   assert.equal([await jobs.result("q", "j"), await follow(jobs).ended], [all.length, all]);
 });
 
+story("a reader whose client closes does not take a part for the whole", async () => {
+  await using world = await start();
+  const [jobs, closing] = [await world.connect(), await world.connect()];
+  const rest = gate();
+  const source = async function* () {
+    yield "a";
+    await rest;
+  };
+  jobs.work("q", (job) => job.stream("s", source));
+  await jobs.add("q", 0, { id: "j" });
+  const reader = follow(closing);
+  const code = codeOf(reader.ended);
+  await reader.until("a");
+  await closing.close();
+  assert.is(await code, "Closed");
+  rest.open();
+});
+
+test("a worker of release 0.14.0, which would replay a stream step as undefined, is not given its job", () => {
+  const replica = new Replica();
+  const [old, current] = [4, 5].map((level) => ({ host: "h", level }));
+  replica.add("j");
+  const [{ token }] = replica.work("1.1", 1, [], current).jobs;
+  const attempt = { queue: "q", id: "j", token };
+  replica.run("stream", { ...attempt, step: "s", sent: 0, size: 1, values: encodeValue([1]) });
+  replica.run("journal", { ...attempt, from: 0, records: [{ kind: "step", name: "s", ms: 0, streamed: 1 }] });
+  replica.work("1.1", 0, [], { ...current, leave: true });
+  assert.equal(replica.work("1.2", 1, [], old).jobs, []);
+  assert.is(replica.work("1.3", 1, [], current).jobs.length, 1);
+});
+
 test("a batch wakes the job's readers, and not its watches", () => {
   const replica = new Replica();
   replica.add("j");

@@ -3,7 +3,7 @@
  * @module
  */
 import type { ClientCore, LiveOptions } from "../../client/contract.ts";
-import { subscription } from "../../client/live.ts";
+import { type AtClose, type Puller, subscription } from "../../client/live.ts";
 import { encodeReply } from "../../protocol/calls.ts";
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
 import type { StreamEvent } from "../machine/calls.ts";
@@ -17,9 +17,10 @@ export function readStream<Item>(
   { queue, id, after }: ReadInput,
   options: LiveOptions,
   itemsOf: (events: StreamEvent[]) => Iterable<Item>,
+  atClose?: AtClose,
 ): AsyncGenerator<Item, void, undefined> {
   const known = fingerprintOf(encodeReply({ type: "ok", value: undefined }));
-  return subscription(core, JOBS_SIGNATURE.name, options, async function* (pull) {
+  async function* items(pull: Puller): AsyncGenerator<Item> {
     let position = after;
     let hasEnded = false;
     // The page stays out of the generator's variables, which a slow reader keeps alive.
@@ -30,5 +31,6 @@ export function readStream<Item>(
       return itemsOf(events);
     };
     while (!hasEnded) yield* await pull("read", { queue, id, after: position }, { known }).then(take);
-  });
+  }
+  return subscription(core, JOBS_SIGNATURE.name, options, items, atClose);
 }
