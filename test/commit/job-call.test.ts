@@ -13,6 +13,7 @@ import {
   query,
   VersionedMap,
 } from "../../mod.ts";
+import { outcomeOf } from "../../src/client/session/outcome.ts";
 import { open } from "../../src/entry/app.ts";
 import { connectJobs, PermanentError, viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
@@ -22,7 +23,7 @@ import { Cluster } from "../http/cluster.ts";
 import { fail, rule } from "../jobs/journal-support.ts";
 import type { Loose } from "../jobs/support.ts";
 import { jobsVersion } from "../jobs/versions.ts";
-import { afterwards, cleanUp } from "../transports/recorder.ts";
+import { cleanUp } from "../transports/recorder.ts";
 import { ledger } from "./ledger.ts";
 import { SESSION, SteppedMachines } from "./support.ts";
 
@@ -234,8 +235,8 @@ test("a worker needs the rights of the queue and of the command, and a missing o
   const cluster = await Cluster.ready(["a"], { machines: MACHINES, secret });
   const rights = ["viewstampJobs:write:q", "ledger:write:ada"];
   const options = { cluster: cluster.urls, credential: await issueCredential({ secret, subject: "worker", rights }) };
-  const [jobs, client] = [await connectJobs(options), await connect({ ...options, machine: ledger })];
-  afterwards(() => Promise.all([jobs.close(), client.close()]));
+  await using jobs = await connectJobs(options);
+  await using client = await connect({ ...options, machine: ledger });
   jobs.work("q", async (job) => [
     await job.call("other", client.charge, { note: "bob" }).catch(String),
     await job.call("own", client.charge, { note: "ada" }),
@@ -247,22 +248,18 @@ test("a worker needs the rights of the queue and of the command, and a missing o
 });
 
 test("a command of another cluster's client is refused", async () => {
-  const apps = [];
-  for (const id of "ab") {
-    const cluster = await Cluster.ready([id], { machines: MACHINES });
-    apps.push(await open({ cluster: cluster.urls, machines: [ledger] }));
-    afterwards(apps.at(-1).close);
-  }
-  const [own, other] = apps;
+  const openNew = async (id: string) =>
+    open({ cluster: (await Cluster.ready([id], { machines: MACHINES })).urls, machines: [ledger] });
+  await using own = await openNew("a");
+  await using other = await openNew("b");
   own.jobs.work("q", (job) => codeOf(job.call("a", other.machines.ledger.charge, { note: "a" })));
   assert.is(await own.jobs.result("q", (await own.jobs.add("q", 0)).id), "WrongCluster");
-  for (const { machines } of apps) assert.equal(await machines.ledger.notes(), []);
+  for (const { machines } of [own, other]) assert.equal(await machines.ledger.notes(), []);
 });
 
 test("at the quota a call that stores is refused as the step's error, and one that deletes goes on", async () => {
   const cluster = await Cluster.ready(["a"], { machines: MACHINES, maxStateBytes: 2_000_000 });
-  const app = await open({ cluster: cluster.urls });
-  afterwards(app.close);
+  await using app = await open({ cluster: cluster.urls });
   const { id } = await app.jobs.add("q", 0);
   const value = "x".repeat(50_000);
   for (let n = 0; (await codeOf(app.kv.put({ key: `k${n}`, value }))) !== "QuotaExceeded"; n++);
@@ -276,8 +273,7 @@ test("at the quota a call that stores is refused as the step's error, and one th
 
 test("before the switch a call is refused as the step's error", async () => {
   const cluster = await Cluster.ready(["a"], { machines: [locks, kv, jobsVersion(6)] });
-  const app = await open({ cluster: cluster.urls });
-  afterwards(app.close);
+  await using app = await open({ cluster: cluster.urls });
   app.jobs.work("q", (job) => job.call("a", app.kv.increment, { key: "n" }).catch(String));
   assert.match(await app.jobs.result("q", (await app.jobs.add("q", 0)).id), "job.call needs");
   assert.is(await app.kv.get("n"), undefined);
@@ -313,6 +309,13 @@ test("a call changes nothing before feature level 7, or if its command is one of
     const { reply } = machines.machine.apply(body, SESSION, machines.next());
     assert.equal([(decodeReply(reply) as Loose).code, machines.state], [code, before]);
   }
+});
+
+test("a commit with tags is told that it needs feature level 7", () => {
+  const machines = new SteppedMachines(MACHINES, 6);
+  const body = encodeCall("~system", "commit", { jobs: [{ queue: "q", tags: ["a"] }] }, 6);
+  const { reply } = machines.machine.apply(body, SESSION, machines.next());
+  assert.throws(() => outcomeOf("commit", reply, true, undefined), /tags: this field needs feature level 7/);
 });
 
 test.run();

@@ -138,6 +138,8 @@ compiles("a stream step gives the values of its source", async () => {
     yes<Same<[typeof texts, typeof bytes], [string[], Uint8Array<ArrayBuffer>[]]>>();
     // @ts-expect-error: a number is no iterable
     await job.stream("c", () => 1);
+    // @ts-expect-error a text is one value
+    await job.stream("d", async () => "text");
   });
   for await (const { values } of jobs.read<string>("chat", "7")) yes<Same<typeof values, readonly string[]>>();
   // @ts-expect-error: there is no such queue

@@ -109,7 +109,8 @@ function explained(error: unknown, bytes: number): unknown {
   if (!(error instanceof ViewstampError)) return error;
   if (!hasCode(error, "WrongMachine", "UnknownCommand"))
     return error.outcomeUnknown ? new ViewstampError(error.code, `${error.message}; the value was not stored`) : error;
-  const message = `a value of ${bytes} bytes needs version 7 of the jobs machine; upgrade all nodes first`;
+  const advice = "run `viewstamp status` to see what the upgrade waits for";
+  const message = `a value of ${bytes} bytes needs version 7 of the jobs machine; ${advice}`;
   return new ViewstampError("WrongMachine", message, { cause: error, data: { bytes } });
 }
 
