@@ -179,6 +179,16 @@ rule("a sleep that ended while no worker ran beats a later message", async ({ ap
   assert.is(await app.jobs.result("q", "j"), "timeout");
 });
 
+rule("a step that was retried inside a step does not hold up a replay", async ({ app, run, errors }) => {
+  const inner = flaky(1);
+  const handler = async (job) => {
+    await job.step("outer", () => job.step("inner", inner, { attempts: 2, backoffMs: 5 }));
+    await job.sleep("nap", 60_000);
+    return app.now;
+  };
+  assert.equal([(await run(handler)).result, inner.runs, errors], [60_005, 2, []]);
+});
+
 rule(
   "a wait inside a step rejects, also after an await, and a step inside a step is recorded",
   async ({ run, errors }) => {

@@ -161,7 +161,7 @@ async function handlers(seed: number) {
   };
   await using app = await openTest({ replay: seed % 2 === 0 });
   const rounds = Array.from({ length: 1 + below(3) }, (_, round) =>
-    Array.from({ length: 1 + below(3) }, (_, branch) => ({ name: `${round}.${branch}`, form: below(3) })),
+    Array.from({ length: 1 + below(3) }, (_, branch) => ({ name: `${round}.${branch}`, form: below(4) })),
   );
   /** What each step's latest try has yielded. */
   const yielded = new Map<string, string[]>();
@@ -191,8 +191,8 @@ async function handlers(seed: number) {
       for (const steps of rounds) {
         const run = async ({ name, form }) => {
           const retries = { attempts: 9, backoffMs: 0 };
-          const stream = () => job.stream(name, () => source(name, kill), form === 0 ? retries : {});
-          if (form === 2) await job.step(`outer ${name}`, async () => void (await stream()), retries);
+          const stream = () => job.stream(name, () => source(name, kill), form % 2 === 0 ? retries : {});
+          if (form >= 2) await job.step(`outer ${name}`, async () => void (await stream()), retries);
           else results[name] = await stream();
         };
         await Promise.all(steps.map(run));
