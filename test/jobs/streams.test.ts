@@ -181,6 +181,16 @@ rule("an undo gets the values, and a fresh start empties the stream", async ({ a
   assert.equal(await follow(app.jobs, { after: failed.events.at(-1).position }, [1, "x"]).ended, [2, "x"]);
 });
 
+rule("an undo gets the kinds of byte arrays that were streamed", async ({ run }) => {
+  let kinds: unknown;
+  const undo = (values) => (kinds = values.map(Buffer.isBuffer));
+  await run(async (job) => {
+    await job.stream("s", () => [Buffer.of(1), Uint8Array.of(2)], { undo });
+    throw new PermanentError("no");
+  });
+  assert.equal(kinds, [true, false]);
+});
+
 rule("a rehearsal of job.version has the values too", async ({ run }) => {
   let tries = 0;
   const job = await run(async (job) => {
