@@ -66,3 +66,5 @@ export function sizeText(bytes: number): string {
 export const STATE_IS_FULL = "the cluster's state has reached its";
 /** The same for a large value that would not fit into an empty cluster, so that waiting is of no use. */
 export const NEVER_FITS = "the value is too large for the cluster's whole";
+/** The same for a large value that the steps of begun jobs keep out, so that some of those may have to give way. */
+export const HELD_BY_BEGUN_JOBS = "let begun jobs end";

@@ -97,6 +97,10 @@ export function neverFits(setAside: SetAside, usage: Usage): boolean {
   return freeAfter(setAside, empty, { backlogOf: () => 0 }) <= 0;
 }
 
+export function doBegunJobsExceedReserve({ quota, counted, outsideWeight }: Usage): boolean {
+  return (counted.work?.begunBytes ?? 0) * outsideWeight > quota * RESERVES.work;
+}
+
 /** Jobs are counted and need no measurement, and waiting for one would hold up the handlers that share the session. */
 export function isRefusedAtOnce(kind: Kind, { counted, bytes }: Usage): boolean {
   return (

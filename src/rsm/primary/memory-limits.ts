@@ -10,8 +10,16 @@ import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { RESERVES, SHORTAGE } from "../../protocol/heap-shares.ts";
 import type { Callee, MemoryUse, QuotaTick } from "../../protocol/machine-memory.ts";
-import { ID_ADVICE, isReadable, largestUseText, NEVER_FITS, STATE_IS_FULL } from "../../protocol/memory-uses.ts";
 import {
+  HELD_BY_BEGUN_JOBS,
+  ID_ADVICE,
+  isReadable,
+  largestUseText,
+  NEVER_FITS,
+  STATE_IS_FULL,
+} from "../../protocol/memory-uses.ts";
+import {
+  doBegunJobsExceedReserve,
   FirstRecordWait,
   freeAfter,
   freeFor,
@@ -280,12 +288,13 @@ export class MemoryLimits {
       cause = `${subject} part of the ${quota}: ${largest}; ${advice}`;
     }
     const setAside = memory.setAsideBy?.(body);
-    if (setAside?.value !== undefined)
+    if (setAside?.value !== undefined) {
+      const advice = usage !== undefined && doBegunJobsExceedReserve(usage) ? HELD_BY_BEGUN_JOBS : "delete data";
       cause =
         usage !== undefined && neverFits(setAside, usage)
           ? `${NEVER_FITS} ${quota}; store it elsewhere`
-          : `the value needs ${setAside.bytes} bytes, which the ${quota} lacks: ${largest}; delete data`;
-    else if (setAside !== undefined)
+          : `the value needs ${setAside.bytes} bytes, which the ${quota} lacks: ${largest}; ${advice}`;
+    } else if (setAside !== undefined)
       cause = `the jobs of onEnd need ${setAside.bytes} more bytes, which the ${quota} lacks: ${largest}; let the jobs of both queues run first`;
     const text = `${cause}, or raise ${isAutomatic ? "the memory" : "maxStateBytes (--max-state-bytes)"} and the heap limit on every node`;
     return { code: "QUOTA_EXCEEDED", text };

@@ -3,7 +3,9 @@
  * @module
  */
 import { isTransient } from "../../../client/retry.ts";
-import { hasCode } from "../../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../../protocol/errors.ts";
+import { HELD_BY_BEGUN_JOBS } from "../../../protocol/memory-uses.ts";
+import { OUT_OF_QUOTA } from "../../machine/limits.ts";
 import type { Parts } from "../../machine/part-calls.ts";
 import { type AttemptControl, fenced } from "../attempt-control.ts";
 import { backOff } from "../connection.ts";
@@ -44,7 +46,9 @@ export async function stagePatiently<Input>(
   if (await findsQuota()) return staged;
   owner.refused(refusal);
   if (await retryForQuota(attempt, findsQuota)) return staged;
-  throw refusal;
+  if (!attempt.isLive || !String(refusal).includes(HELD_BY_BEGUN_JOBS)) throw refusal;
+  // The begun jobs may all be waiting for each other. One that fails with this text gives up its steps for the rest.
+  throw new ViewstampError("QuotaExceeded", OUT_OF_QUOTA, { cause: refusal });
 }
 
 /** Whether the cluster has refused the value itself, and the attempt can go on. */
