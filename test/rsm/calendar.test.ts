@@ -150,6 +150,16 @@ test("without agreement the offset stays", () => {
   assert.match(status().notes?.[0] ?? "", /no majority .* the calendar is not corrected/);
 });
 
+test("nodes that are down are not taken for clocks that disagree", () => {
+  const { world, primary } = cluster();
+  const survivor = primary();
+  for (const id of "abc") if (id !== survivor) world.kill(id);
+  for (let steps = 0; steps < 100; steps++) {
+    world.run(100);
+    assert.is(world.node(survivor).core.status().notes, undefined);
+  }
+});
+
 test("calls are refused until a first offset is logged", () => {
   const { world, ask, run, errorS, status } = cluster({ skews: { b: HOUR, c: -HOUR } });
   assert.equal([run("set", 1), ask("date")], ["CalendarNotReady", "CalendarNotReady"]);

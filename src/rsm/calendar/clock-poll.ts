@@ -108,7 +108,9 @@ export class ClockPoll {
     if (!this.#needsDate || !this.#isEnabled) return [];
     const { calendarOffset: offset } = state;
     const notes: string[] = [];
-    if (!this.hasAgreement && now - this.#beganAt >= options.suspectMs) {
+    // Too few readings mean that nodes are down, and say nothing about their clocks.
+    const disagree = !this.hasAgreement && this.#samples.size >= quorumOf(this.#view);
+    if (disagree && now - this.#beganAt >= options.suspectMs) {
       const effect =
         offset === undefined
           ? "Date.now() in handlers follows one of them, and machines with calendar: true must wait"
