@@ -30,9 +30,15 @@ const sinceOf = ({ revisions }) => revisions?.[0].since;
 export function callsOf({ builtInMachines, withSystem, gatewaySchemas, commitSchema }): Record<string, string[]> {
   const versions = builtInMachines.flatMap(chainOf).flatMap(({ name, version, commands, queries }) => {
     // A command that is unknown until the cluster has a feature belongs to that feature, not to the version.
+    // So does each of its later revisions.
+    const revisions = Object.entries(commands).flatMap(([command, call]) =>
+      (sinceOf(call) ? call.revisions : [{ handler: call }]).map((revision) => ({ ...revision, command })),
+    );
     const of = (feature) =>
-      linesOf("command", Object.fromEntries(Object.entries(commands).filter(([, call]) => sinceOf(call) === feature)));
-    const features = new Set(Object.values(commands).flatMap((call) => sinceOf(call) ?? []));
+      revisions.flatMap(({ since, command, handler }) =>
+        since === feature ? linesOf("command", { [command]: handler }) : [],
+      );
+    const features = new Set(revisions.flatMap(({ since }) => since ?? []));
     return [
       [`${name} ${version}`, [...of(undefined), ...linesOf("query", queries)].sort()],
       ...[...features].map((feature) => [`${name} ${version} with ${feature}`, of(feature).sort()]),

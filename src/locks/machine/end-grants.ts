@@ -11,6 +11,12 @@ import { isUncached, type LockStep, type LockTable } from "./state.ts";
 export function endGrants(table: LockTable, input: GrantsToEnd, at: LockStep): EndGrantsReply {
   const { name, tokens, isLast: skipsCachingClient } = input;
   const lock = table.get(name);
+  const { barred } = lock;
+  if (input.endsDelay && barred !== undefined && tokens.includes(barred.token)) {
+    table.put(name, { ...lock, barred: undefined });
+    grantWaiters(table, [name], at);
+    return [barred.token];
+  }
   const { first } = lock.holders;
   if (first === undefined || first.permits > 0) return [];
   // Only its client knows with which token a cached lock is in use.

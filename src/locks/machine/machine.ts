@@ -33,6 +33,7 @@ import {
   type GrantsToEnd,
   type GroupAcquisition,
   grantIdSchema,
+  grantsOrDelayToEndSchema,
   grantsToEndSchema,
   groupAcquisitionSchema,
   type ListCursor,
@@ -167,14 +168,8 @@ function defineVersion2(): LockMachine {
       ),
       leaveFlight: command(leaveSchema, (table, leave, ctx) => table.flights.leave(leave, ctx), RELEASES),
       endGrants: revised([
-        {
-          since: "stealByToken",
-          handler: command(grantsToEndSchema, (table: LockTable, named, ctx) => endGrants(table, named, at(ctx)), {
-            names: () => [{ admin: true }],
-            grows: false,
-          }),
-          isInherited: true,
-        },
+        { since: "stealByToken", handler: ending(grantsToEndSchema), isInherited: true },
+        { since: "endOfDelay", handler: ending(grantsOrDelayToEndSchema), isInherited: true },
       ]),
     },
     queries: {
@@ -321,6 +316,13 @@ function dueAt(time: number | undefined, aheadMs: number): number | undefined {
 function earlier(one: number | undefined, other: number | undefined): number | undefined {
   if (one === undefined || other === undefined) return one ?? other;
   return Math.min(one, other);
+}
+
+function ending(schema: v.GenericSchema<GrantsToEnd>): LockCommands2["endGrants"] {
+  return command(schema, (table: LockTable, named, ctx) => endGrants(table, named, at(ctx)), {
+    names: () => [{ admin: true }],
+    grows: false,
+  });
 }
 
 function at(ctx: StepContext & Pick<LockStep, "hasFeature">): LockStep {

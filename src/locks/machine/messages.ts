@@ -138,6 +138,8 @@ export interface GrantsToEnd {
    * then ends if `tokens` has the token that `list` shows for it. Stored logs hold this field's name.
    */
   readonly isLast: boolean;
+  /** From feature level 7: also ends the lock delay that follows a grant with one of these tokens. */
+  readonly endsDelay?: true;
 }
 
 /** The tokens of the grants that have ended, or `asked` while a caching client has yet to report its uses. */
@@ -305,6 +307,13 @@ export const grantsToEndSchema: v.GenericSchema<GrantsToEnd> = v.strictObject({
   name: nameSchema,
   tokens: v.pipe(v.array(tokenSchema), v.maxLength(MAX_ENDED)),
   isLast: v.boolean(),
+});
+
+export const grantsOrDelayToEndSchema: v.GenericSchema<GrantsToEnd> = v.strictObject({
+  name: nameSchema,
+  tokens: v.pipe(v.array(tokenSchema), v.maxLength(MAX_ENDED)),
+  isLast: v.boolean(),
+  endsDelay: v.exactOptional(v.literal(true)),
 });
 
 /** The limit on the grants in one `survey`. */

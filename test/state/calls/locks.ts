@@ -73,6 +73,7 @@ export function lockCalls(g: Generator) {
       name,
       tokens: [token, ...some(2, () => oneOf(requests, isGranted).token)],
       isLast: chance(0.5),
+      ...(chance(0.3) && { endsDelay: true }),
     });
   };
   const surveyed = () => ({ ...requestId(oneOf(requests, isCached)), session: g.session });
