@@ -23,10 +23,7 @@ test("adds, shows, cancels, retries and removes a job", async () => {
     /\na\\u001b\[2J +delayed +0\/3 +2999-01-31T08:00:00.000Z +- +- +- +\{"to":"ada"\}$/,
   );
   assert.match((await jobs()).out, /^mail .* no worker$/m);
-  assert.match(
-    (await jobs("show", "mail", id)).out,
-    /^Job +mail 'a\\u001b\[2J'\nState +delayed\nAttempt +not started\n/,
-  );
+  assert.match((await jobs("show", "mail", id)).out, /^Job +mail 'a\\u001b\[2J'\nState +delayed\nAttempt +0 of 3\n/);
   assert.equal(JSON.parse((await jobs("get", "mail", id)).out).data, { to: "ada" });
   saysOnly(await jobs("retry", "mail", id), 1, /it is delayed/);
   for (const action of ["cancel", "retry", "cancel"]) assert.is((await jobs(action, "mail", id)).code, 0);
@@ -73,7 +70,10 @@ test("shows a suspended job as a timeline, with its child and its unread message
   assert.match(out, /^cool-off +sleep +sleeping .* until \d/m);
   assert.match(out, /^pack +child +waiting .* job parcels 'a box'$/m);
   assert.match((await jobs("show", "parcels", "a box")).out, /^Parent +orders 42$/m);
-  assert.match((await jobs("list", "orders")).out, /^42 +delayed +1\/3 .* suspended on 2 waits +\{"sku":"bolt"\}$/m);
+  assert.match(
+    (await jobs("list", "orders")).out,
+    /^42 +delayed +1\/3 .* sleeps in cool-off and 1 more +\{"sku":"bolt"\}$/m,
+  );
   await client.cancel("orders", "42");
   assert.match((await jobs("show", "orders", "42")).out, /^cool-off +sleep +left open .*s$/m);
   saysOnly(await jobs("show", "orders", "43"), 5, /has no job/);

@@ -12,7 +12,7 @@ import { jobsVersion } from "./versions.ts";
 
 const RUNS = Number(process.argv[2] ?? 4);
 /** These report the version, or came with version 3. */
-const NEW_FIELDS = ["version", "bytes", "timeline", "timelineOmitted", "openWaits", "unread"];
+const NEW_FIELDS = ["version", "bytes", "timeline", "timelineOmitted", "openWaits", "unread", "dueWait", "holdsKey"];
 
 function comparable(value) {
   if (Array.isArray(value)) return value.map(comparable);

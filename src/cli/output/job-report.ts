@@ -17,7 +17,7 @@ export function jobReport(job: JobInfo, now: number): string[] {
   const facts = [
     ["Job", nameOf(job)],
     ["State", reason === undefined ? state : `${state}: ${reason}`],
-    ["Attempt", attempt === 0 ? "not started" : `${attempt} of ${job.attempts}`],
+    ["Attempt", `${attempt} of ${job.attempts}`],
     ["Host", job.host],
     ["Parent", job.parent && nameOf(job.parent)],
     ["Group", job.group],

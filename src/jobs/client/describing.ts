@@ -23,6 +23,7 @@ export function standingOf(job: JobInfo): Standing {
   if (job.isUndoing) return { attempt: begun, reason: `undoing its steps${obstacle ? `; ${obstacle}` : ""}` };
   if (obstacle !== undefined) return { attempt: begun, reason: obstacle };
   if (state === "blocked") return { attempt: begun, reason: "waits for an earlier job of its key" };
+  if (job.holdsKey) return { attempt: begun, reason: "holds its key until it is retried or removed" };
   if (state !== "delayed") return { attempt: begun, reason: undefined };
   // Only a job with a journal says whether it is suspended.
   const hasJustFailed = attempt > 0 && (failures.at(-1)?.at ?? Infinity) >= (steps.at(-1)?.at ?? 0);
@@ -32,9 +33,9 @@ export function standingOf(job: JobInfo): Standing {
   return { attempt: begun, reason: hasBegun ? "postponed" : undefined };
 }
 
-function suspensionOf({ awaits, openWaits = 1, timeline }: JobInfo): string {
+function suspensionOf({ awaits, openWaits = 1, timeline, dueWait }: JobInfo): string {
   // An older open wait may have lost its race.
-  const newest = timeline?.findLast(({ state }) => state === "open");
+  const newest = timeline?.findLast(({ state }) => state === "open") ?? dueWait;
   const more = openWaits > 1 ? ` and ${openWaits - 1} more` : "";
   const verbs = { step: "waits to retry", sleep: "sleeps in", wait: "waits for", child: "waits for its child" };
   if (awaits !== undefined) return `waits for ${awaits}${more}`;

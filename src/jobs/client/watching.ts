@@ -40,6 +40,7 @@ function ended(
     isSuspended,
     isUndoing,
     openWaits,
+    dueWait,
     ...last
   }: Omit<JobInfo, "state" | "attempt" | "result" | "error" | "isDropped">,
   { buffers: resultBuffers, parts, ...outcome }: JobOutcome,

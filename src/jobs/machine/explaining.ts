@@ -4,12 +4,16 @@
  */
 import type { HeldBy, JobInfo } from "./calls.ts";
 import { holdsBackAllJobs, holdsBackFreshJobs, runsTooMany } from "./quota/thresholds.ts";
-import { defined, hasBegun, type Job, keyOf, levelNeededBy } from "./state/rows.ts";
+import { defined, hasBegun, holdsKeyAfterFailure, type Job, keyOf, levelNeededBy } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
 import { throttledUntil } from "./workers/rate.ts";
 
-export function explanationOf(tables: Tables, job: Job): Pick<JobInfo, "heldBy" | "host"> {
-  return defined({ heldBy: obstacleOf(tables, job), host: job.holder && tables.workers.get(job.holder.worker)?.host });
+export function explanationOf(tables: Tables, job: Job): Pick<JobInfo, "heldBy" | "host" | "holdsKey"> {
+  return defined({
+    heldBy: obstacleOf(tables, job),
+    host: job.holder && tables.workers.get(job.holder.worker)?.host,
+    holdsKey: (tables.rules.explainsWaits && job.state === "failed" && holdsKeyAfterFailure(job)) || undefined,
+  });
 }
 
 /** Those that need an operator come before those that end by themselves. */

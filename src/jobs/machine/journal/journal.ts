@@ -4,7 +4,7 @@
  */
 
 import { decodeFirstItems, decodeValue, encodeShortLived } from "../../../protocol/codec/values.ts";
-import type { JobRef } from "../calls.ts";
+import type { JobInfo, JobRef, TimelineEntry } from "../calls.ts";
 import { MAX_DATE, MAX_JOB_BYTES, MAX_JOURNAL_BYTES, SHOWN_RESULT_BYTES } from "../limits.ts";
 import type { Parts } from "../part-calls.ts";
 import { partsMemory } from "../quota/lists.ts";
@@ -219,6 +219,14 @@ export class Journal {
   /** When each open record ends, by its index. `moveTries` may have changed that since the record was written. */
   endDates(): Map<number, number> {
     return new Map(this.#decodedTimers().map(([until, index]) => [index, until]));
+  }
+
+  /** The open wait whose timer ends first. */
+  get dueWait(): JobInfo["dueWait"] {
+    const [first] = this.#decodedTimers();
+    if (first === undefined) return undefined;
+    const { kind, name } = this.head(first[1]);
+    return { kind: kind as TimelineEntry["kind"], name };
   }
 
   get stepsInBackoff(): number {

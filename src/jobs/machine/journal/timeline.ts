@@ -38,6 +38,7 @@ export function journalInfoOf(tables: Tables, job: Job): Partial<JobInfo> | unde
     at: isSuspended ? waits?.dueAt : undefined,
     isSuspended: job.state === "delayed" ? isSuspended : undefined,
     awaits: isSuspended ? suspension.awaits : undefined,
+    dueWait: isSuspended && tables.rules.explainsWaits ? journal.dueWait : undefined,
     openWaits: isFinished(job.state) ? undefined : waits?.open,
     isUndoing: isUndoing(job) || undefined,
     parent: parent && { queue: parent.queue, id: parent.id },
