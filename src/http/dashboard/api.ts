@@ -25,6 +25,10 @@ import type { PastView } from "../../replica/view-history.ts";
 
 export const PAGE_ROWS = 100;
 
+/** The headers of an answer that name its node, and that mark a node which follows no serving primary. */
+export const NODE_HEADER = "Viewstamp-Node";
+export const BEHIND_HEADER = "Viewstamp-Behind";
+
 /** The answer to a call that has failed. */
 export interface Refusal {
   readonly code: string;
@@ -36,12 +40,12 @@ export interface Refusal {
 }
 
 export interface NodeRow extends NodeAnswer {
-  /** When the answer arrived, in milliseconds on the serving node's monotonic clock. */
-  readonly at: number;
+  /** How long ago the answer arrived. A reading of the clock would mean nothing beside that of another node. */
+  readonly ageMs: number;
 }
 
 export interface Overview extends Omit<ClusterReport, "nodes"> {
-  /** The node that serves the page. */
+  /** The node that has answered. Behind a proxy, each call may reach another. */
   readonly self: NodeId;
   /** Whether that node follows a serving primary. Otherwise its listings may be out of date. */
   readonly isCurrent: boolean;
@@ -100,6 +104,13 @@ export interface LockRow {
   readonly waiterCount: number;
 }
 
+/** Only the primary knows where sessions are connected from, and it tells only admins. */
+export interface WithOrigins {
+  readonly hasOrigins: boolean;
+}
+
+export type LockPage = Page<LockRow, string> & WithOrigins;
+
 export interface SessionRow extends Partial<ClientOrigin> {
   readonly id: string;
   readonly ttlMs: number;
@@ -111,7 +122,7 @@ export interface SessionRow extends Partial<ClientOrigin> {
   waiting: number;
 }
 
-export interface SessionPage extends Page<SessionRow, number> {
+export interface SessionPage extends Page<SessionRow, number>, WithOrigins {
   /** Whether `held` and `waiting` cover every lock. Otherwise they are lower bounds. */
   readonly isCounted: boolean;
 }
@@ -158,6 +169,12 @@ export interface KeyWrite {
   readonly value?: string | undefined;
 }
 
+export interface KeyWritten {
+  readonly isWritten: boolean;
+  /** Whether the key is as it should be, although nothing was written. That follows a try whose answer was lost. */
+  readonly wasSo: boolean;
+}
+
 export interface MachineRow {
   readonly name: string;
   /** The running version, whose calls are listed. */
@@ -177,6 +194,10 @@ export interface Steal {
   readonly name: string;
   /** The `newestToken` of the row that the operator saw. Every later grant has a higher token. */
   readonly newestToken: string;
+  /** The session that had the lock cached. Only that client knows the token of its present use. */
+  readonly cachedBy?: string | undefined;
+  /** Whether the row showed a lock delay. */
+  readonly endsDelay?: boolean | undefined;
 }
 
 /** Where a listing continues in each state that has more jobs. The empty string is a state's beginning. */
@@ -199,6 +220,16 @@ export interface JobDetail extends Omit<JobInfo<string | undefined, string>, "st
 }
 
 export type JobRow = Omit<JobDetail, "result" | "failures" | "timeline" | "mayWrite">;
+
+export interface JobList extends Page<JobRow, JobCursor> {
+  /** The slots of schedules that count as waiting, but are no jobs yet. */
+  readonly dueSlots: number;
+}
+
+export interface JobSelection extends JobFilter {
+  readonly queue: string;
+  readonly state: JobState;
+}
 
 export interface JobProblems {
   /** The first few queues that have unfinished jobs but no worker, and the number of such queues. */
@@ -233,16 +264,34 @@ export interface ScheduleDetail extends ScheduleRow {
   readonly fingerprint: string | undefined;
 }
 
+interface Repeatable {
+  /** It is the same in each try. Jobs without an id get theirs from it, so that they are added once. */
+  readonly request?: string | undefined;
+}
+
+export interface Acted {
+  readonly isChanged: boolean;
+  /** How many jobs have changed, if the action is for several. */
+  readonly changed?: number;
+  /** The jobs that a retry of all has passed over. */
+  readonly remaining?: number;
+  /** The jobs that an earlier try of the same request has added. */
+  readonly repeated?: number;
+  /** The job that was added, if it is a single one. */
+  readonly id?: string;
+}
+
 export type JobAction = { readonly queue: string } & (
   | { readonly action: "retry" | "retrySteps" | "cancel" | "stopUndoing" | "runNow" | "remove"; readonly id: string }
   | { readonly action: "send"; readonly id: string; readonly name: string; readonly json: string }
   | ({ readonly action: "retryAll" | "cancelAll"; readonly state: JobState } & JobFilter)
   | { readonly action: "pause" | "resume"; readonly group?: string | undefined }
   | { readonly action: "configure"; readonly limits: object }
-  | { readonly action: "add"; readonly json: string; readonly options: object }
-  | { readonly action: "addMany"; readonly json: string }
+  | ({ readonly action: "add"; readonly json: string; readonly options: object } & Repeatable)
+  | ({ readonly action: "addMany"; readonly json: string } & Repeatable)
   | { readonly action: "schedule"; readonly name: string; readonly json: string; readonly options: object }
-  | { readonly action: "runSchedule" | "unschedule"; readonly name: string }
+  | { readonly action: "runSchedule"; readonly name: string }
+  | { readonly action: "unschedule"; readonly name: string }
   /** Only the given options change, and `null` removes one. Without `json`, the data stays. */
   | {
       readonly action: "editSchedule";
@@ -273,17 +322,18 @@ export interface StreamTexts {
 /** The input and the result of each `POST /ui/api/NAME`. */
 export interface Calls {
   readonly overview: [input: object, result: Overview];
-  readonly locks: [input: LockSearch, result: Page<LockRow, string>];
+  readonly locks: [input: LockSearch, result: LockPage];
   readonly sessions: [input: { readonly from: number }, result: SessionPage];
   readonly machines: [input: object, result: { readonly rows: readonly MachineRow[] }];
   readonly rows: [input: RowSearch & Pick<TableInfo, "machine" | "table">, result: Page<RowText, string>];
   readonly keys: [input: KeySearch, result: KeyPage];
   readonly key: [input: { readonly key: string }, result: KeyDetail | null];
-  readonly write: [input: KeyWrite, result: { readonly isWritten: boolean }];
+  readonly write: [input: KeyWrite, result: KeyWritten];
   readonly queues: [input: { readonly after?: string | undefined }, result: QueuePage];
   readonly schedules: [input: { readonly after?: string | undefined }, result: Page<ScheduleRow, string>];
   readonly schedule: [input: { readonly name: string }, result: ScheduleDetail | null];
-  readonly jobs: [input: JobSearch, result: Page<JobRow, JobCursor>];
+  readonly jobs: [input: JobSearch, result: JobList];
+  readonly count: [input: JobSelection, result: { readonly jobs: number; readonly isComplete: boolean }];
   readonly workers: [input: PageOfQueue, result: Page<WorkerInfo, string>];
   readonly paused: [input: PageOfQueue, result: Page<{ readonly name: string }, string>];
   readonly queue: [input: { readonly queue: string }, result: QueueDetail];
@@ -293,6 +343,6 @@ export interface Calls {
   /** The bytes are in the JSON of the HTTP API. */
   readonly part: [input: PartRef, result: { readonly part?: unknown }];
   readonly troubles: [input: object, result: JobProblems];
-  readonly act: [input: JobAction, result: { readonly isChanged: boolean; readonly remaining: number }];
+  readonly act: [input: JobAction, result: Acted];
   readonly steal: [input: Steal, result: { readonly isStolen: boolean }];
 }

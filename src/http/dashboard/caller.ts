@@ -90,10 +90,16 @@ export class Caller {
     };
   }
 
-  /** By session. Empty except for an admin on the primary, because sessions live on the primary's connections. */
-  async origins(): Promise<ReadonlyMap<string, ClientOrigin>> {
+  /** Whether the node is out of touch with a serving primary, so that another node may know better. */
+  async isBehind(): Promise<boolean> {
+    const inspection = await this.node.inspect();
+    return inspection === undefined || inspection.obstacle !== undefined;
+  }
+
+  /** By session. Only an admin on the primary gets them, because sessions live on the primary's connections. */
+  async origins(): Promise<ReadonlyMap<string, ClientOrigin> | undefined> {
     const isShown = this.may("admin") && (await this.inspect()).status.role === "primary";
-    return isShown ? this.node.local.origins() : new Map();
+    return isShown ? this.node.local.origins() : undefined;
   }
 
   /** The running version of a machine, or 0 if the cluster does not run it. */

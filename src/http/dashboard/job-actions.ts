@@ -11,14 +11,14 @@ import { changeSelected, type Send } from "../../jobs/client/bulk.ts";
 import { JobClient } from "../../jobs/client/client.ts";
 import { setPaused } from "../../jobs/client/managing.ts";
 import { Upload, uploading } from "../../jobs/client/parts.ts";
-import type { FoundSchedule, ScheduleInput } from "../../jobs/machine/calls.ts";
+import type { Added, FoundSchedule, ScheduleInput } from "../../jobs/machine/calls.ts";
 import { type JobsMachine, viewstampJobs } from "../../jobs/machine/machine.ts";
 import { MachineError } from "../../protocol/errors.ts";
 import { parsedSchedule, withDate } from "../api/jobs.ts";
 import { slotsOf, takeLargeValues } from "../api/large-values.ts";
 import { jsonOf } from "../api/request.ts";
 import { invalidInput } from "../errors.ts";
-import type { Calls, JobAction } from "./api.ts";
+import type { Acted, JobAction } from "./api.ts";
 import { CALL_TIMEOUT_MS, type Caller } from "./caller.ts";
 import { queueRight } from "./jobs.ts";
 import { checked } from "./refusals.ts";
@@ -26,16 +26,22 @@ import { checked } from "./refusals.ts";
 type Client = MachineClient<JobsMachine>;
 type Action<Name> = JobAction & { readonly action: Name };
 
-export async function actOnJobs(caller: Caller, input: JobAction): Promise<Calls["act"][1]> {
+export async function actOnJobs(caller: Caller, input: JobAction): Promise<Acted> {
   caller.require(queueRight("write", input.queue));
   const core = await caller.connect(viewstampJobs);
   const client = typedClient(core, viewstampJobs) as Client;
   const jobs = new JobClient(core, commit, { timeoutMs: CALL_TIMEOUT_MS });
   try {
-    if (!("state" in input)) return { isChanged: await perform(input, client, jobs, core), remaining: 0 };
+    if (input.action === "add") return await addJob(input, client, core);
+    if (input.action === "addMany") return await addJobs(input, client, core);
+    if (input.action === "runSchedule") {
+      const job = await client.runSchedule({ queue: input.queue, name: input.name });
+      return job?.added ? { isChanged: true, id: job.id } : { isChanged: false };
+    }
+    if (!("state" in input)) return { isChanged: await perform(input, client, jobs) };
     const { action, ...selection } = input;
     const { changed, skipped } = await changeSelected(senderOf(client), action, selection);
-    return { isChanged: changed > 0, remaining: skipped };
+    return { isChanged: changed > 0, changed, remaining: skipped };
   } finally {
     await jobs.close();
   }
@@ -43,10 +49,9 @@ export async function actOnJobs(caller: Caller, input: JobAction): Promise<Calls
 
 /** Returns whether anything changed. */
 async function perform(
-  input: Exclude<JobAction, { state: string }>,
+  input: Exclude<JobAction, { state: string } | { action: "add" | "addMany" | "runSchedule" }>,
   client: Client,
   jobs: JobClient,
-  core: ClientCore,
 ): Promise<boolean> {
   const { queue } = input;
   switch (input.action) {
@@ -73,39 +78,52 @@ async function perform(
     case "configure":
       await client.configure(valid("configure", { ...input.limits, queue }));
       return true;
-    case "add": {
-      const job = valid("add", { ...input.options, queue, data: parsed("the data", input.json) });
-      return (await withParts(core, "add", job, (options) => client.add(job, options))).added || "debounce" in job;
-    }
-    case "addMany": {
-      const list = parsed("the list", input.json);
-      if (!Array.isArray(list)) throw invalidInput('the jobs must be a JSON array, such as [{"data":1,"id":"a"}]');
-      const dated = list.map((job) => (job?.at ? withDate(job) : job));
-      const batch = valid("addMany", { queue, jobs: dated });
-      const answers = await withParts(core, "addMany", batch, (options) => client.addMany(batch, options));
-      return answers.some(({ added }, index) => added || "debounce" in list[index]);
-    }
     case "schedule": {
       const spec = validSchedule({ ...input.options, name: input.name, queue, data: parsed("the data", input.json) });
       const found = await client.getSchedule(input.name);
       if (found.schedule !== undefined) return false;
-      await client.schedule(parsedSchedule({ ...spec, madeBy: "schedule" }, found));
-      return true;
+      return await declare(client, parsedSchedule({ ...spec, madeBy: "schedule" }, found));
     }
     case "editSchedule": {
       const found = await client.getSchedule(input.name);
       if (found.schedule?.queue !== queue) return false;
       const { ifFingerprint = found.fingerprint } = input;
-      await client
-        .schedule(valid("schedule", { ...editedSchedule(input, found), ifFingerprint }))
-        .catch(refuseStaleEdit);
-      return true;
+      if (await declare(client, valid("schedule", { ...editedSchedule(input, found), ifFingerprint }))) return true;
+      throw invalidInput("the schedule has just changed, so nothing was saved; save again");
     }
     case "unschedule":
       return await client.unschedule({ queue, name: input.name });
-    case "runSchedule":
-      return (await client.runSchedule({ queue, name: input.name }))?.added === true;
   }
+}
+
+async function addJob(
+  { queue, json, options, request }: Action<"add">,
+  client: Client,
+  core: ClientCore,
+): Promise<Acted> {
+  const given = valid("add", { ...options, queue, data: parsed("the data", json) });
+  const job = withId(given, request);
+  const answer = await withParts(core, "add", job, (options) => client.add(job, options));
+  return { ...outcomeOf([given], [answer]), id: answer.id };
+}
+
+async function addJobs({ queue, json, request }: Action<"addMany">, client: Client, core: ClientCore): Promise<Acted> {
+  const list = parsed("the list", json);
+  if (!Array.isArray(list)) throw invalidInput('the jobs must be a JSON array, such as [{"data":1,"id":"a"}]');
+  const { jobs } = valid("addMany", { queue, jobs: list.map((job) => (job?.at ? withDate(job) : job)) });
+  const batch = { queue, jobs: jobs.map((job, index) => withId(job, request && `${request}-${index + 1}`)) };
+  return outcomeOf(jobs, await withParts(core, "addMany", batch, (options) => client.addMany(batch, options)));
+}
+
+/** A job with a debounce can have no id. */
+function withId<Job extends object>(job: Job, id: string | undefined): Job {
+  return id === undefined || "debounce" in job ? job : { id, ...job };
+}
+
+function outcomeOf(given: readonly object[], answers: readonly Added[]): Acted {
+  const skipped = given.filter((job, index) => !answers[index]!.added && !("debounce" in job));
+  const changed = given.length - skipped.length;
+  return { isChanged: changed > 0, changed, repeated: skipped.filter((job) => !("id" in job)).length };
 }
 
 /** Puts `parts` in the place of the input's large values before it is sent. */
@@ -133,9 +151,15 @@ function editedSchedule({ name, queue, options, json }: Action<"editSchedule">, 
   return keepsCron ? { ...spec, nextAt, replaces: queue } : parsedSchedule(spec, found);
 }
 
-function refuseStaleEdit(error: unknown): never {
-  const isStale = error instanceof MachineError && error.code === "ScheduleChanged";
-  throw isStale ? invalidInput("the schedule has just changed, so nothing was saved; save again") : error;
+/** Returns `false` if another declaration came between the read and this one. */
+async function declare(client: Client, schedule: ScheduleInput): Promise<boolean> {
+  try {
+    await client.schedule(schedule);
+    return true;
+  } catch (error) {
+    if (error instanceof MachineError && error.code === "ScheduleChanged") return false;
+    throw error;
+  }
 }
 
 /** Parsing an expression takes the node's time, so its length is checked before its first slot is known. */

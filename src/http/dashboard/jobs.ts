@@ -5,8 +5,17 @@
 
 import { toJson } from "../../client/http/json.ts";
 import { jobsWithoutWorker, previewOf, standingOf, timelineOf } from "../../jobs/client/describing.ts";
-import type { FoundSchedule, JobInfo, JobRef, NamePage, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
+import type {
+  FoundSchedule,
+  JobInfo,
+  JobPage,
+  JobRef,
+  NamePage,
+  QueueInfo,
+  ScheduleInfo,
+} from "../../jobs/machine/calls.ts";
 import type { StepRef, StepResult } from "../../jobs/machine/control-calls.ts";
+import { MAX_BATCH } from "../../jobs/machine/limits.ts";
 import { viewstampJobs } from "../../jobs/machine/machine.ts";
 import type { PartRef } from "../../jobs/machine/part-calls.ts";
 import type { Need } from "../../protocol/access.ts";
@@ -16,6 +25,7 @@ import type {
   JobDetail,
   JobProblems,
   JobRow,
+  JobSelection,
   Page,
   QueueDetail,
   QueuePage,
@@ -28,6 +38,7 @@ import { findJobs } from "./job-search.ts";
 const MACHINE = viewstampJobs.name;
 const SHOWN_UNATTENDED = 3;
 const SHOWN_FAILURES = 5;
+const MAX_COUNTED_PAGES = 50;
 
 export function queueRight(mode: "read" | "write", queue: string): Need {
   return { machine: MACHINE, mode, name: queue, isPrefix: false };
@@ -87,7 +98,33 @@ async function scheduleRowOf(caller: Caller, { data, ...row }: ScheduleInfo): Pr
 
 export async function listJobs(caller: Caller, search: Calls["jobs"][0]): Promise<Calls["jobs"][1]> {
   caller.require(queueRight("read", search.queue));
-  return await findJobs(caller, search);
+  const { queue, state = "waiting", after, group, key } = search;
+  const isWhole = state === "waiting" && search.search === "" && (after ?? group ?? key) === undefined;
+  const before = isWhole ? await idleWaiting(caller, queue) : 0;
+  const page = await findJobs(caller, search);
+  if (before === 0 || page.next !== undefined) return { ...page, dueSlots: 0 };
+  // The lower count leaves out jobs that were added or cancelled meanwhile.
+  const counted = Math.min(before, await idleWaiting(caller, queue));
+  return { ...page, dueSlots: Math.max(0, counted - page.rows.filter((job) => job.state === "waiting").length) };
+}
+
+/** The count of waiting jobs and due slots, or 0 if workers take them, so that it is out of date at once. */
+async function idleWaiting(caller: Caller, queue: string): Promise<number> {
+  const { info } = await readQueue(caller, queue);
+  return info !== undefined && (info.workers === 0 || info.isPaused) ? info.counts.waiting : 0;
+}
+
+/** The machine counts only by state, so a group or key is counted by listing it, for a bounded number of pages. */
+export async function countJobs(caller: Caller, selection: JobSelection): Promise<Calls["count"][1]> {
+  caller.require(queueRight("read", selection.queue));
+  let [jobs, pages] = [0, 0];
+  let after: string | undefined;
+  do {
+    const page: JobPage = await caller.query(MACHINE, "list", { ...selection, after, limit: MAX_BATCH });
+    jobs += page.jobs.length;
+    after = page.next;
+  } while (after !== undefined && ++pages < MAX_COUNTED_PAGES);
+  return { jobs, isComplete: after === undefined };
 }
 
 /** The newest failed jobs can only be in the queues that failed last. */

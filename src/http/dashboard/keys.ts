@@ -2,6 +2,7 @@
  * Browses and edits the key-value store for the dashboard.
  * @module
  */
+import type { ClientCore } from "../../client/contract.ts";
 import type { KvExpiring, KvTransacted } from "../../kv/calls.ts";
 import { kv } from "../../kv/machine.ts";
 import type { KvPage } from "../../kv/pages.ts";
@@ -13,6 +14,7 @@ import {
   type KeyRow,
   type KeySearch,
   type KeyWrite,
+  type KeyWritten,
   PAGE_ROWS,
   type Page,
 } from "./api.ts";
@@ -83,26 +85,32 @@ export async function readKey(caller: Caller, key: string): Promise<KeyDetail | 
   return found === undefined ? null : { ...rowOf(key, found, found.value.length), mayWrite };
 }
 
-/** Returns `false`, and changes nothing, unless the key still has `version`. An edited key keeps its TTL and owner. */
-export async function writeKey(caller: Caller, { key, version, value }: KeyWrite): Promise<boolean> {
-  caller.require({ machine: "kv", mode: "write", name: key, isPrefix: false });
+/** Changes nothing unless the key still has `version`. An edited key keeps its TTL and owner. */
+export async function writeKey(caller: Caller, write: KeyWrite): Promise<KeyWritten> {
+  caller.require({ machine: "kv", mode: "write", name: write.key, isPrefix: false });
   const core = await caller.connect(kv);
-  const isDone = async (name: string, input: unknown): Promise<boolean> =>
-    ((await core.execute("kv", name, input)) as KvTransacted).done;
   try {
-    if (value === undefined) return await isDone("compareAndSet", { key, version });
-    const kept = await isDone("compareAndSet", { key, version, value, keep: true }).catch((error: unknown) => {
-      if (!hasCode(error, "InvalidInput", "WrongMachine")) throw error;
-    });
-    if (kept !== undefined) return kept;
-    // A machine that extends `kv` lacks `keep`.
-    const found = (await core.ask("kv", "getWithTtl", key)) as KvExpiring | undefined;
-    if (found?.expiresInMs === undefined) return await isDone("compareAndSet", { key, version, value });
-    const ttlMs = Math.max(1, Math.ceil(found.expiresInMs));
-    return await isDone("transact", { checks: [{ key, version }], writes: [{ key, value, ttlMs }] });
+    if (await compareAndSet(core, write)) return { isWritten: true, wasSo: false };
+    const found = (await core.ask("kv", "get", write.key)) as Pick<KvExpiring, "value"> | undefined;
+    return { isWritten: false, wasSo: found?.value === write.value };
   } finally {
     await core.close();
   }
+}
+
+async function compareAndSet(core: ClientCore, { key, version, value }: KeyWrite): Promise<boolean> {
+  const isDone = async (name: string, input: unknown): Promise<boolean> =>
+    ((await core.execute("kv", name, input)) as KvTransacted).done;
+  if (value === undefined) return await isDone("compareAndSet", { key, version });
+  const kept = await isDone("compareAndSet", { key, version, value, keep: true }).catch((error: unknown) => {
+    if (!hasCode(error, "InvalidInput", "WrongMachine")) throw error;
+  });
+  if (kept !== undefined) return kept;
+  // A machine that extends `kv` lacks `keep`.
+  const found = (await core.ask("kv", "getWithTtl", key)) as KvExpiring | undefined;
+  if (found?.expiresInMs === undefined) return await isDone("compareAndSet", { key, version, value });
+  const ttlMs = Math.max(1, Math.ceil(found.expiresInMs));
+  return await isDone("transact", { checks: [{ key, version }], writes: [{ key, value, ttlMs }] });
 }
 
 function rowOf(key: string, { value, version, expiresInMs, ephemeral }: KvExpiring, maxLength: number): KeyRow {

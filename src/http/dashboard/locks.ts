@@ -7,7 +7,7 @@ import { type ListCursor, type Listed, type ListPage, MAX_NAME_LENGTH } from "..
 import { semaphoreName, shownName } from "../../locks/machine/names.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { ClientOrigin } from "../../replica/net/clients.ts";
-import type { LockRow, LockSearch, Page } from "./api.ts";
+import type { LockPage, LockRow, LockSearch } from "./api.ts";
 import type { Caller } from "./caller.ts";
 
 /** One HTTP request stops at the next lock after it has examined this many holders and waiters. */
@@ -17,26 +17,30 @@ const MAX_NAMED = 10;
 const FIRST_PAGE = 128;
 const FULL_PAGE = 1024;
 
-export async function searchLocks(caller: Caller, search: LockSearch): Promise<Page<LockRow, string>> {
+export async function searchLocks(caller: Caller, search: LockSearch): Promise<LockPage> {
   const text = search.match === "contains" ? search.text.toLowerCase() : "";
   const contains = (label: string): boolean => text === "" || label.toLowerCase().includes(text);
+  // A holder without a label is shown by its session. Any other shows its session among its details.
+  const isNamed = ({ owner, session }: Listed): boolean =>
+    contains(owner || `session ${session}`) || text === session || text === `session ${session}`;
   const origins = await caller.origins();
+  const hasOrigins = origins !== undefined;
   const rows: LockRow[] = [];
   let examined = 0;
   for (const prefix of storedPrefixes(search.match === "prefix" ? search.text : "")) {
     for await (const requests of locksFrom(caller, search.from > prefix ? search.from : prefix)) {
       const { name } = requests[0]!;
       if (!name.startsWith(prefix)) break;
-      if (rows.length === search.limit || examined >= MAX_EXAMINED) return { rows, next: name };
+      if (rows.length === search.limit || examined >= MAX_EXAMINED) return { rows, next: name, hasOrigins };
       examined += requests.length;
       const isWanted =
-        (contains(shownName(name)) || requests.some(({ owner }) => contains(owner))) &&
+        (contains(shownName(name)) || requests.some(isNamed)) &&
         (search.session === "" || requests.some(({ session }) => session === search.session)) &&
         (!search.onlyContended || requests.some(({ token }) => token === undefined));
       if (isWanted) rows.push(rowOf(requests, origins));
     }
   }
-  return { rows };
+  return { rows, hasOrigins };
 }
 
 /** The ranges of stored names, in order, that hold the locks and the semaphores with this prefix. */
@@ -74,14 +78,14 @@ export async function* locksFrom(caller: Caller, name: string): AsyncGenerator<r
   if (lock.length > 0) yield lock;
 }
 
-function rowOf(requests: readonly Listed[], origins: ReadonlyMap<string, ClientOrigin>): LockRow {
+function rowOf(requests: readonly Listed[], origins: ReadonlyMap<string, ClientOrigin> | undefined): LockRow {
   const { name, permits } = requests[0]!;
   const holders = requests.filter(({ token }) => token !== undefined);
   const waiters = requests.filter(({ token }) => token === undefined);
   const named = (some: readonly Listed[]): LockRow["holders"] =>
     some.slice(0, MAX_NAMED).map(({ owner, session, mode, ageMs, token, kept, availableInMs }) => ({
       ...{ owner, session, mode, ageMs, availableInMs },
-      ...origins.get(session),
+      ...origins?.get(session),
       token: token?.toString(),
       isCached: kept !== undefined,
     }));

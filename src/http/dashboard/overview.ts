@@ -3,12 +3,18 @@
  * @module
  */
 import { clusterStatus } from "../../client/admin/admin.ts";
-import { type ClusterReport, causeText, nodeAnswer, reportOf } from "../../client/admin/cluster-report.ts";
+import {
+  type ClusterReport,
+  causeText,
+  type NodeAnswer,
+  nodeAnswer,
+  reportOf,
+} from "../../client/admin/cluster-report.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { compareIds, type NodeId } from "../../protocol/view.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
-import type { NodeRow, Overview } from "./api.ts";
+import type { Overview } from "./api.ts";
 import type { Caller } from "./caller.ts";
 
 const ANSWER_TIMEOUT_MS = 1000;
@@ -16,8 +22,11 @@ const ANSWER_TIMEOUT_MS = 1000;
 const SHARE_MS = 500;
 const NEAR_LIMIT = 0.8;
 
+/** `at` is when it arrived, on this node's clock. */
+type Answer = NodeAnswer & { readonly at: number };
+
 export class Overviews {
-  readonly #recent: Map<string | undefined, { readonly at: number; readonly rows: Promise<NodeRow[]> }> = new Map();
+  readonly #recent: Map<string | undefined, { readonly at: number; readonly rows: Promise<Answer[]> }> = new Map();
 
   async of(caller: Caller): Promise<Overview> {
     const { node, principal } = caller;
@@ -26,7 +35,9 @@ export class Overviews {
     const { status, obstacle, views } = await caller.inspect();
     const url = node.advertised();
     const own = { ...nodeAnswer({ url, status, error: undefined }, status.id), at: node.environment.now() };
-    const nodes = [own, ...others].sort((a, b) => compareIds(a.id ?? "", b.id ?? ""));
+    const nodes = [own, ...others]
+      .map(({ at, ...answer }) => ({ ...answer, ageMs: own.at - at }))
+      .sort((a, b) => compareIds(a.id ?? "", b.id ?? ""));
     const report = reportOf(nodes);
     const answering = nodes.flatMap((row) => row.status?.id ?? []);
     return {
@@ -47,7 +58,7 @@ export class Overviews {
     };
   }
 
-  #others(caller: Caller, status: NodeStatus): Promise<NodeRow[]> {
+  #others(caller: Caller, status: NodeStatus): Promise<Answer[]> {
     const now = caller.node.environment.now();
     for (const [credential, { at }] of this.#recent) if (now - at >= SHARE_MS) this.#recent.delete(credential);
     const shared = this.#recent.get(caller.credential);
@@ -71,7 +82,7 @@ function addressesOf({ cluster }: HttpNode, { acceptors, invited }: NodeStatus):
 }
 
 /** Resolves with the first status, or else with the failure of the first address. */
-function askNode({ node, credential }: Caller, id: NodeId, urls: readonly string[]): Promise<NodeRow> {
+function askNode({ node, credential }: Caller, id: NodeId, urls: readonly string[]): Promise<Answer> {
   const { environment, transport } = node;
   const failure = (url: string, error: ViewstampError) => ({ url, status: undefined, error });
   return new Promise((resolve) => {

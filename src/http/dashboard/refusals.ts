@@ -4,7 +4,7 @@
  */
 import * as v from "valibot";
 import { RENEWAL_ADVICE } from "../../auth/credentials.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { errorBody, statusOf } from "../errors.ts";
 import type { Refusal } from "./api.ts";
 
@@ -15,11 +15,18 @@ import type { Refusal } from "./api.ts";
 export function checked<Output>(schema: v.GenericSchema<unknown, Output>, input: unknown): Output {
   const { success, output, issues } = v.safeParse(schema, input, { abortEarly: true });
   if (success) return output;
-  const field = v.getDotPath(issues[0]);
+  const field = fieldOf(issues[0]);
   const rule = ruleOf(issues[0]);
   if (field === null) throw new ViewstampError("InvalidInput", rule ?? issues[0].message);
   const message = rule === undefined ? `${field}: ${issues[0].message}` : `${field} ${rule}`;
   throw new ViewstampError("InvalidInput", message, { data: { field } });
+}
+
+/** People count the jobs of a list from 1, and a list of tags is one field of a form. */
+function fieldOf(issue: v.BaseIssue<unknown>): string | null {
+  const path = v.getDotPath(issue)?.replace(/\btags\.\d+$/, "tags") ?? null;
+  const [, index, option] = /^jobs\.(\d+)(?:\.(.+))?$/s.exec(path ?? "") ?? [];
+  return index === undefined ? path : `${option ? `"${option}" of ` : ""}job ${Number(index) + 1} of the list`;
 }
 
 /** `undefined` for a check that has a message of its own. */
@@ -30,6 +37,13 @@ function ruleOf({ type, input, requirement, expected }: v.BaseIssue<unknown>): s
   switch (type) {
     case "number":
       return "must be a number";
+    case "string":
+      return "must be a text in double quotes";
+    case "array":
+      return "must be a list";
+    case "object":
+    case "strict_object":
+      return "must be an object in braces";
     case "integer":
       return "must be a whole number";
     case "min_value":
@@ -50,6 +64,15 @@ function ruleOf({ type, input, requirement, expected }: v.BaseIssue<unknown>): s
 export function refusalResponse(error: unknown): Response {
   const { code, message, outcomeUnknown } = errorBody(error) as Partial<Refusal> as Refusal;
   const field = error instanceof ViewstampError ? (error.data["field"] as string | undefined) : undefined;
-  const refusal: Refusal = { code, message: message.replace(RENEWAL_ADVICE, ""), outcomeUnknown, field };
+  const refusal: Refusal = { code, message: plain(error, message), outcomeUnknown, field };
   return Response.json(refusal, { status: statusOf(error) });
+}
+
+/** A client's errors name calls, refusal codes and sockets. */
+function plain(error: unknown, message: string): string {
+  const cause = hasCode(error, "Timeout") ? (error as Error).cause : undefined;
+  // If no node admits the connection, the text has their reason, such as a limit.
+  if (hasCode(cause, "Busy", "NoQuorum") && !cause.message.startsWith("no node answers"))
+    return "the cluster does not take changes at the moment; the Overview says why";
+  return message.replace(RENEWAL_ADVICE, "").replace(/^~system\.\w+: /, "");
 }

@@ -11,11 +11,12 @@ import { MAX_NAME_LENGTH } from "../../locks/machine/messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
 import { invalidInput } from "../errors.ts";
-import { type Calls, PAGE_ROWS } from "./api.ts";
+import { BEHIND_HEADER, type Calls, NODE_HEADER, PAGE_ROWS } from "./api.ts";
 import { Caller } from "./caller.ts";
 import { actOnJobs } from "./job-actions.ts";
 import { readStreamTexts } from "./job-stream.ts";
 import {
+  countJobs,
   listJobs,
   listPausedGroups,
   listProblems,
@@ -69,7 +70,10 @@ export function dashboardRoutes(node: HttpNode): Hono {
         throw new ViewstampError("Overloaded", `this node is answering ${MAX_RUNNING} dashboard requests: try again`);
       }
       running++;
-      return Response.json(await run(caller, input).finally(() => running--));
+      const result = await run(caller, input).finally(() => running--);
+      const isBehind = await caller.isBehind();
+      const headers = { [NODE_HEADER]: encodeURIComponent(node.id), ...(isBehind && { [BEHIND_HEADER]: "true" }) };
+      return Response.json(result, { headers });
     };
     app.post(`/ui/api/${name}`, limit, ({ req }) => answer(req.raw).catch(refusalResponse));
   };
@@ -95,7 +99,7 @@ export function dashboardRoutes(node: HttpNode): Hono {
   call("keys", v.object({ prefix: keySchema, after: cursor, hasFolders: v.optional(v.boolean()) }), listKeys);
   const value = v.optional(v.pipe(v.string(), v.maxLength(MAX_VALUE_BYTES / 2)));
   const write = v.object({ key: keySchema, version: v.pipe(count, v.minValue(1)), value });
-  call("write", write, async (caller, input) => ({ isWritten: await writeKey(caller, input) }));
+  call("write", write, writeKey);
   call("key", v.object({ key: keySchema }), (caller, { key }) => readKey(caller, key));
   // The jobs machine checks the lengths of these texts.
   const after = v.optional(v.string());
@@ -109,11 +113,13 @@ export function dashboardRoutes(node: HttpNode): Hono {
   const [group, key] = [v.optional(v.string()), v.optional(v.string())];
   const filter = { search: v.string(), state: v.optional(state), group, key, newestFirst: v.optional(v.boolean()) };
   call("jobs", v.object({ queue, ...filter, after: v.optional(v.record(state, after)) }), listJobs);
+  call("count", v.object({ queue, state, group, key }), countJobs);
   call("job", v.object({ queue, id: v.string() }), readJob);
   call("step", v.object({ queue, id: v.string(), name }), readStep);
   call("stream", v.object({ queue, id: v.string(), after }), readStreamTexts);
   call("part", v.object({ queue, id: count, index: count }), readPart);
   call("troubles", v.object({}), listProblems);
+  const request = v.optional(v.pipe(v.string(), v.regex(/^[\w-]{1,64}$/)));
   const action = v.variant("action", [
     v.object({
       action: v.picklist(["retry", "retrySteps", "cancel", "stopUndoing", "runNow", "remove"]),
@@ -124,8 +130,8 @@ export function dashboardRoutes(node: HttpNode): Hono {
     v.object({ action: v.picklist(["retryAll", "cancelAll"]), queue, state, group, key }),
     v.object({ action: v.picklist(["pause", "resume"]), queue, group }),
     v.object({ action: v.literal("configure"), queue, limits: v.looseObject({}) }),
-    v.object({ action: v.literal("add"), queue, json: v.string(), options: v.looseObject({}) }),
-    v.object({ action: v.literal("addMany"), queue, json: v.string() }),
+    v.object({ action: v.literal("add"), queue, json: v.string(), options: v.looseObject({}), request }),
+    v.object({ action: v.literal("addMany"), queue, json: v.string(), request }),
     v.object({ action: v.literal("schedule"), queue, name, json: v.string(), options: v.looseObject({}) }),
     v.object({ action: v.picklist(["runSchedule", "unschedule"]), queue, name }),
     v.object({
@@ -138,14 +144,13 @@ export function dashboardRoutes(node: HttpNode): Hono {
     }),
   ]);
   call("act", action, actOnJobs);
-  const lockName = v.pipe(name, v.regex(/^(?!-)/));
-  call(
-    "steal",
-    v.object({ name: lockName, newestToken: v.pipe(v.string(), v.regex(/^\d{1,19}$/)) }),
-    async (caller, steal) => ({
-      isStolen: await stealLock(caller, steal),
-    }),
-  );
+  const steal = v.object({
+    name: v.pipe(name, v.regex(/^(?!-)/)),
+    newestToken: v.pipe(v.string(), v.regex(/^\d{1,19}$/)),
+    cachedBy: v.optional(v.string()),
+    endsDelay: v.optional(v.boolean()),
+  });
+  call("steal", steal, async (caller, input) => ({ isStolen: await stealLock(caller, input) }));
   return app;
 }
 

@@ -20,10 +20,10 @@ export async function listSessions(caller: Caller, from: number): Promise<Sessio
       next = opened.seqno;
       break;
     }
-    rows.set(id, { id, ttlMs, commands: lastNumber, replyBytes, owner: "", held: 0, waiting: 0, ...origins.get(id) });
+    rows.set(id, { id, ttlMs, commands: lastNumber, replyBytes, owner: "", held: 0, waiting: 0, ...origins?.get(id) });
   }
   const isCounted = !hasLocks || rows.size === 0 || (await countLocks(caller, rows));
-  return { rows: [...rows.values()], next, isCounted };
+  return { rows: [...rows.values()], next, isCounted, hasOrigins: origins !== undefined };
 }
 
 /** Adds each session's locks to its row. Returns whether the scan covered every lock. */

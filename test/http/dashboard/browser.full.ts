@@ -145,6 +145,7 @@ inBrowser("steals a lock only after the confirmation, and only from the holder t
   const last = await one.acquire("invoice/42");
   await dialog.getByRole("button", { name: "Steal lock" }).click();
   await dialog.getByText("nothing was stolen").waitFor();
+  assert.is(await page.getByText("Stole and released").count(), 0);
   assert.is((await one.query()).held[0]!.token, last.token);
 });
 
@@ -372,7 +373,8 @@ inBrowser("shows a job's failures, progress and steps, and operates its queue an
   await change(page, "Run now…");
   assert.is((await jobs.counts("reports")).waiting, 1);
   await change(page, "Delete…");
-  await tab(page, "Jobs");
+  await page.getByText("Deleted the schedule sync.").waitFor();
+  await page.getByText("There are no schedules.").waitFor();
   await page.getByRole("link", { name: "reports" }).first().click();
   await change(page, "Add many…", { "Jobs as JSON": '[{"data":1},{"data":2}]' });
   assert.is((await jobs.counts("reports")).waiting, 3);
@@ -448,6 +450,7 @@ inBrowser("browses folders, links to a key, and changes it only when confirmed a
   await page.getByText("but this text is not").waitFor();
   await kv.put({ key, value: "theirs" });
   await page.getByText("has changed since you began").waitFor();
+  await page.locator("pre", { hasText: "theirs" }).waitFor();
   await look(page, "edit");
   await press("Save…");
   await press("Save value");

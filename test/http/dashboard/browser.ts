@@ -1,4 +1,4 @@
-// Drives the dashboard's page in Chromium. VIEWSTAMP_TITLE selects the tests whose titles contain it.
+// Drives the dashboard's page in Chromium. VIEWSTAMP_TITLE selects the tests whose titles match it.
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { test } from "uvu";
@@ -18,7 +18,7 @@ test.after(() => browser.close());
 test.after.each(closeAll);
 
 export function inBrowser(title: string, run: () => Promise<void>): void {
-  if (!title.includes(process.env["VIEWSTAMP_TITLE"] ?? "")) return;
+  if (!new RegExp(process.env["VIEWSTAMP_TITLE"] ?? "").test(title)) return;
   test(title, async () => {
     faults.length = 0;
     await run();
@@ -48,6 +48,12 @@ export async function open(url: string, hash = ""): Promise<Page> {
 }
 
 export const row = (page: Page, text: string) => page.locator("tbody tr", { hasText: text }).first();
+export const press = (page: Page, name: string) => page.getByRole("button", { name }).last().click();
+export const field = (page: Page, label: string) => page.getByLabel(label, { exact: true });
+export const focused = (page: Page) =>
+  page.evaluate("document.activeElement.ariaLabel ?? document.activeElement.textContent");
+export const closed = (page: Page) => page.locator("dialog").waitFor({ state: "detached" });
+export const said = (page: Page, text: string | RegExp) => page.locator(".outcome", { hasText: text }).waitFor();
 export const health = (page: Page, text: string) => page.locator(".health", { hasText: text }).waitFor();
 export const tab = (page: Page, name: string) => page.locator(".top nav").getByText(name).click();
 

@@ -9,6 +9,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../mod.ts";
 import { connectJobs, viewstampJobs } from "../../../src/entry/jobs.ts";
+import { locks as lockMachine } from "../../../src/locks/machine/machine.ts";
 import { startReplica } from "../../../src/setup/replica.ts";
 import { memoryStorage } from "../../../src/storage/memory.ts";
 import { webSocket } from "../../../transports/websocket.ts";
@@ -18,14 +19,25 @@ import { gate } from "../../jobs/support.ts";
 import { authority } from "../../transports/certificates.ts";
 import { afterwards } from "../../transports/recorder.ts";
 import { Cluster } from "../cluster.ts";
-import { CALM, change, health, inBrowser, look, open, row, signIn, tab } from "./browser.ts";
-import { closedAfterwards, jobsOf, kvOf, pageUrl } from "./rig.ts";
+import {
+  CALM,
+  change,
+  closed,
+  field,
+  focused,
+  health,
+  inBrowser,
+  look,
+  open,
+  press,
+  row,
+  said,
+  signIn,
+  tab,
+} from "./browser.ts";
+import { closedAfterwards, delayLock, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
 const JOBS = { ...CALM, machines: [viewstampJobs] };
-const press = (page: Page, name: string) => page.getByRole("button", { name }).last().click();
-const field = (page: Page, label: string) => page.getByLabel(label, { exact: true });
-const focused = (page: Page) => page.evaluate("document.activeElement.ariaLabel ?? document.activeElement.textContent");
-const closed = (page: Page) => page.locator("dialog").waitFor({ state: "detached" });
 
 /** Fills in the open dialog, submits it with the keyboard, and waits for the refusal. */
 async function refused(page: Page, fields: Record<string, string>, text: string | RegExp): Promise<void> {
@@ -191,7 +203,7 @@ inBrowser("an edit does not overwrite what was declared after its dialog opened"
   await page.getByRole("link", { name: "s", exact: true }).click();
   await press(page, "Edit…");
   await declare(2, 2e9);
-  await refused(page, { "Data as JSON": "3" }, '"Data as JSON" has changed since this dialog opened');
+  await refused(page, { "Data as JSON": "3" }, '"Data as JSON" has changed since this dialog opened, and is now 2.');
   await refused(page, { "Data as JSON": "1", "Every: ms": "3000000000" }, '"Every: ms" has changed');
   await field(page, "Every: ms").fill("1000000000");
   await field(page, "Group").fill("acme");
@@ -260,6 +272,7 @@ inBrowser("an operator sees why a tenant's job waits, and mends that tenant alon
   await jobs.result("hooks", "later");
   await page.evaluate('location.hash = "#jobs?queue=hooks&id=globex/1"');
   await page.getByText("status 503").first().waitFor();
+  await page.getByText("holds its key until it is retried or removed").waitFor();
   await change(page, "Remove job…");
   assert.is((await jobs.get("hooks", "globex/2"))?.heldBy, undefined);
   await jobs.cancel("hooks", "slow");
@@ -403,6 +416,104 @@ inBrowser("a job's page shows its stream as it grows, without what a step has ta
   await stream.getByText("3 values").waitFor();
   assert.equal(await stream.locator("pre").allTextContents(), ['{"call":"search"}\n', "<b>try 2</b> is good"]);
   await look(page, "stream");
+});
+
+inBrowser("a space at the end of a name is visible, and a mistyped queue is no empty one", async () => {
+  const cluster = await Cluster.ready(["a"], JOBS);
+  const jobs = await jobsOf(cluster);
+  for (const queue of ["echo", "a rather long queue name"]) await jobs.add(queue, 1, { group: "globex" });
+  const page = await open(pageUrl(cluster, "a"), "#jobs?queue=echo");
+  await change(page, "Pause group…", { Group: "globex " });
+  await said(page, "Paused the group globex␣.");
+  await page.getByRole("region", { name: "Paused groups" }).getByText("globex␣").waitFor();
+  await tab(page, "Jobs");
+  await change(page, "Add job…", { Queue: "echo " });
+  await row(page, "echo␣").waitFor();
+  await page.evaluate('location.hash = "#jobs?queue=ecko"');
+  await page.getByText("There is no queue ecko.").waitFor();
+  await jobs.add("ecko", 1, { id: " a long id with spaces" });
+  assert.is(await page.locator("td a").first().textContent(), "␣a long id with spaces");
+  await page.getByText("There is no queue").waitFor({ state: "detached" });
+});
+
+inBrowser("the address has the typed group, and a change of all its jobs gives their number", async () => {
+  const cluster = await Cluster.ready(["a"], JOBS);
+  const jobs = await jobsOf(cluster);
+  for (const group of ["acme", "acme", "globex"]) await jobs.add("q", 1, { group });
+  const page = await open(pageUrl(cluster, "a"), "#jobs?queue=q");
+  await field(page, "Of group").fill("acme");
+  await page.getByLabel("States").getByText("waiting").click();
+  assert.match(page.url(), /#jobs\?queue=q&group=acme&state=waiting$/);
+  await field(page, "Of group").fill("initech");
+  await page.getByText("No job with the group initech matches.").waitFor();
+  assert.match(page.url(), "group=initech");
+  assert.is(await focused(page), "Of group");
+  await page.evaluate('location.hash = "#jobs?queue=q&group=acme&state=waiting"');
+  await page.getByText("2 jobs on page 1").waitFor();
+  assert.is(await field(page, "Of group").inputValue(), "acme");
+  await press(page, "Cancel all…");
+  await page.getByText("q has 2 waiting jobs with the group acme now.").waitFor();
+  await press(page, "Cancel all waiting jobs");
+  await said(page, "Cancelled 2 jobs.");
+  assert.is((await jobs.counts("q")).waiting, 1);
+});
+
+inBrowser("the next person in a tab finds no draft and no search, also in its history", async () => {
+  const secret = generateSecret();
+  const cluster = await Cluster.ready(["a"], { ...CALM, secret });
+  const credentialOf = (subject: string, ttlMs?: number) =>
+    issueCredential({ secret, subject, rights: ["admin"], ttlMs });
+  await (await kvOf(cluster, await credentialOf("ada"))).put({ key: "private", value: "stored" });
+  const page = await open(pageUrl(cluster, "a"), "#keys");
+  await signIn(page, await credentialOf("ada"));
+  await field(page, "Key prefix").fill("other");
+  await page.getByText("No key has this prefix.").waitFor();
+  await page.evaluate('location.hash = "#keys?key=private"');
+  await press(page, "Edit");
+  await field(page, "Value").fill("unsent");
+  await page.evaluate(`sessionStorage.setItem("viewstamp credential /ui", "${await credentialOf("ada", 1)}")`);
+  await page.reload();
+  await signIn(page, await credentialOf("bob"));
+  await page.locator("pre", { hasText: "stored" }).waitFor();
+  assert.not.match(await page.evaluate("JSON.stringify(sessionStorage)"), /unsent|other/);
+  await page.goBack();
+  assert.is(await field(page, "Key prefix").inputValue(), "");
+
+  await field(page, "Key prefix").fill("other");
+  await page.getByText("No key has this prefix.").waitFor();
+  await press(page, "Sign out");
+  await signIn(page, await credentialOf("bob"));
+  assert.is(await field(page, "Key prefix").inputValue(), "");
+});
+
+inBrowser("on a phone, a refusal and the notice of a steal are in sight", async () => {
+  const cluster = await Cluster.ready(["a"], { ...CALM, machines: [lockMachine, viewstampJobs] });
+  const locks = await locksOf(cluster, "hot", { cache: { minReuses: 0, idleMs: 600_000 } });
+  await Promise.all(Array.from({ length: 40 }, (_, at) => locks.acquire(`lock/${10 + at}`, { owner: "cold" })));
+  for (let uses = 0; uses < 30; uses++) await locks.request("lock/30x", () => {});
+  const stuck = await locks.acquire("lock/30x");
+  const page = await open(pageUrl(cluster, "a"), "#jobs?queue=q");
+  await page.setViewportSize({ width: 375, height: 600 });
+  const isInSight = async (selector: string) => {
+    const { y, height } = (await page.locator(selector).boundingBox())!;
+    assert.ok(y >= 0 && y + height <= 600, `${selector} is at ${y}`);
+  };
+  await press(page, "Edit limits…");
+  await refused(page, { Concurrency: "many" }, "must be a number");
+  await isInSight("dialog .notice");
+  await press(page, "Close");
+  await tab(page, "Locks");
+  await row(page, "cached").getByRole("button", { name: "Steal…" }).click();
+  await press(page, "Steal lock");
+  await said(page, "Stole and released lock/30x.");
+  await isInSight(".outcome");
+  await until("the holder is notified", async () => stuck.signal.aborted, 30_000);
+
+  await delayLock(cluster, "delayed");
+  await row(page, "free in").getByRole("button", { name: "Steal…" }).click();
+  await page.getByText("This ends the delay.").waitFor();
+  await press(page, "Steal lock");
+  await said(page, "Stole and released delayed.");
 });
 
 test.run();

@@ -4,12 +4,14 @@ import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { GENERATED, generate } from "../../../scripts/dashboard.mjs";
+import { timeoutError } from "../../../src/client/errors.ts";
 import { toJson } from "../../../src/client/http/json.ts";
 import { bytes, duration, formattedJson, hexDump, latency } from "../../../src/http/dashboard/page/format.ts";
 import { timeAxis } from "../../../src/http/dashboard/page/jobs/time-axis.ts";
 import { inColumns } from "../../../src/http/dashboard/page/row-cells.ts";
 import { sampleOf } from "../../../src/http/dashboard/page/samples.ts";
 import { HTML } from "../../../src/http/dashboard/page.generated.ts";
+import { refusalResponse } from "../../../src/http/dashboard/refusals.ts";
 
 test("the generated page is up to date", async () => {
   assert.ok(readFileSync(GENERATED, "utf8") === (await generate()), "the page is stale: run npm run dashboard");
@@ -85,6 +87,16 @@ test("another primary, a restarted one or none at all leaves a gap", () => {
   const before = primary("a", 0, 5, { count: 5 });
   for (const after of [primary("b", 9, 9, { count: 9 }), primary("a", 9, 9, { count: 1 }), undefined])
     assert.equal(sampleOf(before, after, 7), { wallMs: 7, perSecond: null, meanMs: null, p99Ms: null });
+});
+
+test("a change that finds no majority is refused without codes and sockets, and keeps its doubt", async () => {
+  const refusal = { code: "BUSY", text: "", url: "ws://a", since: 0 };
+  const situation = { now: 5000, connection: "primary", missing: [{ url: "ws://b", reason: "ECONNREFUSED" }], refusal };
+  const { message, outcomeUnknown } = await refusalResponse(timeoutError("put", 5000, true, situation as never)).json();
+  assert.equal(
+    [message, outcomeUnknown],
+    ["the cluster does not take changes at the moment; the Overview says why", true],
+  );
 });
 
 test("steps stay visible and in order beside a wait of a month", () => {

@@ -3,6 +3,8 @@ import { connect } from "../../../src/entry/client.ts";
 import { connectJobs } from "../../../src/entry/jobs.ts";
 import { type ConnectLocksOptions, connectLocks } from "../../../src/entry/locks.ts";
 import { kv } from "../../../src/kv/machine.ts";
+import type { Transport } from "../../../src/protocol/transport.ts";
+import { webSocket } from "../../../transports/websocket.ts";
 import { cleanUp } from "../../transports/recorder.ts";
 import type { Cluster } from "../cluster.ts";
 
@@ -21,6 +23,22 @@ export async function closeAll(): Promise<void> {
 
 export async function locksOf(cluster: Cluster, owner: string, options: Partial<ConnectLocksOptions> = {}) {
   return closedAfterwards(await connectLocks({ cluster: cluster.urls, owner, sessionTtlMs: 120_000, ...options }));
+}
+
+/** Takes a lock with a delay of a minute, and falls silent, so that its session expires. Returns its token. */
+export async function delayLock(cluster: Cluster, name: string): Promise<bigint> {
+  const real = webSocket();
+  let isSilent = false;
+  const dial: Transport["dial"] = (url, handler) => {
+    const connection = real.dial(url, handler);
+    const send = connection.send.bind(connection);
+    connection.send = (frame) => void (isSilent || send(frame));
+    return connection;
+  };
+  const locks = await locksOf(cluster, "crashed", { sessionTtlMs: 1000, transport: { ...real, dial } });
+  const { token } = await locks.acquire(name, { lockDelayMs: 60_000 });
+  isSilent = true;
+  return token;
 }
 
 export async function kvOf(cluster: Cluster, credential?: string) {

@@ -4,10 +4,12 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../mod.ts";
 import { PermanentError, viewstampJobs } from "../../../src/entry/jobs.ts";
+import { kv } from "../../../src/kv/machine.ts";
+import { shop } from "../../harness/shop.ts";
 import { until } from "../../harness/until.ts";
 import { jobsVersion } from "../../jobs/versions.ts";
 import { Cluster } from "../cluster.ts";
-import { closeAll, failOrders, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
+import { closeAll, delayLock, failOrders, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
 test.after.each(closeAll);
 
@@ -125,6 +127,8 @@ test("locks are searched by prefix, text, holder, session and contention, page b
   assert.equal(namesOf(await search({ text: "rePORT" })), ["Report"]);
   const ofOther = ["job/pool", "Report", "job/007"];
   assert.equal(namesOf(await search({ text: "MAIL" })), ofOther);
+  const { session } = contended.rows[0].waiters[0];
+  for (const text of [session, `Session ${session}`]) assert.equal(namesOf(await search({ text })), ofOther);
   assert.equal(namesOf(await search({ session: contended.rows[0].waiters[0].session })), ofOther);
 });
 
@@ -373,8 +377,8 @@ test("jobs are shown with the right to read their queue, and cancelled with the 
   for (const queue of ["hidden", "mine", "shared"]) await jobs.add(queue, new Map([[1n, queue]]), { id: "j" });
   const call = callerOf(cluster, "a", await credentialOf("viewstampJobs:write:mine", "viewstampJobs:read:shared"));
   assert.equal(namesOf(await call("queues", {})), ["mine", "shared"]);
-  for (const name of ["jobs", "job", "queue", "step", "stream", "workers", "paused"])
-    assert.is((await call(name, { queue: "hidden", id: "j", name: "n", search: "" })).status, 403);
+  for (const name of ["jobs", "count", "job", "queue", "step", "stream", "workers", "paused"])
+    assert.is((await call(name, { queue: "hidden", id: "j", name: "n", search: "", state: "waiting" })).status, 403);
   const { data, mayWrite } = await call("job", { queue: "shared", id: "j" });
   assert.equal([data, mayWrite], ['{"$map":[[{"$bigint":"1"},"shared"]]}', false]);
   assert.is((await call("act", { queue: "shared", id: "j", action: "cancel" })).status, 403);
@@ -523,6 +527,116 @@ test("the pages of all states have each matching job once, in the order of their
       );
     }
   }
+});
+
+test("a cached lock is stolen from its client in whichever use it is, and from no other client", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  const call = callerOf(cluster, "a");
+  for (const state of ["in use", "reported", "idle", "passed on"]) {
+    const locks = await locksOf(cluster, "hot", { cache: { minReuses: 0, idleMs: 600_000 } });
+    for (let uses = 0; uses < 30; uses++) await locks.request(state, () => {});
+    const [{ newestToken, holders }] = (await call("locks", { ...ALL, text: state })).rows;
+    assert.is(holders[0].isCached, true);
+    const user = state === "passed on" ? await locksOf(cluster, "other") : locks;
+    const held = state === "idle" ? undefined : await user.acquire(state);
+    if (state === "reported") await locks.query();
+    const { isStolen } = await call("steal", { name: state, newestToken, cachedBy: holders[0].session });
+    const left = (await call("locks", { ...ALL, text: state })).rows.length;
+    assert.equal([isStolen, left], state === "passed on" ? [false, 1] : [true, 0], state);
+    if (isStolen && held) await until("the holder is notified", async () => held.signal.aborted, 30_000);
+  }
+});
+
+test("a steal ends only the lock delay that was shown, and a client's steal by token ends none", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  const [call, locks] = [callerOf(cluster, "a"), await locksOf(cluster, "holder")];
+  const token = await delayLock(cluster, "a");
+  await until("the delay runs", async () => (await call("locks", ALL)).rows[0].holders[0].availableInMs, 30_000);
+  const waiting = (await locksOf(cluster, "next")).acquire("a");
+  const end = async (shown: bigint) =>
+    (await call("steal", { name: "a", newestToken: `${shown}`, endsDelay: true })).isStolen;
+  assert.equal([await locks.steal("a", [token]), await end(token - 1n), await end(token)], [[], false, true]);
+  const next = await waiting;
+  assert.equal([await end(token), next.signal.aborted], [false, false]);
+});
+
+test("a repeated request adds its jobs once, and a repeated write finds its value", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [kv, viewstampJobs] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  let runs = 0;
+  jobs.work("q", () => void runs++);
+  const add = { action: "add", queue: "q", json: "", options: {}, request: "ui-1" };
+  assert.equal(await call("act", add), { status: 200, isChanged: true, changed: 1, repeated: 0, id: "ui-1" });
+  await jobs.result("q", "ui-1");
+  assert.equal([(await call("act", add)).repeated, runs], [1, 1]);
+  const many = { action: "addMany", queue: "idle", json: '[{},{"id":"own"},{}]', request: "ui-2" };
+  assert.equal([(await call("act", many)).changed, (await call("act", many)).repeated], [3, 2]);
+  assert.is((await jobs.counts("idle")).waiting, 3);
+
+  const { version } = await (await kvOf(cluster)).put({ key: "k", value: "old" });
+  const write = async (value: string) => Object.values(await call("write", { key: "k", version, value })).slice(1);
+  assert.equal(await write("new"), [true, false]);
+  assert.equal(
+    [await write("new"), await write("other")],
+    [
+      [false, true],
+      [false, false],
+    ],
+  );
+});
+
+test("a list tells a sleep from a step's backoff, a held key, and a due slot from a job", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  const handlers = {
+    sleeping: (job) => job.sleep("rest", 1e9),
+    retrying: (job) => job.step("charge", () => Promise.reject(new Error("503")), { attempts: 2, backoffMs: 1e6 }),
+    failed: () => Promise.reject(new PermanentError("no")),
+  };
+  await jobs.configure("q", { failedHoldsKey: true });
+  jobs.work("q", (job) => handlers[job.id](job), { onError() {} });
+  for (const id of Object.keys(handlers)) await jobs.add("q", 1, { id, key: id });
+  const isSettled = async () => {
+    const { delayed, failed } = await jobs.counts("q");
+    return delayed === 2 && failed === 1;
+  };
+  await until("all jobs rest", isSettled, 30_000);
+  const { rows } = await call("jobs", { queue: "q", search: "" });
+  assert.equal(Object.fromEntries(rows.map(({ id, reason }) => [id, reason])), {
+    sleeping: "sleeps in rest",
+    retrying: "waits to retry charge",
+    failed: "holds its key until it is retried or removed",
+  });
+
+  await jobs.schedule("s", { queue: "idle", everyMs: 100 });
+  await jobs.add("idle", 1);
+  await until("the slot is due", async () => (await jobs.counts("idle")).waiting === 2, 30_000);
+  const idle = await call("jobs", { queue: "idle", search: "", state: "waiting" });
+  assert.equal([idle.rows.length, idle.dueSlots], [1, 1]);
+});
+
+test("the jobs of a group are counted across pages", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  const many = Array.from({ length: 2100 }, (_, at) => ({ data: 1, group: `g${at % 2}` }));
+  await (await jobsOf(cluster)).addMany("q", many);
+  const { jobs, isComplete } = await callerOf(cluster, "a")("count", { queue: "q", state: "waiting", group: "g1" });
+  assert.equal([jobs, isComplete], [1050, true]);
+});
+
+test("refusals name no call, path or code", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs, shop] });
+  const call = callerOf(cluster, "a");
+  const refusalOf = async (json: string) => (await call("act", { action: "addMany", queue: "q", json })).message;
+  assert.is(await refusalOf("[1]"), "job 1 of the list must be an object in braces");
+  assert.is(await refusalOf('[{},{"id":7}]'), '"id" of job 2 of the list must be a text in double quotes');
+  const { code, message } = await call("rows", { machine: "shop", table: "orders", from: '"x"' });
+  assert.equal([code, message.includes("~")], ["InvalidInput", false]);
+  const add = (everyMs) => call("act", { action: "schedule", queue: "q", name: "s", json: "", options: { everyMs } });
+  assert.equal((await Promise.all([1e6, 2e6, 3e6].map(add))).map(({ isChanged }) => isChanged).sort(), [
+    false,
+    false,
+    true,
+  ]);
 });
 
 test.run();

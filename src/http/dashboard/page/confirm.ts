@@ -5,17 +5,17 @@
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { CallError } from "./api-client.ts";
 import { button, el, elWith, notice, userText, type View } from "./html.ts";
-
-/** The node connects to the cluster and makes several calls, each with its own time limit. */
-export const CHANGE_TIMEOUT_MS = 20_000;
+import { report } from "./outcome.ts";
 
 export interface ConfirmProps {
   readonly title: string;
   readonly content: View;
   /** The label of the button that makes the change. */
   readonly action: string;
-  /** Resolves to `false` if nothing was changed, because the state is no longer the one that was shown. */
-  readonly change: () => Promise<boolean>;
+  /** Resolves to the words for what was done, or to `false` if the state is no longer the one that was shown. */
+  readonly change: () => Promise<View>;
+  /** Whether a second try could take effect a second time. None is then offered after a try without an answer. */
+  readonly mayDouble?: (() => boolean) | undefined;
   readonly outdatedText: string;
   /** Given if the content has fields. It words a refusal with their labels. */
   readonly explain?: ((error: CallError) => string) | undefined;
@@ -24,27 +24,52 @@ export interface ConfirmProps {
 
 type Progress =
   | { readonly step: "asking" | "sending" }
-  /** After `outdated`, only another input could succeed. */
-  | { readonly step: "failed" | "outdated"; readonly text: string };
+  /** After `outdated`, only another input could succeed. After `doubtful`, no further try is safe. */
+  | { readonly step: "failed" | "outdated" | "doubtful"; readonly text: string };
 
-export function Confirm({ title, content, action, change, outdatedText, explain, onClose }: ConfirmProps): View {
+export function Confirm(props: ConfirmProps): View {
+  const { title, content, action, change, mayDouble, outdatedText, explain, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [progress, setProgress] = useState<Progress>({ step: "asking" });
   const [isBusy, hasFields] = [progress.step === "sending", explain !== undefined];
-  useLayoutEffect(() => dialog.current!.showModal(), []);
+  const isOffered = progress.step !== "doubtful" && (hasFields || progress.step !== "outdated");
+  const hadNoAnswer = useRef(false);
+  const done = useRef<View>(undefined);
+  useLayoutEffect(() => {
+    report(undefined);
+    dialog.current!.showModal();
+  }, []);
+  // A long form on a small screen would hide its refusal.
+  useLayoutEffect(
+    () => dialog.current!.querySelector("[role=alert]")?.scrollIntoView({ block: "nearest" }),
+    [progress],
+  );
+  const end = (): void => {
+    onClose(done.current !== undefined);
+    report(done.current);
+  };
   const onSubmit = async (event: Event): Promise<void> => {
     event.preventDefault();
-    if (isBusy) return;
+    if (isBusy || !isOffered) return;
     setProgress({ step: "sending" });
     try {
-      if (!(await change())) setProgress({ step: "outdated", text: outdatedText });
+      const outcome = await change();
+      const earlier = hadNoAnswer.current
+        ? "The try without an answer may have made the change. This one did not. "
+        : "";
+      if (outcome === false) return setProgress({ step: "outdated", text: earlier + outdatedText });
+      done.current = outcome;
       // The operator may have gone to another view meanwhile.
-      else if (dialog.current === null) onClose(true);
-      else dialog.current.close("changed");
+      if (dialog.current === null) end();
+      else dialog.current.close();
     } catch (thrown) {
       const error = thrown as CallError;
-      const doubt = error.outcomeUnknown ? "The change may or may not have been made: " : "";
-      setProgress({ step: "failed", text: doubt + (explain?.(error) ?? error.message) });
+      const text = explain?.(error) ?? error.message;
+      if (!error.outcomeUnknown) return setProgress({ step: "failed", text });
+      hadNoAnswer.current = true;
+      const doubt = `The change may or may not have been made: ${text}.`;
+      if (mayDouble?.()) setProgress({ step: "doubtful", text: `${doubt} Close this, and look before you repeat it.` });
+      else setProgress({ step: "failed", text: `${doubt} Sending it again is safe.` });
     }
   };
   const dismissal = "text" in progress || action.startsWith("Cancel") ? "Close" : "Cancel";
@@ -55,7 +80,7 @@ export function Confirm({ title, content, action, change, outdatedText, explain,
       ref: dialog,
       "aria-labelledby": "dialog-title",
       onCancel,
-      onClose: () => onClose(dialog.current!.returnValue === "changed"),
+      onClose: end,
     },
     elWith(
       "form",
@@ -65,10 +90,10 @@ export function Confirm({ title, content, action, change, outdatedText, explain,
       "text" in progress && notice("bad", userText(progress.text, 2000)),
       el(
         "footer",
+        isBusy && elWith("span.dim", { role: "status" }, "Waiting for the cluster…"),
         // Without fields this button has the focus, so that a stray Enter changes nothing.
         button(dismissal, () => dialog.current!.close(), { autofocus: !hasFields, disabled: isBusy }),
-        (hasFields || progress.step !== "outdated") &&
-          elWith("button.danger", { type: "submit", "aria-disabled": isBusy }, action),
+        isOffered && elWith("button.danger", { type: "submit", "aria-disabled": isBusy }, action),
       ),
     ),
   );

@@ -1,5 +1,5 @@
 /**
- * What the operator has typed and not sent yet. It outlasts another view, a reload and a new sign-in.
+ * What the operator has typed and not sent yet. It outlasts another view, a reload and a renewed credential.
  * @module
  */
 import { store, stored } from "./storage.ts";

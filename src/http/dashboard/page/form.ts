@@ -4,6 +4,7 @@
  */
 import type { CallError } from "./api-client.ts";
 import { draftOf, keepDraft } from "./drafts.ts";
+import { randomName } from "./format.ts";
 import { el, elWith, type View } from "./html.ts";
 
 /** `path` is the option's name, with dots for nested ones. The default kind is a number, and a list gives choices. */
@@ -20,6 +21,8 @@ export interface Form {
   read(): Options;
   /** The options that differ from the initial ones, with `null` for an emptied one. */
   edits(): Options;
+  /** A random name that stays the same while the fields do, also across a reload. */
+  request(): string;
   explain(error: CallError): string;
   discard(): void;
 }
@@ -53,6 +56,13 @@ export function formOf(name: readonly string[], fields: readonly Field[], initia
       );
       return Object.fromEntries(changed.map((option) => [option, after[option] ?? null]));
     },
+    request() {
+      const input = JSON.stringify(read());
+      const last = draftOf<{ input: string; id: string }>(`${draft} sent`);
+      const id = last?.input === input ? last.id : `ui-${randomName()}`;
+      keepDraft(`${draft} sent`, { input, id });
+      return id;
+    },
     explain({ code, message, field }) {
       const labels = new Map(fields.map(([path, label]) => [path, `"${label}"`]));
       if (field !== undefined) return (labels.get(field) ?? field) + message.slice(field.length);
@@ -61,7 +71,10 @@ export function formOf(name: readonly string[], fields: readonly Field[], initia
         ? message.replace(/(?<![\w"])[a-z]+[A-Z]\w+/g, (word) => labels.get(word) ?? word)
         : message;
     },
-    discard: () => keepDraft(draft, undefined),
+    discard() {
+      keepDraft(draft, undefined);
+      keepDraft(`${draft} sent`, undefined);
+    },
   };
 }
 

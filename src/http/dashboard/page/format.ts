@@ -67,3 +67,8 @@ export function formattedJson(text: string): string | undefined {
     return token.startsWith('"') ? token : token.replace(/\s/g, "");
   });
 }
+
+/** `crypto.randomUUID` is missing on a page without TLS. */
+export function randomName(): string {
+  return crypto.getRandomValues(new BigUint64Array(1))[0]!.toString(36);
+}

@@ -29,9 +29,12 @@ const JOINERS = [
 ]
   .map(({ source }) => source)
   .join("|");
-const HIDDEN = new RegExp(`((?:(?!${JOINERS})${INVISIBLE.source})+)`, "u");
+/** Spaces cannot be seen at either end of a name. */
+const HIDDEN = new RegExp(`((?:(?!${JOINERS})${INVISIBLE.source})+|^\\p{Zs}+|(?<!\\p{Zs})\\p{Zs}+$)`, "u");
+/** The same for the beginning of a name, whose end is none. */
+const HIDDEN_IN_HEAD = new RegExp(`((?:(?!${JOINERS})${INVISIBLE.source})+|^\\p{Zs}+)`, "u");
 const HIDDEN_IN_BLOCK = new RegExp(`((?:(?![\\n\\t]|${JOINERS})${INVISIBLE.source})+)`, "u");
-const ESCAPES: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };
+const ESCAPES: Readonly<Record<string, string>> = { " ": "␣", "\n": "\\n", "\r": "\\r", "\t": "\\t" };
 
 function visible(text: string, hidden: RegExp): View {
   const escaped = (one: string): string => ESCAPES[one] ?? `\\u{${one.codePointAt(0)!.toString(16)}}`;
@@ -43,17 +46,19 @@ function visible(text: string, hidden: RegExp): View {
 
 /** A user's text on one line, cut to `maxLength` characters. */
 export function userText(text: string, maxLength = 200): View {
-  return visible(text.length > maxLength ? `${text.slice(0, maxLength).replace(/\p{Cs}$/u, "")}…` : text, HIDDEN);
+  return visible(cut(text, maxLength), HIDDEN);
+}
+
+function cut(text: string, maxLength: number): string {
+  return text.length > maxLength ? `${text.slice(0, maxLength).replace(/\p{Cs}$/u, "")}…` : text;
 }
 
 /** A name in a table. A narrow column cuts out its middle, because names often differ only at the end. */
 export function userName(name: string, maxLength = 200): View {
   const tail = name.length > 16 ? /[!-~]{1,10}$/.exec(name.slice(-10))?.[0] : undefined;
   if (tail === undefined) return userText(name, maxLength);
-  return [
-    elWith("span.head", { style: { "--tail": `${tail.length}ch` } }, userText(name.slice(0, -tail.length), maxLength)),
-    tail,
-  ];
+  const head = visible(cut(name.slice(0, -tail.length), maxLength), HIDDEN_IN_HEAD);
+  return [elWith("span.head", { style: { "--tail": `${tail.length}ch` } }, head), tail];
 }
 
 /** A user's text in full, with its line breaks. */

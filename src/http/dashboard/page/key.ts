@@ -5,8 +5,8 @@
 import { h } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { KeyDetail, KeyRow, KeyWrite } from "../api.ts";
-import { call, usePoll } from "./api-client.ts";
-import { CHANGE_TIMEOUT_MS, Confirm, submitOnControlEnter } from "./confirm.ts";
+import { call, send, usePoll } from "./api-client.ts";
+import { Confirm, submitOnControlEnter } from "./confirm.ts";
 import { draftOf, keepDraft } from "./drafts.ts";
 import { bytes, duration, formattedJson, hexDump, plural } from "./format.ts";
 import { button, checkbox, el, elWith, notice, userBlock, type View } from "./html.ts";
@@ -33,7 +33,7 @@ export function KeyPanel({ name }: { readonly name: string }): View {
     keepDraft(`key ${name}`, next?.text === next?.base.value ? undefined : next);
     showDraft(next);
   };
-  // A draft may be from an earlier credential, so it is shown only once this one has read the key.
+  // A draft may be from a credential with more rights, so it is shown only once this one has read the key.
   const isReadable = useRef(false);
   const [write, setWrite] = useState<KeyWrite | undefined>(undefined);
   const { data, error } = usePoll("listing", [name, changes], () => call("key", { key: name }));
@@ -112,7 +112,7 @@ function Editor({ draft: { base, text }, current, setDraft, setWrite }: EditorPr
     { onSubmit, onKeyDown: submitOnControlEnter },
     el("h3", "Value ", el("span.dim", `editing version ${base.version}`)),
     elWith("textarea", { ref: area, "aria-label": "Value", rows: 12, spellcheck: false, value: text, onInput }),
-    isOutdated && notice("warn", "The key has changed since you began. Copy your text, cancel, and edit again."),
+    isOutdated && otherValue(current, text),
     breaksJson && notice("warn", "The stored value is a JSON object or array, but this text is not."),
     el(
       "div.toolbar",
@@ -120,6 +120,17 @@ function Editor({ draft: { base, text }, current, setDraft, setWrite }: EditorPr
       button("Cancel", () => setDraft(undefined)),
     ),
   );
+}
+
+function otherValue(current: KeyDetail | null, text: string): View {
+  if (current === null) return notice("warn", "The key has been deleted since you began.");
+  const { isText, value, version } = current;
+  if (isText && value === text) return notice("good", `The key has this text now, at version ${version}.`);
+  return [
+    notice("warn", "The key has changed since you began. Copy your text, cancel, and edit again."),
+    el("h3", "Stored now ", el("span.dim", `version ${version}`)),
+    userBlock(isText ? value : hexDump(value)),
+  ];
 }
 
 function confirmation(write: KeyWrite, onClose: (isChanged: boolean) => void): View {
@@ -133,7 +144,11 @@ function confirmation(write: KeyWrite, onClose: (isChanged: boolean) => void): V
       el("p", `This applies only if the key still has version ${version}. It cannot be undone.`),
     ],
     action: value === undefined ? "Delete key" : "Save value",
-    change: async () => (await call("write", write, CHANGE_TIMEOUT_MS)).isWritten,
+    async change() {
+      const { isWritten, wasSo } = await send("write", write);
+      if (value === undefined) return isWritten ? "Deleted the key." : wasSo && "The key had been deleted already.";
+      return isWritten ? "Saved the value." : wasSo && "This value had been saved already.";
+    },
     outdatedText: `The key no longer has version ${version}, so nothing was changed.`,
     onClose,
   });

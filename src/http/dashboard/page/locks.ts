@@ -4,11 +4,11 @@
  */
 import { h } from "preact";
 import { useState } from "preact/hooks";
-import { type LockRequest, type LockRow, type LockSearch, type Overview, PAGE_ROWS, type Page } from "../api.ts";
+import { type LockPage, type LockRequest, type LockRow, type LockSearch, type Overview, PAGE_ROWS } from "../api.ts";
 import { call, usePoll } from "./api-client.ts";
 import { count, duration, plural } from "./format.ts";
-import { badge, button, checkbox, el, elWith, NONE, notice, userBlock, userText, type View } from "./html.ts";
-import { originsHint, originText } from "./origins.ts";
+import { badge, button, checkbox, el, elWith, NONE, userBlock, userText, type View } from "./html.ts";
+import { type Origins, originText, useOrigins } from "./origins.ts";
 import { useRemembered } from "./place.ts";
 import { holderText, StealDialog } from "./steal.ts";
 import { type Column, expander, listing, table, usePaging, useSearchBox } from "./table.ts";
@@ -26,15 +26,18 @@ export function LocksTab({ overview, session }: LocksProps): View {
   const [onlyContended, setOnlyContended] = useRemembered("contended", false);
   const [opened, setOpened] = useState<string | undefined>(undefined);
   const [target, setTarget] = useState<LockRow | undefined>(undefined);
-  const [stolen, setStolen] = useState<{ readonly name: string; readonly at: number } | undefined>(undefined);
+  const [steals, setSteals] = useState(0);
   const filter = { text, match, onlyContended, session };
   const paging = usePaging<string>("locks", filter);
   const search = { ...filter, from: paging.cursor ?? "" };
-  const polled = usePoll("listing", [search, stolen], (isWanted) => fillPage(search, isWanted));
+  const polled = usePoll("listing", [search, steals], (isWanted) => fillPage(search, isWanted));
+  const origins = useOrigins(overview, polled.data, ({ rows }) =>
+    rows.flatMap(({ holders, waiters }) => [...holders, ...waiters].map((one) => [one.session, one] as const)),
+  );
 
   const stealButton = (row: LockRow): View => {
     const [holder] = row.holders;
-    if (row.permits !== undefined || holder === undefined || holder.availableInMs !== undefined) return null;
+    if (row.permits !== undefined || holder === undefined) return null;
     const title = isAdmin ? undefined : "Stealing needs the admin right";
     return button("Steal…", () => setTarget(row), { class: "quiet", disabled: !isAdmin, title });
   };
@@ -42,7 +45,9 @@ export function LocksTab({ overview, session }: LocksProps): View {
     expander(row.name, opened === keyOf(row), () => setOpened(opened === keyOf(row) ? undefined : keyOf(row)));
   const columns: Column<LockRow>[] = [
     { label: "Name", style: ".mono", cell: name },
-    ...COLUMNS,
+    { label: "Mode", width: "8rem", cell: modeOf },
+    { label: "Holder", width: "26%", cell: (row) => holderCell(row, isAdmin && origins) },
+    ...FIGURES,
     { label: "", style: ".action", width: "5.5rem", cell: stealButton },
   ];
   const isFiltered = text !== "" || onlyContended || session !== "";
@@ -51,12 +56,11 @@ export function LocksTab({ overview, session }: LocksProps): View {
     empty: isFiltered ? "No lock matches." : `No lock ${isAdmin ? "" : "that you may read "}is held.`,
   };
   const onMatch = ({ target }: Event): void => setMatch((target as HTMLSelectElement).value as LockSearch["match"]);
-  const onClose = (isStolen: boolean): void => {
-    if (isStolen) setStolen({ name: target!.name, at: Date.now() });
+  const onClose = (): void => {
+    setSteals(steals + 1);
     setTarget(undefined);
   };
   return [
-    stolen && notice("good", "Stole and released ", el("b.mono", userText(stolen.name)), "."),
     el(
       "section.panel",
       el(
@@ -72,25 +76,27 @@ export function LocksTab({ overview, session }: LocksProps): View {
         session !== "" &&
           elWith("a.badge.accent", { href: "#locks", title: "Show all sessions" }, `session ${session} ×`),
       ),
-      polled.data?.rows.some(({ holders }) => holders.some(({ owner }) => owner === "")) && originsHint(overview),
       listing(polled, paging, words, (rows) =>
-        table(columns, rows, keyOf, (row) => opened === keyOf(row) && detailOf(row)),
+        table(columns, rows, keyOf, (row) => opened === keyOf(row) && detailOf(row, origins)),
       ),
+      polled.data?.rows.some(({ holders }) => holders.some(({ owner }) => owner === "")) && origins.hint,
     ),
-    target && h(StealDialog, { lock: target, onClose }),
+    target && h(StealDialog, { lock: target, origin: origins.of(target.holders[0]!.session), onClose }),
   ];
 }
 
 /** The node examines a bounded number of locks for each call, so a rare match takes several. */
-async function fillPage(search: Omit<LockSearch, "limit">, isWanted: () => boolean): Promise<Page<LockRow, string>> {
+async function fillPage(search: Omit<LockSearch, "limit">, isWanted: () => boolean): Promise<LockPage> {
   const rows: LockRow[] = [];
   let next: string | undefined = search.from;
+  let hasOrigins = true;
   while (next !== undefined && rows.length < PAGE_ROWS && isWanted()) {
-    const page: Page<LockRow, string> = await call("locks", { ...search, from: next, limit: PAGE_ROWS - rows.length });
+    const page: LockPage = await call("locks", { ...search, from: next, limit: PAGE_ROWS - rows.length });
     rows.push(...page.rows);
     next = page.next;
+    hasOrigins &&= page.hasOrigins;
   }
-  return { rows, next };
+  return { rows, next, hasOrigins };
 }
 
 /** A lock and a semaphore may have the same name. */
@@ -98,20 +104,17 @@ function keyOf({ name, permits }: LockRow): string {
   return `${permits === undefined ? "lock" : "semaphore"} ${name}`;
 }
 
-const COLUMNS: readonly Column<LockRow>[] = [
-  { label: "Mode", width: "8rem", cell: modeOf },
-  {
-    label: "Holder",
-    width: "26%",
-    cell: ({ holders: [first], holderCount }) =>
-      first === undefined
-        ? NONE
-        : [
-            holderText(first),
-            holderCount > 1 && el("span.dim", ` +${count(holderCount - 1)}`),
-            first.owner === "" && el("div.dim.wrap", originText(first)),
-          ],
-  },
+/** The line of the origin is there before the origin is known, so that the rows below stay in place. */
+function holderCell({ holders: [first], holderCount }: LockRow, origins: Origins | false): View {
+  if (first === undefined) return NONE;
+  return [
+    holderText(first),
+    holderCount > 1 && el("span.dim", ` +${count(holderCount - 1)}`),
+    first.owner === "" && origins && el("div.dim.origin", originText(origins.of(first.session))),
+  ];
+}
+
+const FIGURES: readonly Column<LockRow>[] = [
   { label: "Token", style: ".number.mono", width: "10.5rem", cell: ({ holders }) => holders[0]?.token ?? NONE },
   {
     label: "Age",
@@ -140,7 +143,7 @@ function modeOf({ permits, holders: [first], holderCount }: LockRow): View {
   return el("span.dim", first.mode);
 }
 
-function detailOf({ name, holders, holderCount, waiters, waiterCount }: LockRow): View {
+function detailOf({ name, holders, holderCount, waiters, waiterCount }: LockRow, origins: Origins): View {
   const list = (noun: string, requests: readonly LockRequest[], total: number): View =>
     el(
       "div",
@@ -152,7 +155,7 @@ function detailOf({ name, holders, holderCount, waiters, waiterCount }: LockRow)
           const facts = [`session ${session}`, mode, ...(token ? [`token ${token}`] : []), duration(ageMs)];
           return el(
             "li",
-            owner === "" ? originText(request) : userText(owner, 256),
+            owner === "" ? originText(origins.of(session)) : userText(owner, 256),
             " ",
             el("span.dim", facts.join(" · ")),
           );

@@ -6,18 +6,21 @@ import { h, render } from "preact";
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import type { JobProblems, Overview } from "../api.ts";
 import { type CallError, call, hasCredential, setCredential, setPaused, usePoll } from "./api-client.ts";
-import { discardDrafts } from "./drafts.ts";
 import { clock, plural } from "./format.ts";
 import { badge, button, el, elWith, notice, type Tone, userText, type View } from "./html.ts";
 import { JobsTab } from "./jobs/tab.ts";
 import { KeysTab } from "./keys.ts";
 import { LocksTab } from "./locks.ts";
 import { MachinesTab } from "./machines.ts";
-import { addressOf, type OverviewProps, OverviewTab, servingPrimary, versionOf } from "./overview.ts";
-import { Hash, keepFocus, useHash } from "./place.ts";
-import { sampleOf } from "./samples.ts";
+import { Outcome } from "./outcome.ts";
+import { addressOf, clusterIdOf, type OverviewProps, OverviewTab, servingPrimary, versionOf } from "./overview.ts";
+import { Place, usePlace } from "./place.ts";
+import { type Reading, sampleOf } from "./samples.ts";
 import { SessionsTab } from "./sessions.ts";
 import { SignIn } from "./sign-in.ts";
+import { keepFocus, keepSelection } from "./steadiness.ts";
+import { setUser } from "./user.ts";
+import { mergedViews } from "./views.ts";
 
 const HISTORY_MS = 10 * 60_000;
 
@@ -25,18 +28,18 @@ const HISTORY_MS = 10 * 60_000;
 function App(): View {
   const [signIns, setSignIns] = useState(0);
   const signIn = (credential: string): void => {
-    if (credential === "") discardDrafts();
+    if (credential === "") setUser(undefined);
     setCredential(credential);
     setPaused(false);
     setSignIns(signIns + 1);
   };
-  return h(Hash.Provider, { value: useHash() }, h(Dashboard, { key: signIns, signIn }));
+  return h(Place.Provider, { value: usePlace() }, h(Dashboard, { key: signIns, signIn }));
 }
 
 function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }): View {
   const { data, error } = useOverview();
-  const [tab = "", query] = useContext(Hash)
-    .slice(1)
+  const [tab = "", query] = useContext(Place)
+    .hash.slice(1)
     .split(/\?(.*)/);
   const hasJobs = data !== undefined && versionOf(data.overview, "viewstampJobs") > 0;
   const jobs = usePoll("listing", hasJobs, async () => (hasJobs ? call("troubles", {}) : undefined)).data;
@@ -109,6 +112,7 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
               " is not in touch with a serving primary, so this list may be out of date.",
             ),
       el(error ? "div.tab.stale" : "div.tab", shown.view),
+      h(Outcome, {}),
     ),
   ];
 }
@@ -116,16 +120,21 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
 /** Polls the overview, and keeps the charts' history while other tabs are shown. */
 function useOverview(): { readonly data: OverviewProps | undefined; readonly error: CallError | undefined } {
   const last = useRef<OverviewProps | undefined>(undefined);
-  return usePoll("status", "", async () => {
-    const before = last.current;
-    const overview = await call("overview", {}).catch((error) => {
-      // The chart shows a gap for the time without answers.
-      if (before) last.current = { ...before, overview: { ...before.overview, serving: false } };
-      throw error;
-    });
-    const sample = sampleOf(before && servingPrimary(before.overview), servingPrimary(overview), Date.now());
-    const samples = [...(before?.samples ?? []).filter((one) => sample.wallMs - one.wallMs < HISTORY_MS), sample];
-    last.current = { overview, wallMs: sample.wallMs, samples };
+  const lastReading = useRef<Reading | undefined>(undefined);
+  return usePoll("status", "", async (isWanted) => {
+    const [before, earlier] = [last.current, lastReading.current];
+    // The chart shows a gap for a time without answers.
+    lastReading.current = undefined;
+    const overview = await call("overview", {});
+    if (isWanted()) setUser(overview.subject ?? "");
+    const primary = servingPrimary(overview);
+    lastReading.current = primary && { ...primary, at: performance.now() - primary.ageMs };
+    const sample = sampleOf(earlier, lastReading.current, Date.now());
+    const { wallMs } = sample;
+    const samples = [...(before?.samples ?? []).filter((one) => wallMs - one.wallMs < HISTORY_MS), sample];
+    const isSameCluster = before !== undefined && clusterIdOf(before.overview) === clusterIdOf(overview);
+    const views = mergedViews(isSameCluster ? before.views : [], overview.views, wallMs);
+    last.current = { overview, wallMs, samples, views };
     return last.current;
   });
 }
@@ -142,14 +151,15 @@ function healthOf(
   return problems === 0 ? ["good", "Healthy"] : ["warn", `Serving, ${plural(problems, "problem")}`];
 }
 
-function disconnected({ overview: { self, nodes }, wallMs }: OverviewProps, { message }: CallError): View {
-  const others = nodes.filter(({ id }) => id !== self).map((node) => [" ", addressOf(node)]);
+/** It names no node, because a proxy may have given the unanswered calls to any of them. */
+function disconnected({ overview: { nodes }, wallMs }: OverviewProps, { message }: CallError): View {
   return notice(
     "bad",
-    ["No update from node ", userText(self), ` since ${clock(wallMs)}: ${message}. The page keeps trying.`],
-    others.length > 0 && [" Other nodes:", others],
+    `No update from this address since ${clock(wallMs)}: ${message}. The page keeps trying.`,
+    nodes.length > 1 && [" The nodes' own pages:", nodes.map((node) => [" ", addressOf(node)])],
   );
 }
 
 keepFocus();
+keepSelection();
 render(h(App, {}), document.body);

@@ -6,19 +6,21 @@ import { h } from "preact";
 import type { NodeStatus } from "../../../protocol/client-messages.ts";
 import { THRESHOLDS } from "../../../protocol/memory-uses.ts";
 import type { JobProblems, NodeRow, Overview } from "../api.ts";
+import { isBehindProxy } from "./api-client.ts";
 import { Chart } from "./chart.ts";
 import { bytes, count, latency } from "./format.ts";
 import { badge, el, elWith, NONE, notice, panel, userText, type View } from "./html.ts";
 import { jobProblems } from "./jobs/problems.ts";
 import { gaugeOf, type Sample } from "./samples.ts";
 import { table } from "./table.ts";
-import { viewsPanel } from "./views.ts";
+import { type KnownView, viewsPanel } from "./views.ts";
 
 export interface OverviewProps {
   readonly overview: Overview;
   /** When the overview arrived. */
   readonly wallMs: number;
   readonly samples: readonly Sample[];
+  readonly views: readonly KnownView[];
 }
 
 export function servingPrimary({ nodes, primary, serving }: Overview): NodeRow | undefined {
@@ -27,6 +29,10 @@ export function servingPrimary({ nodes, primary, serving }: Overview): NodeRow |
 
 function ownStatus({ nodes, self }: Overview): NodeStatus | undefined {
   return nodes.find(({ id }) => id === self)?.status;
+}
+
+export function clusterIdOf(overview: Overview): string | undefined {
+  return ownStatus(overview)?.clusterId;
 }
 
 /** The running version of a machine, or 0 if the cluster does not run it. */
@@ -38,6 +44,7 @@ export function OverviewTab({
   overview,
   wallMs,
   samples,
+  views,
   jobs,
 }: OverviewProps & { readonly jobs: JobProblems | undefined }): View {
   const status = servingPrimary(overview)?.status ?? ownStatus(overview);
@@ -55,7 +62,7 @@ export function OverviewTab({
       h(Chart, { title: "Commit rate", samples, lines: [{ label: "entries/s", field: "perSecond" }], format: count }),
       h(Chart, { title: "Commit latency", samples, lines: latencies, format: latency }),
     ),
-    el("div.pair", viewsPanel(overview, wallMs), limitsPanel(status)),
+    el("div.pair", viewsPanel(views, wallMs), limitsPanel(status)),
   ];
 }
 
@@ -95,7 +102,7 @@ function nodesPanel(overview: Overview): View {
   const machines = (primary ?? ownStatus(overview))?.machines.map(({ name, version }) => `${name} v${version}`);
   const name = ({ id = "?" }: NodeRow): View => [
     el("b", userText(id)),
-    id === overview.self && el("span.dim", " this node"),
+    id === overview.self && !isBehindProxy() && el("span.dim", " this node"),
   ];
   const lag = ({ id }: NodeRow): string => number(primary?.lag?.find((one) => one.id === id)?.entries);
   return panel(

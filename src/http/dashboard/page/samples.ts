@@ -5,6 +5,11 @@
 import type { NodeStatus } from "../../../protocol/client-messages.ts";
 import type { NodeRow } from "../api.ts";
 
+/** A node's status, and when that was true by the page's own monotonic clock. */
+export interface Reading extends Pick<NodeRow, "id" | "status"> {
+  readonly at: number;
+}
+
 /** `null` is a gap in a chart. */
 export interface Sample {
   readonly wallMs: number;
@@ -20,7 +25,7 @@ export function gaugeOf(status: NodeStatus | undefined, name: string): number | 
 }
 
 /** What happened between two answers of the serving primary. Counters of different nodes cannot be compared. */
-export function sampleOf(before: NodeRow | undefined, after: NodeRow | undefined, wallMs: number): Sample {
+export function sampleOf(before: Reading | undefined, after: Reading | undefined, wallMs: number): Sample {
   const gap = { wallMs, perSecond: null, meanMs: null, p99Ms: null };
   if (!before?.status || !after?.status || before.id !== after.id || after.at <= before.at) return gap;
   const growth = (name: string): number => (gaugeOf(after.status, name) ?? 0) - (gaugeOf(before.status, name) ?? 0);

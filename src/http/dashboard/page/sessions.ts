@@ -6,13 +6,15 @@ import type { Overview, SessionRow } from "../api.ts";
 import { call, usePoll } from "./api-client.ts";
 import { bytes, count, duration } from "./format.ts";
 import { el, elWith, NONE, userText, type View } from "./html.ts";
-import { originsHint } from "./origins.ts";
+import { optionalText } from "./jobs/common.ts";
+import { useOrigins } from "./origins.ts";
 import { type Column, listing, table, usePaging } from "./table.ts";
 
 export function SessionsTab({ overview, hasLocks }: { readonly overview: Overview; readonly hasLocks: boolean }): View {
   const paging = usePaging<number>("sessions");
   const from = paging.cursor ?? 0;
   const polled = usePoll("listing", from, () => call("sessions", { from }));
+  const origins = useOrigins(overview, polled.data, ({ rows }) => rows.map((row) => [row.id, row]));
   const isCounted = polled.data?.isCounted ?? true;
   const counted = (value: number): string => (isCounted ? count(value) : value === 0 ? "?" : `≥ ${count(value)}`);
   const number = { style: ".number", width: "6rem" };
@@ -24,17 +26,12 @@ export function SessionsTab({ overview, hasLocks }: { readonly overview: Overvie
     { label: "Waiting for", ...number, cell: ({ waiting }) => counted(waiting) },
   ];
   const originColumns: Column<SessionRow>[] = [
-    {
-      label: "Connected from",
-      style: ".wrap",
-      width: "9rem",
-      cell: ({ address }) => (address ? userText(address) : NONE),
-    },
-    { label: "Subject", style: ".wrap", cell: ({ subject }) => (subject ? userText(subject) : NONE) },
+    { label: "Connected from", width: "11rem", cell: ({ id }) => optionalText(origins.of(id).address || undefined) },
+    { label: "Subject", cell: ({ id }) => optionalText(origins.of(id).subject || undefined) },
   ];
   const columns: Column<SessionRow>[] = [
     { label: "Session", style: ".mono", width: "9rem", cell: name },
-    ...(overview.self === overview.primary ? originColumns : []),
+    ...originColumns,
     ...(hasLocks ? lockColumns : []),
     { label: "Commands", ...number, width: "7rem", cell: ({ commands }) => count(commands) },
     { label: "Retained replies", ...number, width: "8rem", cell: ({ replyBytes }) => bytes(replyBytes) },
@@ -42,11 +39,11 @@ export function SessionsTab({ overview, hasLocks }: { readonly overview: Overvie
   ];
   return el(
     "section.panel",
-    originsHint(overview),
     !isCounted &&
       el("p.toolbar.dim", "There are too many locks to count them by session. Open a session to see all of its locks."),
     listing(polled, paging, { noun: "session", empty: "No session is open." }, (rows) =>
       table(columns, rows, ({ id }) => id),
     ),
+    origins.hint,
   );
 }

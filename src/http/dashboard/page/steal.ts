@@ -4,24 +4,28 @@
  */
 import { h } from "preact";
 import type { LockRequest, LockRow } from "../api.ts";
-import { call } from "./api-client.ts";
-import { CHANGE_TIMEOUT_MS, Confirm } from "./confirm.ts";
+import { send } from "./api-client.ts";
+import { Confirm } from "./confirm.ts";
 import { duration, plural } from "./format.ts";
 import { el, userBlock, userText, type View } from "./html.ts";
-import { originText } from "./origins.ts";
+import { type Origin, originText } from "./origins.ts";
 
 export interface StealProps {
   readonly lock: LockRow;
-  readonly onClose: (isStolen: boolean) => void;
+  /** That of its first holder. */
+  readonly origin: Origin;
+  readonly onClose: () => void;
 }
 
 export function holderText({ owner, session }: LockRequest): View {
   return owner === "" ? `session ${session}` : userText(owner);
 }
 
-export function StealDialog({ lock, onClose }: StealProps): View {
-  const { name, holders, holderCount, waiterCount, newestToken } = lock;
+export function StealDialog({ lock, origin, onClose }: StealProps): View {
+  const { name, holders, waiterCount, newestToken } = lock;
   const holder = holders[0]!;
+  const endsDelay = holder.availableInMs !== undefined;
+  const steal = { name, newestToken, endsDelay, cachedBy: holder.isCached ? holder.session : undefined };
   return h(Confirm, {
     title: "Steal this lock?",
     content: [
@@ -29,18 +33,33 @@ export function StealDialog({ lock, onClose }: StealProps): View {
       el(
         "p",
         el("b", holderText(holder)),
-        holder.owner === "" && (holder.address ?? holder.subject) && [" (", originText(holder), ")"],
-        ` has held it for ${duration(holder.ageMs)} with token ${holder.token}`,
-        holderCount > 1
-          ? `, and shares it with ${plural(holderCount - 1, "other holder")}. All of them lose it. `
-          : ". ",
+        holder.owner === "" && (origin.address ?? origin.subject) && [" (", originText(origin), ")"],
+        holdingOf(lock, holder),
         waiterCount > 0 ? "The first waiter gets it next." : "Nobody is waiting, so it becomes free.",
       ),
-      el("p.dim", "The holder is notified, but may keep working for a moment. Only fencing tokens stop its writes."),
+      el(
+        "p.dim",
+        endsDelay
+          ? "The delay is there so that the former holder's late writes arrive first."
+          : "The holder is notified, but may keep working for a moment.",
+        " Only fencing tokens stop its writes.",
+      ),
     ],
     action: "Steal lock",
-    change: async () => (await call("steal", { name, newestToken }, CHANGE_TIMEOUT_MS)).isStolen,
-    outdatedText: "This client no longer holds the lock with that token, so nothing was stolen.",
+    change: async () =>
+      (await send("steal", steal)).isStolen && ["Stole and released ", el("b.mono", userText(name)), "."],
+    outdatedText: endsDelay
+      ? "This delay has ended, so nothing was stolen."
+      : "This client no longer holds the lock with that token, so nothing was stolen.",
     onClose,
   });
+}
+
+function holdingOf({ holderCount }: LockRow, { ageMs, token, isCached, availableInMs }: LockRequest): string {
+  if (availableInMs !== undefined)
+    return ` has lost it, and its delay lasts ${duration(availableInMs)} more. This ends the delay. `;
+  if (isCached) return ` has had it cached for ${duration(ageMs)}, and loses it even if it is using it now. `;
+  const others =
+    holderCount > 1 ? `, and shares it with ${plural(holderCount - 1, "other holder")}. All of them lose it` : "";
+  return ` has held it for ${duration(ageMs)} with token ${token}${others}. `;
 }

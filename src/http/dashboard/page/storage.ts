@@ -7,7 +7,7 @@ import { unlessThrown } from "../../../util/unless-thrown.ts";
 /** The page's own path, which has a prefix if the node's address has one. */
 export const BASE: string = location.pathname.replace(/\/$/, "");
 
-type Item = "credential" | "drafts";
+type Item = "credential" | "drafts" | "places" | "user";
 
 export function stored(item: Item): string | undefined {
   return unlessThrown(() => sessionStorage.getItem(`viewstamp ${item} ${BASE}`)) ?? undefined;

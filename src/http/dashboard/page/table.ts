@@ -3,7 +3,7 @@
  * @module
  */
 import { Fragment, h } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import type { Page } from "../api.ts";
 import type { Polled } from "./api-client.ts";
 import { plural } from "./format.ts";
@@ -25,12 +25,16 @@ export function table<Row>(
   keyOf: (row: Row, at: number) => string | number,
   detailOf?: (row: Row) => View,
 ): View {
-  const head = columns.map(({ label, style = "", width }) =>
-    elWith(`th${style}`, { scope: "col", style: { width } }, label),
+  // With keys, a cell keeps its content when a column appears before it. Two columns may have the same label.
+  const keys = columns.map(
+    ({ label }, at) => `${columns.slice(0, at).filter((one) => one.label === label).length} ${label}`,
+  );
+  const head = columns.map(({ label, style = "", width }, at) =>
+    elWith(`th${style}`, { key: keys[at], scope: "col", style: { width } }, label),
   );
   const body = rows.map((row, at) => {
-    const cells = columns.map(({ label, style = "", cell }) =>
-      elWith(`td${style}`, { "data-label": label }, cell(row)),
+    const cells = columns.map(({ label, style = "", cell }, column) =>
+      elWith(`td${style}`, { key: keys[column], "data-label": label }, cell(row)),
     );
     const detail = detailOf?.(row);
     const below = detail ? el("tr.detail", elWith("td", { colSpan: columns.length }, detail)) : null;
@@ -73,7 +77,7 @@ export function usePaging<Cursor>(name: string, filter: unknown = ""): Paging<Cu
 export function listing<Row, Cursor>(
   { data, error, isLoading }: Polled<Page<Row, Cursor>>,
   paging: Paging<Cursor>,
-  words: { readonly noun: string; readonly empty: string },
+  words: { readonly noun: string; readonly empty: View },
   show: (rows: readonly Row[]) => View,
 ): View {
   const { rows = [], next } = data ?? {};
@@ -101,19 +105,29 @@ export function listing<Row, Cursor>(
   );
 }
 
-/** A search box, and its text once the user has stopped typing. Until then, `isTyping` is true. */
-export function useSearchBox(
-  label: string,
-  name: string = label,
-  initial: string = "",
-): [text: string, box: View, isTyping: boolean] {
-  const [text, setText] = useRemembered(`search for ${name}`, initial);
-  const [typed, setTyped] = useState(text);
+export type SearchBox = [text: string, box: View, typed: string];
+
+/** A search box whose text is remembered for Back. */
+export function useSearchBox(label: string, name: string = label): SearchBox {
+  return useTextBox(label, ...useRemembered(`search for ${name}`, ""));
+}
+
+/** A box that shows `text`, and sets it once the user has stopped typing. Until then, `typed` differs from it. */
+export function useTextBox(label: string, text: string, setText: (text: string) => void): SearchBox {
+  const [unset, setUnset] = useState<{ readonly text: string } | undefined>(undefined);
+  const typed = unset?.text ?? text;
+  const latest = useRef(setText);
+  latest.current = setText;
   useEffect(() => {
-    const timer = setTimeout(setText, 200, typed);
+    if (unset === undefined) return;
+    const set = (): void => {
+      latest.current(unset.text);
+      setUnset((newest) => (newest === unset ? undefined : newest));
+    };
+    const timer = setTimeout(set, 200);
     return () => clearTimeout(timer);
-  }, [typed, setText]);
-  const onInput = (event: Event): void => setTyped((event.target as HTMLInputElement).value);
+  }, [unset]);
+  const onInput = (event: Event): void => setUnset({ text: (event.target as HTMLInputElement).value });
   const props = { type: "search", placeholder: label, "aria-label": label, spellcheck: false, value: typed, onInput };
-  return [text, elWith("input", props), typed !== text];
+  return [text, elWith("input", props), typed];
 }

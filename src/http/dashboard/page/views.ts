@@ -3,28 +3,44 @@
  * @module
  */
 import type { PastView } from "../../../replica/view-history.ts";
-import type { Overview } from "../api.ts";
 import { clock, duration } from "./format.ts";
 import { el, elWith, panel, userText, type View } from "./html.ts";
 import { table } from "./table.ts";
 
 const MAX_LANE_VIEWS = 10;
+const MAX_VIEWS = 100;
 
-interface Period extends PastView {
+export interface KnownView extends Omit<PastView, "ageMs"> {
+  readonly beganAt: number;
+}
+
+interface Period extends KnownView {
   readonly lastedMs: number;
   readonly change: string;
 }
 
-export function viewsPanel({ views, self }: Overview, wallMs: number): View {
+/**
+ * Each node remembers the views since its own start, so the page collects them. A view keeps its time unless a node
+ * has entered it clearly earlier, because each answer has a different delay, which would make the seconds flicker.
+ */
+export function mergedViews(known: readonly KnownView[], told: readonly PastView[], wallMs: number): KnownView[] {
+  const views = new Map(known.map((view) => [view.vid, view]));
+  for (const { ageMs, ...view } of told)
+    if (wallMs - ageMs < (views.get(view.vid)?.beganAt ?? Infinity) - 2000)
+      views.set(view.vid, { ...view, beganAt: wallMs - ageMs });
+  return [...views.values()].sort((a, b) => a.vid - b.vid).slice(-MAX_VIEWS);
+}
+
+export function viewsPanel(views: readonly KnownView[], wallMs: number): View {
   const periods = views.map((view, at) => ({
     ...view,
-    lastedMs: view.ageMs - (views[at + 1]?.ageMs ?? 0),
+    lastedMs: Math.max(0, (views[at + 1]?.beganAt ?? wallMs) - view.beganAt),
     change: changeOf(views[at - 1], view),
   }));
   const list = table<Period>(
     [
       { label: "View", width: "4.5rem", cell: ({ vid }) => el("b", vid) },
-      { label: "Began", width: "8.5rem", cell: ({ vid, ageMs }) => clock(beginningOf(vid, wallMs - ageMs)) },
+      { label: "Began", width: "8.5rem", cell: ({ beganAt }) => clock(beganAt) },
       { label: "Lasted", width: "7.5rem", cell: ({ lastedMs }) => duration(lastedMs) },
       { label: "Change", style: ".wrap", cell: ({ change }) => userText(change) },
     ],
@@ -32,20 +48,11 @@ export function viewsPanel({ views, self }: Overview, wallMs: number): View {
     ({ vid }) => vid,
   );
   const content = [lanes(periods.slice(-MAX_LANE_VIEWS)), elWith("div.scroll", { tabIndex: 0 }, list)];
-  return panel("Views", `since ${self} started`, ...(views.length === 0 ? [el("p.empty", "No view yet.")] : content));
-}
-
-const beginnings = new Map<number, number>();
-
-/**
- * Keeps the first estimate of the time, because each answer has a different delay, which would make the seconds
- * flicker.
- */
-function beginningOf(vid: number, estimate: number): number {
-  const known = beginnings.get(vid);
-  if (known !== undefined && Math.abs(known - estimate) < 2000) return known;
-  beginnings.set(vid, estimate);
-  return estimate;
+  return panel(
+    "Views",
+    views[0] ? `since ${clock(views[0].beganAt)}` : "",
+    ...(views.length === 0 ? [el("p.empty", "No view yet.")] : content),
+  );
 }
 
 /** Widths are logarithmic in time, so that a view of a few milliseconds is visible beside one of a month. */
@@ -64,7 +71,7 @@ function lanes(periods: readonly Period[]): View {
   return elWith("div.lanes", { style, "aria-hidden": true }, el("span.dim.lane", "view"), numbers, cells);
 }
 
-function changeOf(before: PastView | undefined, { vid, primary, members }: PastView): string {
+function changeOf(before: KnownView | undefined, { vid, primary, members }: KnownView): string {
   if (before === undefined) return `primary ${primary}, members ${members.join(" ")}`;
   const changes = [
     ...before.members.filter((id) => !members.includes(id)).map((id) => `${id} left`),

@@ -4,9 +4,9 @@
  */
 import { h } from "preact";
 import { useState } from "preact/hooks";
-import type { JobAction } from "../../api.ts";
-import { call } from "../api-client.ts";
-import { CHANGE_TIMEOUT_MS, Confirm } from "../confirm.ts";
+import type { Acted, JobAction } from "../../api.ts";
+import { send } from "../api-client.ts";
+import { Confirm, type ConfirmProps } from "../confirm.ts";
 import type { Form } from "../form.ts";
 import { plural } from "../format.ts";
 import { button, type View } from "../html.ts";
@@ -20,7 +20,10 @@ export interface Change {
   readonly input: () => JobAction | Promise<JobAction>;
   /** Why nothing may have been changed. */
   readonly outdatedText: string;
-  /** The address that shows what was made. */
+  /** What has been done. */
+  readonly done: (acted: Acted) => View;
+  readonly mayDouble?: ConfirmProps["mayDouble"];
+  /** The address that shows what was made, or what is left. */
   readonly destination?: () => string;
 }
 
@@ -42,9 +45,13 @@ export function useChanges(): Changes {
       content: [open.content, open.form?.view],
       explain: open.form?.explain,
       change: async () => {
-        const { isChanged, remaining } = await call("act", await open.input(), CHANGE_TIMEOUT_MS);
-        const text = `${plural(remaining, "job")} ${remaining === 1 ? "remains" : "remain"}. A job remains if it might repeat a step, is a saga's child, has lost its data, or has failed again. Check each, and use "Retry job" on it or its parent.`;
-        return remaining === 0 ? isChanged : Promise.reject(new Error(text));
+        const acted = await send("act", await open.input());
+        const { isChanged, changed = 0, remaining = 0, repeated = 0 } = acted;
+        if (remaining === 0) return (isChanged || repeated > 0) && open.done(acted);
+        const counts = `${plural(remaining, "job")} ${remaining === 1 ? "remains" : "remain"}, and ${changed} went back to work`;
+        throw new Error(
+          `${counts}. A job remains if it might repeat a step, is a saga's child, has lost its data, or has failed again. Check each, and use "Retry job" on it or its parent.`,
+        );
       },
       onClose: (isChanged) => {
         open.form?.discard();

@@ -2,6 +2,7 @@
  * What the pages about jobs share: links, states and reasons.
  * @module
  */
+import { Fragment, h } from "preact";
 import { jobsWithoutWorker } from "../../../../jobs/client/describing.ts";
 import type { JobFilter, JobRef, JobState, QueueInfo, RunOptions } from "../../../../jobs/machine/calls.ts";
 import type { JobRow } from "../../api.ts";
@@ -56,6 +57,17 @@ export function jobLink({ queue, id }: JobRef, label: View = userText(id, 512)):
   return elWith("a", { href: `${queueHash(queue)}&id=${encodedName(id)}` }, label);
 }
 
+export function named(name: string): View {
+  return el("b.mono", userText(name, 512));
+}
+
+export function addedText(job: JobRef, isRepeat: boolean = false): View {
+  const words = isRepeat
+    ? ["An earlier try had added the job to ", ", so it was not added again. "]
+    : ["Added a job to ", ". "];
+  return [words[0], named(job.queue), words[1], jobLink(job, "Show it")];
+}
+
 export function jobCell(job: JobRef): View {
   return jobLink(job, userName(job.id, 512));
 }
@@ -97,6 +109,6 @@ export function facts(values: Readonly<Record<string, View>>): View {
   const rows = Object.entries(values).filter(([, value]) => value);
   return el(
     "dl.facts",
-    rows.map(([label, value]) => [el("dt", label), el("dd", value)]),
+    rows.map(([label, value]) => h(Fragment, { key: label }, el("dt", label), el("dd", value))),
   );
 }

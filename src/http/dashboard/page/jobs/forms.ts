@@ -9,10 +9,10 @@ import type { JobOption } from "../../../../jobs/machine/options.ts";
 import type { ScheduleDetail } from "../../api.ts";
 import { call } from "../api-client.ts";
 import { type Field, formOf } from "../form.ts";
-import { formattedJson } from "../format.ts";
+import { formattedJson, plural } from "../format.ts";
 import { el, userText } from "../html.ts";
 import type { Change } from "./changes.ts";
-import { scheduleHash } from "./common.ts";
+import { addedText, named, scheduleHash } from "./common.ts";
 
 const LIMIT_FIELDS: Readonly<Record<LimitKind, (name: string, label: string) => Field[]>> = {
   count: (name, label) => [[name, label]],
@@ -89,6 +89,7 @@ export function editLimits(queue: string, limits: QueueLimits): Change {
       if (edits["retention"]) edits["retention"] = { ...Object.fromEntries(emptied), ...edits["retention"] };
       return { action: "configure", queue, limits: edits };
     },
+    done: () => "The limits are set.",
     outdatedText: "",
   };
 }
@@ -102,8 +103,10 @@ export function addJob(given?: string): Change {
     form,
     input() {
       const { queue = given ?? "", json = "", ...options }: Texts = form.read();
-      return { action: "add", queue, json, options };
+      return { action: "add", queue, json, options, request: form.request() };
     },
+    mayDouble: () => "debounce" in form.read(),
+    done: ({ id, repeated }) => addedText({ queue: given ?? (form.read()["queue"] as string), id: id! }, !!repeated),
     outdatedText: "The queue already has a job with this id.",
   };
 }
@@ -114,7 +117,12 @@ export function addJobs(queue: string): Change {
     action: "Add jobs",
     content: el("p", 'Up to 1,024 jobs, such as [{"data":1,"id":"a"}]. Ids that the queue has are skipped.'),
     form,
-    input: () => ({ action: "addMany", queue, json: "", ...form.read() }),
+    input: () => ({ action: "addMany", queue, json: "", ...form.read(), request: form.request() }),
+    mayDouble: () => String(form.read()["json"]).includes('"debounce"'),
+    done: ({ changed = 0, repeated }) =>
+      repeated
+        ? "An earlier try had added these jobs, so they were not added again."
+        : `Added ${plural(changed, "job")}.`,
     outdatedText: "The list has no job that the queue lacks.",
   };
 }
@@ -133,6 +141,7 @@ export function addSchedule(given?: string): Change {
       const { queue = given ?? "", name = "", json = "", ...options }: Texts = form.read();
       return { action: "schedule", queue, name, json, options };
     },
+    done: () => "Added the schedule.",
     outdatedText: "There is a schedule of this name. Edit that one, or choose another name.",
     destination: () => scheduleHash(form.read()["name"] as string),
   };
@@ -151,13 +160,16 @@ export function editSchedule(schedule: ScheduleDetail): Change {
       const current = (await call("schedule", { name })) ?? schedule;
       for (const [path, label] of SCHEDULE_OPTIONS) {
         const field = (path === "json" ? "data" : path) as keyof ScheduleDetail;
-        if (path in edits && current[field] !== schedule[field])
-          throw new Error(`"${label}" has changed since this dialog opened. Close it to see the new value.`);
+        if (path in edits && JSON.stringify(current[field]) !== JSON.stringify(schedule[field]))
+          throw new Error(
+            `"${label}" has changed since this dialog opened, and is now ${current[field] ?? "empty"}. To replace that, close the dialog and edit again.`,
+          );
       }
       const { json, ...options } = edits;
       const text = json === null ? "" : (json as string | undefined);
       return { action: "editSchedule", queue, name, options, json: text, ifFingerprint: current.fingerprint };
     },
+    done: () => "Saved the schedule.",
     outdatedText: "The schedule is gone, or has another queue.",
   };
 }
@@ -169,6 +181,7 @@ export function sendMessage({ queue, id }: JobRef, name: string): Change {
     content: el("p", "The job's wait for ", el("b.mono", userText(name)), " returns this value."),
     form,
     input: () => ({ action: "send", queue, id, name, json: "", ...form.read() }),
+    done: () => "Sent the message.",
     outdatedText: "Nothing was sent: the wait or the job has ended.",
   };
 }
@@ -180,6 +193,7 @@ export function pauseGroup(queue: string): Change {
     content: el("p", "The group starts no more jobs. Running jobs finish, and new ones wait."),
     form,
     input: () => ({ action: "pause", queue, group: "", ...form.read() }),
+    done: () => ["Paused the group ", named(form.read()["group"] as string), "."],
     outdatedText: "This group is paused already.",
   };
 }

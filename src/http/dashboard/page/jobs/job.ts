@@ -3,7 +3,7 @@
  * @module
  */
 
-import { h } from "preact";
+import { Fragment, h } from "preact";
 import type { FailedAttempt, JobRef } from "../../../../jobs/machine/calls.ts";
 import { MAX_DATE } from "../../../../jobs/machine/limits.ts";
 import type { Parts } from "../../../../jobs/machine/part-calls.ts";
@@ -19,6 +19,8 @@ import {
   filterLink,
   jobLink,
   jobPath,
+  named,
+  queueHash,
   queueLink,
   reasonOf,
   stateBadge,
@@ -43,7 +45,8 @@ export function JobPage({ queue, id }: JobRef): View {
         breadcrumbs(queueLink(queue), jobLink({ queue, id })),
         job && stateBadge(job),
         job && el("b.reason", reasonOf(job)),
-        job && actionsOf(job).map((action) => changes.offer(`${ACTIONS[action][0]}…`, () => changeOf(job, action))),
+        // The keys keep a focused button from turning into another one.
+        job && actionsOf(job).map((key) => changes.offer(`${ACTIONS[key][0]}…`, () => changeOf(job, key), { key })),
       ),
       job ? el("div.pair", factsOf(job), valuesOf(job)) : !error && el("p.empty", absent),
     ),
@@ -62,8 +65,9 @@ export function timeOf({ at }: JobRow): string {
   return at >= MAX_DATE ? NONE : clock(at);
 }
 
+/** A postponed job has run without using an attempt, so 0 does not mean that it has never started. */
 export function attemptOf({ attempt, attempts }: JobRow): string {
-  return attempt === 0 ? "not started" : `${attempt} of ${attempts}`;
+  return `${attempt} of ${attempts}`;
 }
 
 function factsOf(job: JobDetail): View {
@@ -98,15 +102,18 @@ function valuesOf({ queue, data, dataParts, progress, result, resultParts, error
       : h(Download, { queue, parts: value, name: title.toLowerCase() });
   return el(
     "div.body.blocks",
-    blocks.map(([title, value]) => value !== undefined && [el("h3", title), blockOf(title, value)]),
+    blocks.map(([key, value]) => value !== undefined && h(Fragment, { key }, el("h3", key), blockOf(key, value))),
   );
 }
 
 function failuresPanel({ failures = [] }: JobDetail): View {
-  const block = ({ attempt, at, host, error, detail }: FailedAttempt): View => [
-    el("h3", `Attempt ${attempt}`, el("span.dim", ` at ${clock(at)}`, host && [" on ", userText(host)])),
-    userBlock(detail ? `${error}\n${detail}` : error),
-  ];
+  const block = ({ attempt, at, host, error, detail }: FailedAttempt): View =>
+    h(
+      Fragment,
+      { key: `${attempt} ${at}` },
+      el("h3", `Attempt ${attempt}`, el("span.dim", ` at ${clock(at)}`, host && [" on ", userText(host)])),
+      userBlock(detail ? `${error}\n${detail}` : error),
+    );
   if (failures.length === 0) return null;
   return panel("Failed attempts", "newest first", el("div.body.blocks", failures.map(block).reverse()));
 }
@@ -127,23 +134,26 @@ function unreadPanel({ unread = [] }: JobDetail): View {
   );
 }
 
-/** The label and the effect of each. */
+/** The label of each, its effect, and what is said afterwards. */
 const ACTIONS = {
   retry: [
     "Retry job",
     " gets a new set of attempts. A job that was undone starts afresh, or repeats the undos that are left.",
+    "Retried",
   ],
   retrySteps: [
     "Retry failed steps",
     " gets a new set of attempts, and also runs the steps again whose errors it has caught.",
+    "Retried",
   ],
   runNow: [
     "Try now",
     " skips the rest of its delay, or of the backoff of its attempt or steps. Sleeps and waits stay.",
+    "Brought forward",
   ],
-  remove: ["Remove job", " is deleted with its data. This frees its id, and its key if it holds that."],
-  cancel: ["Cancel job", " ends once its undos have run, if it has any. A running handler is aborted."],
-  stopUndoing: ["Stop undoing", " ends now, and its remaining steps are not undone."],
+  remove: ["Remove job", " is deleted with its data. This frees its id, and its key if it holds that.", "Removed"],
+  cancel: ["Cancel job", " ends once its undos have run, if it has any. A running handler is aborted.", "Cancelled"],
+  stopUndoing: ["Stop undoing", " ends now, and its remaining steps are not undone.", "Stopped undoing"],
 } as const;
 
 function actionsOf(job: JobDetail): (keyof typeof ACTIONS)[] {
@@ -166,11 +176,15 @@ function awaitsTry({ state, isSuspended, awaits, timeline }: JobDetail): boolean
 }
 
 function changeOf({ queue, id }: JobRef, action: keyof typeof ACTIONS): Change {
-  const [label, effect] = ACTIONS[action];
+  const [label, effect, verb] = ACTIONS[action];
   return {
     action: label,
     content: el("p", el("b.mono", userText(id)), effect),
     input: () => ({ action, queue, id }),
+    // The job may have run and failed again between two tries.
+    mayDouble: () => action === "retry" || action === "retrySteps" || action === "runNow",
+    done: () => [`${verb} the job `, named(id), "."],
+    ...(action === "remove" && { destination: () => queueHash(queue) }),
     outdatedText: "Nothing was done: the job has changed, or its handler is still stopping.",
   };
 }

@@ -2,16 +2,17 @@
  * The jobs of one queue: their counts, their search, and the changes to all of a state, a group or a key.
  * @module
  */
+import { h } from "preact";
 import type { JobFilter, JobState, QueueInfo } from "../../../../jobs/machine/calls.ts";
 import { BULK_STATES } from "../../../../jobs/machine/controls.ts";
-import type { JobCursor, JobRow, QueueDetail } from "../../api.ts";
+import type { JobCursor, JobRow, JobSelection, QueueDetail } from "../../api.ts";
 import { call, usePoll } from "../api-client.ts";
 import { count, plural } from "../format.ts";
 import { badge, checkbox, el, elWith, NONE, userText, type View } from "../html.ts";
-import { useRemembered } from "../place.ts";
-import { type Column, listing, table, usePaging, useSearchBox } from "../table.ts";
+import { replaceHash, useRemembered } from "../place.ts";
+import { type Column, listing, table, usePaging, useSearchBox, useTextBox } from "../table.ts";
 import type { Change, Changes } from "./changes.ts";
-import { filterLink, jobCell, optionalText, queueHash, reasonOf, STATES, stateBadge } from "./common.ts";
+import { filterLink, jobCell, named, optionalText, queueHash, reasonOf, STATES, stateBadge } from "./common.ts";
 import { attemptOf, timeOf } from "./job.ts";
 
 export interface Selection {
@@ -27,9 +28,12 @@ interface ListProps extends Selection {
 }
 
 export function Jobs({ queue, state, filter: linked, detail, changes }: ListProps): View {
-  const [search, searchBox, typesId] = useSearchBox("Part of an id");
-  const [group, groupBox, typesGroup] = useSearchBox("Of group", "group", linked.group);
-  const [key, keyBox, typesKey] = useSearchBox("Of key", "key", linked.key);
+  const [search, searchBox, typedId] = useSearchBox("Part of an id");
+  // The address says which jobs are shown, so that a link never covers more than its sender saw.
+  const setFilter = (): void => replaceHash(queueHash(queue, { ...typed, state }));
+  const [group, groupBox, typedGroup] = useTextBox("Of group", linked.group ?? "", setFilter);
+  const [key, keyBox, typedKey] = useTextBox("Of key", linked.key ?? "", setFilter);
+  const typed = { group: typedGroup, key: typedKey };
   const [newestFirst, setNewestFirst] = useRemembered("newest first", true);
   const filter = { group: group || undefined, key: key || undefined };
   const question = { queue, state, search, newestFirst, ...filter };
@@ -40,15 +44,17 @@ export function Jobs({ queue, state, filter: linked, detail, changes }: ListProp
   const mayChangeAll =
     detail?.mayWrite && search === "" && state !== undefined && state !== "done" && !!polled.data?.rows.length;
   // "All" must mean the jobs that both the boxes and the list show.
-  const disabled = typesId || typesGroup || typesKey || polled.isLoading;
+  const disabled = typedId !== search || typedGroup !== group || typedKey !== key || polled.isLoading;
   const verb = BULK_STATES.retryAll.some((one) => one === state) ? "Retry" : "Cancel";
-  const empty = polled.data?.next === undefined ? "No job matches." : "No match so far. Next continues the search.";
+  const { next, dueSlots = 0 } = polled.data ?? {};
+  const nothing = dueSlots > 0 ? "There is no job yet." : ["No job", filterText(filter), " matches."];
+  const empty = next === undefined ? nothing : "No match so far. Next continues the search.";
   // The counts are those of the whole queue.
   const counts = group === "" && key === "" ? detail?.info?.counts : undefined;
   return elWith(
     "section.panel",
     { "aria-label": "Jobs" },
-    stateLinks({ queue, state, filter: linked }, counts),
+    stateLinks({ queue, state, filter: typed }, counts),
     el(
       "div.toolbar",
       searchBox,
@@ -56,8 +62,15 @@ export function Jobs({ queue, state, filter: linked, detail, changes }: ListProp
       keyBox,
       checkbox("Newest first", newestFirst, setNewestFirst),
       mayChangeAll &&
-        changes.offer(`${verb} all…`, () => changeAll(verb, { queue, state, filter }, counts?.[state]), { disabled }),
+        changes.offer(`${verb} all…`, () => changeAll(verb, { queue, state, ...filter }, counts?.[state]), {
+          disabled,
+        }),
     ),
+    dueSlots > 0 &&
+      el(
+        "p.toolbar.dim",
+        `The waiting count includes ${plural(dueSlots, "due slot")} of schedules. A slot becomes a job once a worker can take it.`,
+      ),
     listing(polled, paging, { noun: "job", empty }, (rows) => table(columnsOf(rows), rows, (job) => job.id)),
   );
 }
@@ -101,24 +114,29 @@ function columnsOf(rows: readonly JobRow[]): Column<JobRow>[] {
 function noteOf(job: JobRow): View {
   const detail = job.state === "running" && job.progress !== undefined ? `progress ${job.progress}` : job.error;
   const reason = reasonOf(job);
-  return reason ? [el("div.wrap", reason), detail && userText(detail)] : optionalText(detail);
+  return [reason && el("div.wrap", reason), detail ? userText(detail) : !reason && NONE];
 }
 
-function changeAll(
-  verb: "Retry" | "Cancel",
-  { queue, state, filter }: Selection & { state: JobState },
-  total: number | undefined,
-): Change {
-  const limits = Object.entries(filter).flatMap(([field, name]) =>
-    name ? [[` with the ${field} `, el("b.mono", userText(name, 512))]] : [],
-  );
+function filterText({ group, key }: JobFilter): View {
+  return [group && [" with the group ", named(group)], key && [group ? " and" : " with", " the key ", named(key)]];
+}
+
+/** `total` is known only without a filter. */
+function changeAll(verb: "Retry" | "Cancel", selection: JobSelection, total: number | undefined): Change {
+  const { queue, state } = selection;
+  const jobs = total === undefined ? h(Count, { selection }) : plural(total, `${state} job`);
   return {
     action: `${verb} all ${state} jobs`,
-    content:
-      total === undefined
-        ? el("p", "This applies to the jobs of ", el("b.mono", userText(queue)), limits, ".")
-        : el("p", el("b.mono", userText(queue)), ` has ${plural(total, `${state} job`)} now.`),
-    input: () => ({ action: verb === "Retry" ? "retryAll" : "cancelAll", queue, state, ...filter }),
+    content: el("p", named(queue), " has ", jobs, filterText(selection), " now."),
+    input: () => ({ action: verb === "Retry" ? "retryAll" : "cancelAll", ...selection }),
+    mayDouble: () => true,
+    done: ({ changed = 0 }) => `${verb === "Retry" ? "Retried" : "Cancelled"} ${plural(changed, "job")}.`,
     outdatedText: "Nothing was done: the jobs have changed, or their data was dropped.",
   };
+}
+
+function Count({ selection }: { readonly selection: JobSelection }): View {
+  const { data } = usePoll("listing", selection, () => call("count", selection));
+  const noun = `${selection.state} job`;
+  return data === undefined ? `… ${noun}s` : `${data.isComplete ? "" : "at least "}${plural(data.jobs, noun)}`;
 }

@@ -8,10 +8,10 @@ import type { QueueInfo, WorkerInfo } from "../../../../jobs/machine/calls.ts";
 import { type LimitKind, QUEUE_LIMITS } from "../../../../jobs/machine/controls.ts";
 import { call, usePoll } from "../api-client.ts";
 import { bytes, count, duration, plural } from "../format.ts";
-import { badge, el, elWith, NONE, panel, userName, userText, type View } from "../html.ts";
+import { badge, el, elWith, NONE, notice, panel, userName, userText, type View } from "../html.ts";
 import { type Column, listing, table, usePaging } from "../table.ts";
 import { type Change, type Changes, useChanges } from "./changes.ts";
-import { age, breadcrumbs, facts, filterLink, noWorkerNotice, queueLink } from "./common.ts";
+import { age, breadcrumbs, facts, filterLink, named, noWorkerNotice, queueLink } from "./common.ts";
 import { addJob, addJobs, addSchedule, editLimits, pauseGroup } from "./forms.ts";
 import { Jobs, type Selection } from "./list.ts";
 
@@ -21,7 +21,15 @@ export function QueuePage(selection: Selection): View {
   const { data: detail } = usePoll("listing", changes.count, () => call("queue", { queue }));
   const { info, mayWrite = false } = detail ?? {};
   return [
-    info && noWorkerNotice(info),
+    info
+      ? noWorkerNotice(info)
+      : detail &&
+        notice(
+          "warn",
+          "There is no queue ",
+          named(queue),
+          ". A queue begins with its first job, worker, schedule or limit.",
+        ),
     elWith(
       "section.panel",
       { "aria-label": "Queue" },
@@ -124,6 +132,7 @@ function resumeGroup(queue: string, group: string): Change {
     action: "Resume group",
     content: el("p", el("b.mono", userText(group)), " starts jobs again, unless its queue is paused."),
     input: () => ({ action: "resume", queue, group }),
+    done: () => ["Resumed the group ", named(group), "."],
     outdatedText: "This has been done already.",
   };
 }
@@ -136,6 +145,7 @@ function togglePause(queue: string, info: QueueInfo | undefined): Change {
     action: info?.isPaused ? "Resume queue" : "Pause queue",
     content: el("p", el("b.mono", userText(queue)), effect),
     input: () => ({ action: info?.isPaused ? "resume" : "pause", queue }),
+    done: () => (info?.isPaused ? "Resumed the queue." : "Paused the queue."),
     outdatedText: "This has been done already.",
   };
 }

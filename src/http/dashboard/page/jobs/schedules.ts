@@ -8,7 +8,7 @@ import { clock, duration, formattedJson } from "../format.ts";
 import { badge, el, elWith, NONE, notice, panel, userBlock, userName, userText, type View } from "../html.ts";
 import { type Column, listing, table, usePaging } from "../table.ts";
 import { type Change, useChanges } from "./changes.ts";
-import { breadcrumbs, facts, queueCell, queueLink, scheduleHash, tagList } from "./common.ts";
+import { addedText, breadcrumbs, facts, named, queueCell, queueLink, scheduleHash, tagList } from "./common.ts";
 import { editSchedule } from "./forms.ts";
 
 export function Schedules({ readable }: { readonly readable: string }): View {
@@ -87,7 +87,7 @@ function factsOf(schedule: ScheduleDetail): View {
     Queue: queueLink(schedule.queue),
     Slots: slotsOf(schedule),
     Last: lastOf(schedule),
-    Next: nextOf(schedule),
+    Next: [el("span", nextOf(schedule)), el("span.dim", "in your local time")],
     Overlap: schedule.overlap ?? "allow",
     Missed: schedule.missed,
     Key: text(schedule.key),
@@ -121,6 +121,8 @@ function runNow({ name, queue }: ScheduleRow): Change {
     action: "Run schedule",
     content: el("p", "This adds one job of ", el("b.mono", userText(name)), ". Its next slot stays."),
     input: () => ({ action: "runSchedule", queue, name }),
+    mayDouble: () => true,
+    done: ({ id }) => addedText({ queue, id: id! }),
     outdatedText: "No job was added: the schedule is gone, or its previous job is unfinished.",
   };
 }
@@ -130,6 +132,8 @@ function unschedule({ name, queue }: ScheduleRow): Change {
     action: "Delete schedule",
     content: el("p", "The jobs of ", el("b.mono", userText(name)), " stay. A program that declares it brings it back."),
     input: () => ({ action: "unschedule", queue, name }),
+    done: () => ["Deleted the schedule ", named(name), "."],
+    destination: () => "#jobs",
     outdatedText: "The schedule is gone, or has another queue.",
   };
 }

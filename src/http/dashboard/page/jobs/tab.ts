@@ -28,7 +28,7 @@ export function JobsTab({ isAdmin, query }: { readonly isAdmin: boolean; readonl
   if (id !== undefined) return h(JobPage, { key: JSON.stringify([queue, id]), queue, id });
   const filter = { group: nameIn(query, "group"), key: nameIn(query, "key") };
   const state = STATES.find((one) => one === query.get("state"));
-  return h(QueuePage, { key: JSON.stringify([queue, filter]), queue, state, filter });
+  return h(QueuePage, { key: queue, queue, state, filter });
 }
 
 function Queues({ readable }: { readonly readable: string }): View {
