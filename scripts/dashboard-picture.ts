@@ -1,4 +1,5 @@
-// Makes dashboard.png and timeline.png in docs/images, from three nodes that work on a shop's orders. It needs Chromium and pngquant.
+// Makes dashboard.png and timeline.png in docs/images, from three nodes that work on a shop's orders.
+// It needs Chromium and pngquant.
 //
 //   node --import tsx scripts/dashboard-picture.ts
 import { execFileSync } from "node:child_process";
