@@ -504,6 +504,11 @@ inBrowser("on a phone, a refusal and the notice of a steal are in sight", async 
   await press(page, "Close");
   await tab(page, "Locks");
   await row(page, "cached").getByRole("button", { name: "Steal…" }).click();
+  await page.route("**/api/steal", (route) => route.abort(), { times: 1 });
+  await press(page, "Steal lock");
+  await page.getByText("look before you repeat it").waitFor();
+  await press(page, "Close");
+  await row(page, "cached").getByRole("button", { name: "Steal…" }).click();
   await press(page, "Steal lock");
   await said(page, "Stole and released lock/30x.");
   await isInSight(".outcome");

@@ -48,6 +48,8 @@ export function StealDialog({ lock, origin, onClose }: StealProps): View {
     action: "Steal lock",
     change: async () =>
       (await send("steal", steal)).isStolen && ["Stole and released ", el("b.mono", userText(name)), "."],
+    // No token tells a second try whether the client has taken the lock again.
+    mayDouble: () => holder.isCached,
     outdatedText: endsDelay
       ? "This delay has ended, so nothing was stolen."
       : "This client no longer holds the lock with that token, so nothing was stolen.",
