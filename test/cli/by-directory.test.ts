@@ -236,7 +236,9 @@ test("ui serves the dashboard to the first user of its link, and to no other cal
   await app.kv.get("k");
   assert.equal(await call("act", { action: "add", queue: "mail", json: '"é"', options: { id: "j" } }), {
     isChanged: true,
-    remaining: 0,
+    changed: 1,
+    repeated: 0,
+    id: "j",
   });
   assert.is((await app.jobs.get("mail", "j")).data, "é");
   ui.signal("SIGINT");
