@@ -1,5 +1,5 @@
-// 0.13.0 leaves jobs asleep, in a backoff and half undone. They go on under this code, and no finished step runs again:
-// on a node that has upgraded, and on one that still runs version 5 of the machine.
+// A release leaves jobs asleep, in a backoff and half undone. They go on under this code, and no finished step runs
+// again: on a node that has upgraded, and on one that still runs the last release.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,10 +9,10 @@ import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import type { Loose } from "../jobs/support.ts";
-import { buildCheckout, buildRelease } from "./release.ts";
+import { buildCheckout, buildRelease, LAST_RELEASE } from "./release.ts";
 
 const WAIT_MS = 5000;
-const [released, current]: Loose[] = await Promise.all([buildRelease("0.13.0"), buildCheckout()]);
+const current: Loose = await buildCheckout();
 
 /** Each handler, its effects under the release, and those that are left. `shaky` throws under the release. */
 const JOBS: Record<string, [(tools: Loose) => Promise<unknown>, string[], string[]]> = {
@@ -92,8 +92,13 @@ function work({ jobs }: Loose, code: Loose) {
   return { effects, worker: jobs.work("q", handler, { concurrency: IDS.length, onError() {} }) };
 }
 
-for (const upgrades of [true, false])
-  test(`the jobs go on with a new client of ${upgrades ? "an upgraded node" : "a node of 0.13.0"}`, async () => {
+for (const [name, upgrades] of [
+  ["0.13.0", true],
+  [LAST_RELEASE, true],
+  [LAST_RELEASE, false],
+] as const)
+  test(`the jobs of ${name} go on with a new client of ${upgrades ? "an upgraded node" : "their node"}`, async () => {
+    const released: Loose = await buildRelease(name);
     const data = mkdtempSync(join(tmpdir(), "viewstamp-unfinished-"));
     try {
       const listen = `127.0.0.1:${(await freePorts(1))[0]}`;

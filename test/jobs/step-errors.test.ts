@@ -104,7 +104,7 @@ saga("a handler that edits an error gets its first values in each replay", async
 rule("a step whose error finds the journal full is not named as finished", async ({ runMoving }) => {
   const messages = new Set<string>();
   const { error } = await runMoving(async (job) => {
-    for (let n = 0; n < 128; n++) await job.step(`${n}`, () => Buffer.alloc(131_000));
+    for (let n = 0; n < 8; n++) await job.step(`${n}`, () => Buffer.alloc(8_384_000));
     await job.step("charge", () => {}, { undo() {} });
     const refusal = new Error("x".repeat(1000));
     for (let n = 0; ; n++) {
