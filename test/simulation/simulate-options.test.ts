@@ -55,8 +55,8 @@ test("bad options are refused", async () => {
 });
 
 test("the reference names exactly the faults that can be requested", () => {
-  const page = readFileSync(new URL("../../docs/guides/testing.md", import.meta.url), "utf8");
-  const table = page.slice(page.indexOf("## Faults"), page.indexOf("## Upgrades"));
+  const page = readFileSync(new URL("../../docs/internals/invariants.md", import.meta.url), "utf8");
+  const table = page.slice(page.indexOf("## The simulator's faults"), page.indexOf("## The simulator's rules"));
   const named = [...table.matchAll(/`"([^"`]+)"`/g)].map(([, kind]) => kind);
   assert.equal(named.sort(), [...faultKinds].sort());
 });
