@@ -7,7 +7,7 @@ import * as assert from "uvu/assert";
 import { freePorts } from "../harness/ports.ts";
 import { bundleFolder } from "../harness/program.ts";
 import { viewstamp } from "../scenarios/program-nodes.ts";
-import { buildRelease, listOf, RELEASE_NAMES, RELEASES, serve, serving } from "./release.ts";
+import { buildRelease, isAtLeast, listOf, RELEASE_NAMES, RELEASES, serve, serving } from "./release.ts";
 
 for (const name of RELEASE_NAMES)
   test(`${name} restores a backup of its stopped directory`, async () => {
@@ -30,7 +30,9 @@ for (const name of RELEASE_NAMES)
       await serving(node);
       const store = await connect({ cluster: [urls.a], machine: kv, transport: webSocket() });
       const { entries } = await store.list({ limit: 1000 }).finally(() => store.close());
-      const versions = (list) => list.map(({ key, version }) => [key, version]);
+      // From 0.14.0 on, the days since the fixture was written count against a TTL.
+      const lasts = ({ key }) => !(isAtLeast(name, "0.14.0") && key.endsWith("/expiring"));
+      const versions = (list) => list.filter(lasts).map(({ key, version }) => [key, version]);
       assert.equal(versions(entries), versions(JSON.parse(readFileSync(RELEASES[name].expected, "utf8")).entries));
     } finally {
       node.signal("SIGKILL");

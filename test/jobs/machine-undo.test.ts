@@ -42,7 +42,8 @@ test("a start reserves quota, and a small result fits even into a full journal",
   const before = replica.state.begunBytes;
   write(start("b"));
   assert.ok(replica.state.begunBytes > before + 800);
-  for (let n = 0; n < 150; n++) write({ kind: "step", name: `${n}`, value: new Uint8Array(n < 128 ? 131_000 : 1000) });
+  const sizes = [...Array(512).fill(131_000), ...Array(40).fill(1000), ...Array(20).fill(50)];
+  for (const [n, size] of sizes.entries()) write({ kind: "step", name: `${n}`, value: new Uint8Array(size) });
   write({ kind: "step", name: "b", value: "x".repeat(200) });
   assert.is(replica.state.job("q", "j").extras.undos.due, 2);
 });

@@ -21,6 +21,15 @@ export interface Entry {
   room?: object;
 }
 
+/** The generator also sends bodies that are no call. */
+function partsOf(body: Uint8Array): Loose[] {
+  try {
+    return [...(decodeValue(body) as Loose[])];
+  } catch {
+    return [];
+  }
+}
+
 function tickKindOf(fields: object = {}) {
   if ("keepBytes" in fields) return "drop";
   if ("shortage" in fields) return "shortage";
@@ -99,8 +108,9 @@ export class Replica {
   /** Queries are in no real log, so a version of the jobs that no client works with may answer as the newest does. */
   isObsoleteQuery({ kind, body }: Entry): boolean {
     if (kind !== "query") return false;
-    const [machine, , input] = decodeValue(body!) as Loose[];
-    if (machine === SYSTEM && input?.body) return this.isObsoleteQuery({ kind, body: input.body } as Entry);
+    const [machine, , input] = partsOf(body!);
+    if (machine === SYSTEM && input?.body instanceof Uint8Array)
+      return this.isObsoleteQuery({ kind, body: input.body } as Entry);
     return machine === JOBS && this.router.find(JOBS).version < OLDEST_VERSION;
   }
 
