@@ -145,7 +145,7 @@ async function stageAndSend(
   const { invalid, needs } = caller.node.access("command", body);
   if (invalid !== undefined || needs.length === 0)
     throw invalidInput(invalid?.text ?? "the commit is not valid: check its jobs, checks and writes");
-  // A retry stages the values anew, so their ids cannot identify the request.
+  // A retry stages the values again, so their ids cannot identify the request.
   const origin = await caller.origin([meaning, body, values.encodings.map(caller.upstream.sha256)]);
   const send = (options?: CommandOptions): Promise<unknown> => {
     if (caller.request.isAborted) throw cancelledError();
