@@ -227,14 +227,14 @@ check("a note is no step of a saga", async ({ app }) => {
   assert.equal([error, await app.jobs.retryAll("q", "failed")], ["PermanentError: no", 1]);
 });
 
-check("a rehearsal gets the data as the handler got it", async ({ app }) => {
+check("a rehearsal gets its own copy of the data, as the handler got it", async ({ app }) => {
   const verify = flaky(1);
-  const { result } = await runWith(app, { todo: ["verify"] }, async (job) => {
+  const { result } = await runWith(app, { todo: ["archive", "verify"] }, async (job) => {
     await job.step("send", () => send(job.data));
     await job.step(job.data.todo.pop(), verify).catch((error) => job.step("alert", nothing).then(() => fail(error)));
-    return job.version("v", 2);
+    return [await job.version("v", 2), job.data.todo];
   });
-  assert.is(result, 2);
+  assert.equal(result, [2, ["archive"]]);
 });
 
 check(
