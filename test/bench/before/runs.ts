@@ -41,7 +41,22 @@ export function homeOf({ cli }): string {
   return home;
 }
 
-/** The peak heap is the most that each thread held after any garbage collection, summed over the threads. */
+/**
+ * Sums the most that each thread held after any collection, over the threads that live at the same time. The main
+ * thread collects first and lives throughout. Any other lives from its first collection to its last.
+ */
+function peakHeapMb(trace: string): number {
+  const threads = new Map<string, { first: number; last: number; mb: number }>();
+  for (const { 1: name, 2: mb, index } of trace.matchAll(COLLECTION)) {
+    const known = threads.get(name) ?? { first: index, mb: 0 };
+    threads.set(name, { first: known.first, last: index, mb: Math.max(known.mb, Number(mb)) });
+  }
+  const [main, ...others] = threads.values();
+  const heldAt = (time: number) =>
+    others.reduce((sum, { first, last, mb }) => sum + (first <= time && time <= last ? mb : 0), 0);
+  return (main?.mb ?? 0) + Math.max(0, ...others.map(({ first }) => heldAt(first)));
+}
+
 export async function runProgram(home: string, name: string) {
   const cwd = mkdtempSync(join(home, "run-"));
   const flags = ["--trace-gc", "--import", REPORT_CPU];
@@ -51,14 +66,11 @@ export async function runProgram(home: string, name: string) {
   const report = join(cwd, "cpu-ms");
   const cpuMs = existsSync(report) ? Number(readFileSync(report, "utf8")) : Number.NaN;
   rmSync(cwd, { recursive: true, force: true });
-  const peaks = new Map<string, number>();
-  for (const [, thread, mb] of out.matchAll(COLLECTION))
-    peaks.set(thread, Math.max(peaks.get(thread) ?? 0, Number(mb)));
   const failure = code === 0 ? "" : `ended with ${signal ?? code}: ${/^.*Error.*$/m.exec(err)?.[0] ?? err.slice(-200)}`;
   return {
     result: `${out.replace(COLLECTION, "")}${failure}`.trim(),
     isFailure: code !== 0,
     cpuMs,
-    heapMb: [...peaks.values()].reduce((sum, mb) => sum + mb, 0),
+    heapMb: peakHeapMb(out),
   };
 }
