@@ -328,14 +328,15 @@ story("the events end at the request's signal, also if the caller has kept no re
   assert.is((await text).trim(), ":");
 });
 
-story("before the switch, a stream step fails at its first value, and reading is refused", async () => {
+story("before the switch, a stream step fails without calling its source, and reading is refused", async () => {
   await using world = await start({ machine: jobsVersion(6) });
   const jobs = await world.connect();
-  jobs.work("q", (job) => codeOf(job.stream("s", () => ["a"])));
+  let calls = 0;
+  jobs.work("q", (job) => codeOf(job.stream("s", () => [++calls])));
   await jobs.add("q", 0, { id: "j" });
   assert.equal(
-    [await jobs.result("q", "j"), await codeOf(jobs.read("q", "j").next())],
-    ["WrongMachine", "WrongMachine"],
+    [await jobs.result("q", "j"), await codeOf(jobs.read("q", "j").next()), calls],
+    ["WrongMachine", "WrongMachine", 0],
   );
 });
 

@@ -51,6 +51,8 @@ export class Streams {
     const onAbort = (): void => void (scope.timeout && writer.takeBack());
     own?.addEventListener("abort", onAbort);
     try {
+      // The source may cost money, so an empty batch first finds out whether the cluster takes streams yet.
+      if (!attempt.owner.hasVersion7) await writer.probe();
       const iterable = await source({ signal: own ?? attempt.job.signal });
       // A text is iterable too, but the source has then surely meant something else.
       if (
@@ -136,6 +138,13 @@ class StreamTry {
       throw (this.unstorable = error);
     }
     this.#sendIfDue();
+  }
+
+  async probe(): Promise<void> {
+    await this.#streams
+      .send({ step: this.#scope.name, sent: 0, size: 0 }, () => this.#attempt.holdsJob)
+      .catch((error: unknown) => this.#refused(error));
+    this.#check();
   }
 
   /** Waits until one more batch has been stored. */
