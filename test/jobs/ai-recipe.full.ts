@@ -135,6 +135,56 @@ story("the model hears of its invalid call, and a job that fails ends the respon
   assert.match((await jobs.get("chat", "j")).error, "no such city");
 });
 
+const oneCall = () => modelOf([call("c1", { city: "Oslo" }), finish("tool-calls")], [...said("So."), finish("stop")]);
+
+for (const { asks, needsApproval, toolApproval, answer, runs } of [
+  { asks: "the tool", needsApproval: true, answer: true, runs: 1 },
+  { asks: "the tool", needsApproval: true, answer: false, runs: 0 },
+  { asks: "toolApproval", toolApproval: { weather: "user-approval" }, answer: true, runs: 1 },
+  { asks: "toolApproval", toolApproval: { weather: "user-approval" }, answer: false, runs: 0 },
+  { asks: "nobody", toolApproval: { weather: "approved" }, runs: 1 },
+  { asks: "nobody", toolApproval: { weather: "denied" }, runs: 0 },
+])
+  story(`a call that is ${runs ? "approved runs" : "denied does not run"}, where ${asks} asks a person`, async () => {
+    await using cluster = await start();
+    const jobs = await cluster.connect();
+    const model = oneCall();
+    let calls = 0;
+    const tools = { weather: { ...toolsOf(() => ++calls).weather, needsApproval } };
+    jobs.work("chat", (job) => chat(job, { model, tools, toolApproval }));
+    await jobs.add("chat", QUESTION, { id: "j" });
+    const live = follow(jobs);
+    if (answer !== undefined) {
+      await live.shows("approval-requested");
+      await until("the job waits", async () => (await jobs.list("chat", { awaits: "" })).jobs.length === 1);
+      assert.is(calls, 0);
+      await jobs.send("chat", "j", live.message.parts[1].approval.id, answer);
+    }
+    const message = plain(await jobs.result("chat", "j"));
+    assert.equal([calls, message.parts[1].state], [runs, runs ? "output-available" : "output-denied"]);
+    assert.equal(await live.ended, message);
+    assert.is(model.doStreamCalls[1].prompt.at(-1).content[0].type, "tool-result");
+  });
+
+async function* progress() {
+  yield "looking";
+  yield 4;
+}
+
+for (const [what, execute, output] of [
+  ["nothing", () => {}, null],
+  ["an instance of a class", () => ({ source: new URL("https://yr.example/") }), { source: "https://yr.example/" }],
+  ["several values", progress, 4],
+] as const)
+  story(`a tool that gives ${what} has the output that the SDK would send`, async () => {
+    await using cluster = await start();
+    const jobs = await cluster.connect();
+    const model = oneCall();
+    jobs.work("chat", (job) => chat(job, { model, tools: toolsOf(execute) }));
+    await jobs.add("chat", QUESTION, { id: "j" });
+    assert.equal((await follow(jobs).ended).parts[1].output, output);
+  });
+
 test("a tool's output that is taken back leaves its call in the message", async () => {
   const input = { type: "tool-input-available", toolCallId: "c", toolName: "weather", input: {} };
   const output = (value: string) => ({ type: "tool-output-available", toolCallId: "c", output: value });
