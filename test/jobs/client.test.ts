@@ -205,7 +205,7 @@ story("a result that was dropped to free memory gives JobDataDropped, and its id
   for (let n = 0; !(await jobs.get("q", "0"))?.isDropped; n++)
     await jobs.result("q", (await jobs.add("q", 0, { id: `${n}` })).id);
   await rejection(jobs.result("q", "0"), "JobDataDropped");
-  await rejection(jobs.retry("q", "cancelled"), "JobDataDropped");
+  assert.match((await rejection(jobs.retry("q", "cancelled"), "JobDataDropped")).message, "to repeat all its work");
   assert.is((await jobs.add("q", 0, { id: "0" })).added, false);
 });
 

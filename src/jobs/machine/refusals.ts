@@ -155,7 +155,7 @@ export function errorOf({ code, data }: MachineError): Error | undefined {
     case "DataDropped":
       return error(
         "JobDataDropped",
-        `the data of ${jobName(refused)} was dropped to make room; remove the job and add it again`,
+        `the data or steps of ${jobName(refused)} were dropped to make room; to repeat all its work, remove it and add it again`,
       );
     default:
       return undefined;
