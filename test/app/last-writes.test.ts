@@ -120,6 +120,17 @@ for (const name of Object.keys(CLIENTS)) {
     assert.equal(warnings, []);
   });
 
+  test(`${name}: writes are sent although the first dial is slow`, async () => {
+    const stage = startStage();
+    await stage.passes(1000);
+    stage.pause("a");
+    const { write, close } = CLIENTS[name](stage);
+    const outcome = watch(write());
+    void stage.sleep(700).then(() => stage.resume("a"));
+    await stage.within("the close", close());
+    assert.equal([outcome.state, warnings], ["resolved", []]);
+  });
+
   test(`${name}: a loop of writes does not prolong close`, async () => {
     const stage = startStage();
     const { write, close } = CLIENTS[name](stage);

@@ -6,12 +6,15 @@ import type { ClusterInfo } from "../../protocol/client-messages.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { canonicalUrl, type GivenAddress, leavesTls } from "./cluster-list.ts";
+import type { LinkEnd } from "./link.ts";
 
 interface Known {
   /** The address in the spelling that is dialed. */
   readonly url: string;
   /** Why the last dial failed. `undefined` before the first dial and after a successful handshake. */
   failure: string | undefined;
+  /** Whether that dial was turned away. One that was slow or broke off may only show that this process was busy. */
+  isTurnedAway?: boolean;
   /** Set if the node at this address refuses this client permanently. */
   rejection: ViewstampError | undefined;
 }
@@ -102,15 +105,17 @@ export class Addresses {
     const known = this.#known.get(name);
     if (known === undefined) return;
     known.failure = undefined;
+    known.isTurnedAway = false;
     known.rejection = undefined;
     this.#byId.set(id, name);
   }
 
   /** Records a failed dial. `rejection` is set if the node refuses this client permanently. */
-  failed(url: string, reason: string, rejection: ViewstampError | undefined): void {
+  failed(url: string, { kind, reason }: LinkEnd, rejection: ViewstampError | undefined): void {
     const known = this.#known.get(canonicalUrl(url) ?? url);
     if (known === undefined) return;
     known.failure = reason;
+    known.isTurnedAway = kind !== "closed" && kind !== "silent";
     known.rejection = rejection;
   }
 
@@ -144,9 +149,9 @@ export class Addresses {
     for (const known of this.#known.values()) known.rejection = undefined;
   }
 
-  /** Whether the last dial of every address has failed. */
+  /** Whether the last dial of every address was turned away. */
   get areAllMissing(): boolean {
-    return [...this.#known.values()].every(({ failure }) => failure !== undefined);
+    return [...this.#known.values()].every(({ isTurnedAway }) => isTurnedAway);
   }
 
   /** The addresses whose last dial failed, and why. */
