@@ -31,11 +31,13 @@ export function nowAt(date: () => number | undefined, real: TemporalNow, api: Te
     return ms === undefined ? real.instant() : api.Instant.fromEpochMilliseconds(ms);
   };
   const zoned = (zone: unknown = real.timeZoneId()): Zoned => instant().toZonedDateTimeISO(zone);
-  return Object.assign(Object.create(real), {
+  const clocks = {
     instant,
     zonedDateTimeISO: zoned,
     plainDateISO: (zone?: unknown) => zoned(zone).toPlainDate(),
     plainTimeISO: (zone?: unknown) => zoned(zone).toPlainTime(),
     plainDateTimeISO: (zone?: unknown) => zoned(zone).toPlainDateTime(),
-  });
+  };
+  // Assigning them to an heir of `real` would throw if that is frozen.
+  return Object.setPrototypeOf(clocks, real);
 }

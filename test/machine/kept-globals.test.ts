@@ -58,6 +58,17 @@ testTemporal("Temporal.Now gives the cluster's date in a handler from level 7, a
   assert.is(hostOf(() => isReal(), 7, { clock: false }).value("game", "run"), true);
 });
 
+testTemporal("a frozen Temporal stays real, as under node --frozen-intrinsics", () => {
+  const Now = Object.freeze(Object.create(null, Object.getOwnPropertyDescriptors(Temporal.Now)));
+  Reflect.set(globalThis, "Temporal", Object.freeze({ Now, Instant: Temporal.Instant }));
+  try {
+    const host = hostOf(() => [Date.now(), globalThis.Temporal.Now === Now]);
+    assert.equal(host.value("game", "run"), [DATE, true]);
+  } finally {
+    Reflect.set(globalThis, "Temporal", Temporal);
+  }
+});
+
 test("the values are real again after a handler that throws", () => {
   const draws = [1, 2].map(() => {
     hostOf(() => undefined.field).run("game", "run");
