@@ -2,6 +2,7 @@
  * What a handler gets for a `Map` or a `Set` of the state: a real collection, whose own properties hide its methods.
  * @module
  */
+import { unlessThrown } from "../../util/unless-thrown.ts";
 import type { Entries } from "./entries.ts";
 import { BaseIterator, GUARD, type Guard, type GuardLink, INSPECT, unwrap } from "./guard.ts";
 
@@ -149,7 +150,8 @@ function membersOf(prototype: object, replacements: Readonly<Record<string | sym
       return method.apply(copyOf(this), given);
     };
   const methods = Reflect.ownKeys(prototype).flatMap((key): Members => {
-    const { value } = Object.getOwnPropertyDescriptor(prototype, key)!;
+    // With frozen intrinsics, methods are accessors too. The other accessors, such as `size`, refuse the prototype.
+    const value = unlessThrown(() => Reflect.get(prototype, key));
     if (typeof value !== "function" || key === "constructor") return [];
     // A function's `prototype` leads back to that function, so a walk over all keys would not end.
     return [[key, { value: Object.assign(replacements[key] ?? reading(value), { prototype: undefined }) }]];

@@ -108,6 +108,8 @@ function subclassFlaw(value: unknown): string | undefined {
   if (isBuffer(value)) return undefined;
   const base = Array.isArray(value) ? "Array" : isBytes(value as object) ? "Uint8Array" : undefined;
   const prototype: object | null = Object.getPrototypeOf(value);
+  // With frozen intrinsics, `builtInName` recognizes no prototype.
+  if (prototype === Array.prototype || prototype === Uint8Array.prototype) return undefined;
   if (base === undefined || prototype === null || builtInName(prototype) === base) return undefined;
   return `is an instance of ${prototype.constructor?.name || "a subclass"}, and comes back as a plain ${base}`;
 }
