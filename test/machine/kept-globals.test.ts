@@ -113,4 +113,11 @@ test("a stub that came first keeps its value and its methods, and nothing is wra
   assert.ok(Math.random === random && Date.now === now);
 });
 
+test("the wrappers are ordinary functions whose properties can be removed, as the lockdown of SES requires", () => {
+  for (const wrapper of [random, now]) {
+    assert.is(Object.getPrototypeOf(wrapper), Function.prototype);
+    for (const key of Reflect.ownKeys(wrapper)) assert.ok(Object.getOwnPropertyDescriptor(wrapper, key)?.configurable);
+  }
+});
+
 test.run();
