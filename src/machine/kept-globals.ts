@@ -23,7 +23,7 @@ function wrap(owner: object, name: string, clusterValue: () => number | undefine
     [WRAPPED]: { value: true, configurable: true },
   });
   // If the function is a test's stub, its own methods stay in reach. Otherwise the wrapper stays an ordinary function,
-  // because the `lockdown` of SES refuses an intrinsic with another prototype, or with a property that it cannot delete.
+  // because the `lockdown` of SES refuses an intrinsic with another prototype or a property it cannot delete.
   if (Reflect.ownKeys(real).some((key) => key !== "name" && key !== "length")) Object.setPrototypeOf(wrapper, real);
   // A frozen global stays real.
   Reflect.set(owner, name, wrapper);
