@@ -29,15 +29,21 @@ function targetOf(value: object): object {
   return probedTarget;
 }
 
+/** A handler's own proxy around a row passes the probe on, but may show other data. */
+function dataOf(value: object): object {
+  const target = targetOf(value);
+  return target !== value && probedTraps!.isProxyOf(value, target) ? target : value;
+}
+
 /** The same data for the codec, which is slow on proxies. It looks behind a row, and behind the fields of a spread. */
 export function behindTraps(row: unknown): unknown {
   if (!isObject(row)) return row;
-  const target = targetOf(row);
+  const target = dataOf(row);
   if (target !== row || Object.getPrototypeOf(row) !== Object.prototype) return target;
   const fields: Fields = { ...row };
   for (const key of Object.keys(fields)) {
     const field = fields[key];
-    if (isObject(field)) fields[key] = targetOf(field);
+    if (isObject(field)) fields[key] = dataOf(field);
   }
   return fields;
 }
@@ -60,6 +66,11 @@ export class RowTraps<Listener extends TrapListener> implements ProxyHandler<obj
   constructor(decoded: object, listener: Listener) {
     this.listener = listener;
     this.row = this.#trapped(decoded) as object;
+  }
+
+  /** False for the proxies inside a collection, which are not remembered. */
+  isProxyOf(value: object, target: object): boolean {
+    return value === this.row || this.#taken?.get(target) === value;
   }
 
   get(target: object, key: string | symbol): unknown {

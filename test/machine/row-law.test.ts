@@ -209,6 +209,12 @@ const HEALTHY = {
     const derived = Object.assign(Object.create(rows.get(0)), { n: 1 });
     return [derived.n, Object.getPrototypeOf(derived).n];
   },
+  "stores its own proxy of a row": ({ rows, log }) => {
+    const redacted = (row) => new Proxy(row, { get: (_, key) => (key === "n" ? "hidden" : row[key]) });
+    log.set(1, redacted(rows.get(0)));
+    log.set(2, { row: redacted(rows.get(0)) });
+    return [log.get(1).n, log.get(2).row.n];
+  },
   "takes a change back": ({ rows }) => {
     const { list } = rows.get(0);
     list.push(1);
