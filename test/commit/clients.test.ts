@@ -175,4 +175,52 @@ test("the adds and commits of one handle keep the order of a key, whatever their
   assert.equal([...new Set(entries.map(({ value }) => value))], ["as given"]);
 });
 
+test("jobs enter each queue in the order of the calls, also behind a commit that waits for another queue", async () => {
+  const { app } = await started();
+  const random = new Random(1);
+  const expected: Record<string, string[]> = { a: [], b: [], c: [] };
+  const queues = Object.keys(expected);
+  const jobOf = (queue: string, data = "") => {
+    const id = `${expected[queue]!.length}`;
+    expected[queue]!.push(id);
+    return { id, data };
+  };
+  const add = (queue: string, large?: string) => {
+    const { data, id } = jobOf(queue, large);
+    return app.jobs.add(queue, data, { id });
+  };
+  const listOf = (queue: string) => [jobOf(queue, "x".repeat(100_000)), jobOf(queue, "x".repeat(100_000))];
+  const calls = [];
+  for (let n = 0; n < 150; n++) {
+    const [queue, second] = [random.pick(queues), random.pick(queues)];
+    if (random.chance(0.05)) calls.push(add(queue, "x".repeat(200_000)));
+    else if (random.chance(0.06)) calls.push(app.jobs.addMany(queue, [...listOf(queue), ...listOf(queue)]));
+    else if (random.chance(0.7)) calls.push(add(queue));
+    else calls.push(app.commit({ jobs: [queue, second].map((queue) => ({ queue, ...jobOf(queue) })) }));
+  }
+  await Promise.all(calls);
+  for (const queue of queues) {
+    const ids: string[] = [];
+    let after: string | undefined;
+    do {
+      const { jobs, next } = await app.jobs.list(queue, { after });
+      ids.push(...jobs.map(({ id }) => id));
+      after = next;
+    } while (after !== undefined);
+    assert.equal(ids, expected[queue]);
+  }
+});
+
+test("a commit that is aborted while it waits for a large value holds up its other queue no longer", async () => {
+  const { app } = await started();
+  const ended: string[] = [];
+  const abort = new AbortController();
+  const large = app.jobs.add("a", "x".repeat(8_000_000)).then(() => ended.push("large"));
+  const commit = app.commit({ jobs: ["a", "b"].map((queue) => ({ queue, data: 0 })) }, { signal: abort.signal });
+  const small = app.jobs.add("b", 1, { timeoutMs: 30_000 }).then(() => ended.push("small"));
+  abort.abort();
+  await Promise.all([large, small, commit.catch(({ name }) => ended.push(name))]);
+  assert.equal(ended, ["AbortError", "small", "large"]);
+});
+
 test.run();
