@@ -156,15 +156,30 @@ test("the dry run makes the facades in steps, so that the switch to feature leve
   assert.equal(machine.plainStateOf("m").root.base.filter((guard) => guard.makeShown()).length, 0);
 });
 
-test("a load at feature level 6 leaves the proxies to the dry run", () => {
+test("a load at feature level 6 leaves the facades to the dry run", () => {
   const [untried, tried] = [false, true].map((hasDryRun) => {
-    const replica = replicaOf({ init: () => Array.from({ length: 100 }, (_, at) => (at % 2 ? [] : {})) }, 6);
+    const replica = replicaOf(
+      { init: () => Array.from({ length: 100 }, (_, at) => (at % 2 ? new Set() : new Map())) },
+      6,
+    );
     replica.restart();
     const { machine } = replica.host;
     if (hasDryRun) drain(machine.dryRunMigration());
     return machine.plainStateOf("m").root.base.filter((guard) => guard.makeShown()).length;
   });
   assert.equal([untried, tried], [100, 0]);
+});
+
+test("a selector that remembers its results by the identity of its argument gives no stale one", () => {
+  const PARTS = [(state) => state, ({ list }) => list, ({ list }) => list[0], ({ map }) => map.get(1)];
+  const NESTED = [({ list }) => list[0].set];
+  for (const level of [6, 7])
+    for (const partOf of level === 6 ? [...PARTS, ...NESTED] : PARTS) {
+      const replica = replicaOf({ init: () => ({ list: [{ set: new Set() }], map: new Map([[1, {}]]) }) }, level);
+      const seen = new WeakSet();
+      const isNew = (state) => [!seen.has(partOf(state)), seen.add(partOf(state)).has(partOf(state))];
+      for (let call = 0; call < 3; call++) assert.equal(replica.run(isNew).value, [true, true], `${level} ${partOf}`);
+    }
 });
 
 test("the switch to feature level 7 mirrors each collection, wherever it lies", () => {

@@ -51,6 +51,15 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
     return this.#facade;
   }
 
+  /**
+   * Feature level 6 gives each run another facade, unless the collection is the state or a field of it. A mirror must
+   * stay, since filling another takes as long as the collection is large.
+   */
+  override read(parent: Guard | undefined, key: unknown): object {
+    if (!this.#isMirrored && !this.isOpen && parent?.parent !== undefined) this.#facade = undefined;
+    return super.read(parent, key);
+  }
+
   override makeShown(): number {
     return this.#facade === undefined && this.shown ? FACADE_WORK : 0;
   }

@@ -1,6 +1,6 @@
 /**
  * A plain state is a graph of *guards*, one for each of its objects (docs/internals/divergence.md#guards). A guard is
- * made when its object is stored, so reading allocates nothing that lasts.
+ * made when its object is stored, and holds only its latest proxy, so reading allocates nothing that is not counted.
  * @module
  */
 import { StandIn } from "../../protocol/codec/values.ts";
@@ -95,7 +95,7 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
   /** What a handler gets. */
   abstract get shown(): object;
 
-  /** Makes `shown` ahead of its first use. Returns the work that this took, which is 0 if there is one already. */
+  /** Makes a facade ahead of its first use. Returns the work that this took, which is 0 if none was missing. */
   makeShown(): number {
     return 0;
   }

@@ -15,7 +15,7 @@ const NAMED_STEPS = 8;
 
 /**
  * The guard takes `base` over. With `isExact`, the caller fills a collection's mirror. Without, the next measurement
- * makes the proxy or facade.
+ * makes the facade.
  */
 export function newGuard(base: object, kind: Kind, isExact: boolean): Guard {
   const guard = guardOfKind(base, kind, isExact);

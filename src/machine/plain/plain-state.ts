@@ -60,7 +60,7 @@ export class PlainState {
   }
 
   /**
-   * Like `measureValue`, with the guards. It also makes the proxies and facades that are still missing. A load at
+   * Like `measureValue`, with the guards. It also makes the facades that are still missing. A load at
    * feature level 6 and the switch to level 7 would stall the node if they had to make them in their one step.
    */
   *measure(): Generator<Measured, undefined, undefined> {

@@ -5,7 +5,6 @@
 import { notPlain } from "./data.ts";
 import { GUARD, Guard, type GuardLink, INSPECT } from "./guard.ts";
 
-const PROXY_WORK = 32;
 const TWINS_OBJECT = {};
 const TWINS_ARRAY: unknown[] = [];
 
@@ -29,7 +28,7 @@ function toJSON(this: { [GUARD]: GuardLink }): unknown {
 /**
  * The proxy's target is empty, unless the handler freezes or seals the proxy, as Immer does. The engine then compares
  * each answer with the target, which therefore gets the same fields and decides which changes are allowed. A target
- * cannot be thawed, so the guard gets a new proxy when the run ends.
+ * cannot be thawed, so the guard drops that proxy when the run ends.
  */
 export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Base, Changes> {
   #proxy: object | undefined;
@@ -44,8 +43,10 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
     return (this.#proxy ??= newProxy(this));
   }
 
-  override makeShown(): number {
-    return this.#proxy === undefined && this.shown ? PROXY_WORK : 0;
+  /** Each run gets another proxy. A memoized selector would take the same one for the same content. */
+  protected override open(): void {
+    this.#proxy = undefined;
+    super.open();
   }
 
   /** A second proxy, which no handler gets and so none freezes. */
@@ -118,7 +119,7 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
   }
 
   override release(): void {
-    if (this.draft?.lockedTarget !== undefined) this.#proxy = newProxy(this);
+    if (this.draft?.lockedTarget !== undefined) this.#proxy = undefined;
     super.release();
   }
 }
