@@ -45,6 +45,11 @@ export interface MachineHooks {
    * @default 262144
    */
   readonly maxReplyBytes?: number;
+  /**
+   * This node's quota. It limits only what is allocated ahead of its use, so replicas may differ in it.
+   * @default none
+   */
+  readonly maxStateBytes?: number | undefined;
   /** See `ReplicatedMachine.passive`. */
   readonly passive?: readonly string[];
 }

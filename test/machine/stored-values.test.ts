@@ -170,6 +170,20 @@ test("a load at feature level 6 leaves the facades to the dry run", () => {
   assert.equal([untried, tried], [100, 0]);
 });
 
+test("a state of feature level 6 that counts more than the quota gets its facades only once it has shrunk", () => {
+  const init = () => Array.from({ length: 1000 }, () => new Set());
+  const commands = { shrink: command(v.any(), (sets) => void sets.splice(100)) };
+  const missing = [false, true].map((shrinks) => {
+    const host = hostAt(defineMachine({ name: "m", version: 1, init, commands }), 6, { maxStateBytes: 300_000 });
+    const { machine } = host;
+    drain(machine.dryRunMigration());
+    if (shrinks) host.value("m", "shrink");
+    for (let count = 0; count < 2; count++) drain(machine.memory.measure());
+    return machine.plainStateOf("m").root.base.filter((guard) => guard.makeShown()).length;
+  });
+  assert.equal(missing, [1000, 0]);
+});
+
 test("a selector that remembers its results by the identity of its argument gives no stale one", () => {
   const PARTS = [(state) => state, ({ list }) => list, ({ list }) => list[0], ({ map }) => map.get(1)];
   const NESTED = [({ list }) => list[0].set];

@@ -26,6 +26,8 @@ export class PlainState {
   /** Whether the rules of feature level 7 hold. */
   readonly isExact: boolean;
   #lacksMirrors: boolean;
+  /** The result of the last whole measurement. */
+  #measuredBytes: number | undefined;
 
   constructor(root: object, isExact: boolean, hasMirrors: boolean = false) {
     this.root = root;
@@ -62,22 +64,36 @@ export class PlainState {
   /**
    * Like `measureValue`, with the guards. It also makes the facades that are still missing. A load at
    * feature level 6 and the switch to level 7 would stall the node if they had to make them in their one step.
+   *
+   * It makes them only if the last measurement was within `maxBytes`. A state from before the guards may count several
+   * times the quota, and with all its facades the heap would have no room for a migration or a peer's snapshot.
    */
-  *measure(): Generator<Measured, undefined, undefined> {
+  *measure(maxBytes: number): Generator<Measured, undefined, undefined> {
+    const hasRoom = this.#measuredBytes !== undefined && this.#measuredBytes <= maxBytes;
+    let allBytes = 0;
     let bytes = 0;
     let work = 0;
     for (const walk = new Walk(this.root); walk.step();) {
       const value = walk.repeats === undefined ? walk.value : undefined;
       const own = value instanceof Guard ? bytesOf(value) : measureLeaf(value);
       bytes += own;
+      allBytes += own;
       work += workOf(value, own);
-      if (value instanceof Guard) work += value.makeShown();
+      if (hasRoom && value instanceof Guard) work += value.makeShown();
       if (work < STEP_WORK) continue;
       yield { bytes, work };
       bytes = 0;
       work = 0;
     }
+    this.#measuredBytes = allBytes;
     yield { bytes, work };
+    return undefined;
+  }
+
+  /** Makes the facades for the switch to feature level 7, if they fit. Each step yields its work. */
+  *prepareSwitch(maxBytes: number): Generator<number, undefined, undefined> {
+    for (const { work } of this.measure(maxBytes)) yield work;
+    if (this.#measuredBytes! <= maxBytes) for (const { work } of this.measure(maxBytes)) yield work;
     return undefined;
   }
 }

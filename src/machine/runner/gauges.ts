@@ -25,8 +25,9 @@ export function gaugesOf(machine: MachineInstance, now: number, calendarOffset: 
 }
 
 /** Measures the values that a snapshot would hold. @throws whatever the machine's `snapshot` throws */
-export function* measureState({ parts, state }: MachineInstance): Generator<Measured, undefined, undefined> {
-  if (state instanceof PlainState) return yield* state.measure();
+export function* measureState(machine: MachineInstance): Generator<Measured, undefined, undefined> {
+  const { parts, state } = machine;
+  if (state instanceof PlainState) return yield* state.measure(machine.maxStateBytes);
   if (parts.snapshot === undefined) return yield* measureValue(state, new Set());
   const values = parts.snapshot(state);
   for (const value of { [Symbol.iterator]: () => values }) yield* measureValue(value);

@@ -42,6 +42,7 @@ export class MachineInstance {
   readonly step: ReusableContext;
   readonly faults: Faults;
   readonly maxReplyBytes: number;
+  readonly maxStateBytes: number;
   #parts: Parts;
   state: object;
   /** The rules under which the state was created by `init`. */
@@ -66,6 +67,7 @@ export class MachineInstance {
     this.chain = chainOf(machine);
     this.machines = machines;
     this.maxReplyBytes = hooks.maxReplyBytes ?? DEFAULT_MAX_REPLY_BYTES;
+    this.maxStateBytes = hooks.maxStateBytes ?? Number.POSITIVE_INFINITY;
     this.step = new ReusableContext(machine.name, this.maxReplyBytes, (feature) => machines.hasFeature(feature));
     this.faults = new Faults(machine.name, hooks.trace);
     this.#parts = machine as unknown as Parts;

@@ -47,8 +47,8 @@ export function* dryRunOfInit(machine: MachineInstance): Generator<number, boole
  */
 export function* dryRunOfMigration(machine: MachineInstance): Generator<number, boolean> {
   const { parts, state } = machine;
-  // A measurement prepares the state for the switch to feature level 7, which waits for this dry run.
-  if (state instanceof PlainState && !state.isExact) for (const { work } of state.measure()) yield work;
+  // The switch to feature level 7 waits for this dry run.
+  if (state instanceof PlainState && !state.isExact) yield* state.prepareSwitch(machine.maxStateBytes);
   const newest = machine.chain.at(-1) as Parts;
   if (newest === parts) return true;
   const copy = yield* copyOf(machine, parts, machine.state);
