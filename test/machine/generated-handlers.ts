@@ -46,6 +46,25 @@ function isRefused(operation: () => unknown): boolean {
   }
 }
 
+/** What a handler may pass to `JSON.stringify` for an object: that object, or a view of its own. */
+const VIEWS: ((object: Any) => unknown)[] = [
+  (object) => object,
+  (object) => [1, object, { object }],
+  (object) => Object.assign([object], { toJSON: () => "a list" }),
+  (object) => ({ toJSON: () => typeof object.toJSON }),
+  (object) => Object.create(object, { own: { value: 1, enumerable: true } }),
+  (object) => redacted(object),
+  (object) => [redacted(object)],
+];
+
+function redacted(object: Any): unknown {
+  const get = (_: unknown, key: string | symbol) => {
+    const value = object[key];
+    return key === "a" || key === "0" ? "hidden" : typeof value === "function" ? value.bind(object) : value;
+  };
+  return new Proxy(object, { get });
+}
+
 /** Runs generated operations, and returns what they read. `held` gets every object that they came by. */
 export function operate(state: Any, seed: number, held: Any[] = []): unknown[] {
   const random = new Random(seed);
@@ -163,7 +182,7 @@ export function operate(state: Any, seed: number, held: Any[] = []): unknown[] {
     const object = random.pick(held);
     if (random.chance(0.35)) childrenOf(object).forEach(see);
     else if (random.chance(0.03)) seen.push(described(see(structuredClone(object))));
-    else if (random.chance(0.05)) isRefused(() => seen.push(JSON.stringify(object)));
+    else if (random.chance(0.05)) isRefused(() => seen.push(JSON.stringify(random.pick(VIEWS)(object))));
     else if (random.chance(0.04) && !(object instanceof Uint8Array)) random.pick(RESTRICTIONS)(object);
     else if (Object.isExtensible(object)) random.pick(operationsOn(object))();
     else if (isRefused(random.pick(operationsOn(object)))) seen.push("refused");

@@ -3,26 +3,29 @@
  * @module
  */
 import { notPlain } from "./data.ts";
-import { GUARD, Guard, type GuardLink, INSPECT } from "./guard.ts";
+import { GUARD, Guard, guardBehind, INSPECT } from "./guard.ts";
 
 const TWINS_OBJECT = {};
 const TWINS_ARRAY: unknown[] = [];
 
-let isStringifying = false;
-
-/** Calls `JSON.stringify` so that it walks the guards. A replacer would see those, so with one it walks the proxies. */
-export function stringified(stringify: typeof JSON.stringify, given: unknown[]): unknown {
-  const wasStringifying = isStringifying;
-  isStringifying = typeof given[1] !== "function";
-  try {
-    return Reflect.apply(stringify, JSON, given);
-  } finally {
-    isStringifying = wasStringifying;
-  }
+/**
+ * Calls `JSON.stringify` so that it walks the guards of its value or of the value's items. A replacer would see those,
+ * so with one it walks the proxies. A proxy offers no `toJSON`, which would also skip a handler's own wrapper of it.
+ */
+export function stringified(stringify: typeof JSON.stringify, [value, ...more]: unknown[]): unknown {
+  return Reflect.apply(stringify, JSON, [typeof more[0] === "function" ? value : asGuards(value), ...more]);
 }
 
-function toJSON(this: { [GUARD]: GuardLink }): unknown {
-  return this[GUARD].guard.toJSON();
+function asGuards(value: unknown): unknown {
+  const guard = guardBehind(value);
+  if (guard !== undefined) return guard;
+  if (!Array.isArray(value) || Reflect.get(value, "toJSON") !== undefined) return value;
+  const items: unknown[] = [];
+  for (let index = 0; index < value.length; index++) {
+    const item: unknown = value[index];
+    items.push(guardBehind(item) ?? item);
+  }
+  return items;
 }
 
 /**
@@ -63,8 +66,7 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
 
   /** What `get` gives for a key without a value. */
   protected missing(key: string | symbol): unknown {
-    if (key === GUARD) return this;
-    return isStringifying && key === "toJSON" ? toJSON : undefined;
+    return key === GUARD ? this : undefined;
   }
 
   /** A real container with the same children. */
