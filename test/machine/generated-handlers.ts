@@ -120,6 +120,8 @@ export function operate(state: Any, seed: number, held: Any[] = []): unknown[] {
     () => see(Object.keys(object).join()),
     () => Object.assign(object, { c: any() }),
     () => see({ ...object }),
+    () => see({ ...Object.assign(Object.create(object), { [key()]: any() }) }),
+    () => (new Proxy(object, {})[key()] = any()),
     (word = random.pick(WORDS)) =>
       Object.getPrototypeOf(object) === null && [see(object[word]), (object[word] = any())],
   ];

@@ -373,6 +373,15 @@ test("a proxy prints, serializes and clones as the data that it stands for", () 
   assert.equal(runner(init).run(show).value, show(init()));
 });
 
+test("from feature level 7, an object that inherits from a part of the state keeps its own fields", () => {
+  const overlay = ({ defaults }) => {
+    Object.create(defaults).colour = "red";
+    return defaults.colour;
+  };
+  const init = () => ({ defaults: { colour: "blue" } });
+  assert.equal([runner(init).run(overlay).value, runner(init, 6).run(overlay).value], ["blue", "red"]);
+});
+
 test("a collection is one for code that asks the engine, as Lodash does, and no serializer finds it empty", () => {
   const user = (tag) => ({ tags: new Set([tag]), scores: new Map([[tag, { n: 1 }]]) });
   const init = () => ({ ...user("a"), a: user("a"), b: user("b") });

@@ -18,6 +18,8 @@ export interface GuardLink {
 
 /** What guards need of the running handler's transaction. */
 export interface Run {
+  /** Whether the rules of feature level 7 hold. */
+  readonly isExact: boolean;
   /** The guard of a value that this run has read, and any other value as it is. */
   unwrap(value: unknown): unknown;
   /** Has the guard released when the run ends. */

@@ -79,7 +79,10 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
 
   abstract describe(target: object, key: string | symbol): PropertyDescriptor | undefined;
 
-  set(target: object, key: string | symbol, value: unknown): boolean {
+  set(target: object, key: string | symbol, value: unknown, receiver: object): boolean {
+    // An object that inherits from the proxy gets the field itself.
+    if (receiver !== this.#proxy && Object.prototype.isPrototypeOf.call(this.shown, receiver) && this.run.isExact)
+      return Reflect.set(isLocked(this, target) ? target : Object.create(this.getPrototypeOf()), key, value, receiver);
     if (isLocked(this, target) && !Reflect.set(target, key, value)) return false;
     this.write(key, value);
     return true;
