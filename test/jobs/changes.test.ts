@@ -8,7 +8,8 @@ import { gate, type Loose } from "./support.ts";
 
 const MINUTE = 60_000;
 const check = (name: string, body, options = {}) => rule(name, body, { handlerWaitMs: 0, ...options });
-const nothing = () => {};
+const nothing = (): Loose => {};
+const io = () => new Promise(setImmediate);
 const newData = () => ({
   n: 1,
   list: [{ n: 1 }, { n: 0 }],
@@ -59,6 +60,18 @@ for (const [where, rootOf] of Object.entries(ROOTS))
       assert.equal([state, attempt, seen, errors.length], ["failed", 1, [changed], 1]);
       assert.match(error, 'changed while step "edit" ran');
     });
+
+    for (const [when, wait] of Object.entries({ "at once": nothing, "after I/O": () => io() }))
+      check(`a step that changes ${what} in ${where} ${when} may return it`, async ({ app }) => {
+        const { result } = await runWith(app, newData(), async (job) => {
+          const data = await rootOf(job);
+          const edit = () => [change(data), { data }].pop();
+          const copy = await job.step("edit", () => wait()?.then(edit) ?? edit());
+          await job.sleep("rest", MINUTE);
+          return [data, copy.data];
+        });
+        assert.equal(result, [changed, changed]);
+      });
 
     check(`a replay that repeats a change to ${what} in ${where} goes on`, async ({ app }) => {
       const seen = [];
@@ -399,6 +412,112 @@ check("the worker calls no getter of an attached object, and still watches its o
   });
   assert.is(calls, 0);
   assert.match(error, '"view.n" in the result of "load" changed');
+});
+
+check("a restored list holds the handler's objects, and copies of the step's", async ({ app }) => {
+  const { result } = await runWith(app, [{ n: 2 }], async (job) => {
+    const [given, own] = [job.data[0], { n: 1, at: Math.random() }];
+    job.data.push(own);
+    const copy = await job.step("rank", async () => {
+      await io();
+      job.data.push({ n: 0, bytes: Buffer.from("a") });
+      return job.data.reverse();
+    });
+    copy[0].n = -1;
+    job.data.push("after");
+    await job.sleep("rest", MINUTE);
+    const [{ n, bytes }, second, third, last] = job.data;
+    return [n, `${bytes}`, second === own, third === given, last];
+  });
+  assert.equal(result, [0, "a", true, true, "after"]);
+});
+
+for (const [what, padding] of Object.entries({ small: "", large: "x".repeat(300_000) }))
+  check(`each turn of a conversation may change and return a ${what} state, and be retried`, async ({ app }) => {
+    const answer = flaky(1);
+    const { result } = await runWith(app, 0, async (job) => {
+      let state = await job.step("load", () => ({ padding, messages: [] }));
+      const first = state;
+      for (let turn = 0; turn < 3; turn++) {
+        const ask = async () => {
+          await io();
+          if (turn === 1) answer();
+          state.messages.push(turn);
+          return state;
+        };
+        state = await job.step(`turn ${turn}`, ask, { attempts: 2 });
+        await job.sleep(`rest ${turn}`, MINUTE);
+      }
+      return [first.messages, state.messages];
+    });
+    assert.equal(result, [[0], [0, 1, 2]]);
+  });
+
+check("20 parallel steps may each change and return their item", async ({ app }) => {
+  const { result } = await runWith(app, Array(20).fill({ log: [] }), async (job) => {
+    const price = async (item) => {
+      item.log.push("begun");
+      await io();
+      item.log.unshift("priced");
+      return item;
+    };
+    await Promise.all(job.data.map((item, n) => job.step(`${n}`, () => price(item))));
+    await job.sleep("rest", MINUTE);
+    return job.data;
+  });
+  assert.equal(result, Array(20).fill({ log: ["priced", "begun"] }));
+});
+
+check("an undo sees what a step has changed and returned", async ({ app }) => {
+  const undone: unknown[] = [];
+  await runWith(app, [], async (job) => {
+    await job.step("book", () => job.data.push(7) && job.data, { undo: () => void undone.push(...job.data) });
+    throw new PermanentError("no");
+  });
+  assert.equal(undone, [7]);
+});
+
+check("a branch sees its step's change, although only a slower step returns it", async ({ app }) => {
+  const answer = gate();
+  const { result } = await runWith(app, [2, 1], async (job) => {
+    const slow = job.step("slow", () => answer.then(() => job.data));
+    await job.step("rank", () => void job.data.sort());
+    const [best] = job.data;
+    await job.step("open", answer.open).then(() => slow);
+    await job.sleep("rest", MINUTE);
+    return best;
+  });
+  assert.is(result, 1);
+});
+
+check("a change that a branch makes after plain I/O is not applied twice", async ({ app }) => {
+  const answer = gate();
+  let runs = 0;
+  const { error } = await runWith(app, [], async (job) => {
+    const save = job.step("save", () => answer.then(() => job.data));
+    // The I/O takes longer than a replayed step.
+    if (++runs > 1) await save;
+    await io();
+    job.data.push(1);
+    answer.open();
+    await save;
+    await job.sleep("rest", MINUTE);
+    return job.data;
+  });
+  assert.match(error, "may have the change twice");
+});
+
+check("a change that a parallel step takes back is still lacking", async ({ app }) => {
+  const answer = gate();
+  const { error } = await runWith(app, [], async (job) => {
+    const take = job.step("take", () => answer.then(() => void job.data.pop()));
+    await job.step("give", () => void job.data.push(1));
+    const { length } = job.data;
+    await job.step("open", answer.open).then(() => take);
+    await job.sleep("rest", MINUTE);
+    return length;
+  });
+  assert.match(error, "lacks the change");
 });
 
 test.run();

@@ -210,6 +210,15 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
       ";",
       "lacks a step's",
     ],
+    [
+      "a returned change is not restored",
+      TRIES,
+      "owner.changes.notes.returned(name, result.value);",
+      ";",
+      "may return it",
+    ],
+    ["a restored change may come twice", CHANGE_CHECK, "this.#unfixed ??= restored;", ";", "applied twice"],
+    ["a branch waits for a restored change", CHANGE_CHECK, "this.#restore(returned.step, true);", ";", "slower step"],
     ["a stale field can be read", CHANGE_CHECK, 'missing.use = "refused";', ";", "reads it"],
     ["a stale field is returned", RUN, "check?.hasRefusedFields", "false", "returns it"],
     [

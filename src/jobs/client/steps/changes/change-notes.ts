@@ -7,10 +7,12 @@ import { unlessThrown } from "../../../../util/unless-thrown.ts";
 import { CHANGES_PREFIX } from "../../../machine/journal/notes.ts";
 import { MAX_STEP_RESULT_BYTES } from "../../../machine/limits.ts";
 import type { AttemptControl } from "../../attempt-control.ts";
+import { isContainer } from "../../contents.ts";
 import { capture } from "../../values.ts";
 import type { JournalLink } from "../journal-link.ts";
 import { MICROTASK } from "../microtask.ts";
-import { type Change, DATA, type WatchedData } from "./watched-data.ts";
+import { describe, objectsIn, type Returned } from "./restoring.ts";
+import { type Change, DATA, inspecting, type WatchedData } from "./watched-data.ts";
 
 /**
  * When a change came. The handler goes on in the microtasks after it has begun a step (`start`) or received a result
@@ -26,14 +28,25 @@ export interface Note {
   readonly steps: readonly string[];
   readonly moment: Moment;
   readonly changes: readonly Change[];
+  /** In a note of its own, which precedes the step's record. */
+  readonly returned?: Returned;
+}
+
+/** The contents of an object before one change. */
+interface Earlier {
+  readonly value: object;
+  readonly old: ArrayLike<unknown>;
+  readonly moment: Moment;
+  readonly wasAlone: boolean;
 }
 
 /** A step that awaits nothing has ended within `start`, which saves a comparison. */
-const MICROTASKS = { start: 3, handler: 32, reaction: 32 };
+export const MICROTASKS: Readonly<Record<Exclude<Moment, "other">, number>> = { start: 3, handler: 32, reaction: 32 };
 const MAX_LISTED_STEPS = 8;
 /** Notes must leave a job's records and bytes to its steps, so it gets no more than these allow. */
 const MAX_BYTES_OF_JOB = 1024 * 1024;
 const MIN_BYTES_OF_NOTE = 200;
+const MAX_EARLIER_PARTS = 2_000_000;
 
 export class ChangeNotes {
   readonly #data: WatchedData;
@@ -52,6 +65,12 @@ export class ChangeNotes {
   #due = 0;
   #written = 0;
   #freeBytes = MAX_BYTES_OF_JOB;
+  /** For each step that may still return: how long `#earlier` was at its first try, and how many notes there were. */
+  readonly #begun: Map<string, { readonly earlier: number; readonly notes: number }> = new Map();
+  #earlier: Earlier[] = [];
+  #earlierParts = 0;
+  /** The steps whose results an earlier run has described. It may have ended before it could record them. */
+  #described: Set<string> | undefined;
 
   constructor(data: WatchedData, attempt: AttemptControl) {
     this.#data = data;
@@ -61,6 +80,8 @@ export class ChangeNotes {
   /** For a note of an earlier run. */
   inherit(note: unknown): void {
     this.#freeBytes -= Math.max(MIN_BYTES_OF_NOTE, capture(note, "the note", Infinity).bytes);
+    const { returned } = note as Note;
+    if (returned !== undefined) (this.#described ??= new Set()).add(returned.step);
   }
 
   /** A step has used the promise of one of the handler's calls. */
@@ -74,6 +95,7 @@ export class ChangeNotes {
     if (isNested) this.#stepRuns();
     if (this.#running.size === 0) this.#data.skipChanges();
     else if (this.#moment !== "start") this.#look();
+    if (!this.#begun.has(step)) this.#begun.set(step, { earlier: this.#earlier.length, notes: this.#noteCount });
     this.#running.set(step, (this.#running.get(step) ?? 0) + 1);
     if (!isNested) this.#enter("start");
   }
@@ -86,6 +108,17 @@ export class ChangeNotes {
     else this.#running.delete(step);
   }
 
+  /** Call before `finished`, with the very value that is being recorded. */
+  returned(step: string, result: unknown): void {
+    const { earlier = Infinity, notes = this.#noteCount } = this.#begun.get(step) ?? {};
+    // The notes that have used up the job's bytes would fail a replay without this one.
+    const mayHaveChanges = earlier < this.#earlier.length && this.#freeBytes > -MAX_BYTES_OF_JOB;
+    const found = mayHaveChanges ? unlessThrown(() => inspecting(() => this.#changedIn(result, earlier))) : undefined;
+    if (found === undefined && !this.#described?.has(step)) return;
+    const returned = { step, notes: this.#noteCount - notes, isSure: true, objects: [], ...found };
+    this.#hold({ after: this.#after, steps: [step], moment: "other", changes: [], returned });
+  }
+
   /** Call before the handler gets the end of a call. */
   settling(call: string): void {
     this.#look();
@@ -95,6 +128,8 @@ export class ChangeNotes {
 
   /** The step will not run again, unless its error ends the attempt. */
   finished(step: string): void {
+    this.#begun.delete(step);
+    if (this.#begun.size === 0 && this.#earlier.length > 0) this.#forgetEarlier();
     if (this.#running.has(step)) (this.#failed ??= new Set()).add(step);
     const last = this.#held.findLastIndex(({ note: { steps } }) => steps.length === 0 || steps.includes(step));
     this.#due = Math.max(this.#due, last + 1);
@@ -109,6 +144,37 @@ export class ChangeNotes {
     }
     this.#due = 0;
   }
+
+  get #noteCount(): number {
+    return this.#written + this.#held.length;
+  }
+
+  #changedIn(result: unknown, from: number): Pick<Returned, "isSure" | "objects"> | undefined {
+    if (!isContainer(result)) return undefined;
+    const inResult = objectsIn(result);
+    const before = new Map<object, ArrayLike<unknown>>();
+    const returned: typeof inResult = new Map();
+    let isSure = true;
+    for (const { value, old, moment, wasAlone } of this.#earlier.slice(from)) {
+      if (!before.has(value)) before.set(value, old);
+      if (moment === "handler" || !inResult.has(value)) continue;
+      returned.set(value, inResult.get(value)!);
+      isSure &&= moment === "start" && wasAlone;
+    }
+    return returned.size === 0 ? undefined : { isSure, objects: describe(returned, before, this.#data) };
+  }
+
+  #forgetEarlier(): void {
+    this.#begun.clear();
+    this.#earlier = [];
+    this.#earlierParts = 0;
+  }
+
+  readonly #keepEarlier = (value: object, old: ArrayLike<unknown>): void => {
+    this.#earlier.push({ value, old, moment: this.#moment, wasAlone: this.#running.size === 1 });
+    this.#earlierParts += 8 + old.length / (ArrayBuffer.isView(old) ? 8 : 1);
+    if (this.#earlierParts > MAX_EARLIER_PARTS) this.#forgetEarlier();
+  };
 
   #stepRuns(): void {
     if (this.#moment === "handler") this.#moment = "reaction";
@@ -130,7 +196,7 @@ export class ChangeNotes {
 
   #look(): void {
     if (this.#running.size === 0 || this.#freeBytes <= 0) return;
-    const changes = this.#data.takeChanges();
+    const changes = this.#data.takeChanges(this.#keepEarlier);
     if (changes.length === 0) return;
     const steps = this.#running.size > MAX_LISTED_STEPS ? [] : [...this.#running.keys()];
     this.#hold({ after: this.#after, steps, moment: this.#moment, changes });

@@ -24,6 +24,9 @@ export type Change = readonly [
   isDeleted: boolean,
 ];
 
+/** Where an object is: the `origin` and the `path` of a `Change`. */
+export type Place = readonly [origin: readonly Key[], path: readonly Key[]];
+
 /** The name under which the job itself is watched. No call has it. */
 export const DATA = "";
 
@@ -115,9 +118,43 @@ export class WatchedData {
     inspecting(() => this.#update());
   }
 
-  /** What has changed since the last look. */
-  takeChanges(): Change[] {
-    return inspecting(() => this.#update().flatMap((changed) => this.#changesOf(changed)));
+  /** What has changed since the last look. `onChanged` gets each such object with its old contents. */
+  takeChanges(onChanged: (value: object, old: ArrayLike<unknown>) => void): Change[] {
+    return inspecting(() =>
+      this.#update().flatMap((changed) => {
+        onChanged(changed.node.value, changed.old);
+        return this.#changesOf(changed);
+      }),
+    );
+  }
+
+  /** Tells where each object was while the changed ones had the contents `before`. A new object has no place. */
+  placesBefore(before: ReadonlyMap<object, ArrayLike<unknown>>): (value: object) => Place | undefined {
+    const index = this.#indexed();
+    let attached: Map<object, Place> | undefined;
+    const placeOf = (value: object): Place | undefined => {
+      const node = index.get(value);
+      if (node?.isOriginal) return [originOf(node), []];
+      if (attached === undefined) {
+        const places = (attached = new Map());
+        const found = [...this.#data, ...this.#results].filter(({ isOriginal }) => isOriginal);
+        for (const { value: parent, type, contents } of found)
+          eachChild({ type, contents: before.get(parent) ?? contents }, (child, key) => {
+            const known = index.get(child);
+            if (known?.isOriginal !== false || places.has(child)) return;
+            const [origin, path] = placeOf(parent)!;
+            places.set(child, [origin, [...path, key]]);
+            found.push(known);
+          });
+      }
+      return attached.get(value);
+    };
+    return placeOf;
+  }
+
+  /** A hash of what a collection has in every run: its size, and the positions of the original objects. */
+  shapeOf(parts: ArrayLike<unknown>): number {
+    return this.hashOf(Array.from(parts, (part) => (this.#indexed().get(part as object)?.isOriginal ? part : 0)));
   }
 
   /** An original object stands for itself, whatever becomes of its contents. */
@@ -266,7 +303,7 @@ function ownField(object: object, key: Key): unknown {
 }
 
 /** Like `contentsOf`, but calls no getter of the handler's. */
-function partsOf(value: object): readonly unknown[] {
+export function partsOf(value: object): readonly unknown[] {
   if (typeOf(value) !== "Object") return contentsOf(value);
   const parts: unknown[] = [];
   for (const key of Object.keys(value)) parts.push(key, ownField(value, key));
@@ -321,7 +358,10 @@ function weightOf({ type, contents }: Pick<Node, "type" | "contents">): number {
 const isKey = (key: unknown): key is Key => typeof key === "string" || Number.isFinite(key);
 
 /** The members of a `Set` have no key, so no note could name them. */
-function eachChild({ type, contents }: Node, visit: (child: object, key: Key) => unknown): void {
+export function eachChild(
+  { type, contents }: Pick<Node, "type" | "contents">,
+  visit: (child: object, key: Key) => unknown,
+): void {
   if (type === "Set" || type === "Uint8Array") return;
   const stride = type === "Array" ? 1 : 2;
   for (let index = stride - 1; index < contents.length; index += stride) {
@@ -356,14 +396,14 @@ function isUnchanged({ value, type, contents }: Node): boolean {
 /** `Object.is` costs a call. It would also tell 0 from -0, which have the same hash. */
 const isSame = (a: unknown, b: unknown): boolean => a === b || Object.is(a, b);
 
-function areSame(now: ArrayLike<unknown>, old: ArrayLike<unknown>): boolean {
+export function areSame(now: ArrayLike<unknown>, old: ArrayLike<unknown>): boolean {
   if (now.length !== old.length) return false;
   for (let index = 0; index < now.length; index++) if (!isSame(now[index], old[index])) return false;
   return true;
 }
 
 /** The fields that differ, each with its old value. */
-function differences(type: string, old: ArrayLike<unknown>, now: ArrayLike<unknown>): [Field, unknown][] {
+export function differences(type: string, old: ArrayLike<unknown>, now: ArrayLike<unknown>): [Field, unknown][] {
   if (type === "Date") return [[null, old[0]]];
   if (type === "Uint8Array") return [[null, hashOfBytes(old as Uint8Array)]];
   const stride = type === "Array" || type === "Set" ? 1 : 2;
