@@ -287,6 +287,7 @@ export const RECIPES: Record<string, (d: Driver) => unknown> = {
   "viewstampJobs.stage": (d) => ({ queue: d.text(256), number: 1, bytes: limits.MAX_VALUE_BYTES, use: "work" }),
   "viewstampJobs.stagePart": (d) => ({ ...staged(d), index: 0, part: new Uint8Array(limits.PART_BYTES) }),
   "viewstampJobs.unstage": staged,
+  "viewstampJobs.releaseResult": (d) => ({ queue: d.queue, id: added(d).id }),
   "viewstampJobs.step": (d) => ({ queue: d.queue, ...running(d), ...stepValue(d, limits.MAX_STEP_BYTES) }),
   "viewstampJobs.journal": (d) => journal(d, [{ kind: "step", ...stepValue(d, limits.MAX_DATA_BYTES) }]),
   "viewstampJobs.journal: many steps": (d) =>

@@ -31,12 +31,15 @@ export function checkJobs({ router, build }: Replica): void {
 /** The values that are kept are exactly those that are staged or referred to, and the latter are whole. */
 function checkLargeValues(state, { Journal }): void {
   if (state.largeValues === undefined) return;
-  const used = Array.from(state.recentOutcomes.rows, ([, row]: Loose) => row.parts);
+  const used = [...state.recentOutcomes.rows, ...state.heldResults.rows].map(([, row]: Loose) => row.parts);
   for (const [, queue] of state.queues)
     for (const job of queue.ids) {
       const { dataParts, resultParts, messages = [] } = job.extras;
       used.push(dataParts, resultParts, ...[...messages, ...new Journal(state, job).heads()].map(({ parts }) => parts));
     }
+  const { heldResults, recentOutcomes, ledger } = state;
+  if (heldResults.sharedBytes > ledger.droppableOutsideBytes + recentOutcomes.largeBytes)
+    throw new Error("more is taken off the droppable bytes than they count");
   const kept = [...state.largeValues.rows].filter(([, row]) => row.staged === undefined);
   const wanted = new Map(used.filter(Boolean).map(({ id, bytes }) => [id, bytes]));
   if (kept.length !== wanted.size || kept.some(([id, { list }]) => list.bytes !== wanted.get(id)))

@@ -358,6 +358,7 @@ function jobCallDescriptions(): Record<CallName, readonly [summary: string, repl
     stage: null,
     stagePart: null,
     unstage: null,
+    releaseResult: null,
     part: null,
     get: ["Read a job; null if there is none", { ...jobSchema(), nullable: true }],
     list: ["List jobs, a page at a time", page("jobs", { $ref: "#/components/schemas/Job" })],

@@ -26,6 +26,8 @@ class Awaited {
   readonly waiters: Map<string, Set<Waiter>> = new Map();
   /** The ids to send in the next `follow`. */
   readonly unsent: Set<string> = new Set();
+  /** The ids whose large results the machine holds for this session. */
+  readonly held: Set<string> = new Set();
   isSending = false;
   retries = 0;
 }
@@ -68,6 +70,7 @@ export class Results {
    */
   finished(job: JobRef, outcome: JobOutcome | undefined): void {
     const awaited = this.#queues.get(job.queue);
+    if (outcome?.parts !== undefined) this.#noteHeld(awaited, job);
     if (awaited?.waiters.has(job.id) !== true) return;
     if (outcome === undefined) this.#follow(job.queue, awaited, [job.id]);
     else this.#settle(awaited, job, outcome);
@@ -84,7 +87,21 @@ export class Results {
   #forget(queue: string, awaited: Awaited, id: string): void {
     awaited.waiters.delete(id);
     awaited.unsent.delete(id);
+    if (awaited.held.delete(id)) this.#release({ queue, id });
     if (awaited.waiters.size === 0 && !awaited.isSending) this.#queues.delete(queue);
+  }
+
+  /** The result keeps other values out of the quota, so it is released as soon as no caller waits for it. */
+  #noteHeld(awaited: Awaited | undefined, job: JobRef): void {
+    if (awaited?.waiters.has(job.id)) awaited.held.add(job.id);
+    else this.#release(job);
+  }
+
+  /** If this fails, the hold ends with the session or after its time. */
+  #release({ queue, id }: JobRef): void {
+    const { client, core } = this.#connection;
+    const session = core.session?.id;
+    if (session !== undefined) client.releaseResult({ queue, id }, { session }).catch(() => {});
   }
 
   #follow(queue: string, awaited: Awaited, ids: Iterable<string>): void {
@@ -117,6 +134,7 @@ export class Results {
     }
     for (const [index, id] of ids.entries()) {
       const answer = answers[index];
+      if (typeof answer === "object" && answer.parts !== undefined) this.#noteHeld(awaited, { queue, id });
       // A caller that began to wait after this call was sent needs a newer answer.
       if (!awaited.waiters.has(id) || awaited.unsent.has(id)) continue;
       if (answer === undefined) awaited.unsent.add(id);

@@ -139,6 +139,8 @@ export type ControlCommands = {
   readonly stagePart: Command<object, PartInput, void>;
   /** Frees a staged value that no command has used. */
   readonly unstage: Command<object, StagedRef, void>;
+  /** Says that the caller's session no longer needs the large result of a job that it has followed. */
+  readonly releaseResult: Command<object, JobRef, void>;
 };
 
 /**
@@ -223,6 +225,7 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
   stage: { kind: "command", since: 7 },
   stagePart: { kind: "command", since: 7 },
   unstage: { kind: "command", since: 7 },
+  releaseResult: { kind: "command", since: 7 },
   part: { kind: "query", since: 7 },
 
   get: { kind: "query", since: 1, args: JOB },

@@ -353,6 +353,24 @@ export function jobCalls(g: Generator) {
     const ref = attemptRef(attempt());
     return orLarge(ref.queue, { ...ref, result: value(), buffers: seldom("0") }, "result");
   };
+  /** A large result that several sessions wait for, before or after the job's end. */
+  const awaitLarge = () => {
+    const one = attempt();
+    if (!hasParts() || one.worker === undefined) return;
+    const { queue, id, token, worker, session } = one;
+    const asReaders = (call) =>
+      some(2, () => {
+        g.session = pick(...g.sessions);
+        call();
+      });
+    asReaders(() => run("follow", { queue, ids: [id] }));
+    g.session = session;
+    const outcomes = [{ id, token, ok: true, parts: staged(queue) }];
+    run("work", { queue, worker, outcomes, take: 0, ...identity() });
+    held = held.filter((other) => other !== one);
+    reported = [...reported, one].slice(-10);
+    asReaders(() => (chance(0.5) ? run("follow", { queue, ids: [id] }) : run("releaseResult", { queue, id })));
+  };
   const addMany = (queue: string) => run("addMany", { queue, jobs: some(3, () => orLarge(queue, job(), "data")) });
   const send = (ref) => run("send", orLarge(ref.queue, { ...ref, ...stepValue() }, "value"));
 
@@ -384,6 +402,7 @@ export function jobCalls(g: Generator) {
     ],
     remove: [1, () => run("remove", jobIn(...FINISHED))],
     follow: [2, () => run("follow", { queue: queue(), ids: some(3, () => anyJob().id), maxBytes: seldom(50) })],
+    awaitLarge: [1, awaitLarge],
     prune: [1, () => run("prune", { queue: queue(), state: pick(...FINISHED) })],
     retryAll: [1, () => run("retryAll", bulk("failed", "cancelled"))],
     cancelAll: [1, () => run("cancelAll", bulk(...UNFINISHED))],

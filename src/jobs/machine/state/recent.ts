@@ -11,6 +11,7 @@ import type { Parts } from "../part-calls.ts";
 import { partsMemory } from "../quota/lists.ts";
 import type { JobsRules } from "../rules.ts";
 import { decode, type Encoded, encode } from "./encoded.ts";
+import type { HeldResults } from "./held-results.ts";
 import type { LargeValues } from "./large-values.ts";
 import { defined, type Job, jobKey } from "./rows.ts";
 
@@ -47,12 +48,14 @@ export class RecentOutcomes {
   readonly rows: VersionedMap<number, RecentOutcome> = new VersionedMap((a, b) => a - b);
   /** What the rows count towards the quota. All of it can be dropped. */
   bytes = 0;
+  /** The part of `bytes` that large results take. Only the quota bounds it. */
+  largeBytes = 0;
   readonly #byKey: Map<string, RecentOutcome> = new Map();
   readonly #largeValues: LargeValues;
-  /** The part of `bytes` that large results take. Only the quota bounds it. */
-  #largeBytes = 0;
+  readonly #heldResults: HeldResults;
 
-  constructor(largeValues: LargeValues) {
+  constructor(largeValues: LargeValues, heldResults: HeldResults) {
+    this.#heldResults = heldResults;
     this.#largeValues = largeValues;
   }
 
@@ -76,7 +79,7 @@ export class RecentOutcomes {
     const expiresAt = Math.ceil((job.at + RECENT_MS) / EXPIRY_STEP_MS) * EXPIRY_STEP_MS;
     const large = defined({ parts: extras.resultParts });
     this.insert({ key: jobKey(job.queue, job.id), order: job.order, expiresAt, outcome: encoded, ...large });
-    while (this.bytes - this.#largeBytes > MAX_RECENT_OUTCOME_BYTES) this.#delete(this.#oldest);
+    while (this.bytes - this.largeBytes > MAX_RECENT_OUTCOME_BYTES) this.#delete(this.#oldest);
   }
 
   insert(row: RecentOutcome): void {
@@ -94,7 +97,7 @@ export class RecentOutcomes {
   }
 
   shrinkTo(bytes: number): void {
-    while (this.bytes > Math.max(0, bytes)) this.#delete(this.#oldest);
+    while (this.bytes - this.#heldResults.sharedBytes > Math.max(0, bytes)) this.#delete(this.#oldest);
   }
 
   get #oldest(): RecentOutcome | undefined {
@@ -110,7 +113,9 @@ export class RecentOutcomes {
 
   #count(row: RecentOutcome, change: 1 | -1): void {
     this.bytes += change * (memoryOf(row) + partsMemory(row.parts));
-    if (row.parts !== undefined) this.#largeBytes += change * partsMemory(row.parts);
+    if (row.parts === undefined) return;
+    this.largeBytes += change * partsMemory(row.parts);
+    this.#heldResults.countDroppable(row.parts, change);
     this.#largeValues.count(row.parts, change);
   }
 }

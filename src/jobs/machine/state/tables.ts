@@ -36,6 +36,7 @@ import { Stream } from "../store/streams.ts";
 import { throttledUntil } from "../workers/rate.ts";
 import { RecentChanges } from "./changes.ts";
 import { standInFor } from "./encoded.ts";
+import { HeldResults } from "./held-results.ts";
 import { type Index, newIndex } from "./indexes.ts";
 import { LargeValues } from "./large-values.ts";
 import { JobQueue } from "./queue.ts";
@@ -56,6 +57,7 @@ import {
   type KeptIds,
   type KeptKey,
   type KeptState,
+  keepsPayload,
   levelOf,
   NO_FOLLOWERS,
   type OldFailures,
@@ -129,7 +131,8 @@ export class Tables {
   readonly cascades: VersionedMap<number, Cascade> = new VersionedMap((a, b) => a - b);
   /** The length of each journal that has lost its job and is not freed yet, by its id. */
   readonly discardedJournals: VersionedMap<number, number> = new VersionedMap((a, b) => a - b);
-  readonly recentOutcomes: RecentOutcomes = new RecentOutcomes(this.largeValues);
+  readonly heldResults: HeldResults = new HeldResults(this.largeValues);
+  readonly recentOutcomes: RecentOutcomes = new RecentOutcomes(this.largeValues, this.heldResults);
   finishCounts: FinishCounts = new Map();
   lastOrder = 0;
   /** Part of the idempotency keys of the jobs that were added after it came. */
@@ -201,7 +204,9 @@ export class Tables {
       this.ledger.bytes +
       this.sessions.size * SESSION_MEMORY +
       this.cascades.size * CASCADE_MEMORY +
-      this.recentOutcomes.bytes
+      this.recentOutcomes.bytes +
+      this.heldResults.bytes -
+      this.heldResults.sharedBytes
     );
   }
 
@@ -214,7 +219,7 @@ export class Tables {
   }
 
   get droppableBytes(): number {
-    return this.ledger.droppableBytes + this.recentOutcomes.bytes;
+    return this.ledger.droppableBytes + this.recentOutcomes.bytes - this.heldResults.sharedBytes;
   }
 
   get hasDeferredWork(): boolean {
@@ -550,6 +555,8 @@ export class Tables {
     queue.count(job, handle, change);
     this.counts[job.state] += change;
     this.largeValues.countJob(job, change);
+    const { resultParts } = job.extras;
+    if (resultParts !== undefined && !keepsPayload(job)) this.heldResults.countDroppable(resultParts, change);
     const keptIds = queue.keptIds?.get(job.state as KeptState);
     if (keptIds !== undefined) this.#retimeIds(keptIds, idTimerOf(queue, keptIds));
     for (const ledger of this.#ledgers) ledger.countJob(job, handle, change);

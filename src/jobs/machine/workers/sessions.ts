@@ -16,6 +16,7 @@ import {
   MAX_FOLLOWERS_PER_JOB,
   MAX_FOLLOWS,
   MAX_FOLLOWS_PER_SESSION,
+  MAX_NOTE_LENGTH,
   MAX_PROGRESS_BYTES,
   MAX_REPLY_BYTES,
   MAX_WORKERS_PER_SESSION,
@@ -52,6 +53,7 @@ import { wakeForJobs, wakeForLostAttempts } from "./waking.ts";
 
 /** As for locks, a token is the entry's seqno times 2^24, plus a number within the entry. */
 const TOKEN_SHIFT = 24n;
+const HELD_OUTCOME_BYTES = 200 + MAX_NOTE_LENGTH;
 
 export function work(execution: Execution, session: SessionId, input: WorkInput): WorkReply {
   const { tables, date } = execution;
@@ -215,12 +217,18 @@ export function follow(execution: Execution, session: SessionId, input: FollowIn
       answers.push(addFollower(execution, job, session) ? "followed" : "tooManyFollowers");
       continue;
     }
-    const found = job
-      ? { outcome: outcomeOf(job), bytes: sizeOf(job) - lengthOf(job.data) }
-      : outcomeOfDeleted(execution, { queue: input.queue, id });
+    const ref = { queue: input.queue, id };
+    const held = tables.heldResults.find(ref, session);
+    const found = held
+      ? { outcome: held, bytes: HELD_OUTCOME_BYTES }
+      : job
+        ? { outcome: outcomeOf(job), bytes: sizeOf(job) - lengthOf(job.data) }
+        : outcomeOfDeleted(execution, ref);
     bytes += found?.bytes ?? 0;
     if (found !== undefined && bytes > (input.maxBytes ?? MAX_REPLY_BYTES) && answers.length > 0) break;
     answers.push(found?.outcome ?? "missing");
+    if (found?.outcome.parts !== undefined && held === undefined)
+      tables.heldResults.hold(ref, found.outcome, [session], tables.nextOrder(), execution.date);
   }
   return answers;
 }
@@ -255,6 +263,7 @@ function addFollower(execution: Execution, job: Job, session: SessionId): boolea
 export function endSession(execution: Execution, session: SessionId, isLost: boolean): void {
   const { tables } = execution;
   unstageAll(execution, session);
+  tables.heldResults.releaseAll(session);
   const index = tables.sessions.get(session);
   if (index === undefined) return;
   const held = [...index.workers.keys()].reduce(

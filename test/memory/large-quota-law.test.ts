@@ -1,0 +1,114 @@
+// Large values that compete for the quota, on a real node in virtual time. The arguments are the number of histories
+// and the first seed.
+import process from "node:process";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { connectCore } from "../../src/client/core.ts";
+import { MAX_SLOTS } from "../../src/client/options.ts";
+import { commit } from "../../src/commit/client.ts";
+import { viewstampJobs } from "../../src/entry/jobs.ts";
+import { JobClient } from "../../src/jobs/client/client.ts";
+import { JOBS_SIGNATURE } from "../../src/jobs/machine/signature.ts";
+import { HELD_MS } from "../../src/jobs/machine/state/held-results.ts";
+import { Random } from "../../src/simulator/world/random.ts";
+import { VirtualCluster } from "../channels/virtual-cluster.ts";
+import { type Loose, Replica, stage } from "../jobs/support.ts";
+
+const [runs = 4, firstSeed = 1] = process.argv.slice(2).map(Number).filter(Boolean);
+const QUOTA = 6_000_000;
+
+async function start(seed: number, maxStateBytes = QUOTA) {
+  const options = { seed, machine: viewstampJobs, maxStateBytes, snapshotEveryBytes: 4 * QUOTA };
+  const cluster = await new VirtualCluster(options).start();
+  const { clock } = cluster;
+  const clients: Loose[] = [];
+  return {
+    run: (promise) => cluster.run(promise),
+    clock,
+    sleep: (ms: number) => new Promise<void>((resolve) => clock.at(clock.now() + ms, resolve)),
+    async connect() {
+      const transport = cluster.transport();
+      const options: Loose = { cluster: { a: "memory://a" }, transport, environment: clock, silenceMs: 4000 };
+      const core = await cluster.run(
+        connectCore({ ...options, machines: [JOBS_SIGNATURE], reservedSlots: () => MAX_SLOTS }),
+      );
+      clients.push(new JobClient(core, commit, { host: "h" }));
+      return { jobs: clients.at(-1), cut: transport.cut, delay: transport.delay };
+    },
+    async liveBytes() {
+      const { gauges } = await cluster.run(cluster.running.get("a").status());
+      return gauges.find(({ name }) => name === "state_bytes").value;
+    },
+    async [Symbol.asyncDispose]() {
+      await cluster.run(Promise.all(clients.map((client) => client.close({ graceMs: 0 }))));
+      await cluster.end("kill");
+    },
+  };
+}
+
+for (let seed = firstSeed; seed < firstSeed + runs; seed++)
+  test(`every caller that waits gets its large result, and then holds no quota (seed ${seed})`, async () => {
+    const random = new Random(seed);
+    await using world = await start(seed);
+    const [worker, ...callers] = [await world.connect(), await world.connect(), await world.connect()];
+    const sizes = Array.from({ length: random.integer(12, 24) }, () => random.integer(70_000, QUOTA / 4));
+    if (seed % 3 === 0) await world.run(worker.jobs.configure("q", { retention: { done: { count: 0 } } }));
+    const added = await world.run(
+      worker.jobs.addMany(
+        "q",
+        sizes.map((data) => ({ data })),
+      ),
+    );
+    const lengths = added.map(({ id }) =>
+      Promise.all(
+        Array.from({ length: random.integer(1, 3) }, () => {
+          const timeoutMs = random.chance(0.2) ? random.integer(100, 900) : Infinity;
+          return random
+            .pick(callers)
+            .jobs.result("q", id, { timeoutMs })
+            .then(
+              ({ length }) => length,
+              ({ code }) => code,
+            );
+        }),
+      ),
+    );
+    await world.clock.advance(50);
+    for (const { delay } of callers) delay(random.integer(1, 40));
+    // These notices are lost, and their jobs may be dropped before the caller asks again.
+    if (seed % 2 === 0) {
+      callers[0].cut(true);
+      void world.sleep(1500).then(() => callers[0].cut(false));
+    }
+    const concurrency = random.integer(2, 24);
+    worker.jobs.work("q", ({ data }) => new Uint8Array(data), { concurrency, onError() {} });
+    for (const [index, own] of (await world.run(Promise.all(lengths))).entries())
+      for (const length of own) if (length !== "Timeout") assert.is(length, sizes[index]);
+    // A caller that has given up and missed its notice does not know of the hold.
+    await world.clock.advance(seed % 2 === 0 ? HELD_MS + 10_000 : 10_000);
+    assert.ok((await world.liveBytes()) < 50_000);
+  });
+
+test("a held result counts once, and is droppable again after a release, its session or its time", () => {
+  const ends = [
+    (replica) => replica.run("releaseResult", { queue: "q", id: "j" }, "1.2"),
+    (replica) => replica.endSession("1.2"),
+    (replica) => replica.advance(HELD_MS),
+  ];
+  for (const [index, end] of ends.entries()) {
+    const replica = new Replica();
+    const follow = () => replica.run("follow", { queue: "q", ids: ["j"] }, "1.2");
+    replica.add("j");
+    const [{ id, token }] = replica.work("1.1", 1, [], { host: "h", level: 5 }).jobs;
+    if (index > 0) follow();
+    replica.work("1.1", 0, [{ id, token, ok: true, parts: stage(replica, "q", 100_000) }], { host: "h", level: 5 });
+    if (index === 0) follow();
+    const sizes = () => [replica.state.bytes, replica.state.droppableBytes].map((bytes) => Math.floor(bytes / 100_000));
+    replica.run("releaseResult", { queue: "q", id }, "1.3");
+    assert.equal(sizes(), [1, 0]);
+    end(replica);
+    assert.equal(sizes(), [1, 1]);
+  }
+});
+
+test.run();
