@@ -184,6 +184,29 @@ test("a state of feature level 6 that counts more than the quota gets its facade
   assert.equal(missing, [1000, 0]);
 });
 
+test("the switch to feature level 7 waits while a plain state exceeds the quota, but a newer version does not", () => {
+  const init = () => Array.from({ length: 1000 }, () => new Set());
+  const commands = { shrink: command(v.any(), (sets) => void sets.splice(100)) };
+  const first = defineMachine({ name: "m", version: 1, init, commands });
+  const faults: string[] = [];
+  const hooks = { maxStateBytes: 300_000, trace: ({ error }) => faults.push(error) };
+  const passes = ({ machine }) => {
+    for (const steps = machine.dryRunMigration(); ;) {
+      const { done, value } = steps.next();
+      if (done) return value;
+    }
+  };
+  const host = hostAt(first, 6, hooks);
+  assert.is(passes(host), false);
+  assert.match(faults.pop(), /its state would take \d+ KiB, and the quota is 293 KiB, so the switch waits/);
+
+  const second = defineMachine({ ...first, version: 2, previous: first });
+  assert.is(passes(hostAt(second, 6, hooks).restore(drain(host.machine.snapshot()))), true);
+  assert.is(passes(hostAt(first, 7, hooks)), true);
+  host.value("m", "shrink");
+  assert.equal([passes(host), faults], [true, []]);
+});
+
 test("a selector that remembers its results by the identity of its argument gives no stale one", () => {
   const PARTS = [(state) => state, ({ list }) => list, ({ list }) => list[0], ({ map }) => map.get(1)];
   const NESTED = [({ list }) => list[0].set];

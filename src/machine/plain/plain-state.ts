@@ -90,11 +90,12 @@ export class PlainState {
     return undefined;
   }
 
-  /** Makes the facades for the switch to feature level 7, if they fit. Each step yields its work. */
-  *prepareSwitch(maxBytes: number): Generator<number, undefined, undefined> {
+  /** Makes the facades for the switch to feature level 7, if they fit. Yields its work, and returns the state's size. */
+  *prepareSwitch(maxBytes: number): Generator<number, number, undefined> {
     for (const { work } of this.measure(maxBytes)) yield work;
-    if (this.#measuredBytes! <= maxBytes) for (const { work } of this.measure(maxBytes)) yield work;
-    return undefined;
+    const bytes = this.#measuredBytes!;
+    if (bytes <= maxBytes) for (const { work } of this.measure(maxBytes)) yield work;
+    return bytes;
   }
 }
 

@@ -3,6 +3,7 @@
  * @module
  */
 import type { EntryContext } from "../../protocol/machine.ts";
+import { sizeText } from "../../protocol/memory-uses.ts";
 import { ORIGIN } from "../../protocol/view.ts";
 import { type HandlerRules, newestRules } from "../handler-rules.ts";
 import type { Parts } from "../parts.ts";
@@ -48,9 +49,10 @@ export function* dryRunOfInit(machine: MachineInstance): Generator<number, boole
 export function* dryRunOfMigration(machine: MachineInstance): Generator<number, boolean> {
   const { parts, state } = machine;
   // The switch to feature level 7 waits for this dry run.
-  if (state instanceof PlainState && !state.isExact) yield* state.prepareSwitch(machine.maxStateBytes);
+  const bytes = state instanceof PlainState && !state.isExact ? yield* state.prepareSwitch(machine.maxStateBytes) : 0;
   const newest = machine.chain.at(-1) as Parts;
-  if (newest === parts) return true;
+  // A newer version must run however large the state is, because it may be what shrinks it.
+  if (newest === parts) return fitsSwitch(machine, bytes);
   const copy = yield* copyOf(machine, parts, machine.state);
   if (copy === undefined) return false;
   let checkSnapshot = (): void => {};
@@ -65,6 +67,15 @@ export function* dryRunOfMigration(machine: MachineInstance): Generator<number, 
   };
   if (machine.faults.guard("migrate", undefined, check) === undefined) return false;
   return (yield* copyOf(machine, newest, migrated)) !== undefined;
+}
+
+/** A plain state of 0.14.0 may count several times the quota. Its facades would fill the heap, with no way back. */
+function fitsSwitch({ faults, maxStateBytes }: MachineInstance, bytes: number): boolean {
+  if (bytes <= maxStateBytes) return true;
+  const sizes = `its state would take ${sizeText(bytes)}, and the quota is ${sizeText(maxStateBytes)}`;
+  const advice = "Give the nodes more memory, move the state into tables, or shrink it; then restart each node";
+  faults.report("the trial of the switch", undefined, `${sizes}, so the switch waits. ${advice}`);
+  return false;
 }
 
 function* copyOf(
