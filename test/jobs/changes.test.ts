@@ -520,4 +520,43 @@ check("a change that a parallel step takes back is still lacking", async ({ app 
   assert.match(error, "lacks the change");
 });
 
+for (const [what, inStep] of Object.entries({ nothing, "a change": (item) => item.log.push("begun") }))
+  check(`a handler may change each item just before a step that makes ${what} and returns it`, async ({ app }) => {
+    const { result } = await runWith(app, Array(3).fill({ log: [] }), async (job) => {
+      const own = job.data.map(() => ({ n: 0 }));
+      const begin = (item, n) => {
+        item.own = own[n];
+        item.log.push("queued");
+        return job.step(`${n}`, () => [inStep(item), item]);
+      };
+      await Promise.all(job.data.map(begin));
+      await job.sleep("rest", MINUTE);
+      for (const one of own) one.n++;
+      return job.data;
+    });
+    const expected = { log: ["queued"], own: { n: 1 } };
+    inStep(expected);
+    assert.equal(result, Array(3).fill(expected));
+  });
+
+for (const [how, [objectOf, expected]] of Object.entries<Loose>({
+  "its variable": [(reply) => reply, "failed"],
+  "the data": [(_, job) => job.data[0], "done"],
+}))
+  for (const next of ["step", "sleep"])
+    check(
+      `a job is ${expected} if it changes what a step has attached through ${how} before a ${next}`,
+      async ({ app }) => {
+        const { state, result } = await runWith(app, [], async (job) => {
+          const reply = { parts: [] };
+          await job.step("add", () => job.data.push(reply) && job.data);
+          objectOf(reply, job).parts.push(Math.random());
+          if (next === "step") await job.step("next", nothing);
+          await job.sleep("rest", MINUTE);
+          return job.data[0].parts.length;
+        });
+        assert.equal([state, result], [expected, expected === "done" ? 1 : undefined]);
+      },
+    );
+
 test.run();

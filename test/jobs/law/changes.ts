@@ -126,6 +126,15 @@ const RETURNED = {
       change();
       edit(10);
     },
+  "after the handler has begun another step":
+    ({ own, any, result }, [[attach, edit], first, second, get] = [own(), any(), any(), result()] as const) =>
+    async ({ step }) => {
+      const other = step("a", nothing);
+      attach();
+      first();
+      await Promise.all([other, step("b", () => [second(), get()])]);
+      edit();
+    },
   "as the next state":
     ({ threaded }, { turn, take } = threaded()) =>
     async ({ step, pause }) => {

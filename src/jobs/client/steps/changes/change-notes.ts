@@ -40,6 +40,13 @@ interface Earlier {
   readonly wasAlone: boolean;
 }
 
+/** How far the run was when a step's first try began. */
+interface Begun {
+  readonly earlier: number;
+  readonly notes: number;
+  readonly look: number;
+}
+
 /** A step that awaits nothing has ended within `start`, which saves a comparison. */
 export const MICROTASKS: Readonly<Record<Exclude<Moment, "other">, number>> = { start: 3, handler: 32, reaction: 32 };
 const MAX_LISTED_STEPS = 8;
@@ -65,12 +72,16 @@ export class ChangeNotes {
   #due = 0;
   #written = 0;
   #freeBytes = MAX_BYTES_OF_JOB;
-  /** For each step that may still return: how long `#earlier` was at its first try, and how many notes there were. */
-  readonly #begun: Map<string, { readonly earlier: number; readonly notes: number }> = new Map();
+  /** The steps that may still return. */
+  readonly #begun: Map<string, Begun> = new Map();
   #earlier: Earlier[] = [];
   #earlierParts = 0;
   /** The steps whose results an earlier run has described. It may have ended before it could record them. */
   #described: Set<string> | undefined;
+  /** The steps that begin together share a note. These changes wait for it. */
+  readonly #atStart: Change[] = [];
+  /** The objects that a step has attached and returned, with that step. A replay has copies in their place. */
+  #copied: WeakMap<object, string> | undefined;
 
   constructor(data: WatchedData, attempt: AttemptControl) {
     this.#data = data;
@@ -93,11 +104,19 @@ export class ChangeNotes {
   began(step: string, isNested: boolean): void {
     this.#data.stepBegan();
     if (isNested) this.#stepRuns();
-    if (this.#running.size === 0) this.#data.skipChanges();
+    if (this.#running.size === 0) this.#lookBetweenSteps();
     else if (this.#moment !== "start") this.#look();
-    if (!this.#begun.has(step)) this.#begun.set(step, { earlier: this.#earlier.length, notes: this.#noteCount });
+    else if (this.#freeBytes > 0)
+      for (const change of this.#data.takeChanges(this.#keepEarlier)) this.#atStart.push(change);
+    if (!this.#begun.has(step))
+      this.#begun.set(step, { earlier: this.#earlier.length, notes: this.#noteCount, look: this.#data.looks });
     this.#running.set(step, (this.#running.get(step) ?? 0) + 1);
     if (!isNested) this.#enter("start");
+  }
+
+  /** Call when the handler asks for a wait, at which the run may end. */
+  waits(): void {
+    if (this.#copied !== undefined && this.#running.size === 0) this.#lookBetweenSteps();
   }
 
   ended(step: string): void {
@@ -113,7 +132,7 @@ export class ChangeNotes {
     const { earlier = Infinity, notes = this.#noteCount } = this.#begun.get(step) ?? {};
     // The notes that have used up the job's bytes would fail a replay without this one.
     const mayHaveChanges = earlier < this.#earlier.length && this.#freeBytes > -MAX_BYTES_OF_JOB;
-    const found = mayHaveChanges ? unlessThrown(() => inspecting(() => this.#changedIn(result, earlier))) : undefined;
+    const found = mayHaveChanges ? unlessThrown(() => inspecting(() => this.#changedIn(result, step))) : undefined;
     if (found === undefined && !this.#described?.has(step)) return;
     const returned = { step, notes: this.#noteCount - notes, isSure: true, objects: [], ...found };
     this.#hold({ after: this.#after, steps: [step], moment: "other", changes: [], returned });
@@ -149,19 +168,37 @@ export class ChangeNotes {
     return this.#written + this.#held.length;
   }
 
-  #changedIn(result: unknown, from: number): Pick<Returned, "isSure" | "objects"> | undefined {
+  #changedIn(result: unknown, step: string): Pick<Returned, "isSure" | "objects"> | undefined {
     if (!isContainer(result)) return undefined;
+    const { earlier, look } = this.#begun.get(step)!;
     const inResult = objectsIn(result);
     const before = new Map<object, ArrayLike<unknown>>();
     const returned: typeof inResult = new Map();
     let isSure = true;
-    for (const { value, old, moment, wasAlone } of this.#earlier.slice(from)) {
+    for (const { value, old, moment, wasAlone } of this.#earlier.slice(earlier)) {
       if (!before.has(value)) before.set(value, old);
       if (moment === "handler" || !inResult.has(value)) continue;
       returned.set(value, inResult.get(value)!);
       isSure &&= moment === "start" && wasAlone;
     }
-    return returned.size === 0 ? undefined : { isSure, objects: describe(returned, before, this.#data) };
+    if (returned.size === 0) return undefined;
+    const added = new Map<object, number>();
+    const objects = describe(returned, before, this.#data, look, added);
+    for (const value of added.keys()) (this.#copied ??= new WeakMap()).set(value, step);
+    return { isSure, objects };
+  }
+
+  /** These changes are the handler's own. But it may reach one of `#copied` through a variable, and miss the copy. */
+  #lookBetweenSteps(): void {
+    if (this.#copied === undefined || this.#freeBytes <= 0) return this.#data.skipChanges();
+    let step: string | undefined;
+    const changes = this.#data.takeChanges((value) => {
+      step = this.#copied!.get(value) ?? step;
+      return this.#copied!.has(value);
+    });
+    if (changes.length === 0) return;
+    this.#hold({ after: this.#after, steps: [step!], moment: "reaction", changes });
+    this.#due = this.#held.length;
   }
 
   #forgetEarlier(): void {
@@ -170,10 +207,11 @@ export class ChangeNotes {
     this.#earlierParts = 0;
   }
 
-  readonly #keepEarlier = (value: object, old: ArrayLike<unknown>): void => {
+  readonly #keepEarlier = (value: object, old: ArrayLike<unknown>): true => {
     this.#earlier.push({ value, old, moment: this.#moment, wasAlone: this.#running.size === 1 });
     this.#earlierParts += 8 + old.length / (ArrayBuffer.isView(old) ? 8 : 1);
     if (this.#earlierParts > MAX_EARLIER_PARTS) this.#forgetEarlier();
+    return true;
   };
 
   #stepRuns(): void {
@@ -196,7 +234,7 @@ export class ChangeNotes {
 
   #look(): void {
     if (this.#running.size === 0 || this.#freeBytes <= 0) return;
-    const changes = this.#data.takeChanges(this.#keepEarlier);
+    const changes = this.#atStart.splice(0).concat(this.#data.takeChanges(this.#keepEarlier));
     if (changes.length === 0) return;
     const steps = this.#running.size > MAX_LISTED_STEPS ? [] : [...this.#running.keys()];
     this.#hold({ after: this.#after, steps, moment: this.#moment, changes });

@@ -40,6 +40,7 @@ export class DataChanges {
       this.check?.begin(this.#job);
       this.#job = undefined;
     }
+    if (!isStep) this.notes.waits();
     this.check?.asked(call, isStep);
   }
 

@@ -58,14 +58,18 @@ export function objectsIn(result: object): Map<object, readonly Key[]> {
   return found;
 }
 
-/** `before` has the contents of each changed object when the step began. @throws if a new value has a getter */
+/**
+ * `before` has the contents of each changed object at `look`, when the step began. The new objects are put in `added`.
+ * @throws if a new value has a getter
+ */
 export function describe(
   returned: ReadonlyMap<object, readonly Key[]>,
   before: ReadonlyMap<object, ArrayLike<unknown>>,
   data: WatchedData,
+  look: number,
+  added: Map<object, number>,
 ): ReturnedObject[] {
-  const placeOf = data.placesBefore(before);
-  const added = new Map<object, number>();
+  const placeOf = data.placesBefore(before, look);
   const sourceOf = (value: object): Source => {
     const place = placeOf(value);
     if (place !== undefined) return { place };

@@ -54,6 +54,8 @@ interface Node {
   readonly isOriginal: boolean;
   parent: Node | undefined;
   key: Key;
+  /** The look that has found an attached object. */
+  foundAt?: number;
   contents: ArrayLike<unknown>;
 }
 
@@ -84,6 +86,8 @@ export function inspecting<Result>(read: () => Result): Result {
 }
 
 export class WatchedData {
+  /** How often the objects have been compared. */
+  looks = 0;
   readonly #data: Node[] = [];
   readonly #results: Node[] = [];
   #resultsWeight = 0;
@@ -118,23 +122,21 @@ export class WatchedData {
     inspecting(() => this.#update());
   }
 
-  /** What has changed since the last look. `onChanged` gets each such object with its old contents. */
-  takeChanges(onChanged: (value: object, old: ArrayLike<unknown>) => void): Change[] {
+  /** What has changed since the last look. `isWanted` gets each such object with its old contents. */
+  takeChanges(isWanted: (value: object, old: ArrayLike<unknown>) => boolean): Change[] {
     return inspecting(() =>
-      this.#update().flatMap((changed) => {
-        onChanged(changed.node.value, changed.old);
-        return this.#changesOf(changed);
-      }),
+      this.#update().flatMap((changed) => (isWanted(changed.node.value, changed.old) ? this.#changesOf(changed) : [])),
     );
   }
 
-  /** Tells where each object was while the changed ones had the contents `before`. A new object has no place. */
-  placesBefore(before: ReadonlyMap<object, ArrayLike<unknown>>): (value: object) => Place | undefined {
+  /** Tells where each object was at a look, when the changed ones had the contents `before`. A new one has no place. */
+  placesBefore(before: ReadonlyMap<object, ArrayLike<unknown>>, look: number): (value: object) => Place | undefined {
     const index = this.#indexed();
     let attached: Map<object, Place> | undefined;
     const placeOf = (value: object): Place | undefined => {
       const node = index.get(value);
       if (node?.isOriginal) return [originOf(node), []];
+      if (node === undefined || node.foundAt! > look) return undefined;
       if (attached === undefined) {
         const places = (attached = new Map());
         const found = [...this.#data, ...this.#results].filter(({ isOriginal }) => isOriginal);
@@ -215,6 +217,7 @@ export class WatchedData {
   }
 
   #update(): Changed[] {
+    this.looks++;
     const nodes: Node[] = [];
     for (const node of this.#data) if (!isUnchanged(node)) nodes.push(node);
     for (const node of this.#results) if (!isUnchanged(node)) nodes.push(node);
@@ -239,6 +242,7 @@ export class WatchedData {
         if (known?.isOriginal === false) Object.assign(known, { parent, key });
         if (known !== undefined || found.length > MAX_WATCHED) return;
         const node = newNode(value, typeOf(value), false, parent, key, read);
+        node.foundAt = this.looks;
         this.#indexed().set(value, node);
         this.#results.push(node);
         found.push(node);
