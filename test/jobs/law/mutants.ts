@@ -141,7 +141,7 @@ const UNDO_RULES: Record<string, [name: string, file: string, find: string, repl
       "this.#run.replay?.hasUndo !== true) return report",
       "true) return report",
     ],
-    ["a step that returns after its own limit is lost", TRIES, "fields.fault === undefined", "false"],
+    ["a step that returns after its own limit is lost", TRIES, "if (fields.fault === undefined", "if (false"],
     ["a lost reply is not named", TRIES, "originalOf(result.error) instanceof PermanentError", "true"],
     ["retryAll repeats a step in doubt", UNDOING, "undos!.started > undos!.stuck", "false"],
     ["a step that was declined is named", TRIES, "ownsStart &&", "false &&"],
