@@ -166,6 +166,19 @@ for (const { asks, needsApproval, toolApproval, answer, runs } of [
     assert.is(model.doStreamCalls[1].prompt.at(-1).content[0].type, "tool-result");
   });
 
+story("a call does not run on the approval of an earlier call with the same id", async () => {
+  await using cluster = await start();
+  const jobs = await cluster.connect();
+  const model = modelOf([call("c", { city: "Oslo" }), call("c", { city: "Rome" }), finish("tool-calls")]);
+  const cities: string[] = [];
+  const tools = toolsOf(({ city }) => cities.push(city));
+  const toolApproval = { weather: ({ city }) => (city === "Oslo" ? "approved" : "user-approval") };
+  jobs.work("chat", (job) => chat(job, { model, tools, toolApproval }));
+  await jobs.add("chat", QUESTION, { id: "j" });
+  await until("the job waits", async () => (await jobs.list("chat", { awaits: "" })).jobs.length === 1);
+  assert.equal(cities, ["Oslo"]);
+});
+
 async function* progress() {
   yield "looking";
   yield 4;
