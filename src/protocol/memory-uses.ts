@@ -68,3 +68,5 @@ export const STATE_IS_FULL = "the cluster's state has reached its";
 export const NEVER_FITS = "the value is too large for the cluster's whole";
 /** The same for a large value that the steps of begun jobs keep out, so that some of those may have to give way. */
 export const HELD_BY_BEGUN_JOBS = "let begun jobs end";
+/** The same for a large value that waits for another job. The digits of `Turn.ahead` follow. */
+export const WAITS_FOR_TURN = "it waits for the job in turn ";

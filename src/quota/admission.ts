@@ -11,6 +11,7 @@ import {
   freeForJobs,
   freeForWrites,
   freeInReserve,
+  leastFreeForJobs,
   type Usage,
   usageOf,
 } from "./free-quota.ts";
@@ -89,6 +90,21 @@ export function freeAfter(setAside: SetAside, usage: Usage, memory: Pick<Machine
   const free = freeForJobs(usage, memory.backlogOf(queue)) - charge * (1 + 1 / SHORTAGE.backlogPerFree);
   const drains = underWayBytes !== undefined && underWayBytes * usage.jobWeight < usage.quota * RESERVES.work;
   return drains ? Math.max(free, freeInReserve(usage, "work") - charge) : free;
+}
+
+/**
+ * What a step's large value may take while another job goes first. That one needs no more than any job can. With less
+ * free, it keeps all that a full backlog leaves, and at least as much as the begun jobs hold.
+ */
+export function freeOutOfTurn({ bytes, turn }: SetAside, usage: Usage): number {
+  const { quota, outsideWeight, counted } = usage;
+  const charge = bytes * outsideWeight;
+  const begun = (counted.work?.begunBytes ?? 0) * outsideWeight + charge;
+  const left = freeForWrites(usage) - charge;
+  const asJob = leastFreeForJobs(usage, false) - charge * (1 + 1 / SHORTAGE.backlogPerFree);
+  // The first job can use this much of the reserve, so the others take nothing from it while they hold less.
+  const inReserve = quota * RESERVES.work * (1 - SHORTAGE.keptForBegunJobs) - begun;
+  return Math.max(left - turn!.maxJobBytes * outsideWeight, Math.min(asJob, left - begun), inReserve);
 }
 
 /** Whether a large value would be refused even if the state were empty. */

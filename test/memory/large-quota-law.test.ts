@@ -8,6 +8,7 @@ import { MAX_SLOTS } from "../../src/client/options.ts";
 import { commit } from "../../src/commit/client.ts";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { JobClient } from "../../src/jobs/client/client.ts";
+import { TIMEOUTS } from "../../src/jobs/client/timeouts.ts";
 import { JOBS_SIGNATURE } from "../../src/jobs/machine/signature.ts";
 import { HELD_MS } from "../../src/jobs/machine/state/held-results.ts";
 import { Random } from "../../src/simulator/world/random.ts";
@@ -110,5 +111,113 @@ test("a held result counts once, and is droppable again after a release, its ses
     assert.equal(sizes(), [1, 1]);
   }
 });
+
+/** Adds jobs until the quota refuses one, or there are `count`. */
+async function backlog(world, jobs, bytes: number, count = Infinity) {
+  const ids: string[] = [];
+  while (ids.length < count) {
+    const added = await world.run(jobs.add("q", new Uint8Array(bytes)).catch(() => undefined));
+    if (added === undefined) break;
+    ids.push(added.id);
+  }
+  return ids;
+}
+
+const endsOf = (world, jobs, ids: string[]) =>
+  world.run(
+    Promise.all(
+      ids.map((id) =>
+        jobs.result("q", id).then(
+          () => "done",
+          ({ message }) => message,
+        ),
+      ),
+    ),
+  );
+
+for (let seed = firstSeed; seed < firstSeed + runs; seed++)
+  test(`an accepted backlog drains at any concurrency, and repeats no step (seed ${seed})`, async () => {
+    const random = new Random(seed);
+    await using world = await start(seed);
+    const workers = [await world.connect(), await world.connect()];
+    const { jobs } = workers[0];
+    const isFull = seed % 4 !== 3;
+    const ids = await backlog(world, jobs, random.integer(140_000, 300_000), isFull ? Infinity : 8);
+    // A job needs all that a full backlog leaves, or half of what another leaves. One that sleeps needs half of that.
+    const sleeps = seed % 4 === 2;
+    const share = (isFull ? 1 : 0.5) * (sleeps ? 0.45 : 1);
+    const need = ((QUOTA - (await world.liveBytes())) * share * 8) / 9 - 50_000;
+    const count = sleeps ? 2 : random.integer(2, 6);
+    const value = new Uint8Array(Math.floor(need / count));
+    const [hasUndo, stepMs] = [random.chance(0.4), random.integer(0, 300)];
+    let steps = 0;
+    const handler = async (job) => {
+      for (let step = 1; step < count; step++)
+        await job.step(`${step}`, () => world.sleep(stepMs).then(() => ++steps && value), hasUndo ? { undo() {} } : {});
+      if (sleeps) await job.sleep("sleep", 20_000);
+      await job.step("mail", () => "m".repeat(1000));
+      return value;
+    };
+    const ends = endsOf(world, jobs, ids);
+    for (const { jobs } of workers) jobs.work("q", handler, { concurrency: random.integer(4, 12), onError() {} });
+    assert.equal([await ends, steps], [ids.map(() => "done"), ids.length * (count - 1)]);
+  });
+
+/** Runs the body with shorter waits, which take fewer heartbeats to simulate. */
+const impatiently = (body: () => Promise<void>) => async () => {
+  const usual = { ...TIMEOUTS };
+  Object.assign(TIMEOUTS, { quotaWaitMs: 5000, turnWaitMs: 40_000 });
+  await body().finally(() => Object.assign(TIMEOUTS, usual));
+};
+
+test(
+  "a value outwaits a slow job ahead of it, but not one that never ends",
+  impatiently(async () => {
+    for (const aheadMs of [20_000, 1e9]) {
+      await using world = await start(1);
+      const { jobs } = await world.connect();
+      const [first, ...ids] = await backlog(world, jobs, 600_000);
+      const handler = async (job) => {
+        await job.step("large", () => world.sleep(job.id === first ? 0 : 500).then(() => new Uint8Array(500_000)));
+        if (job.id === first) await world.sleep(aheadMs);
+      };
+      jobs.work("q", handler, { concurrency: 3, onError() {} });
+      const began = world.clock.now();
+      assert.equal(
+        await endsOf(world, jobs, ids),
+        ids.map(() => "done"),
+      );
+      assert.is(Math.floor((world.clock.now() - began) / 20_000), aheadMs === 20_000 ? 1 : 2);
+    }
+  }),
+);
+
+test(
+  "a job that fails for lack of quota can be retried, unless it has given up large steps for the others",
+  impatiently(async () => {
+    const [large, huge] = [new Uint8Array(600_000), new Uint8Array(2_500_000)];
+    const handlers = {
+      step: (job) => job.step("huge", () => huge),
+      result: (job) => job.step("small", () => 1).then(() => huge),
+      givesWay: (job) => job.step("large", () => large).then(() => huge),
+      saga: (job) => job.step("large", () => large, { undo() {} }).then(() => huge),
+    };
+    for (const [name, handler] of Object.entries(handlers)) {
+      await using world = await start(1);
+      const { jobs } = await world.connect();
+      jobs.work("other", (job) => job.step("large", () => new Uint8Array(3_500_000)).then(() => job.waitFor("go")));
+      await world.run(jobs.add("other", 0, { id: "j" }));
+      await world.clock.advance(2000);
+      jobs.work("q", handler, { onError() {} });
+      await world.run(jobs.add("q", 0, { id: "j" }));
+      const [end] = await endsOf(world, jobs, ["j"]);
+      assert.match(end, name === "givesWay" ? "JobOutOfRoom" : "which the quota", name);
+      if (name === "givesWay") continue;
+      await world.run(jobs.cancel("other", "j"));
+      assert.is(await world.run(jobs.retry("q", "j")), true, name);
+      assert.equal(await endsOf(world, jobs, ["j"]), ["done"], name);
+    }
+  }),
+);
 
 test.run();

@@ -32,15 +32,17 @@ const senders: WeakMap<ClientCore, Sender> = /* @__PURE__ */ new WeakMap();
 export class Upload {
   /** For that command. The values end with the session that has staged them, so it must too. */
   options: CommandOptions;
+  use: StageInput["use"];
   readonly #core: ClientCore;
-  readonly #use: StageInput["use"];
+  readonly #attempt: StageInput["attempt"];
   readonly #sender: Sender;
   readonly #staged: StagedRef[] = [];
 
-  constructor(core: ClientCore, use: StageInput["use"], options: CommandOptions) {
+  constructor(core: ClientCore, use: StageInput["use"], options: CommandOptions, attempt?: StageInput["attempt"]) {
     this.options = options;
     this.#core = core;
-    this.#use = use;
+    this.use = use;
+    this.#attempt = attempt;
     this.#sender = senders.get(core) ?? { partsInFlight: 0, lastNumber: 0 };
     senders.set(core, this.#sender);
   }
@@ -68,7 +70,8 @@ export class Upload {
     const size = Math.max(MIN_PART_BYTES, Math.min(PART_BYTES, (session?.maxBodyBytes ?? 0) >> 1));
     const ref = { queue, number: ++sender.lastNumber };
     this.#staged.push(ref);
-    const parts = await core.execute(MACHINE, "stage", { ...ref, bytes: encoded.length, use: this.#use }, options);
+    const input = { ...ref, bytes: encoded.length, use: this.use, ...(this.#attempt && { attempt: this.#attempt }) };
+    const parts = await core.execute(MACHINE, "stage", input, options);
     const sendPart = async (index: number): Promise<void> => {
       const part = encoded.subarray(index * size, (index + 1) * size);
       sender.partsInFlight++;

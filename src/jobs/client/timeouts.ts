@@ -17,6 +17,8 @@ export const TIMEOUTS = {
   minIdleInBacklogMs: 100,
   /** For free quota for the jobs that a handler leaves behind, before the job runs again. */
   quotaWaitMs: 300_000,
+  /** For the same other job to end, before a large value no longer waits for its turn. */
+  turnWaitMs: 3_600_000,
   /** The most for the children of a job whose replay would take longer. */
   lingerMs: 250,
 } as const;

@@ -21,8 +21,13 @@ export interface StagedRef {
 /** Input of `stage`. */
 export interface StageInput extends StagedRef {
   readonly bytes: number;
-  /** The `data` of a new job is admitted like that job. Everything else is `work` that is under way. */
-  readonly use: "data" | "work";
+  /**
+   * The `data` of a new job is admitted like that job, and the result of a `step` may have to wait for its turn.
+   * Everything else is `work` that is under way.
+   */
+  readonly use: "data" | "step" | "work";
+  /** The attempt that sends the value, and whether its job had no journal when it began. */
+  readonly attempt?: { readonly id: string; readonly token: bigint; readonly wasFresh: boolean } | undefined;
 }
 
 /** Input of `stagePart`. All parts but the last have the same length. */

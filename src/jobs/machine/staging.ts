@@ -12,10 +12,11 @@ import type { Tables } from "./state/tables.ts";
 import { wakeForJobs } from "./workers/waking.ts";
 
 /** Charges the whole value, so that no part of it can be refused at the quota. */
-export function stage({ tables }: Execution, { queue, number, bytes, use }: StageInput, session: SessionId): Parts {
+export function stage({ tables }: Execution, input: StageInput, session: SessionId): Parts {
+  const { queue, number, bytes, use, attempt } = input;
   if (tables.largeValues.staged(session, number) !== undefined) throw refusal({ code: "BadParts" });
   const parts = { id: tables.nextOrder(), bytes };
-  const staged = { session, number, use };
+  const staged = { session, number, use, ...(use === "step" && attempt && { token: attempt.token }) };
   tables.largeValues.insert({ ...parts, queues: [queue], list: undefined, journals: [], staged });
   return parts;
 }

@@ -9,7 +9,7 @@ import { ANY_QUEUE, type CallAccess } from "../../protocol/access.ts";
 import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { RESERVES, SHORTAGE } from "../../protocol/heap-shares.ts";
-import type { Callee, MemoryUse, QuotaTick } from "../../protocol/machine-memory.ts";
+import type { Callee, MemoryUse, QuotaTick, SetAside } from "../../protocol/machine-memory.ts";
 import {
   HELD_BY_BEGUN_JOBS,
   ID_ADVICE,
@@ -17,6 +17,7 @@ import {
   largestUseText,
   NEVER_FITS,
   STATE_IS_FULL,
+  WAITS_FOR_TURN,
 } from "../../protocol/memory-uses.ts";
 import {
   doBegunJobsExceedReserve,
@@ -24,6 +25,7 @@ import {
   freeAfter,
   freeFor,
   freeForAddedJobs,
+  freeOutOfTurn,
   isRefusedAtOnce,
   type Kind,
   kindOf,
@@ -60,6 +62,8 @@ interface Demand {
   readonly callee: Callee | undefined;
   readonly free: number;
   readonly isLargeValue?: boolean;
+  /** For the large value of a step: whether it would be that step's turn, as far as the executed entries show. */
+  readonly hasTurn?: boolean;
 }
 
 export interface Refusal {
@@ -116,6 +120,8 @@ export class MemoryLimits {
   readonly #inputs: Queue<PendingCommand> = new Queue();
   /** The first command that this view appended. `#inputs` does not cover earlier ones. */
   #firstSeqno: number | undefined;
+  /** The last large value of a step that was admitted. Until it is executed, the state does not show its turn. */
+  #stepSeqno = 0;
   #expectedReplyBytes = 0;
   readonly #ticks: QuotaTicks;
   #now = 0;
@@ -204,11 +210,13 @@ export class MemoryLimits {
 
   /** A command that does not fit waits. It is refused for good only if its kind has no free quota at all. */
   #checkQuota(live: LiveSession, request: Request, access: CallAccess, usage: Usage): Admission | Refusal {
-    const { meter, config, state } = this.#node;
+    const { meter, config, state, log } = this.#node;
     const demand = this.#demandOf(live, request, access, usage);
     if (demand === undefined) return "unlimited";
     const { kind, free } = demand;
     if (kind === "writes" && meter.usage(config.view) === undefined) return MEASURING;
+    if (demand.hasTurn !== undefined && this.#fits(demand, access, usage)) this.#stepSeqno = log.end + 1;
+    else if (demand.hasTurn && this.#stepSeqno > state.appliedSeqno) return MEASURING;
     if (this.#fits(demand, access, usage) || this.#wait.letsPass(kind, request.body.length, this.#now)) return kind;
     // While there is free quota, only the estimate of the growth is in the way, and it may be too high. And the
     // session's last command may have been a delete, so we measure before we refuse, unless the kind is refused at
@@ -223,14 +231,23 @@ export class MemoryLimits {
     const { memory } = this.#node.state.machine;
     const callee = memory.calleeOf(body);
     const setAside = memory.setAsideBy?.(body);
-    if (setAside !== undefined)
-      return { kind: "jobs", callee, free: freeAfter(setAside, usage, memory), isLargeValue: "value" in setAside };
+    if (setAside !== undefined) return this.#demandToSetAside(setAside, callee, usage);
     const claim = access.invalid === undefined ? memory.claimOf(body, session.id) : undefined;
     const freeJobBytes = access.grows ? freeForAddedJobs(usage, memory, access, claim) : undefined;
     // A user's command changes its own machine too, so its growth is estimated as that of any write.
     const addsOnlyJobs = freeJobBytes !== undefined && access.addsFrom !== ANY_QUEUE;
     const kind = addsOnlyJobs ? "jobs" : kindOf(access, claim, usage, callee?.isCounted === true);
     return kind && { kind, callee, free: freeJobBytes ?? freeFor(kind, access, claim, usage, body.length) };
+  }
+
+  #demandToSetAside(setAside: SetAside, callee: Callee | undefined, usage: Usage): Demand {
+    const { state } = this.#node;
+    const free = freeAfter(setAside, usage, state.machine.memory);
+    const demand = { kind: "jobs", callee, free, isLargeValue: "value" in setAside } as const;
+    if (setAside.turn?.isStep !== true) return demand;
+    const hasTurn = setAside.turn.ahead === undefined;
+    const isSure = hasTurn && this.#stepSeqno <= state.appliedSeqno;
+    return { ...demand, hasTurn, free: isSure ? free : Math.min(free, freeOutOfTurn(setAside, usage)) };
   }
 
   /** Whether the growth that is not measured yet leaves free quota. If it may not, the measurement is hurried. */
@@ -289,7 +306,10 @@ export class MemoryLimits {
     }
     const setAside = memory.setAsideBy?.(body);
     if (setAside?.value !== undefined) {
-      const advice = usage !== undefined && doBegunJobsExceedReserve(usage) ? HELD_BY_BEGUN_JOBS : "delete data";
+      const { ahead, mayGiveWay } = setAside.turn ?? {};
+      const wait = ahead === undefined ? "" : `${WAITS_FOR_TURN}${ahead}; `;
+      const isHeld = usage !== undefined && doBegunJobsExceedReserve(usage);
+      const advice = wait + (isHeld ? (mayGiveWay ? HELD_BY_BEGUN_JOBS : "let other jobs end") : "delete data");
       cause =
         usage !== undefined && neverFits(setAside, usage)
           ? `${NEVER_FITS} ${quota}; store it elsewhere`

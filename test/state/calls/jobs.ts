@@ -81,7 +81,8 @@ export function jobCalls(g: Generator) {
   /** Mostly a whole value. Its sender may also stop halfway, or give it up. */
   const staged = (queue: string) => {
     const [ref, bytes] = [{ queue, number: seldom(1) ?? ++lastNumber }, pick(1, 300, 4096, 9000)];
-    const parts = run("stage", { ...ref, bytes, use: pick("data", "work") });
+    const sender = maybe(...held.map(({ id, token }) => ({ attempt: { id, token, wasFresh: chance(0.5) } })), {});
+    const parts = run("stage", { ...ref, bytes, use: pick("data", "step", "work"), ...sender });
     for (let index = 0; index * 4096 < bytes && chance(0.95); index++)
       run("stagePart", { ...ref, index, part: new Uint8Array(Math.min(4096, bytes - index * 4096)).fill(index) });
     if (chance(0.05)) run("unstage", ref);

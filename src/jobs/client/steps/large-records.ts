@@ -40,6 +40,7 @@ export class LargeRecords {
       job
         ? { ...record, job: await upload.stage(job.queue, job, "data") }
         : upload.stage(attempt.owner.queue, record, "value");
+    if (job === undefined) upload.use = "step";
     const waits = job === undefined || mustGo;
     try {
       const staged = await stagePatiently(attempt, upload, stage, waits);

@@ -5,17 +5,18 @@
 
 import type { Hints } from "../../../machine/hints.ts";
 import { SHORTAGE } from "../../../protocol/heap-shares.ts";
-import type { Claim, SetAside } from "../../../protocol/machine-memory.ts";
+import type { Claim, SetAside, Turn } from "../../../protocol/machine-memory.ts";
 import type { SessionId } from "../../../protocol/session.ts";
 import type { AddInput, JobRef, WorkInput } from "../calls.ts";
 import type { ConfigureInput } from "../control-calls.ts";
 import type { JournalInput } from "../journal/calls.ts";
-import { MAX_VALUE_BYTES } from "../limits.ts";
+import { MAX_JOB_BYTES, MAX_VALUE_BYTES } from "../limits.ts";
 import type { StageInput } from "../part-calls.ts";
-import { hasBegun, workerKey } from "../state/rows.ts";
+import { hasBegun, isChild, workerKey } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { QUEUE_MEMORY, SETTINGS_MEMORY } from "./costs.ts";
 import { partsMemory } from "./lists.ts";
+import { holdsBackFreshJobs } from "./thresholds.ts";
 
 /** Typical sizes. They only divide a reserve, and the account has the real ones. */
 const WORKER_BYTES = 1500;
@@ -84,7 +85,11 @@ export function keepsIds(input: unknown): boolean {
 }
 
 export const STAGE_HINTS: Hints<Tables> = {
-  setsAside: (_, input) => roomForValue(input),
+  setsAside(tables, input) {
+    const room = roomForValue(input);
+    const turn = room?.value === "work" ? turnOf(tables, input as StageInput) : undefined;
+    return turn === undefined ? room : { ...room!, turn };
+  },
   overhead: (_, input) => roomForValue(input)?.bytes ?? 0,
 };
 
@@ -92,5 +97,23 @@ export const STAGE_HINTS: Hints<Tables> = {
 function roomForValue(input: unknown): SetAside | undefined {
   const { queue, bytes, use } = Object(input) as StageInput;
   if (typeof queue !== "string" || !Number.isInteger(bytes) || bytes < 0 || bytes > MAX_VALUE_BYTES) return undefined;
-  return { queue, bytes: partsMemory({ bytes }), value: use === "work" ? use : "data" };
+  return { queue, bytes: partsMemory({ bytes }), value: use === "work" || use === "step" ? "work" : "data" };
+}
+
+function turnOf(tables: Tables, { queue, use, attempt }: StageInput): Turn | undefined {
+  const job = typeof attempt?.id === "string" ? tables.job(queue, attempt.id) : undefined;
+  if (job?.holder === undefined || job.holder.token !== attempt!.token) return undefined;
+  const { leader } = tables.stepHolders;
+  const holdsSteps = job.extras.journal?.partBytes !== undefined;
+  // The job has started before its queue was held back, and must not take what the begun jobs need when they wake.
+  const isEarly =
+    attempt!.wasFresh && !holdsSteps && !isChild(job) && holdsBackFreshJobs(tables, tables.queueOf(job), 0);
+  const ahead = leader ?? (isEarly ? tables.stepHolders.firstResting(queue) : undefined);
+  return {
+    ahead: ahead === job.holder.token ? undefined : ahead?.toString(),
+    isStep: use === "step",
+    maxJobBytes: partsMemory({ bytes: MAX_JOB_BYTES + MAX_VALUE_BYTES }),
+    // A saga without its steps could be neither undone nor retried.
+    mayGiveWay: holdsSteps && job.extras.undos === undefined,
+  };
 }

@@ -16,7 +16,13 @@ export interface LargeValue extends Parts {
   readonly list: JournalRef | undefined;
   /** The ids of the journals that use it. The uses of jobs and of recent outcomes follow from their rows. */
   readonly journals: readonly number[];
-  readonly staged: (Pick<StageInput, "number" | "use"> & { readonly session: SessionId }) | undefined;
+  readonly staged: Staged | undefined;
+}
+
+interface Staged extends Pick<StageInput, "number" | "use"> {
+  readonly session: SessionId;
+  /** Only for a `step`: that of its attempt. */
+  readonly token?: bigint;
 }
 
 export class LargeValues {

@@ -70,6 +70,7 @@ import {
   withExtras,
   workerKey,
 } from "./rows.ts";
+import { StepHolders } from "./step-holders.ts";
 
 /** A row that has something to do at a date. */
 export type Timer = Job | Worker | Schedule | Settings | KeptIds | KeptKey | GroupTimer;
@@ -103,9 +104,11 @@ export class Tables {
   readonly records: Records = new MemoryRecords();
   readonly store: JobStore = new JobStore(this.records);
   readonly journals: Journals = new Journals(this.records);
-  readonly largeValues: LargeValues = new LargeValues(this.journals, (row, change) =>
-    this.ledger.countStaged(row, change),
-  );
+  readonly largeValues: LargeValues = new LargeValues(this.journals, (row, change) => {
+    this.ledger.countStaged(row, change);
+    this.stepHolders.countStaged(row, change);
+  });
+  readonly stepHolders: StepHolders = new StepHolders();
   /** By `workerKey`. */
   readonly workers: VersionedMap<string, Worker> = new VersionedMap();
   /** By `order`. */
@@ -330,6 +333,8 @@ export class Tables {
     }
     this.largeValues.countJob(old, -1);
     this.largeValues.countJob(job, 1);
+    this.stepHolders.countJob(old, -1);
+    this.stepHolders.countJob(job, 1);
     this.store.replaceObject(handle!, job);
     this.changes.note(changed);
     this.#held.get(old.holder.worker)!.set(job.id, job);
@@ -555,6 +560,7 @@ export class Tables {
     queue.count(job, handle, change);
     this.counts[job.state] += change;
     this.largeValues.countJob(job, change);
+    this.stepHolders.countJob(job, change);
     const { resultParts } = job.extras;
     if (resultParts !== undefined && !keepsPayload(job)) this.heldResults.countDroppable(resultParts, change);
     const keptIds = queue.keptIds?.get(job.state as KeptState);
