@@ -24,7 +24,7 @@ export function kvCalls(g: Generator) {
   // An absent `ttlMs` and one that is `undefined` mean different things.
   const lifetime = () => ({
     ...(chance(0.6) && { ttlMs: chance(0.2) ? null : ttlMs() }),
-    ...(chance(0.3) && { keep: maybe(true, true, false) }),
+    ...(chance(0.6) && { keep: maybe(true, false) }),
     ...(chance(0.6) && { neverEarly: maybe(true, true, false) }),
   });
   const neverEarly = () => chance(0.3) && { neverEarly: maybe(true, true, false) };
