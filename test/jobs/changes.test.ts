@@ -507,6 +507,49 @@ check("a change that a branch makes after plain I/O is not applied twice", async
   assert.match(error, "may have the change twice");
 });
 
+for (const [who, write] of Object.entries<Loose>({
+  "the handler": (_, set) => set(),
+  "a later step": (job, set) => job.step("pay", () => io().then(set)),
+}))
+  check(`${who} may overwrite a field that steps have changed after I/O and returned`, async ({ app }) => {
+    const { result, errors } = await runWith(app, { status: "new" }, async (job) => {
+      const set = (status: string) => Object.assign(job.data, { status });
+      for (const status of ["checked", "reserved"]) await job.step(status, () => io().then(() => set(status)));
+      await job.sleep("rest", MINUTE);
+      await write(job, () => set("paid"));
+      await job.sleep("rest again", MINUTE);
+      return job.data;
+    });
+    assert.equal([result, errors], [{ status: "paid" }, []]);
+  });
+
+check("a handler may copy a step's result into the original, and let the next step change that", async ({ app }) => {
+  const { result } = await runWith(app, { n: 0 }, async (job) => {
+    for (const name of ["a", "b", "c"]) {
+      Object.assign(job.data, await job.step(name, () => io().then(() => ++job.data.n && job.data)));
+      await job.sleep(`rest ${name}`, MINUTE);
+    }
+    return job.data;
+  });
+  assert.equal(result, { n: 3 });
+});
+
+check("a counter that a branch raises after plain I/O is not raised twice", async ({ app }) => {
+  const answer = gate();
+  let runs = 0;
+  const { error } = await runWith(app, { n: 0 }, async (job) => {
+    const save = job.step("save", () => answer.then(() => job.data));
+    if (++runs > 1) await save;
+    await io();
+    job.data.n++;
+    answer.open();
+    await save;
+    await job.sleep("rest", MINUTE);
+    return job.data;
+  });
+  assert.match(error, "may have the change twice");
+});
+
 check("a change that a parallel step takes back is still lacking", async ({ app }) => {
   const answer = gate();
   const { error } = await runWith(app, [], async (job) => {

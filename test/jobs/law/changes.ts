@@ -57,6 +57,8 @@ interface Draws {
   result(): () => unknown;
   /** Moves an object within the data, or attaches it twice. `change` shows whether it is still one object. */
   linked(): [link: () => void, change: () => void];
+  /** Sets one field without reading it. */
+  overwritten(): (value: string) => () => void;
   /** A state that the handler replaces with each step's result. */
   threaded(): { turn(): unknown; take(result: unknown): void };
 }
@@ -134,6 +136,13 @@ const RETURNED = {
       first();
       await Promise.all([other, step("b", () => [second(), get()])]);
       edit();
+    },
+  "in a field that is overwritten later":
+    ({ overwritten, result }, [set, get] = [overwritten(), result()]) =>
+    async ({ step, pause }) => {
+      for (const name of ["a", "b"]) await step(name, () => pause(1).then(set(name)).then(get));
+      await step("c", () => pause(1));
+      set("c")();
     },
   "as the next state":
     ({ threaded }, { turn, take } = threaded()) =>
@@ -305,6 +314,10 @@ function handlerOf(family: string, seed: number, world: World) {
             () => (root[key] = [root.items.shift()]) && root.items.unshift({ k: 9, in: new Set(root[key]) }),
           ]);
           return [() => void link(), () => void root[key][0].k++];
+        },
+        overwritten() {
+          const key = `status${++count}`;
+          return (value) => () => void (root[key] = value);
         },
         threaded() {
           const held: { state?: Loose } = {};

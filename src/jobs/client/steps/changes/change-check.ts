@@ -15,6 +15,7 @@ import type { Replay } from "../replay.ts";
 import { MICROTASKS, type Note } from "./change-notes.ts";
 import { placesIn, Restoration, type Returned, type Snapshot } from "./restoring.ts";
 import { StaleField } from "./stale-field.ts";
+import { UnreadFields } from "./unread-fields.ts";
 import {
   type Change,
   DATA,
@@ -97,6 +98,7 @@ export class ChangeCheck {
    */
   readonly #fixed: Map<unknown, Target[]> = new Map();
   #unfixed: Restored | undefined;
+  readonly #unread: UnreadFields = new UnreadFields();
 
   constructor(data: WatchedData, replay: Replay) {
     this.#data = data;
@@ -205,6 +207,7 @@ export class ChangeCheck {
   /** Makes all fields plain again, because `onError` and `onDone` get the job too. */
   end(): void {
     for (const { field } of [...this.#watched.values(), ...this.#refused.values()]) field!.restore();
+    this.#unread.end();
   }
 
   #hasEnd(call: string): boolean {
@@ -227,6 +230,9 @@ export class ChangeCheck {
       toFix.push(...(this.#fixed.get(snapshot.target) ?? []));
       this.#fixed.delete(snapshot.target);
       if (isEarly || !returned.isSure) toFix.push({ restored, snapshot });
+      // After an early one, the handler may yet repeat a write that came before the step's.
+      if (!isEarly && !returned.isSure) this.#unread.watch(snapshot);
+      else for (const field of snapshot.fields ?? []) this.#unread.stop(snapshot.target, field);
     }
     if (toFix.length === 0) return;
     // The handler's reaction to this result came after the step in every run, so it repeats nothing.
@@ -319,6 +325,7 @@ export class ChangeCheck {
         if (missing.use === "read") this.#awaited.set(id, missing);
       },
     };
+    if (isField) this.#unread.stop(target, key as string);
     const field = isField ? StaleField.watch(target, key as string, watcher) : undefined;
     const missing: Missing = { ...expected, rerunsBefore: this.#rerunCount, field, use: "unread" };
     if (field !== undefined) this.#watched.set(id, missing);

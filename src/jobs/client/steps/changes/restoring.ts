@@ -122,6 +122,7 @@ export class Snapshot {
   readonly target: object;
   readonly fields: readonly string[] | undefined;
   parts: readonly unknown[];
+  #ignored: Set<string> | undefined;
 
   constructor(target: object, fields?: readonly string[]) {
     this.target = target;
@@ -137,8 +138,15 @@ export class Snapshot {
     this.parts = this.#read();
   }
 
+  /** From now on, this one of `fields` may have any value. */
+  ignore(field: string): void {
+    (this.#ignored ??= new Set()).add(field);
+  }
+
   #read(): readonly unknown[] {
-    return this.fields?.map((field) => fieldOf(this.target, field)) ?? partsOf(this.target);
+    const read = (field: string, position: number): unknown =>
+      this.#ignored?.has(field) ? this.parts[position] : fieldOf(this.target, field);
+    return this.fields?.map(read) ?? partsOf(this.target);
   }
 }
 
