@@ -550,6 +550,30 @@ check("a counter that a branch raises after plain I/O is not raised twice", asyn
   assert.match(error, "may have the change twice");
 });
 
+for (const [when, wait] of Object.entries({ "at once": nothing, "after I/O": () => io() }))
+  check(`a replay does not put back into a shared object what has changed ${when} in a step`, async ({ app }) => {
+    const shared = { plan: { price: 10 }, banned: ["a"] };
+    await runWith(app, {}, async (job) => {
+      job.data.shared = shared;
+      const bill = () => [shared.plan.price++, shared.banned.splice(0, 1, "b"), job.data];
+      let hasRun = false;
+      await job.step("bill", () => (hasRun = true) && (wait()?.then(bill) ?? bill()));
+      const rest = job.sleep("rest", MINUTE);
+      if (hasRun) [shared.plan.price, shared.banned[0]] = [10, "a"];
+      await rest;
+    });
+    assert.equal(shared, { plan: { price: 10 }, banned: ["a"] });
+  });
+
+check("a step may change and return large data", async ({ app }) => {
+  const { result } = await runWith(app, { padding: "x".repeat(300_000), list: [] }, async (job) => {
+    await job.step("add", () => job.data.list.push(1) && job.data.list);
+    await job.sleep("rest", MINUTE);
+    return job.data.list;
+  });
+  assert.equal(result, [1]);
+});
+
 check("a change that a parallel step takes back is still lacking", async ({ app }) => {
   const answer = gate();
   const { error } = await runWith(app, [], async (job) => {

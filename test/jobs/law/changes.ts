@@ -124,7 +124,7 @@ const RETURNED = {
     ({ own, linked, result }, [[attach, edit], [link, change], get] = [own(), linked(), result()] as const) =>
     async ({ step }) => {
       attach();
-      await step("a", () => [edit(), link(), get()]);
+      await step("a", () => [link(), get()]);
       change();
       edit(10);
     },
@@ -167,6 +167,14 @@ const BY_STEPS = {
     ({ any, result }, [before, after, next, get] = [any(), any(), any(), result()]) =>
     ({ step, pause }) =>
       step("a", () => Promise.resolve(before()).then(() => pause(1).then(after).then(get))).then(next),
+  "and return it with an object that the handler has attached":
+    ({ own, linked, result }, [[attach, edit], [link, change], get] = [own(), linked(), result()] as const) =>
+    async ({ step }) => {
+      attach();
+      await step("a", () => [edit(), link(), get()]);
+      change();
+      edit(10);
+    },
   "and return it in parallel": ({ commuting, turns, result }) => {
     const steps = ["a", "b", "c"].map((name) => [name, turns(), commuting(), result()] as const);
     return ({ step, pause }) =>

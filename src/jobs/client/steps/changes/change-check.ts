@@ -13,7 +13,7 @@ import { MICROTASK } from "../microtask.ts";
 import { changedAgain, lostChange, readLostChange } from "../misuses.ts";
 import type { Replay } from "../replay.ts";
 import { MICROTASKS, type Note } from "./change-notes.ts";
-import { placesIn, Restoration, type Returned, type Snapshot } from "./restoring.ts";
+import { objectsIn, placesIn, Restoration, type Returned, type Snapshot } from "./restoring.ts";
 import { StaleField } from "./stale-field.ts";
 import { UnreadFields } from "./unread-fields.ts";
 import {
@@ -98,6 +98,8 @@ export class ChangeCheck {
    */
   readonly #fixed: Map<unknown, Target[]> = new Map();
   #unfixed: Restored | undefined;
+  /** The objects of the job's data before the handler could attach any, and the copies that restoring has made. */
+  #made: WeakSet<object> | undefined;
   readonly #unread: UnreadFields = new UnreadFields();
 
   constructor(data: WatchedData, replay: Replay) {
@@ -109,11 +111,14 @@ export class ChangeCheck {
     return this.#refused.size > 0;
   }
 
-  /** Call for each record of the earlier runs, from the first note on. */
-  inherit(record: JournalRecord, index: number): void {
+  /** Call for each record of the earlier runs, from the first note on. The handler has not had `data` yet. */
+  inherit(record: JournalRecord, index: number, data: unknown): void {
     if (record.kind === "history" || record.state === "forgotten") this.#forgottenAt.set(callOf(record), index);
-    else if (isChangeNote(record) && record.state === "done")
-      this.#inherited.push({ note: record.value as Note, index });
+    else if (isChangeNote(record) && record.state === "done") {
+      const note = record.value as Note;
+      this.#inherited.push({ note, index });
+      if (note.returned !== undefined) this.#made ??= new WeakSet(isContainer(data) ? objectsIn(data).keys() : []);
+    }
   }
 
   /** Call at the handler's first call. */
@@ -223,7 +228,8 @@ export class ChangeCheck {
     const { restoration, returned } = restored;
     const { value, buffers } = this.#replay.entry(step)!.record;
     for (const { target } of restoration.targets) this.#checkFixed(target);
-    const written = unlessThrown(() => inspecting(() => restoration.apply(revive(value, buffers), this.#data)));
+    const apply = (): Snapshot[] => restoration.apply(revive(value, buffers), this.#data, this.#made!);
+    const written = unlessThrown(() => inspecting(apply));
     const toFix: Target[] = [];
     for (const snapshot of written ?? []) {
       append(this.#written, snapshot.target, { restored, snapshot });

@@ -31,7 +31,7 @@ export class DataChanges {
       this.check ??= new ChangeCheck(this.#data, this.#replay);
       this.notes.inherit(record.value);
     }
-    this.check?.inherit(record, this.#replay.length - 1);
+    this.check?.inherit(record, this.#replay.length - 1, this.#job?.data);
   }
 
   asked(call: string, isStep: boolean): void {

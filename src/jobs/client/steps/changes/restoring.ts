@@ -174,9 +174,10 @@ export class Restoration {
 
   /**
    * Returns what it has written. It leaves alone what has changed since the handler asked for the step, because that
-   * change is not the step's.
+   * change is not the step's. An object that the handler has attached may be shared with the rest of the process, so
+   * it writes only to those of results and to those in `made`, where it also puts its copies.
    */
-  apply(result: unknown, data: WatchedData): Snapshot[] {
+  apply(result: unknown, data: WatchedData, made: WeakSet<object>): Snapshot[] {
     for (const [place, found] of this.#found) if (!isContainer(found) || this.#find(place) !== found) return [];
     const added: object[] = [];
     const partsFrom = (recorded: object, sources: Sources, old: readonly unknown[]): unknown[] => {
@@ -189,6 +190,7 @@ export class Restoration {
           const model = parts[position] as object;
           const copy = exactShellOf(model, kindOf(model)!);
           added.push(copy);
+          made.add(copy);
           if (!ArrayBuffer.isView(copy)) setParts(copy, partsFrom(model, source.sources, []));
           parts[position] = copy;
         }
@@ -200,6 +202,7 @@ export class Restoration {
       const recorded = at.reduce(fieldOf, result) as object;
       if (typeOf(recorded) !== typeOf(target)) return undefined;
       const parts = partsFrom(recorded, sources, old);
+      if (!data.isFromResult(target) && !made.has(target)) return undefined;
       if (typeof changed !== "number") {
         const fields = changed.filter((field, position) => Object.is(fieldOf(target, field), old[position]));
         return { target, fields, parts };

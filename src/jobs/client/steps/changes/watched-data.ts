@@ -154,6 +154,12 @@ export class WatchedData {
     return placeOf;
   }
 
+  /** Whether the handler got the object in the result of a call. */
+  isFromResult(value: object): boolean {
+    const node = this.#indexed().get(value);
+    return node?.isOriginal === true && originOf(node)[0] !== DATA;
+  }
+
   /** A hash of what a collection has in every run: its size, and the positions of the original objects. */
   shapeOf(parts: ArrayLike<unknown>): number {
     return this.hashOf(Array.from(parts, (part) => (this.#indexed().get(part as object)?.isOriginal ? part : 0)));
