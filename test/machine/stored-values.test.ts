@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, Table, VersionedMap } from "../../mod.ts";
+import { command, defineMachine, query, Table, VersionedMap } from "../../mod.ts";
 import { GraphRestoration } from "../../src/machine/plain/graph-restoration.ts";
 import { drain, hostAt } from "./support.ts";
 
@@ -182,6 +182,18 @@ test("a state of feature level 6 that counts more than the quota gets its facade
     return machine.plainStateOf("m").root.base.filter((guard) => guard.makeShown()).length;
   });
   assert.equal(missing, [1000, 0]);
+});
+
+test("at feature level 6, handlers leave as many facades of nested collections as they found", () => {
+  const init = () => ({ sets: Array.from({ length: 100 }, () => new Set([1])) });
+  const count = ({ sets }) => sets.filter((set, at) => set.has(1) && set === sets[at]).length;
+  const calls = { commands: { run: command(v.any(), count) }, queries: { read: query(v.any(), count) } };
+  const host = hostAt(defineMachine({ name: "m", version: 1, init, ...calls }), 6);
+  const missing = [1, 2].map(() => {
+    assert.equal([host.value("m", "run"), host.ask("m", "read")], [100, 100]);
+    return host.machine.plainStateOf("m").root.base.sets.base.filter((guard) => guard.makeShown()).length;
+  });
+  assert.equal(missing, [100, 0]);
 });
 
 test("the switch to feature level 7 waits while a plain state exceeds the quota, but a newer version does not", () => {

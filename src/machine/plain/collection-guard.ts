@@ -33,6 +33,8 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
   readonly isMap: boolean = this.base instanceof Map;
   #facade: Collection | undefined;
   #isMirrored: boolean;
+  /** Whether the facade goes when the run ends. */
+  #isLent = false;
 
   /** A mirror begins empty. */
   constructor(base: Collection, isMirrored: boolean) {
@@ -54,9 +56,15 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
   /**
    * Feature level 6 gives each run another facade, unless the collection is the state or a field of it. A mirror must
    * stay, since filling another takes as long as the collection is large.
+   *
+   * A run adds no facade for good, because a state beyond the quota has no room for them all.
    */
   override read(parent: Guard | undefined, key: unknown): object {
-    if (!this.#isMirrored && !this.isOpen && parent?.parent !== undefined) this.#facade = undefined;
+    if (!this.#isMirrored && !this.isOpen && parent?.parent !== undefined) {
+      this.#isLent = this.#facade === undefined;
+      if (this.#isLent) parent.run.hold(this);
+      this.#facade = undefined;
+    }
     return super.read(parent, key);
   }
 
@@ -165,6 +173,8 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
   override release(): void {
     const base = this.base as Map<unknown, unknown>;
     this.draft?.copiedKeys?.forEach((key) => void (base.has(key) && this.reflect(key, base.get(key))));
+    if (this.#isLent) this.#facade = undefined;
+    this.#isLent = false;
     super.release();
   }
 }
