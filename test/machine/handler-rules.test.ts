@@ -373,6 +373,25 @@ test("a proxy prints, serializes and clones as the data that it stands for", () 
   assert.equal(runner(init).run(show).value, show(init()));
 });
 
+test("JSON.stringify uses the toJSON that an application has given to maps and sets", () => {
+  const init = () => ({ user: { tags: new Set(["a"]), scores: new Map([["b", { seen: new Set([new Date(0)]) }]]) } });
+  const show = ({ user }) => {
+    const before = JSON.stringify(user);
+    user.scores.get("b").seen.add(1);
+    return [before, JSON.stringify([user]), JSON.stringify({ user })];
+  };
+  function toJSON(this: Iterable<unknown>, key: string) {
+    return [key, ...this];
+  }
+  const prototypes = [Map.prototype, Set.prototype];
+  for (const one of prototypes) Object.defineProperty(one, "toJSON", { value: toJSON, configurable: true });
+  try {
+    for (const level of [6, 7]) assert.equal(runner(init, level).run(show).value, show(init()));
+  } finally {
+    for (const one of prototypes) Reflect.deleteProperty(one, "toJSON");
+  }
+});
+
 test("from feature level 7, an object that inherits from a part of the state keeps its own fields", () => {
   const overlay = ({ defaults }) => {
     Object.create(defaults).colour = "red";

@@ -145,8 +145,10 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
     if (this.#isMirrored) this.clearMirror();
   }
 
-  toJSON(): unknown {
-    return {};
+  /** An application may have given the prototype a `toJSON`. */
+  toJSON(key?: string): unknown {
+    const facade: Collection & { toJSON?: unknown } = this.shown;
+    return typeof facade.toJSON === "function" ? facade.toJSON(key) : {};
   }
 
   prepare(): Change | undefined {
