@@ -18,6 +18,8 @@ export function wrapKeptGlobals(): void {
 function wrap(owner: object, name: string, clusterValue: () => number | undefined): void {
   const real = Reflect.get(owner, name) as () => number;
   if (Object.hasOwn(real, WRAPPED)) return;
+  // A test runner knows its mock by identity, and the mock's methods may refuse any other `this`.
+  if (Reflect.get(real, "mock") !== undefined) return;
   const wrapper = Object.defineProperties(() => clusterValue() ?? real(), {
     name: { value: name },
     [WRAPPED]: { value: true, configurable: true },

@@ -113,6 +113,16 @@ test("a stub that came first keeps its value and its methods, and nothing is wra
   assert.ok(Math.random === random && Date.now === now);
 });
 
+test("a test runner's mock that came first stays in its place", () => {
+  // That of `node:test` is a proxy, which lists no key of its own.
+  const mocked = new Proxy(() => 0.5, { get: (target, key) => (key === "mock" ? {} : Reflect.get(target, key)) });
+  Math.random = mocked;
+  wrapKeptGlobals();
+  const found = Math.random;
+  Math.random = random;
+  assert.is(found, mocked);
+});
+
 test("the wrappers are ordinary functions whose properties can be removed, as the lockdown of SES requires", () => {
   for (const wrapper of [random, now]) {
     assert.is(Object.getPrototypeOf(wrapper), Function.prototype);
