@@ -196,7 +196,7 @@ test("at feature level 6, handlers leave as many facades of nested collections a
   assert.equal(missing, [100, 0]);
 });
 
-test("the switch to feature level 7 waits while a plain state exceeds the quota, but a newer version does not", () => {
+test("while a plain state of feature level 6 exceeds the quota, only a switch that moves it into tables goes ahead", () => {
   const init = () => Array.from({ length: 1000 }, () => new Set());
   const commands = { shrink: command(v.any(), (sets) => void sets.splice(100)) };
   const first = defineMachine({ name: "m", version: 1, init, commands });
@@ -212,8 +212,14 @@ test("the switch to feature level 7 waits while a plain state exceeds the quota,
   assert.is(passes(host), false);
   assert.match(faults.pop(), /its state would take \d+ KiB, and the quota is 293 KiB, so the switch waits/);
 
-  const second = defineMachine({ ...first, version: 2, previous: first });
-  assert.is(passes(hostAt(second, 6, hooks).restore(drain(host.machine.snapshot()))), true);
+  const withVersion2 = (parts) =>
+    hostAt(defineMachine({ ...first, version: 2, previous: first, ...parts }), 6, hooks).restore(
+      drain(host.machine.snapshot()),
+    );
+  assert.is(passes(withVersion2({})), false);
+  assert.match(faults.pop(), "so the switch waits");
+  const migrate = (sets) => ({ sets: new Table(sets.entries()) });
+  assert.is(passes(withVersion2({ init: () => migrate([]), migrate })), true);
   assert.is(passes(hostAt(first, 7, hooks)), true);
   host.value("m", "shrink");
   assert.equal([passes(host), faults], [true, []]);

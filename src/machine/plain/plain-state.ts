@@ -90,7 +90,7 @@ export class PlainState {
     return undefined;
   }
 
-  /** Makes the facades for the switch to feature level 7, if they fit. Yields its work, and returns the state's size. */
+  /** Makes the facades for the switch to feature level 7, if they fit. Yields its work, and returns the size. */
   *prepareSwitch(maxBytes: number): Generator<number, number, undefined> {
     for (const { work } of this.measure(maxBytes)) yield work;
     const bytes = this.#measuredBytes!;

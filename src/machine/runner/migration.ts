@@ -8,7 +8,7 @@ import { ORIGIN } from "../../protocol/view.ts";
 import { type HandlerRules, newestRules } from "../handler-rules.ts";
 import type { Parts } from "../parts.ts";
 import { PlainState } from "../plain/plain-state.ts";
-import { type Building, copying, emptyState, migratedState, underRules, watchSnapshot } from "../state.ts";
+import { type Building, copying, emptyState, isPlain, migratedState, underRules, watchSnapshot } from "../state.ts";
 import type { MachineInstance } from "./instance.ts";
 import { occasionOf } from "./steps.ts";
 
@@ -50,9 +50,9 @@ export function* dryRunOfMigration(machine: MachineInstance): Generator<number, 
   const { parts, state } = machine;
   // The switch to feature level 7 waits for this dry run.
   const bytes = state instanceof PlainState && !state.isExact ? yield* state.prepareSwitch(machine.maxStateBytes) : 0;
+  if (!fitsUpgrade(machine, bytes)) return false;
   const newest = machine.chain.at(-1) as Parts;
-  // A newer version must run however large the state is, because it may be what shrinks it.
-  if (newest === parts) return fitsSwitch(machine, bytes);
+  if (newest === parts) return true;
   const copy = yield* copyOf(machine, parts, machine.state);
   if (copy === undefined) return false;
   let checkSnapshot = (): void => {};
@@ -69,12 +69,17 @@ export function* dryRunOfMigration(machine: MachineInstance): Generator<number, 
   return (yield* copyOf(machine, newest, migrated)) !== undefined;
 }
 
-/** A plain state of 0.14.0 may count several times the quota. Its facades would fill the heap, with no way back. */
-function fitsSwitch({ faults, maxStateBytes }: MachineInstance, bytes: number): boolean {
-  if (bytes <= maxStateBytes) return true;
-  const sizes = `its state would take ${sizeText(bytes)}, and the quota is ${sizeText(maxStateBytes)}`;
+/**
+ * A plain state of 0.14.0 may count several times the quota. The facades of the switch would fill the heap, with no way
+ * back, and so would the second plain state of a migration.
+ */
+function fitsUpgrade(machine: MachineInstance, bytes: number): boolean {
+  if (bytes <= machine.maxStateBytes) return true;
+  const next = machine.chain.find(({ version }) => version > machine.version);
+  if (next !== undefined && !isPlain(next, machine.building(newestRules(), { viewstamp: ORIGIN }))) return true;
+  const sizes = `its state would take ${sizeText(bytes)}, and the quota is ${sizeText(machine.maxStateBytes)}`;
   const advice = "Give the nodes more memory, move the state into tables, or shrink it; then restart each node";
-  faults.report("the trial of the switch", undefined, `${sizes}, so the switch waits. ${advice}`);
+  machine.faults.report("the trial of the switch", undefined, `${sizes}, so the switch waits. ${advice}`);
   return false;
 }
 
