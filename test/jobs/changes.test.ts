@@ -468,6 +468,19 @@ check("20 parallel steps may each change and return their item", async ({ app })
   assert.equal(result, Array(20).fill({ log: ["priced", "begun"] }));
 });
 
+check("a replay does not restore only the watched rows of a large result", async ({ app }) => {
+  const { error } = await runWith(app, 0, async (job) => {
+    const rows = await job.step("load", () => Array.from({ length: 5000 }, () => ({ n: 1, text: "x".repeat(40) })));
+    await job.step("double", () => {
+      for (const row of rows) row.n *= 2;
+      return rows;
+    });
+    await job.sleep("rest", MINUTE);
+    return rows.reduce((sum, { n }) => sum + n, 0);
+  });
+  assert.match(error, 'changed while step "double" ran');
+});
+
 check("an undo sees what a step has changed and returned", async ({ app }) => {
   const undone: unknown[] = [];
   await runWith(app, [], async (job) => {

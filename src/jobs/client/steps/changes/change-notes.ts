@@ -182,6 +182,8 @@ export class ChangeNotes {
       isSure &&= moment === "start" && wasAlone;
     }
     if (returned.size === 0) return undefined;
+    // The step may have changed those too. A replay that restored only the others would go on with a mixture.
+    for (const value of inResult.keys()) if (this.#data.isUnwatched(value)) return undefined;
     const added = new Map<object, number>();
     const objects = describe(returned, before, this.#data, look, added);
     for (const value of added.keys()) (this.#copied ??= new WeakMap()).set(value, step);

@@ -66,6 +66,9 @@ interface Changed {
   readonly now: ArrayLike<unknown>;
 }
 
+/** The contents of a node that is known, but not compared. */
+const UNWATCHED: readonly unknown[] = [];
+
 /** Browsers have no `Buffer`. */
 const runtime = globalThis as { readonly Buffer?: { compare(a: unknown, b: unknown): number } };
 
@@ -158,6 +161,11 @@ export class WatchedData {
   isFromResult(value: object): boolean {
     const node = this.#indexed().get(value);
     return node?.isOriginal === true && originOf(node)[0] !== DATA;
+  }
+
+  /** Whether a change to this object would go unseen, because it is beyond a bound. */
+  isUnwatched(value: object): boolean {
+    return this.#indexed().get(value)?.contents === UNWATCHED;
   }
 
   /** A hash of what a collection has in every run: its size, and the positions of the original objects. */
@@ -263,7 +271,7 @@ export class WatchedData {
     let [start, end, oldest, newest] = [0, nodes.length, 0, 0];
     while (start < end && oldest < half) oldest += weightOf(nodes[start++]!);
     while (start < end && newest < half) newest += weightOf(nodes[--end]!);
-    for (const node of nodes.splice(start, end - start)) node.contents = [];
+    for (const node of nodes.splice(start, end - start)) node.contents = UNWATCHED;
     this.#resultsWeight = oldest + newest;
   }
 
@@ -328,7 +336,7 @@ function newNode(
   key: Key,
   fill: typeof read,
 ): Node {
-  const node: Node = { value, type, isOriginal, parent, key, contents: [] };
+  const node: Node = { value, type, isOriginal, parent, key, contents: UNWATCHED };
   fill(node);
   return node;
 }
