@@ -503,6 +503,21 @@ check("a branch sees its step's change, although only a slower step returns it",
   assert.is(result, 1);
 });
 
+check("a step that runs again sees what a parallel step has changed at once and returned", async ({ app }) => {
+  const answer = flaky(1);
+  const { result } = await runWith(app, [2, 1], async (job) => {
+    const buy = async ([best] = job.data) => {
+      await io();
+      answer();
+      return best;
+    };
+    const [, bought] = await Promise.all([job.step("rank", () => job.data.sort()), job.step("buy", () => buy())]);
+    job.data.push(3);
+    return [bought, job.data];
+  });
+  assert.equal(result, [1, [1, 2, 3]]);
+});
+
 check("a change that a branch makes after plain I/O is not applied twice", async ({ app }) => {
   const answer = gate();
   let runs = 0;

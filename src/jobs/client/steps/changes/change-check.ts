@@ -147,7 +147,11 @@ export class ChangeCheck {
   }
 
   asked(call: string, isStep: boolean): void {
-    if (isStep && !this.#hasEnd(call)) this.#reruns.set(call, this.#rerunCount++);
+    if (isStep && !this.#hasEnd(call)) {
+      this.#reruns.set(call, this.#rerunCount++);
+      // This step may begin before the earlier ones settle, and must see what they changed as soon as they began.
+      for (const [step, { returned }] of this.#unrestored) if (returned.isSure) this.#restore(step, false);
+    }
     this.#lookAgain();
     const restored = this.#unrestored.get(call);
     if (restored === undefined) return;
