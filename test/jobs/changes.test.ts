@@ -551,6 +551,18 @@ for (const [who, write] of Object.entries<Loose>({
     assert.equal([result, errors], [{ status: "paid" }, []]);
   });
 
+check("parallel steps may overwrite the fields that earlier ones have changed and returned", async ({ app }) => {
+  const { result } = await runWith(app, [{}, {}, {}], async (job) => {
+    for (const status of ["priced", "sent"]) {
+      const set = (item) => io().then(() => Object.assign(item, { status }));
+      await Promise.all(job.data.map((item, n) => job.step(`${status} ${n}`, () => set(item))));
+      await job.sleep(status, MINUTE);
+    }
+    return job.data;
+  });
+  assert.equal(result, Array(3).fill({ status: "sent" }));
+});
+
 check("a handler may copy a step's result into the original, and let the next step change that", async ({ app }) => {
   const { result } = await runWith(app, { n: 0 }, async (job) => {
     for (const name of ["a", "b", "c"]) {

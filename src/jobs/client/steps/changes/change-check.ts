@@ -100,7 +100,7 @@ export class ChangeCheck {
   #unfixed: Restored | undefined;
   /** The objects of the job's data before the handler could attach any, and the copies that restoring has made. */
   #made: WeakSet<object> | undefined;
-  readonly #unread: UnreadFields = new UnreadFields();
+  readonly #unread: UnreadFields = new UnreadFields((step) => this.#replay.hasTaken(step));
 
   constructor(data: WatchedData, replay: Replay) {
     this.#data = data;
@@ -240,8 +240,7 @@ export class ChangeCheck {
       toFix.push(...(this.#fixed.get(snapshot.target) ?? []));
       this.#fixed.delete(snapshot.target);
       if (isEarly || !returned.isSure) toFix.push({ restored, snapshot });
-      // After an early one, the handler may yet repeat a write that came before the step's.
-      if (!isEarly && !returned.isSure) this.#unread.watch(snapshot);
+      if (isEarly || !returned.isSure) this.#unread.watch(step, snapshot);
       else for (const field of snapshot.fields ?? []) this.#unread.stop(snapshot.target, field);
     }
     if (toFix.length === 0) return;

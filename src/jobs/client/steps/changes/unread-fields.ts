@@ -8,18 +8,23 @@ import { isInspecting } from "./watched-data.ts";
 
 interface Unread {
   readonly field: StaleField;
-  /** Those whose values of the field nothing has read. */
-  readonly snapshots: Snapshot[];
+  /** The steps whose values of the field nothing has read. */
+  readonly restored: { readonly step: string; readonly snapshot: Snapshot }[];
 }
 
 export class UnreadFields {
   readonly #byObject: Map<object, Map<string, Unread>> = new Map();
+  readonly #hasSettled: (step: string) => boolean;
+
+  constructor(hasSettled: (step: string) => boolean) {
+    this.#hasSettled = hasSettled;
+  }
 
   /** Call when the snapshot's fields have just been restored. It loses each one that is overwritten unread. */
-  watch(snapshot: Snapshot): void {
+  watch(step: string, snapshot: Snapshot): void {
     const { target, fields = [] } = snapshot;
     for (const key of fields) {
-      const snapshots = this.#byObject.get(target)?.get(key)?.snapshots ?? [];
+      const restored = this.#byObject.get(target)?.get(key)?.restored ?? [];
       this.stop(target, key);
       if (!Object.hasOwn(target, key)) continue;
       const field = StaleField.watch(target, key, {
@@ -28,12 +33,13 @@ export class UnreadFields {
           // The next step's result is being restored.
           if (isInspecting) return;
           this.stop(target, key);
-          for (const one of snapshots) one.ignore(key);
+          // Until a step has settled, the handler may be repeating a write that came before the step's.
+          for (const one of restored) if (this.#hasSettled(one.step)) one.snapshot.ignore(key);
         },
       });
       if (field === undefined) continue;
-      snapshots.push(snapshot);
-      this.#byObject.set(target, (this.#byObject.get(target) ?? new Map()).set(key, { field, snapshots }));
+      restored.push({ step, snapshot });
+      this.#byObject.set(target, (this.#byObject.get(target) ?? new Map()).set(key, { field, restored }));
     }
   }
 
