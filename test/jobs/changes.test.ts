@@ -605,6 +605,18 @@ for (const [when, wait] of Object.entries({ "at once": nothing, "after I/O": () 
     assert.equal(shared, { plan: { price: 10 }, banned: ["a"] });
   });
 
+check("a replay in the same process may read a shared object that has changed since", async ({ app }) => {
+  const shared = { price: 10, banned: ["a"] };
+  const { result } = await runWith(app, {}, async (job) => {
+    job.data.shared = shared;
+    await job.step("bill", () => io().then(() => void [shared.price++, shared.banned.push("b")]));
+    await job.step("refresh", () => void setImmediate(() => [shared.price++, shared.banned.pop()]));
+    await job.sleep("rest", MINUTE);
+    return job.step("read", () => shared);
+  });
+  assert.equal(result, { price: 12, banned: ["a"] });
+});
+
 check("a step may change and return large data", async ({ app }) => {
   const { result } = await runWith(app, { padding: "x".repeat(300_000), list: [] }, async (job) => {
     await job.step("add", () => job.data.list.push(1) && job.data.list);

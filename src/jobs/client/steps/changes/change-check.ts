@@ -307,6 +307,7 @@ export class ChangeCheck {
       // This run has not received the object, or has a field on the way to it that is stale itself.
       if (!isContainer(this.#objects.get(JSON.stringify(origin)))) continue;
       if (idsTo(origin, [...path, field]).some((one) => this.#isStale(one))) continue;
+      if (this.#data.isShared(this.#objectAt(expected.change))) continue;
       const found = this.#hashAt(expected.change);
       if (found === hash || (expected.takesAnyValue && (found ?? oldHash) !== oldHash)) continue;
       if (!this.#isRestored(expected) && !this.#isThere(expected.change)) this.#miss(id, expected);

@@ -78,6 +78,9 @@ export let isInspecting = false;
 /** The worker's own getters. Each stands for the value of a plain field. */
 export const standIns: WeakSet<object> = new WeakSet();
 
+/** The first run that has noted a change to each object. Another run that has the same object shares it. */
+const notedBy: WeakMap<object, symbol> = new WeakMap();
+
 export function inspecting<Result>(read: () => Result): Result {
   const wasInspecting = isInspecting;
   isInspecting = true;
@@ -91,6 +94,7 @@ export function inspecting<Result>(read: () => Result): Result {
 export class WatchedData {
   /** How often the objects have been compared. */
   looks = 0;
+  readonly #run: symbol = Symbol();
   readonly #data: Node[] = [];
   readonly #results: Node[] = [];
   #resultsWeight = 0;
@@ -155,6 +159,11 @@ export class WatchedData {
       return attached.get(value);
     };
     return placeOf;
+  }
+
+  /** Whether the object is known to outlive the runs of handlers, as a cache does. It then keeps its changes. */
+  isShared(value: unknown): boolean {
+    return (notedBy.get(value as object) ?? this.#run) !== this.#run;
   }
 
   /** Whether the handler got the object in the result of a call. */
@@ -284,6 +293,7 @@ export class WatchedData {
 
   #changesOf({ node, old, now }: Changed): Change[] {
     if (node.type === "Unreadable") return [];
+    if (!notedBy.has(node.value)) notedBy.set(node.value, this.#run);
     const path: Key[] = [];
     let top = node;
     for (; !top.isOriginal; top = top.parent!) {
