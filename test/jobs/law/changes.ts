@@ -53,18 +53,10 @@ interface Draws {
   dropped(): [add: () => void, remove: () => void];
   /** Attaches what the worker cannot compare, uses it up, and takes it off again. */
   opaque(): [attach: () => void, use: () => void, detach: () => void];
-  /** A result that contains all that the block changes. */
-  result(): () => unknown;
-  /** Moves an object within the data, or attaches it twice. `change` shows whether it is still one object. */
-  linked(): [link: () => void, change: () => void];
-  /** Sets one field without reading it. */
-  overwritten(): (value: string) => () => void;
-  /** A state that the handler replaces with each step's result. */
-  threaded(): { turn(): unknown; take(result: unknown): void };
 }
 
 interface Calls {
-  step(name: string, run: () => unknown, options?: object): Promise<unknown>;
+  step(name: string, run: () => unknown): Promise<unknown>;
   /** A step's I/O, during which the worker may be replaced. */
   pause(turns: number): Promise<unknown>;
   failOnce(): void;
@@ -111,97 +103,7 @@ const BY_HANDLER = {
     },
 } satisfies Record<string, Block>;
 
-const RETURNED = {
-  "at once":
-    ({ any, result }, [first, second, third, get] = [any(), any(), any(), result()]) =>
-    ({ step }) =>
-      step("a", () => [first(), second(), get()]).then(third),
-  "with an undo":
-    ({ any, result }, [change, get] = [any(), result()]) =>
-    ({ step }) =>
-      step("a", () => [change(), get()], { undo: nothing }),
-  "with objects that it holds twice":
-    ({ own, linked, result }, [[attach, edit], [link, change], get] = [own(), linked(), result()] as const) =>
-    async ({ step }) => {
-      attach();
-      await step("a", () => [link(), get()]);
-      change();
-      edit(10);
-    },
-  "after the handler has begun another step":
-    ({ own, any, result }, [[attach, edit], first, second, get] = [own(), any(), any(), result()] as const) =>
-    async ({ step }) => {
-      const other = step("a", nothing);
-      attach();
-      first();
-      await Promise.all([other, step("b", () => [second(), get()])]);
-      edit();
-    },
-  "in a field that is overwritten later":
-    ({ overwritten, result }, [set, get] = [overwritten(), result()]) =>
-    async ({ step, pause }) => {
-      for (const name of ["a", "b"]) await step(name, () => pause(1).then(set(name)).then(get));
-      await step("c", () => pause(1));
-      set("c")();
-    },
-  "as the next state":
-    ({ threaded }, { turn, take } = threaded()) =>
-    async ({ step, pause }) => {
-      take(await step("a", turn));
-      take(await step("b", () => pause(1).then(turn)));
-    },
-  "as the next states of parallel branches": ({ threaded, turns }) => {
-    const branches = ["a", "b", "c"].map((name) => [name, turns(), threaded()] as const);
-    return ({ step, pause }) =>
-      Promise.all(
-        branches.map(async ([name, n, { turn, take }]) => {
-          take(await step(name, turn));
-          take(await step(`${name} 2`, () => Promise.resolve(turn()).then(() => pause(n).then(turn))));
-        }),
-      );
-  },
-} satisfies Record<string, Block>;
-
 const BY_STEPS = {
-  "and return it after I/O":
-    ({ any, result }, [before, after, next, get] = [any(), any(), any(), result()]) =>
-    ({ step, pause }) =>
-      step("a", () => Promise.resolve(before()).then(() => pause(1).then(after).then(get))).then(next),
-  "and return it with an object that the handler has attached":
-    ({ own, linked, result }, [[attach, edit], [link, change], get] = [own(), linked(), result()] as const) =>
-    async ({ step }) => {
-      attach();
-      await step("a", () => [edit(), link(), get()]);
-      change();
-      edit(10);
-    },
-  "and return it in parallel": ({ commuting, turns, result }) => {
-    const steps = ["a", "b", "c"].map((name) => [name, turns(), commuting(), result()] as const);
-    return ({ step, pause }) =>
-      Promise.all(steps.map(([name, n, change, get]) => step(name, () => pause(n).then(change).then(get))));
-  },
-  "and return it beside the handler":
-    (
-      { commuting, turns, result },
-      [first, second, m, n, get] = [commuting(), commuting(), turns(), turns(), result()] as const,
-    ) =>
-    ({ step, pause }) =>
-      Promise.all([step("a", () => pause(m)).then(first), step("b", () => pause(n).then(second).then(get))]),
-  "and return it beside plain I/O":
-    ({ apart, result }, [[first, second], get] = [apart(), result()] as const) =>
-    ({ step, pause }) =>
-      Promise.all([step("a", () => pause(20).then(first).then(get)), io(10).then(second)]),
-  "and another step returns it":
-    ({ commuting, result }, [change, get] = [commuting(), result()]) =>
-    ({ step, pause }) =>
-      Promise.all([
-        step("a", () =>
-          io(1)
-            .then(change)
-            .then(() => pause(14)),
-        ),
-        step("b", () => pause(6).then(get)),
-      ]),
   "around its I/O":
     ({ any }, [before, after] = [any(), any()]) =>
     ({ step, pause }) =>
@@ -261,12 +163,6 @@ const BY_STEPS = {
 export const FAMILIES: Record<string, { first: Block; others: Block[]; isHealthy: boolean }> = {};
 for (const [name, first] of Object.entries(BY_HANDLER))
   FAMILIES[`a handler changes its data ${name}`] = { first, others: Object.values(BY_HANDLER), isHealthy: true };
-for (const [name, first] of Object.entries(RETURNED))
-  FAMILIES[`steps change the data and return it ${name}`] = {
-    first,
-    others: [...Object.values(RETURNED), BY_HANDLER["before a step"]],
-    isHealthy: true,
-  };
 for (const [name, first] of Object.entries(BY_STEPS))
   FAMILIES[`steps change the data ${name}`] = {
     first,
@@ -290,7 +186,6 @@ function handlerOf(family: string, seed: number, world: World) {
     const pick = <Item>(items: readonly Item[]) => random.pick(items);
     const roots = [job.data, await job.step("load", newData)].map((root) => ({ root, alias: root.items[0] }));
     const owned: object[] = [];
-    const states: { state?: Loose }[] = [];
     let count = 0;
     for (let index = 0; index < 3; index++) {
       const { root, alias } = pick(roots);
@@ -312,41 +207,6 @@ function handlerOf(family: string, seed: number, world: World) {
             () => void delete root.opaque,
           ];
         },
-        result: () => pick([() => ({ root, alias }), () => [alias, new Map([["root", root]])]]),
-        linked() {
-          const key = `linked${++count}`;
-          const link = pick([
-            () => (root[key] = [root.items[1], root.items[1]]),
-            (made = { k: 0 }) => (root[key] = [made, made]),
-            (made = { k: 0 }) => root.map.set(key, made) && (root[key] = [made]),
-            () => (root[key] = [root.items.shift()]) && root.items.unshift({ k: 9, in: new Set(root[key]) }),
-          ]);
-          return [() => void link(), () => void root[key][0].k++];
-        },
-        overwritten() {
-          const key = `status${++count}`;
-          return (value) => () => void (root[key] = value);
-        },
-        threaded() {
-          const held: { state?: Loose } = {};
-          const value = ++count;
-          const [first, change, wrap, unwrap = (result: Loose) => result] = pick<Loose>([
-            [[], (list) => list.push({ value }), (list) => list],
-            [new Map(), (map) => map.set(map.size, [value]), (map) => map],
-            [newData(), (data) => data.items.unshift({ k: data.n++ }), (data) => data],
-            [newData(), (data) => data.list.push(data.n++), (data) => ({ ...data })],
-            [newData(), (data) => data.items.reverse()[0].k++, (data) => ({ data, value }), ({ data }) => data],
-          ]);
-          states.push(held);
-          return {
-            turn() {
-              if (held.state === undefined) return wrap(first);
-              change(held.state);
-              return wrap(held.state);
-            },
-            take: (result) => void (held.state = unwrap(result)),
-          };
-        },
         own() {
           const [own, key] = [{ hits: 0 }, `own${++count}`];
           owned.push(own);
@@ -354,7 +214,7 @@ function handlerOf(family: string, seed: number, world: World) {
         },
       });
       await block({
-        step: (name, run, options) => job.step(`${index} ${name}`, run, options),
+        step: (name, run) => job.step(`${index} ${name}`, run),
         pause: (turns) => io(turns).then(world.paused),
         failOnce() {
           if (world.failed?.has(index) === false && world.failed.add(index)) throw new Error("unavailable");
@@ -362,19 +222,13 @@ function handlerOf(family: string, seed: number, world: World) {
       });
       if (world.sleeps) await job.sleep(`${index} rest`, 1);
     }
-    return structuredClone([
-      roots.map(({ root, alias }) => ({ ...root, list: root.list.toSorted(), alias })),
-      owned,
-      states,
-    ]);
+    return structuredClone([roots.map(({ root, alias }) => ({ ...root, list: root.list.toSorted(), alias })), owned]);
   };
 }
 
-const REFUSAL = /this replay (lacks the change|may have the change twice)/;
-
 /**
- * The law: a job ends as the reference does, or fails and names the change. A healthy one never fails.
- * Each job runs straight, with a replay after each block, and with a new worker from each pause on.
+ * The law: a job ends as the reference does, or fails and names the change. If only the handler changes the data, it
+ * never fails. Each job runs straight, with a replay after each block, and with a new worker from each pause on.
  * Returns the breaches, and how many jobs have ended in each way.
  */
 export async function checkChanges(family: string, seeds: readonly number[]) {
@@ -404,7 +258,7 @@ export async function checkChanges(family: string, seeds: readonly number[]) {
     await app.jobs.cancel("q", id);
     const mayFail = !FAMILIES[family].isHealthy && (how.sleeps || how.replacedAt || world.failed.size > 0);
     if (job.state === "done" && isDeepStrictEqual(job.result, expected)) counts.right++;
-    else if (job.state === "failed" && mayFail && REFUSAL.test(job.error)) counts.refused++;
+    else if (job.state === "failed" && mayFail && job.error.includes("this replay lacks the change")) counts.refused++;
     else breaches.push(`seed ${seed}, ${JSON.stringify(how)}: ${job.state}, ${job.error ?? "with another result"}`);
     return pauses;
   }

@@ -1,38 +1,23 @@
 /**
  * Checks that a replay repeats the changes that earlier runs have noted (docs/internals/jobs.md#changes-to-the-data).
- * It repeats the handler's own by itself. Those of a finished step come back only from that step's result.
+ * It repeats the handler's own by itself, and never those of a finished step.
  * @module
  */
-import { unlessThrown } from "../../../../util/unless-thrown.ts";
 import { callOf, isChangeNote } from "../../../machine/journal/notes.ts";
 import type { JournalRecord } from "../../../machine/workers/reports.ts";
 import { isContainer, typeOf } from "../../contents.ts";
 import { incurable } from "../../failures.ts";
-import { revive } from "../../values.ts";
-import { MICROTASK } from "../microtask.ts";
-import { changedAgain, lostChange, readLostChange } from "../misuses.ts";
+import { lostChange, readLostChange } from "../misuses.ts";
 import type { Replay } from "../replay.ts";
-import { MICROTASKS, type Note } from "./change-notes.ts";
-import { objectsIn, placesIn, Restoration, type Returned, type Snapshot } from "./restoring.ts";
+import type { Note } from "./change-notes.ts";
 import { StaleField } from "./stale-field.ts";
-import { UnreadFields } from "./unread-fields.ts";
-import {
-  type Change,
-  DATA,
-  type Field,
-  fieldOf,
-  inspecting,
-  type Key,
-  type Place,
-  type WatchedData,
-} from "./watched-data.ts";
+import { type Change, DATA, fieldOf, inspecting, type Key, type WatchedData } from "./watched-data.ts";
 
 /** Each is looked for at every call, and one is enough to fail the job. */
 const MAX_AWAITED = 100;
 
 interface Expected {
   readonly change: Change;
-  readonly note: Note;
   readonly steps: readonly string[];
   /** If the handler may have made the change, any new value will do. It may have written the time. */
   takesAnyValue: boolean;
@@ -46,22 +31,6 @@ interface Missing extends Expected {
   readonly field: StaleField | undefined;
   /** A field that is `refused` throws when it is read. */
   use: "unread" | "read" | "refused";
-}
-
-/** What a replay restores from one step's result. */
-interface Restored {
-  readonly returned: Returned;
-  /** The position of its own note. It stands for the changes in the notes just before that. */
-  readonly position: number;
-  restoration?: Restoration | undefined;
-  /** Whether it was applied before its step settled, because another branch may rely on one of the changes. */
-  isEarly?: boolean;
-}
-
-/** A part of the data that one of those has written, or is about to. */
-interface Target {
-  readonly restored: Restored;
-  readonly snapshot: Snapshot;
 }
 
 export class ChangeCheck {
@@ -87,20 +56,6 @@ export class ChangeCheck {
   readonly #reruns: Map<string, number> = new Map();
   #rerunCount = 0;
   #lastRead: Expected | undefined;
-  readonly #positions: Map<Note, number> = new Map();
-  /** By their steps, until they are applied. */
-  readonly #unrestored: Map<string, Restored> = new Map();
-  readonly #toWrite: Map<unknown, Target[]> = new Map();
-  readonly #written: Map<unknown, Target[]> = new Map();
-  /**
-   * A parallel branch may have made these restored changes, and may make them a second time. That would look like any
-   * other change, so they must stay as they are.
-   */
-  readonly #fixed: Map<unknown, Target[]> = new Map();
-  #unfixed: Restored | undefined;
-  /** The objects of the job's data before the handler could attach any, and the copies that restoring has made. */
-  #made: WeakSet<object> | undefined;
-  readonly #unread: UnreadFields = new UnreadFields((step) => this.#replay.hasTaken(step));
 
   constructor(data: WatchedData, replay: Replay) {
     this.#data = data;
@@ -111,29 +66,17 @@ export class ChangeCheck {
     return this.#refused.size > 0;
   }
 
-  /** Call for each record of the earlier runs, from the first note on. The handler has not had `data` yet. */
-  inherit(record: JournalRecord, index: number, data: unknown): void {
+  /** Call for each record of the earlier runs, from the first note on. */
+  inherit(record: JournalRecord, index: number): void {
     if (record.kind === "history" || record.state === "forgotten") this.#forgottenAt.set(callOf(record), index);
-    else if (isChangeNote(record) && record.state === "done") {
-      const note = record.value as Note;
-      this.#inherited.push({ note, index });
-      if (note.returned !== undefined) this.#made ??= new WeakSet(isContainer(data) ? objectsIn(data).keys() : []);
-    }
+    else if (isChangeNote(record) && record.state === "done")
+      this.#inherited.push({ note: record.value as Note, index });
   }
 
   /** Call at the handler's first call. */
   begin(job: object): void {
     for (const { note, index } of this.#inherited.splice(0)) {
       const isForgotten = (call: string): boolean => (this.#forgottenAt.get(call) ?? -1) > index;
-      const [{ returned }, position] = [note, this.#positions.size];
-      this.#positions.set(note, position);
-      if (returned !== undefined) {
-        const { step } = returned;
-        if (this.#replay.entry(step)?.record.state !== "done" || isForgotten(step)) continue;
-        this.#unrestored.set(step, { returned, position });
-        for (const [origin] of placesIn(returned)) append(this.#origins, origin[0] as string, origin);
-        continue;
-      }
       const finished = note.steps.filter((step) => this.#hasEnd(step) && !isForgotten(step));
       // A step that runs again starts over, and so does the handler's reaction to its error.
       if (note.steps.length > 0 && finished.length === 0) continue;
@@ -147,24 +90,13 @@ export class ChangeCheck {
   }
 
   asked(call: string, isStep: boolean): void {
-    if (isStep && !this.#hasEnd(call)) {
-      this.#reruns.set(call, this.#rerunCount++);
-      // This step may begin before the earlier ones settle, and must see what they changed as soon as they began.
-      for (const [step, { returned }] of this.#unrestored) if (returned.isSure) this.#restore(step, false);
-    }
+    if (isStep && !this.#hasEnd(call)) this.#reruns.set(call, this.#rerunCount++);
     this.#lookAgain();
-    const restored = this.#unrestored.get(call);
-    if (restored === undefined) return;
-    const find = (place: Place): unknown => this.#objectAt(place);
-    restored.restoration = unlessThrown(() => inspecting(() => new Restoration(restored.returned, find)));
-    for (const snapshot of restored.restoration?.targets ?? [])
-      append(this.#toWrite, snapshot.target, { restored, snapshot });
   }
 
   /** Call before a call settles. The handler has then had its chance to repeat the changes that came before. */
   settling(call: string): void {
     this.#lookAgain();
-    this.#restore(call, false);
     const isAsked = ({ steps }: Note): boolean => steps.length === 0 || steps.some((one) => this.#replay.hasAsked(one));
     this.#expect([...this.#next.filter(isAsked), ...(this.#preceding.get(call) ?? [])]);
     this.#reruns.delete(call);
@@ -187,11 +119,6 @@ export class ChangeCheck {
     this.#lookAgain();
     const lost = [...this.#awaited.values()].find((missing) => !this.#mayStillCome(missing));
     if (lost !== undefined) return incurable(lostChange(placeOf(lost.change), lost.steps));
-    for (const target of this.#fixed.keys()) this.#checkFixed(target);
-    if (this.#unfixed !== undefined) {
-      const { step, objects } = this.#unfixed.returned;
-      return incurable(changedAgain(placeOf([...objects[0]!.place, null]), step));
-    }
     for (const [id, missing] of this.#watched) {
       if (this.#mayStillCome(missing)) continue;
       this.#watched.delete(id);
@@ -216,75 +143,11 @@ export class ChangeCheck {
   /** Makes all fields plain again, because `onError` and `onDone` get the job too. */
   end(): void {
     for (const { field } of [...this.#watched.values(), ...this.#refused.values()]) field!.restore();
-    this.#unread.end();
   }
 
   #hasEnd(call: string): boolean {
     const state = this.#replay.entry(call)?.record.state;
     return state === "done" || state === "failed";
-  }
-
-  #restore(step: string, isEarly: boolean): void {
-    const restored = this.#unrestored.get(step);
-    if (restored?.restoration === undefined) return;
-    this.#unrestored.delete(step);
-    restored.isEarly = isEarly;
-    const { restoration, returned } = restored;
-    const { value, buffers } = this.#replay.entry(step)!.record;
-    for (const { target } of restoration.targets) this.#checkFixed(target);
-    const apply = (): Snapshot[] => restoration.apply(revive(value, buffers), this.#data, this.#made!);
-    const written = unlessThrown(() => inspecting(apply));
-    const toFix: Target[] = [];
-    for (const snapshot of written ?? []) {
-      append(this.#written, snapshot.target, { restored, snapshot });
-      toFix.push(...(this.#fixed.get(snapshot.target) ?? []));
-      this.#fixed.delete(snapshot.target);
-      if (isEarly || !returned.isSure) toFix.push({ restored, snapshot });
-      if (isEarly || !returned.isSure) this.#unread.watch(step, snapshot);
-      else for (const field of snapshot.fields ?? []) this.#unread.stop(snapshot.target, field);
-    }
-    if (toFix.length === 0) return;
-    // The handler's reaction to this result came after the step in every run, so it repeats nothing.
-    const isAtOnce = toFix.some(({ restored }) => restored.isEarly) || isEarly;
-    this.#fixAfter(isAtOnce ? 0 : MICROTASKS.handler, toFix);
-  }
-
-  #fixAfter(microtasks: number, targets: readonly Target[]): void {
-    if (microtasks > 0) return void MICROTASK.then(() => this.#fixAfter(microtasks - 1, targets));
-    for (const one of targets) {
-      const { target } = one.snapshot;
-      unlessThrown(() => inspecting(() => one.snapshot.renew()));
-      const isKnown = this.#fixed.get(target)?.some(({ snapshot }) => snapshot.fields === undefined);
-      if (!isKnown || one.restored.isEarly) append(this.#fixed, target, one);
-    }
-  }
-
-  #checkFixed(target: unknown): void {
-    for (const { restored, snapshot } of this.#fixed.get(target) ?? [])
-      if (unlessThrown(() => inspecting(() => snapshot.isCurrent)) === false) this.#unfixed ??= restored;
-  }
-
-  /** Those of `targets` that have this field of the object, and stand for the note. */
-  #covering(targets: Map<unknown, Target[]>, object: unknown, field: Key | null, note: Note): Restored[] {
-    const at = this.#positions.get(note)!;
-    return (targets.get(object) ?? []).flatMap(({ restored, snapshot: { fields } }) => {
-      const isCovered = at < restored.position && at >= restored.position - restored.returned.notes;
-      return isCovered && fields?.includes(field as string) !== false ? restored : [];
-    });
-  }
-
-  /** Whether a result has given the field its contents. It may have had others meanwhile, or been somewhere else. */
-  #isRestored({ change: [origin, path, field], note }: Expected): boolean {
-    let object = this.#objectAt([origin, []]);
-    let isRestored = false;
-    for (const key of [...path, field]) {
-      if (!isContainer(object)) break;
-      for (const { returned } of this.#covering(this.#toWrite, object, key, note)) this.#restore(returned.step, true);
-      isRestored = this.#covering(this.#written, object, key, note).length > 0;
-      const parent = object;
-      object = inspecting(() => fieldOf(parent, key));
-    }
-    return isRestored;
   }
 
   /** Whether the change may be that of a step which is running again. */
@@ -307,10 +170,8 @@ export class ChangeCheck {
       // This run has not received the object, or has a field on the way to it that is stale itself.
       if (!isContainer(this.#objects.get(JSON.stringify(origin)))) continue;
       if (idsTo(origin, [...path, field]).some((one) => this.#isStale(one))) continue;
-      if (this.#data.isShared(this.#objectAt(expected.change))) continue;
       const found = this.#hashAt(expected.change);
-      if (found === hash || (expected.takesAnyValue && (found ?? oldHash) !== oldHash)) continue;
-      if (!this.#isRestored(expected) && !this.#isThere(expected.change)) this.#miss(id, expected);
+      if (found !== hash && !(expected.takesAnyValue && (found ?? oldHash) !== oldHash)) this.#miss(id, expected);
     }
   }
 
@@ -320,7 +181,7 @@ export class ChangeCheck {
 
   #miss(id: string, expected: Expected): void {
     const [origin, path, key, , , isDeleted] = expected.change;
-    const target = this.#objectAt(expected.change);
+    const target = this.#targetOf(expected.change);
     const isJob = origin.length + path.length === 1 && origin[0] === DATA;
     const isField = isContainer(target) && typeOf(target) === "Object" && !isDeleted && !isJob;
     const watcher = {
@@ -335,19 +196,18 @@ export class ChangeCheck {
         if (missing.use === "read") this.#awaited.set(id, missing);
       },
     };
-    if (isField) this.#unread.stop(target, key as string);
     const field = isField ? StaleField.watch(target, key as string, watcher) : undefined;
     const missing: Missing = { ...expected, rerunsBefore: this.#rerunCount, field, use: "unread" };
     if (field !== undefined) this.#watched.set(id, missing);
     else if (this.#awaited.size < MAX_AWAITED) this.#awaited.set(id, missing);
   }
 
-  #objectAt([origin, path]: Place | Change): unknown {
+  #targetOf([origin, path]: Change): unknown {
     return inspecting(() => path.reduce(fieldOf, this.#objects.get(JSON.stringify(origin))));
   }
 
   #hashAt(change: Change): number | undefined {
-    const target = this.#objectAt(change);
+    const target = this.#targetOf(change);
     return isContainer(target) ? inspecting(() => this.#data.hashOf(fieldOf(target, change[2]))) : undefined;
   }
 
@@ -361,9 +221,8 @@ function lasting(notes: readonly Note[]): Map<string, Expected> {
   const expected = new Map<string, Expected>();
   /** The ids of the changes inside attached objects, by the ids of the fields that lead to those. */
   const inside = new Map<string, string[]>();
-  for (const note of notes)
-    for (const change of note.changes) {
-      const { steps, moment } = note;
+  for (const { changes, steps, moment } of notes)
+    for (const change of changes) {
       const [origin, path, field, hash, oldHash, isDeleted] = change;
       const outer = idsTo(origin, [...path, field]);
       const id = outer.pop()!;
@@ -375,7 +234,6 @@ function lasting(notes: readonly Note[]): Map<string, Expected> {
       const earlier = expected.get(id);
       expected.set(id, {
         change: [origin, path, field, hash, earlier?.change[4] ?? oldHash, isDeleted],
-        note,
         steps,
         takesAnyValue: moment !== "other" && (earlier?.takesAnyValue ?? true),
         isHandlers: moment === "handler" && (earlier?.isHandlers ?? true),
@@ -389,13 +247,13 @@ function idsTo(origin: readonly Key[], fields: readonly (Key | null)[]): string[
   return fields.map((_, index) => JSON.stringify([origin, fields.slice(0, index + 1)]));
 }
 
-function placeOf([[call, ...keys], path, field]: readonly [...Place, Field, ...unknown[]]): string {
+function placeOf([[call, ...keys], path, field]: Change): string {
   const place = [...keys, ...path, ...(field === null ? [] : [field])].join(".").slice(0, 100);
   if (call === DATA) return JSON.stringify(`job.${place}`);
   return `${place && `${JSON.stringify(place)} in `}the result of ${JSON.stringify(call)}`;
 }
 
-function append<Name, Item>(lists: Map<Name, Item[]>, key: Name, item: Item): void {
+function append<Item>(lists: Map<string, Item[]>, key: string, item: Item): void {
   if (lists.has(key)) lists.get(key)!.push(item);
   else lists.set(key, [item]);
 }

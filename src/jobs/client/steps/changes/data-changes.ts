@@ -31,7 +31,7 @@ export class DataChanges {
       this.check ??= new ChangeCheck(this.#data, this.#replay);
       this.notes.inherit(record.value);
     }
-    this.check?.inherit(record, this.#replay.length - 1, this.#job?.data);
+    this.check?.inherit(record, this.#replay.length - 1);
   }
 
   asked(call: string, isStep: boolean): void {
@@ -40,7 +40,6 @@ export class DataChanges {
       this.check?.begin(this.#job);
       this.#job = undefined;
     }
-    if (!isStep) this.notes.waits();
     this.check?.asked(call, isStep);
   }
 

@@ -24,9 +24,6 @@ export type Change = readonly [
   isDeleted: boolean,
 ];
 
-/** Where an object is: the `origin` and the `path` of a `Change`. */
-export type Place = readonly [origin: readonly Key[], path: readonly Key[]];
-
 /** The name under which the job itself is watched. No call has it. */
 export const DATA = "";
 
@@ -54,8 +51,6 @@ interface Node {
   readonly isOriginal: boolean;
   parent: Node | undefined;
   key: Key;
-  /** The look that has found an attached object. */
-  foundAt?: number;
   contents: ArrayLike<unknown>;
 }
 
@@ -66,9 +61,6 @@ interface Changed {
   readonly now: ArrayLike<unknown>;
 }
 
-/** The contents of a node that is known, but not compared. */
-const UNWATCHED: readonly unknown[] = [];
-
 /** Browsers have no `Buffer`. */
 const runtime = globalThis as { readonly Buffer?: { compare(a: unknown, b: unknown): number } };
 
@@ -77,9 +69,6 @@ export let isInspecting = false;
 
 /** The worker's own getters. Each stands for the value of a plain field. */
 export const standIns: WeakSet<object> = new WeakSet();
-
-/** The first run that has noted a change to each object. Another run that has the same object shares it. */
-const notedBy: WeakMap<object, symbol> = new WeakMap();
 
 export function inspecting<Result>(read: () => Result): Result {
   const wasInspecting = isInspecting;
@@ -92,9 +81,6 @@ export function inspecting<Result>(read: () => Result): Result {
 }
 
 export class WatchedData {
-  /** How often the objects have been compared. */
-  looks = 0;
-  readonly #run: symbol = Symbol();
   readonly #data: Node[] = [];
   readonly #results: Node[] = [];
   #resultsWeight = 0;
@@ -129,57 +115,9 @@ export class WatchedData {
     inspecting(() => this.#update());
   }
 
-  /** What has changed since the last look. `isWanted` gets each such object with its old contents. */
-  takeChanges(isWanted: (value: object, old: ArrayLike<unknown>) => boolean): Change[] {
-    return inspecting(() =>
-      this.#update().flatMap((changed) => (isWanted(changed.node.value, changed.old) ? this.#changesOf(changed) : [])),
-    );
-  }
-
-  /** Tells where each object was at a look, when the changed ones had the contents `before`. A new one has no place. */
-  placesBefore(before: ReadonlyMap<object, ArrayLike<unknown>>, look: number): (value: object) => Place | undefined {
-    const index = this.#indexed();
-    let attached: Map<object, Place> | undefined;
-    const placeOf = (value: object): Place | undefined => {
-      const node = index.get(value);
-      if (node?.isOriginal) return [originOf(node), []];
-      if (node === undefined || node.foundAt! > look) return undefined;
-      if (attached === undefined) {
-        const places = (attached = new Map());
-        const found = [...this.#data, ...this.#results].filter(({ isOriginal }) => isOriginal);
-        for (const { value: parent, type, contents } of found)
-          eachChild({ type, contents: before.get(parent) ?? contents }, (child, key) => {
-            const known = index.get(child);
-            if (known?.isOriginal !== false || places.has(child)) return;
-            const [origin, path] = placeOf(parent)!;
-            places.set(child, [origin, [...path, key]]);
-            found.push(known);
-          });
-      }
-      return attached.get(value);
-    };
-    return placeOf;
-  }
-
-  /** Whether the object is known to outlive the runs of handlers, as a cache does. It then keeps its changes. */
-  isShared(value: unknown): boolean {
-    return (notedBy.get(value as object) ?? this.#run) !== this.#run;
-  }
-
-  /** Whether the handler got the object in the result of a call. */
-  isFromResult(value: object): boolean {
-    const node = this.#indexed().get(value);
-    return node?.isOriginal === true && originOf(node)[0] !== DATA;
-  }
-
-  /** Whether a change to this object would go unseen, because it is beyond a bound. */
-  isUnwatched(value: object): boolean {
-    return this.#indexed().get(value)?.contents === UNWATCHED;
-  }
-
-  /** A hash of what a collection has in every run: its size, and the positions of the original objects. */
-  shapeOf(parts: ArrayLike<unknown>): number {
-    return this.hashOf(Array.from(parts, (part) => (this.#indexed().get(part as object)?.isOriginal ? part : 0)));
+  /** What has changed since the last look. */
+  takeChanges(): Change[] {
+    return inspecting(() => this.#update().flatMap((changed) => this.#changesOf(changed)));
   }
 
   /** An original object stands for itself, whatever becomes of its contents. */
@@ -240,7 +178,6 @@ export class WatchedData {
   }
 
   #update(): Changed[] {
-    this.looks++;
     const nodes: Node[] = [];
     for (const node of this.#data) if (!isUnchanged(node)) nodes.push(node);
     for (const node of this.#results) if (!isUnchanged(node)) nodes.push(node);
@@ -265,7 +202,6 @@ export class WatchedData {
         if (known?.isOriginal === false) Object.assign(known, { parent, key });
         if (known !== undefined || found.length > MAX_WATCHED) return;
         const node = newNode(value, typeOf(value), false, parent, key, read);
-        node.foundAt = this.looks;
         this.#indexed().set(value, node);
         this.#results.push(node);
         found.push(node);
@@ -280,7 +216,7 @@ export class WatchedData {
     let [start, end, oldest, newest] = [0, nodes.length, 0, 0];
     while (start < end && oldest < half) oldest += weightOf(nodes[start++]!);
     while (start < end && newest < half) newest += weightOf(nodes[--end]!);
-    for (const node of nodes.splice(start, end - start)) node.contents = UNWATCHED;
+    for (const node of nodes.splice(start, end - start)) node.contents = [];
     this.#resultsWeight = oldest + newest;
   }
 
@@ -293,7 +229,6 @@ export class WatchedData {
 
   #changesOf({ node, old, now }: Changed): Change[] {
     if (node.type === "Unreadable") return [];
-    if (!notedBy.has(node.value)) notedBy.set(node.value, this.#run);
     const path: Key[] = [];
     let top = node;
     for (; !top.isOriginal; top = top.parent!) {
@@ -331,7 +266,7 @@ function ownField(object: object, key: Key): unknown {
 }
 
 /** Like `contentsOf`, but calls no getter of the handler's. */
-export function partsOf(value: object): readonly unknown[] {
+function partsOf(value: object): readonly unknown[] {
   if (typeOf(value) !== "Object") return contentsOf(value);
   const parts: unknown[] = [];
   for (const key of Object.keys(value)) parts.push(key, ownField(value, key));
@@ -346,7 +281,7 @@ function newNode(
   key: Key,
   fill: typeof read,
 ): Node {
-  const node: Node = { value, type, isOriginal, parent, key, contents: UNWATCHED };
+  const node: Node = { value, type, isOriginal, parent, key, contents: [] };
   fill(node);
   return node;
 }
@@ -386,10 +321,7 @@ function weightOf({ type, contents }: Pick<Node, "type" | "contents">): number {
 const isKey = (key: unknown): key is Key => typeof key === "string" || Number.isFinite(key);
 
 /** The members of a `Set` have no key, so no note could name them. */
-export function eachChild(
-  { type, contents }: Pick<Node, "type" | "contents">,
-  visit: (child: object, key: Key) => unknown,
-): void {
+function eachChild({ type, contents }: Node, visit: (child: object, key: Key) => unknown): void {
   if (type === "Set" || type === "Uint8Array") return;
   const stride = type === "Array" ? 1 : 2;
   for (let index = stride - 1; index < contents.length; index += stride) {
@@ -424,14 +356,14 @@ function isUnchanged({ value, type, contents }: Node): boolean {
 /** `Object.is` costs a call. It would also tell 0 from -0, which have the same hash. */
 const isSame = (a: unknown, b: unknown): boolean => a === b || Object.is(a, b);
 
-export function areSame(now: ArrayLike<unknown>, old: ArrayLike<unknown>): boolean {
+function areSame(now: ArrayLike<unknown>, old: ArrayLike<unknown>): boolean {
   if (now.length !== old.length) return false;
   for (let index = 0; index < now.length; index++) if (!isSame(now[index], old[index])) return false;
   return true;
 }
 
 /** The fields that differ, each with its old value. */
-export function differences(type: string, old: ArrayLike<unknown>, now: ArrayLike<unknown>): [Field, unknown][] {
+function differences(type: string, old: ArrayLike<unknown>, now: ArrayLike<unknown>): [Field, unknown][] {
   if (type === "Date") return [[null, old[0]]];
   if (type === "Uint8Array") return [[null, hashOfBytes(old as Uint8Array)]];
   const stride = type === "Array" || type === "Set" ? 1 : 2;
