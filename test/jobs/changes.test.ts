@@ -9,6 +9,7 @@ import { gate, type Loose } from "./support.ts";
 const MINUTE = 60_000;
 const check = (name: string, body, options = {}) => rule(name, body, { handlerWaitMs: 0, ...options });
 const nothing = () => {};
+const io = () => new Promise(setImmediate);
 const newData = () => ({
   n: 1,
   list: [{ n: 1 }, { n: 0 }],
@@ -399,6 +400,87 @@ check("the worker calls no getter of an attached object, and still watches its o
   });
   assert.is(calls, 0);
   assert.match(error, '"view.n" in the result of "load" changed');
+});
+
+for (const [what, padding] of Object.entries({ small: "", large: "x".repeat(300_000) }))
+  check(
+    `each turn of a conversation may change and return a ${what} state, and be retried`,
+    async ({ app }) => {
+      const answer = flaky(1);
+      const { result } = await runWith(app, { padding, turns: 0, messages: [] }, async (job) => {
+        let state = job.data;
+        for (let turn = 0; turn < 3; turn++) {
+          const ask = async () => {
+            await io();
+            if (turn === 1) answer();
+            state.messages.push({ turn: state.turns++ });
+            return state;
+          };
+          state = await job.step(`turn ${turn}`, ask, { attempts: 2 });
+          await job.sleep(`rest ${turn}`, MINUTE);
+        }
+        return [state.messages, job.data.messages.length];
+      });
+      assert.equal(result, [[{ turn: 0 }, { turn: 1 }, { turn: 2 }], 1]);
+    },
+    { handlerWaitMs: 1000 },
+  );
+
+for (const [what, first] of Object.entries({ "an empty array": [], "an array": [2, 1] }))
+  for (const [how, use] of Object.entries<Loose>({
+    "the handler reads": (list) => list[0],
+    "the handler spreads": (list) => [...list].length,
+    "the handler returns": (list) => list,
+    "a step reads": (list, job) => job.step("log", () => list.at(-1)),
+    "a step clones": (list, job) => job.step("log", () => structuredClone(list).length),
+  }))
+    check(`a replay fails if ${how} ${what} that a step has changed and returned`, async ({ app }) => {
+      const { state, attempt, error, errors } = await runWith(app, first, async (job) => {
+        await job.step("add", () => job.data.unshift(0) && job.data);
+        await job.sleep("rest", MINUTE);
+        return use(job.data, job);
+      });
+      assert.equal([state, attempt, errors[0][1]], ["failed", 1, first]);
+      assert.match(error, 'changed while step "add" ran');
+    });
+
+for (const [what, look] of Object.entries<Loose>({
+  "an item at once": (job) => job.data[0],
+  "its length after another step": (job) => job.step("other", nothing).then(() => job.data.length),
+}))
+  check(`a replay fails if a branch reads ${what}, while a step changes and returns the array`, async ({ app }) => {
+    const answer = gate();
+    const { error } = await runWith(app, [1], async (job) => {
+      const add = job.step("add", () => job.data.unshift(0) && answer.then(() => job.data));
+      const seen = await look(job);
+      answer.open();
+      await add;
+      await job.sleep("rest", MINUTE);
+      return seen;
+    });
+    assert.match(error, "lacks the change");
+  });
+
+check("an array that two steps have changed and returned has the length that the second has left", async ({ app }) => {
+  const { result } = await runWith(app, [], async (job) => {
+    for (const name of ["a", "b"]) await job.step(name, () => job.data.push(name) && job.data);
+    job.data.push("own");
+    await job.sleep("rest", MINUTE);
+    return [job.data.length, job.data[2]];
+  });
+  assert.equal(result, [3, "own"]);
+});
+
+check("a replay in the same process may read a shared object that has changed since", async ({ app }) => {
+  const shared = { price: 10, banned: ["a"] };
+  const { result } = await runWith(app, {}, async (job) => {
+    job.data.shared = shared;
+    await job.step("bill", () => io().then(() => void [shared.price++, shared.banned.push("b")]));
+    await job.step("refresh", () => void setImmediate(() => [shared.price++, shared.banned.pop()]));
+    await job.sleep("rest", MINUTE);
+    return job.step("read", () => shared);
+  });
+  assert.equal(result, { price: 12, banned: ["a"] });
 });
 
 test.run();

@@ -53,6 +53,10 @@ interface Draws {
   dropped(): [add: () => void, remove: () => void];
   /** Attaches what the worker cannot compare, uses it up, and takes it off again. */
   opaque(): [attach: () => void, use: () => void, detach: () => void];
+  /** A result that contains all that the block changes. */
+  result(): () => unknown;
+  /** A state that the handler replaces with each step's result. */
+  threaded(): { turn(): unknown; take(result: unknown): void };
 }
 
 interface Calls {
@@ -103,7 +107,34 @@ const BY_HANDLER = {
     },
 } satisfies Record<string, Block>;
 
+const THREADED: Block =
+  ({ threaded }, { turn, take } = threaded()) =>
+  async ({ step, pause }) => {
+    take(await step("a", turn));
+    take(await step("b", turn));
+    take(await step("c", () => pause(1).then(turn)));
+  };
+
 const BY_STEPS = {
+  "and return it as the next states of parallel branches": ({ threaded, turns }) => {
+    const branches = ["a", "b", "c"].map((name) => [name, turns(), threaded()] as const);
+    return ({ step, pause }) =>
+      Promise.all(
+        branches.map(async ([name, n, { turn, take }]) => {
+          take(await step(name, turn));
+          take(await step(`${name} 2`, () => pause(n).then(turn)));
+        }),
+      );
+  },
+  "and return it":
+    ({ any, result }, [before, after, next, get] = [any(), any(), any(), result()]) =>
+    ({ step, pause }) =>
+      step("a", () => Promise.resolve(before()).then(() => pause(1).then(after).then(get))).then(next),
+  "and return it in parallel": ({ commuting, turns, result }) => {
+    const steps = ["a", "b", "c"].map((name) => [name, turns(), commuting(), result()] as const);
+    return ({ step, pause }) =>
+      Promise.all(steps.map(([name, n, change, get]) => step(name, () => pause(n).then(change).then(get))));
+  },
   "around its I/O":
     ({ any }, [before, after] = [any(), any()]) =>
     ({ step, pause }) =>
@@ -163,6 +194,11 @@ const BY_STEPS = {
 export const FAMILIES: Record<string, { first: Block; others: Block[]; isHealthy: boolean }> = {};
 for (const [name, first] of Object.entries(BY_HANDLER))
   FAMILIES[`a handler changes its data ${name}`] = { first, others: Object.values(BY_HANDLER), isHealthy: true };
+FAMILIES["steps change a state, and return it as the next"] = {
+  first: THREADED,
+  others: [THREADED, BY_HANDLER["before a step"]],
+  isHealthy: true,
+};
 for (const [name, first] of Object.entries(BY_STEPS))
   FAMILIES[`steps change the data ${name}`] = {
     first,
@@ -186,6 +222,7 @@ function handlerOf(family: string, seed: number, world: World) {
     const pick = <Item>(items: readonly Item[]) => random.pick(items);
     const roots = [job.data, await job.step("load", newData)].map((root) => ({ root, alias: root.items[0] }));
     const owned: object[] = [];
+    const states: { state?: Loose }[] = [];
     let count = 0;
     for (let index = 0; index < 3; index++) {
       const { root, alias } = pick(roots);
@@ -199,6 +236,25 @@ function handlerOf(family: string, seed: number, world: World) {
         any: () => draw([...COMMUTING, ...ORDERED]),
         turns: () => pick([1, 6, 14]),
         dropped: () => [() => void (isFirstRun && root.list.push(-1)), () => void (isFirstRun && root.list.pop())],
+        result: () => pick([() => ({ root, alias }), () => [alias, new Map([["root", root]])]]),
+        threaded() {
+          const held: { state?: Loose } = {};
+          const value = ++count;
+          const [first, change, wrap, unwrap = (result: Loose) => result] = pick<Loose>([
+            [[], (list) => list.push({ value }), (list) => list],
+            [newData(), (data) => data.items.unshift({ k: data.n++ }), (data) => data],
+            [newData(), (data) => data.list.push(data.n++), (data) => ({ ...data })],
+            [newData(), (data) => data.items.reverse()[0].k++, (data) => ({ data, value }), ({ data }) => data],
+          ]);
+          states.push(held);
+          return {
+            turn() {
+              if (held.state !== undefined) change(held.state);
+              return wrap(held.state ?? first);
+            },
+            take: (result) => void (held.state = unwrap(result)),
+          };
+        },
         opaque() {
           const [bytes, get] = [new Uint8Array(4), pick([Math.random, () => JSON.parse("")])];
           return [
@@ -222,7 +278,11 @@ function handlerOf(family: string, seed: number, world: World) {
       });
       if (world.sleeps) await job.sleep(`${index} rest`, 1);
     }
-    return structuredClone([roots.map(({ root, alias }) => ({ ...root, list: root.list.toSorted(), alias })), owned]);
+    return structuredClone([
+      roots.map(({ root, alias }) => ({ ...root, list: root.list.toSorted(), alias })),
+      owned,
+      states,
+    ]);
   };
 }
 

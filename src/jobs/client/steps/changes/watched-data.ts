@@ -24,6 +24,9 @@ export type Change = readonly [
   isDeleted: boolean,
 ];
 
+/** An array that a step has changed. It is none that the handler has attached, which other code may share. */
+export type ArrayChange = readonly [origin: readonly Key[], oldLength: number, length: number];
+
 /** The name under which the job itself is watched. No call has it. */
 export const DATA = "";
 
@@ -70,6 +73,9 @@ export let isInspecting = false;
 /** The worker's own getters. Each stands for the value of a plain field. */
 export const standIns: WeakSet<object> = new WeakSet();
 
+/** The first run that has noted a change to each object. Another run that has the same object shares it. */
+const notedBy: WeakMap<object, symbol> = new WeakMap();
+
 export function inspecting<Result>(read: () => Result): Result {
   const wasInspecting = isInspecting;
   isInspecting = true;
@@ -81,6 +87,7 @@ export function inspecting<Result>(read: () => Result): Result {
 }
 
 export class WatchedData {
+  readonly #run: symbol = Symbol();
   readonly #data: Node[] = [];
   readonly #results: Node[] = [];
   #resultsWeight = 0;
@@ -88,6 +95,8 @@ export class WatchedData {
   /** Most handlers change nothing, so nodes enter the index only when it is needed. */
   #unindexed: Node[] = [];
   #index: WeakMap<object, Node> | undefined;
+  /** The arrays whose changes were taken since the last `skipChanges`, as they were before the first. */
+  readonly #arrays: Map<unknown, readonly [origin: readonly Key[], length: number]> = new Map();
 
   /** Call once, before any result. */
   addJob(job: { readonly data: unknown }): void {
@@ -113,11 +122,32 @@ export class WatchedData {
   /** Passes over what has changed since the last look. */
   skipChanges(): void {
     inspecting(() => this.#update());
+    if (this.#arrays.size > 0) this.#arrays.clear();
   }
 
   /** What has changed since the last look. */
   takeChanges(): Change[] {
     return inspecting(() => this.#update().flatMap((changed) => this.#changesOf(changed)));
+  }
+
+  /** The changed arrays that are part of a step's result. The result has passed the codec, so it has no cycle. */
+  takeArraysIn(result: unknown): ArrayChange[] {
+    const changes: ArrayChange[] = [];
+    const unvisited = [result];
+    while (this.#arrays.size > 0 && unvisited.length > 0) {
+      const value = unvisited.pop();
+      if (!isContainer(value) || ArrayBuffer.isView(value)) continue;
+      const known = this.#arrays.get(value);
+      if (known !== undefined) changes.push([...known, (value as unknown[]).length]);
+      this.#arrays.delete(value);
+      for (const part of partsOf(value)) if (typeof part === "object") unvisited.push(part);
+    }
+    return changes;
+  }
+
+  /** Whether the object is known to outlive the runs of handlers, as a cache does. It then keeps its changes. */
+  isShared(value: unknown): boolean {
+    return (notedBy.get(value as object) ?? this.#run) !== this.#run;
   }
 
   /** An original object stands for itself, whatever becomes of its contents. */
@@ -229,6 +259,7 @@ export class WatchedData {
 
   #changesOf({ node, old, now }: Changed): Change[] {
     if (node.type === "Unreadable") return [];
+    if (!notedBy.has(node.value)) notedBy.set(node.value, this.#run);
     const path: Key[] = [];
     let top = node;
     for (; !top.isOriginal; top = top.parent!) {
@@ -236,6 +267,8 @@ export class WatchedData {
       path.unshift(top.key);
     }
     const origin = originOf(top);
+    if (node.type === "Array" && node === top && !this.#arrays.has(node.value))
+      this.#arrays.set(node.value, [origin, old.length]);
     const type = node.type === "Accessors" ? "Object" : node.type;
     const fields = differences(type, old, now);
     return fields.slice(0, type === "Object" ? Infinity : MAX_CHANGES_OF_COLLECTION).map(([field, before]) => {
