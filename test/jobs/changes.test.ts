@@ -461,6 +461,33 @@ for (const [what, look] of Object.entries<Loose>({
     assert.match(error, "lacks the change");
   });
 
+for (const [how, [change, repeat, expected]] of Object.entries<Loose>({
+  "sorts it too": [(list) => list.sort(), (list) => list.sort(), [1, 2]],
+  "refills it": [(list) => list.push(3), (list, result) => (list.length = 0) || list.push(...result), [2, 1, 3]],
+  "splices the result in": [(list) => list.sort(), (list, result) => list.splice(0, 2, ...result), [1, 2]],
+}))
+  check(`a handler may keep an array that a step has changed and returned, if it ${how}`, async ({ app }) => {
+    const { result } = await runWith(app, [2, 1], async (job) => {
+      repeat(job.data, await job.step("change", () => io().then(() => change(job.data) && job.data)));
+      await job.sleep("rest", MINUTE);
+      return job.data;
+    });
+    assert.equal(result, expected);
+  });
+
+for (const [who, read] of Object.entries<Loose>({
+  "the handler": (job) => Promise.resolve().then(() => job.data[0]),
+  "a step": (job) => job.step("read", () => job.data[0]),
+}))
+  check(`a replay fails even if it catches the error when ${who} reads a returned array`, async ({ app }) => {
+    const { error } = await runWith(app, [1], async (job) => {
+      await job.step("add", () => job.data.unshift(0) && job.data);
+      await job.sleep("rest", MINUTE);
+      return read(job).catch(() => "fallback");
+    });
+    assert.match(error, 'changed while step "add" ran');
+  });
+
 check("an array that two steps have changed and returned has the length that the second has left", async ({ app }) => {
   const { result } = await runWith(app, [], async (job) => {
     for (const name of ["a", "b"]) await job.step(name, () => job.data.push(name) && job.data);

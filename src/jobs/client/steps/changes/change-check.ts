@@ -70,6 +70,8 @@ export class ChangeCheck {
   readonly #askedArrays: Map<unknown[], StaleArray> = new Map();
   readonly #staleArrays: StaleArray[] = [];
   #lastAsked: string | undefined;
+  /** Until the replay does something new, the handler may still repeat a step's change to an array. */
+  #hasVerified = false;
   /** Once a missing change is not in `#awaited`, the others must stay there to fail the job. */
   #hasOverflowed = false;
 
@@ -142,6 +144,7 @@ export class ChangeCheck {
     const hasSettled = (step: string): boolean => this.#hasEnd(step) && this.#replay.hasTaken(step);
     this.#expect(this.#next.filter(({ steps }) => steps.length > 0 && steps.every(hasSettled)));
     this.#lookAgain();
+    this.#hasVerified = true;
     const lost = [...this.#awaited.values()].find((missing) => !this.#mayStillCome(missing));
     if (lost !== undefined) return incurable(lostChange(placeOf(lost.change), lost.steps));
     for (const [id, missing] of this.#watched) {
@@ -195,7 +198,10 @@ export class ChangeCheck {
     for (const [id] of lacking) this.#awaited.delete(id);
     stale.refuseReads(() => {
       this.#lastRead = lacking[0]![1];
-      throw incurable(this.takeRead()!);
+      // The handler may catch the error.
+      for (const [id, missing] of lacking) this.#awaited.set(id, missing);
+      if (this.#hasVerified || !stale.isAsBefore) throw incurable(this.takeRead()!);
+      stale.restore();
     });
     this.#askedArrays.delete(array);
     this.#staleArrays.unshift(stale);

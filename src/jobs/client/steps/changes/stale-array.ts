@@ -12,7 +12,7 @@ export class StaleArray {
   readonly #length: number;
   readonly #items: (StaleField | undefined)[] = [];
   #isUsed = false;
-  #refuse: (() => never) | undefined;
+  #refuse: (() => void) | undefined;
   readonly #watcher: FieldWatcher = {
     read: (): void => {
       this.#isUsed = true;
@@ -34,18 +34,25 @@ export class StaleArray {
     return !this.#isUsed && this.#array.length === this.#oldLength && Object.isExtensible(this.#array);
   }
 
+  /** Whether `restore` keeps the length, which a reader may have taken already, and uncovers no other step's getters. */
+  get isAsBefore(): boolean {
+    return this.#length === this.#oldLength && !this.#items.some((item) => item?.coversGetter);
+  }
+
   /** No getter can stand for the length, so the array gets the one that the step has left. */
-  refuseReads(refuse: () => never): void {
+  refuseReads(refuse: () => void): void {
     this.#refuse = refuse;
     this.#array.length = this.#length;
     this.#watchItems();
   }
 
-  /** Makes the items plain again. */
+  /** Makes the items plain again. Those that the handler has written stay. */
   restore(): void {
     for (const item of this.#items) item?.restore();
-    if (this.#refuse !== undefined && this.#array.length === this.#length)
-      Reflect.set(this.#array, "length", Math.min(this.#length, this.#oldLength));
+    if (this.#refuse === undefined || this.#array.length !== this.#length) return;
+    let length = this.#length;
+    while (length > this.#oldLength && !Object.hasOwn(this.#array, length - 1)) length--;
+    Reflect.set(this.#array, "length", length);
   }
 
   #watchItems(): void {
