@@ -488,6 +488,21 @@ for (const [who, read] of Object.entries<Loose>({
     assert.match(error, 'changed while step "add" ran');
   });
 
+for (const [how, change] of Object.entries<Loose>({
+  "not returned": (list) => void list.sort(),
+  "returned too": (list) => list.sort(),
+}))
+  check(`a step that returns an array does not excuse the read of an earlier change, ${how}`, async ({ app }) => {
+    const { error } = await runWith(app, [3, 1, 2], async (job) => {
+      await job.step("rank", () => change(job.data));
+      const [best] = job.data;
+      await job.step("add", () => job.data.unshift(0) && job.data);
+      await job.sleep("rest", MINUTE);
+      return best;
+    });
+    assert.match(error, "lacks the change");
+  });
+
 check("an array that two steps have changed and returned has the length that the second has left", async ({ app }) => {
   const { result } = await runWith(app, [], async (job) => {
     for (const name of ["a", "b"]) await job.step(name, () => job.data.push(name) && job.data);

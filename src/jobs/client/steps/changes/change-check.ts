@@ -178,7 +178,8 @@ export class ChangeCheck {
   #watchArrays(step: string): void {
     for (const [origin, oldLength, length] of this.#returned.get(step) ?? []) {
       const array = this.#objects.get(JSON.stringify(origin));
-      if (Array.isArray(array) && array.length === oldLength)
+      // The handler may already have read what an earlier step's change has left stale.
+      if (Array.isArray(array) && array.length === oldLength && this.#lackingIn(array).length === 0)
         this.#askedArrays.set(array, new StaleArray(array, length));
     }
     this.#lastAsked = step;
@@ -191,9 +192,13 @@ export class ChangeCheck {
     this.#askedArrays.clear();
   }
 
+  #lackingIn(array: unknown[]): [string, Missing][] {
+    return [...this.#awaited].filter(([, { change }]) => this.#targetOf(change) === array);
+  }
+
   /** Its missing changes then no longer fail the job by themselves. */
   #makeStale(array: unknown[], stale: StaleArray): void {
-    const lacking = [...this.#awaited].filter(([, { change }]) => this.#targetOf(change) === array);
+    const lacking = this.#lackingIn(array);
     if (lacking.length === 0 || this.#hasOverflowed || lacking.some(([, one]) => this.#mayStillCome(one))) return;
     for (const [id] of lacking) this.#awaited.delete(id);
     stale.refuseReads(() => {
