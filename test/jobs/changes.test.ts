@@ -503,6 +503,15 @@ for (const [how, change] of Object.entries<Loose>({
     assert.match(error, "lacks the change");
   });
 
+check("a replay fails even if the handler catches the error of a stale field", async ({ app }) => {
+  const { error } = await runWith(app, {}, async (job) => {
+    await job.step("add", () => void (job.data.price = 1));
+    await job.sleep("rest", MINUTE);
+    return job.step("read", () => job.data.price).catch(() => 0);
+  });
+  assert.match(error, "lacks the change");
+});
+
 check("an array that two steps have changed and returned has the length that the second has left", async ({ app }) => {
   const { result } = await runWith(app, [], async (job) => {
     for (const name of ["a", "b"]) await job.step(name, () => job.data.push(name) && job.data);

@@ -255,7 +255,11 @@ export class ChangeCheck {
     const watcher = {
       read: (): void => {
         this.#lastRead = expected;
-        if (missing.use === "refused") throw incurable(this.takeRead()!);
+        if (missing.use === "refused") {
+          // The handler may catch the error, and must not go on without the change.
+          this.#awaited.set(id, missing);
+          throw incurable(this.takeRead()!);
+        }
         missing.use = "read";
       },
       written: (): void => {
