@@ -402,107 +402,6 @@ check("the worker calls no getter of an attached object, and still watches its o
   assert.match(error, '"view.n" in the result of "load" changed');
 });
 
-for (const [what, padding] of Object.entries({ small: "", large: "x".repeat(300_000) }))
-  check(
-    `each turn of a conversation may change and return a ${what} state, and be retried`,
-    async ({ app }) => {
-      const answer = flaky(1);
-      const { result } = await runWith(app, { padding, turns: 0, messages: [] }, async (job) => {
-        let state = job.data;
-        for (let turn = 0; turn < 3; turn++) {
-          const ask = async () => {
-            await io();
-            if (turn === 1) answer();
-            state.messages.push({ turn: state.turns++ });
-            return state;
-          };
-          state = await job.step(`turn ${turn}`, ask, { attempts: 2 });
-          await job.sleep(`rest ${turn}`, MINUTE);
-        }
-        return [state.messages, job.data.messages.length];
-      });
-      assert.equal(result, [[{ turn: 0 }, { turn: 1 }, { turn: 2 }], 1]);
-    },
-    { handlerWaitMs: 1000 },
-  );
-
-for (const [what, first] of Object.entries({ "an empty array": [], "an array": [2, 1] }))
-  for (const [how, use] of Object.entries<Loose>({
-    "the handler reads": (list) => list[0],
-    "the handler spreads": (list) => [...list].length,
-    "the handler returns": (list) => list,
-    "a step reads": (list, job) => job.step("log", () => list.at(-1)),
-    "a step clones": (list, job) => job.step("log", () => structuredClone(list).length),
-  }))
-    check(`a replay fails if ${how} ${what} that a step has changed and returned`, async ({ app }) => {
-      const { state, attempt, error, errors } = await runWith(app, first, async (job) => {
-        await job.step("add", () => job.data.unshift(0) && job.data);
-        await job.sleep("rest", MINUTE);
-        return use(job.data, job);
-      });
-      assert.equal([state, attempt, errors[0][1]], ["failed", 1, first]);
-      assert.match(error, 'changed while step "add" ran');
-    });
-
-for (const [what, look] of Object.entries<Loose>({
-  "an item at once": (job) => job.data[0],
-  "its length after another step": (job) => job.step("other", nothing).then(() => job.data.length),
-}))
-  check(`a replay fails if a branch reads ${what}, while a step changes and returns the array`, async ({ app }) => {
-    const answer = gate();
-    const { error } = await runWith(app, [1], async (job) => {
-      const add = job.step("add", () => job.data.unshift(0) && answer.then(() => job.data));
-      const seen = await look(job);
-      answer.open();
-      await add;
-      await job.sleep("rest", MINUTE);
-      return seen;
-    });
-    assert.match(error, "lacks the change");
-  });
-
-for (const [how, [change, repeat, expected]] of Object.entries<Loose>({
-  "sorts it too": [(list) => list.sort(), (list) => list.sort(), [1, 2]],
-  "refills it": [(list) => list.push(3), (list, result) => (list.length = 0) || list.push(...result), [2, 1, 3]],
-  "splices the result in": [(list) => list.sort(), (list, result) => list.splice(0, 2, ...result), [1, 2]],
-}))
-  check(`a handler may keep an array that a step has changed and returned, if it ${how}`, async ({ app }) => {
-    const { result } = await runWith(app, [2, 1], async (job) => {
-      repeat(job.data, await job.step("change", () => io().then(() => change(job.data) && job.data)));
-      await job.sleep("rest", MINUTE);
-      return job.data;
-    });
-    assert.equal(result, expected);
-  });
-
-for (const [who, read] of Object.entries<Loose>({
-  "the handler": (job) => Promise.resolve().then(() => job.data[0]),
-  "a step": (job) => job.step("read", () => job.data[0]),
-}))
-  check(`a replay fails even if it catches the error when ${who} reads a returned array`, async ({ app }) => {
-    const { error } = await runWith(app, [1], async (job) => {
-      await job.step("add", () => job.data.unshift(0) && job.data);
-      await job.sleep("rest", MINUTE);
-      return read(job).catch(() => "fallback");
-    });
-    assert.match(error, 'changed while step "add" ran');
-  });
-
-for (const [how, change] of Object.entries<Loose>({
-  "not returned": (list) => void list.sort(),
-  "returned too": (list) => list.sort(),
-}))
-  check(`a step that returns an array does not excuse the read of an earlier change, ${how}`, async ({ app }) => {
-    const { error } = await runWith(app, [3, 1, 2], async (job) => {
-      await job.step("rank", () => change(job.data));
-      const [best] = job.data;
-      await job.step("add", () => job.data.unshift(0) && job.data);
-      await job.sleep("rest", MINUTE);
-      return best;
-    });
-    assert.match(error, "lacks the change");
-  });
-
 check("a replay fails even if the handler catches the error of a stale field", async ({ app }) => {
   const { error } = await runWith(app, {}, async (job) => {
     await job.step("add", () => void (job.data.price = 1));
@@ -512,26 +411,28 @@ check("a replay fails even if the handler catches the error of a stale field", a
   assert.match(error, "lacks the change");
 });
 
-check("an array that two steps have changed and returned has the length that the second has left", async ({ app }) => {
-  const { result } = await runWith(app, [], async (job) => {
-    for (const name of ["a", "b"]) await job.step(name, () => job.data.push(name) && job.data);
-    job.data.push("own");
-    await job.sleep("rest", MINUTE);
-    return [job.data.length, job.data[2]];
-  });
-  assert.equal(result, [3, "own"]);
-});
-
 check("a replay in the same process may read a shared object that has changed since", async ({ app }) => {
-  const shared = { price: 10, banned: ["a"] };
+  const shared = { price: 10 };
   const { result } = await runWith(app, {}, async (job) => {
     job.data.shared = shared;
-    await job.step("bill", () => io().then(() => void [shared.price++, shared.banned.push("b")]));
-    await job.step("refresh", () => void setImmediate(() => [shared.price++, shared.banned.pop()]));
+    await job.step("bill", () => io().then(() => void shared.price++));
+    await job.step("refresh", () => void setImmediate(() => shared.price++));
     await job.sleep("rest", MINUTE);
     return job.step("read", () => shared);
   });
-  assert.equal(result, { price: 12, banned: ["a"] });
+  assert.equal(result, { price: 12 });
+});
+
+check("a replay fails if the handler has reset a shared object that a step has filled", async ({ app }) => {
+  const shared: number[] = [];
+  const { error } = await runWith(app, {}, async (job) => {
+    shared.length = 0;
+    job.data.shared = shared;
+    await job.step("fill", () => io().then(() => void shared.push(1)));
+    await job.sleep("rest", MINUTE);
+    return shared;
+  });
+  assert.match(error, "lacks the change");
 });
 
 test.run();

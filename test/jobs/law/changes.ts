@@ -107,15 +107,14 @@ const BY_HANDLER = {
     },
 } satisfies Record<string, Block>;
 
-const THREADED: Block =
-  ({ threaded }, { turn, take } = threaded()) =>
-  async ({ step, pause }) => {
-    take(await step("a", turn));
-    take(await step("b", turn));
-    take(await step("c", () => pause(1).then(turn)));
-  };
-
 const BY_STEPS = {
+  "and return it as the next state":
+    ({ threaded }, { turn, take } = threaded()) =>
+    async ({ step, pause }) => {
+      take(await step("a", turn));
+      take(await step("b", turn));
+      take(await step("c", () => pause(1).then(turn)));
+    },
   "and return it as the next states of parallel branches": ({ threaded, turns }) => {
     const branches = ["a", "b", "c"].map((name) => [name, turns(), threaded()] as const);
     return ({ step, pause }) =>
@@ -194,11 +193,6 @@ const BY_STEPS = {
 export const FAMILIES: Record<string, { first: Block; others: Block[]; isHealthy: boolean }> = {};
 for (const [name, first] of Object.entries(BY_HANDLER))
   FAMILIES[`a handler changes its data ${name}`] = { first, others: Object.values(BY_HANDLER), isHealthy: true };
-FAMILIES["steps change a state, and return it as the next"] = {
-  first: THREADED,
-  others: [THREADED, BY_HANDLER["before a step"]],
-  isHealthy: true,
-};
 for (const [name, first] of Object.entries(BY_STEPS))
   FAMILIES[`steps change the data ${name}`] = {
     first,

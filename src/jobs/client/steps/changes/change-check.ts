@@ -10,17 +10,8 @@ import { incurable } from "../../failures.ts";
 import { lostChange, readLostChange } from "../misuses.ts";
 import type { Replay } from "../replay.ts";
 import type { Note } from "./change-notes.ts";
-import { StaleArray } from "./stale-array.ts";
 import { StaleField } from "./stale-field.ts";
-import {
-  type ArrayChange,
-  type Change,
-  DATA,
-  fieldOf,
-  inspecting,
-  type Key,
-  type WatchedData,
-} from "./watched-data.ts";
+import { type Change, DATA, fieldOf, inspecting, type Key, type WatchedData } from "./watched-data.ts";
 
 /** Each is looked for at every call, and one is enough to fail the job. */
 const MAX_AWAITED = 100;
@@ -65,15 +56,6 @@ export class ChangeCheck {
   readonly #reruns: Map<string, number> = new Map();
   #rerunCount = 0;
   #lastRead: Expected | undefined;
-  /** The changed arrays in each step's result, those of the last call, and those that throw, newest first. */
-  readonly #returned: Map<string, readonly ArrayChange[]> = new Map();
-  readonly #askedArrays: Map<unknown[], StaleArray> = new Map();
-  readonly #staleArrays: StaleArray[] = [];
-  #lastAsked: string | undefined;
-  /** Until the replay does something new, the handler may still repeat a step's change to an array. */
-  #hasVerified = false;
-  /** Once a missing change is not in `#awaited`, the others must stay there to fail the job. */
-  #hasOverflowed = false;
 
   constructor(data: WatchedData, replay: Replay) {
     this.#data = data;
@@ -81,7 +63,7 @@ export class ChangeCheck {
   }
 
   get hasRefusedFields(): boolean {
-    return this.#refused.size > 0 || this.#staleArrays.length > 0;
+    return this.#refused.size > 0;
   }
 
   /** Call for each record of the earlier runs, from the first note on. */
@@ -99,10 +81,6 @@ export class ChangeCheck {
       // A step that runs again starts over, and so does the handler's reaction to its error.
       if (note.steps.length > 0 && finished.length === 0) continue;
       if ((note.moment === "reaction" || note.moment === "handler") && isForgotten(note.after)) continue;
-      if (note.returned !== undefined) {
-        this.#returned.set(note.steps[0]!, note.returned);
-        continue;
-      }
       this.#unchecked.add(note);
       append(this.#following, note.after, note);
       for (const step of finished) if (this.#replay.entry(step)!.index > index) append(this.#preceding, step, note);
@@ -114,8 +92,6 @@ export class ChangeCheck {
   asked(call: string, isStep: boolean): void {
     if (isStep && !this.#hasEnd(call)) this.#reruns.set(call, this.#rerunCount++);
     this.#lookAgain();
-    this.#unwatchArrays();
-    this.#watchArrays(call);
   }
 
   /** Call before a call settles. The handler has then had its chance to repeat the changes that came before. */
@@ -124,9 +100,6 @@ export class ChangeCheck {
     const isAsked = ({ steps }: Note): boolean => steps.length === 0 || steps.some((one) => this.#replay.hasAsked(one));
     this.#expect([...this.#next.filter(isAsked), ...(this.#preceding.get(call) ?? [])]);
     this.#reruns.delete(call);
-    if (call === this.#lastAsked)
-      for (const [array, stale] of this.#askedArrays) if (stale.isUntouched) this.#makeStale(array, stale);
-    this.#unwatchArrays();
   }
 
   /** Call before the handler gets the value. */
@@ -144,7 +117,6 @@ export class ChangeCheck {
     const hasSettled = (step: string): boolean => this.#hasEnd(step) && this.#replay.hasTaken(step);
     this.#expect(this.#next.filter(({ steps }) => steps.length > 0 && steps.every(hasSettled)));
     this.#lookAgain();
-    this.#hasVerified = true;
     const lost = [...this.#awaited.values()].find((missing) => !this.#mayStillCome(missing));
     if (lost !== undefined) return incurable(lostChange(placeOf(lost.change), lost.steps));
     for (const [id, missing] of this.#watched) {
@@ -171,45 +143,6 @@ export class ChangeCheck {
   /** Makes all fields plain again, because `onError` and `onDone` get the job too. */
   end(): void {
     for (const { field } of [...this.#watched.values(), ...this.#refused.values()]) field!.restore();
-    this.#unwatchArrays();
-    for (const array of this.#staleArrays) array.restore();
-  }
-
-  #watchArrays(step: string): void {
-    for (const [origin, oldLength, length] of this.#returned.get(step) ?? []) {
-      const array = this.#objects.get(JSON.stringify(origin));
-      // The handler may already have read what an earlier step's change has left stale.
-      if (Array.isArray(array) && array.length === oldLength && this.#lackingIn(array).length === 0)
-        this.#askedArrays.set(array, new StaleArray(array, length));
-    }
-    this.#lastAsked = step;
-  }
-
-  /** Any other call shows a parallel branch, which may rely on what the step has changed. */
-  #unwatchArrays(): void {
-    if (this.#askedArrays.size === 0) return;
-    for (const array of this.#askedArrays.values()) array.restore();
-    this.#askedArrays.clear();
-  }
-
-  #lackingIn(array: unknown[]): [string, Missing][] {
-    return [...this.#awaited].filter(([, { change }]) => this.#targetOf(change) === array);
-  }
-
-  /** Its missing changes then no longer fail the job by themselves. */
-  #makeStale(array: unknown[], stale: StaleArray): void {
-    const lacking = this.#lackingIn(array);
-    if (lacking.length === 0 || this.#hasOverflowed || lacking.some(([, one]) => this.#mayStillCome(one))) return;
-    for (const [id] of lacking) this.#awaited.delete(id);
-    stale.refuseReads(() => {
-      this.#lastRead = lacking[0]![1];
-      // The handler may catch the error.
-      for (const [id, missing] of lacking) this.#awaited.set(id, missing);
-      if (this.#hasVerified || !stale.isAsBefore) throw incurable(this.takeRead()!);
-      stale.restore();
-    });
-    this.#askedArrays.delete(array);
-    this.#staleArrays.unshift(stale);
   }
 
   #hasEnd(call: string): boolean {
@@ -237,9 +170,10 @@ export class ChangeCheck {
       // This run has not received the object, or has a field on the way to it that is stale itself.
       if (!isContainer(this.#objects.get(JSON.stringify(origin)))) continue;
       if (idsTo(origin, [...path, field]).some((one) => this.#isStale(one))) continue;
-      if (this.#data.isShared(this.#targetOf(expected.change))) continue;
       const found = this.#hashAt(expected.change);
-      if (found !== hash && !(expected.takesAnyValue && (found ?? oldHash) !== oldHash)) this.#miss(id, expected);
+      // A shared object has kept the change, and other code may have made further ones.
+      const takesAnyValue = expected.takesAnyValue || this.#data.isShared(this.#targetOf(expected.change));
+      if (found !== hash && !(takesAnyValue && (found ?? oldHash) !== oldHash)) this.#miss(id, expected);
     }
   }
 
@@ -272,7 +206,6 @@ export class ChangeCheck {
     const missing: Missing = { ...expected, rerunsBefore: this.#rerunCount, field, use: "unread" };
     if (field !== undefined) this.#watched.set(id, missing);
     else if (this.#awaited.size < MAX_AWAITED) this.#awaited.set(id, missing);
-    else this.#hasOverflowed = true;
   }
 
   #targetOf([origin, path]: Change): unknown {

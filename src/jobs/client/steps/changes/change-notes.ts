@@ -10,7 +10,7 @@ import type { AttemptControl } from "../../attempt-control.ts";
 import { capture } from "../../values.ts";
 import type { JournalLink } from "../journal-link.ts";
 import { MICROTASK } from "../microtask.ts";
-import { type ArrayChange, type Change, DATA, inspecting, type WatchedData } from "./watched-data.ts";
+import { type Change, DATA, type WatchedData } from "./watched-data.ts";
 
 /**
  * When a change came. The handler goes on in the microtasks after it has begun a step (`start`) or received a result
@@ -26,8 +26,6 @@ export interface Note {
   readonly steps: readonly string[];
   readonly moment: Moment;
   readonly changes: readonly Change[];
-  /** The changed arrays in the result of its one step. Such a note has no `changes`. */
-  readonly returned?: readonly ArrayChange[];
 }
 
 /** A step that awaits nothing has ended within `start`, which saves a comparison. */
@@ -86,12 +84,6 @@ export class ChangeNotes {
     const tries = this.#running.get(step)! - 1;
     if (tries > 0) this.#running.set(step, tries);
     else this.#running.delete(step);
-  }
-
-  /** Call before `finished`, with the very value that is being recorded. */
-  returned(step: string, result: unknown): void {
-    const returned = inspecting(() => this.#data.takeArraysIn(result));
-    if (returned.length > 0) this.#hold({ after: this.#after, steps: [step], moment: "other", changes: [], returned });
   }
 
   /** Call before the handler gets the end of a call. */

@@ -43,10 +43,6 @@ export class StaleField {
     return Reflect.getOwnPropertyDescriptor(this.#target, this.#key)?.get === this.#get;
   }
 
-  get coversGetter(): boolean {
-    return this.#old?.get !== undefined;
-  }
-
   restore(): void {
     if (!this.isInPlace) return;
     if (this.#old === undefined) Reflect.deleteProperty(this.#target, this.#key);

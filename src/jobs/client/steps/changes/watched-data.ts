@@ -24,9 +24,6 @@ export type Change = readonly [
   isDeleted: boolean,
 ];
 
-/** An array that a step has changed. It is none that the handler has attached, which other code may share. */
-export type ArrayChange = readonly [origin: readonly Key[], oldLength: number, length: number];
-
 /** The name under which the job itself is watched. No call has it. */
 export const DATA = "";
 
@@ -95,8 +92,6 @@ export class WatchedData {
   /** Most handlers change nothing, so nodes enter the index only when it is needed. */
   #unindexed: Node[] = [];
   #index: WeakMap<object, Node> | undefined;
-  /** The arrays whose changes were taken since the last `skipChanges`, as they were before the first. */
-  readonly #arrays: Map<unknown, readonly [origin: readonly Key[], length: number]> = new Map();
 
   /** Call once, before any result. */
   addJob(job: { readonly data: unknown }): void {
@@ -122,7 +117,6 @@ export class WatchedData {
   /** Passes over what has changed since the last look. */
   skipChanges(): void {
     inspecting(() => this.#update());
-    if (this.#arrays.size > 0) this.#arrays.clear();
   }
 
   /** What has changed since the last look. */
@@ -130,22 +124,7 @@ export class WatchedData {
     return inspecting(() => this.#update().flatMap((changed) => this.#changesOf(changed)));
   }
 
-  /** The changed arrays that are part of a step's result. The result has passed the codec, so it has no cycle. */
-  takeArraysIn(result: unknown): ArrayChange[] {
-    const changes: ArrayChange[] = [];
-    const unvisited = [result];
-    while (this.#arrays.size > 0 && unvisited.length > 0) {
-      const value = unvisited.pop();
-      if (!isContainer(value) || ArrayBuffer.isView(value)) continue;
-      const known = this.#arrays.get(value);
-      if (known !== undefined) changes.push([...known, (value as unknown[]).length]);
-      this.#arrays.delete(value);
-      for (const part of partsOf(value)) if (typeof part === "object") unvisited.push(part);
-    }
-    return changes;
-  }
-
-  /** Whether the object is known to outlive the runs of handlers, as a cache does. It then keeps its changes. */
+  /** Whether the object is known to outlive the runs of handlers, as a cache does. */
   isShared(value: unknown): boolean {
     return (notedBy.get(value as object) ?? this.#run) !== this.#run;
   }
@@ -267,8 +246,6 @@ export class WatchedData {
       path.unshift(top.key);
     }
     const origin = originOf(top);
-    if (node.type === "Array" && node === top && !this.#arrays.has(node.value))
-      this.#arrays.set(node.value, [origin, old.length]);
     const type = node.type === "Accessors" ? "Object" : node.type;
     const fields = differences(type, old, now);
     return fields.slice(0, type === "Object" ? Infinity : MAX_CHANGES_OF_COLLECTION).map(([field, before]) => {
