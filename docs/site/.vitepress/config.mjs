@@ -48,7 +48,8 @@ export default {
   // Mermaid is large, and only pages with a diagram load it.
   shouldPreload: (link) => /\/(framework|theme)\.|\.md\./.test(link),
   transformHtml: (page) => page.replaceAll(/<link rel="prefetch"[^>]*>/g, ""),
-  vite: { build: { target: "es2024", chunkSizeWarningLimit: 4096, reportCompressedSize: false } },
+  // VitePress brings an esbuild that does not know ES2024.
+  vite: { build: { target: "es2022", chunkSizeWarningLimit: 4096, reportCompressedSize: false } },
   themeConfig: {
     logo: "/logo.svg",
     nav: [
