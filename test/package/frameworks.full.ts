@@ -207,7 +207,9 @@ const BUSY_ROUTE = `
     let published = 0;
     for (let n = 0; n < 500; n++) channels.publish("burst", "x".repeat(1000)).then(() => published++);
     void (async () => {
-      while ((await app.locks.query({ names: ["~viewstamp/draining"], showsKept: true })).held.length === 0);
+      // Only a handle that has begun to close refuses a new worker.
+      const isServing = async () => await app.jobs.work("idle", () => {}).close().then(() => app.kv.get("idle")).then(() => true);
+      while (await isServing().catch(() => false));
       console.log(published + " published before the close");
       await lock.release();
     })();
