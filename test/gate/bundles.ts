@@ -16,12 +16,13 @@ export interface Bundles {
 }
 
 /** The files are named from the root of the checkout. Source maps are slow to load, so only a failure uses them. */
-export async function bundleSuites(files: readonly string[], drive = ""): Promise<Bundles> {
+export async function bundleSuites(files: readonly string[], drive = "", target = FOR_NODE.target): Promise<Bundles> {
   const outdir = bundleFolder();
   const threadFolder = join(outdir, "host");
-  await bundleThread(threadFolder, drive);
+  await bundleThread(threadFolder, drive, target);
   const options = {
     ...FOR_NODE,
+    target,
     entryPoints: files.map((file) => ({ in: file, out: file })),
     splitting: true,
     outdir,
@@ -45,9 +46,9 @@ export async function bundleSuites(files: readonly string[], drive = ""): Promis
 /**
  * Lays out the thread's program as the package does. Otherwise Node strips the types of all sources in every `open`.
  */
-async function bundleThread(folder: string, drive: string): Promise<void> {
+async function bundleThread(folder: string, drive: string, target: string): Promise<void> {
   const program = join(root, "src/host/viewstamp-thread.ts");
-  await build({ ...FOR_NODE, entryPoints: [program], outdir: join(folder, "standalone") });
+  await build({ ...FOR_NODE, target, entryPoints: [program], outdir: join(folder, "standalone") });
   await writeFile(join(folder, "package.json"), '{ "type": "module" }');
   // A test's machines import the sources, so their thread must too. An ordinary Windows account cannot make a link.
   await writeFile(join(folder, "viewstamp-thread.js"), `import ${JSON.stringify(pathToFileURL(drive + program))};`);

@@ -57,11 +57,14 @@ const POSIX_ONLY = [
   "secured",
   "watch",
 ].map((name) => `test/cli/${name}.`);
+/** Windows would skip all its tests. */
+const LINUX_ONLY = "test/storage/file/drive-cache.test.ts";
 const suites = ["storage", "storage/file", "host", "cli"]
   .flatMap((part) => readdirSync(join(root, "test", part)).map((name) => `test/${part}/${name}`))
   .filter(
     (file) =>
       file.endsWith(".test.ts") &&
+      file !== LINUX_ONLY &&
       rowOf(file).quickOn?.length !== 0 &&
       !POSIX_ONLY.some((prefix) => file.startsWith(prefix)) &&
       file.match(process.argv[2] ?? ""),
@@ -74,8 +77,8 @@ const PROGRAMS = [
   "test/compat/notes-machine.ts",
   "test/cli/two-machines.ts",
 ];
-// Wine shows the root directory as a drive.
-const { pathOf } = await bundleSuites([...suites, ...PROGRAMS], isWindows ? "" : "/Z:");
+// Wine shows the root directory as a drive. The Node that it runs cannot parse `await using`.
+const { pathOf } = await bundleSuites([...suites, ...PROGRAMS], ...(isWindows ? [] : ["/Z:", "node22"]));
 env.VIEWSTAMP_PREBUNDLED = dirname(pathOf("any"));
 
 for (const file of suites)
