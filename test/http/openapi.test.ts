@@ -23,6 +23,10 @@ test("the document only adds to the released one", () => {
   assert.equal(found, []);
 });
 
+test("no list of required fields is empty, which validators refuse", () => {
+  assert.not.match(JSON.stringify(openApi()), '"required":[]');
+});
+
 test("a removed field, a changed type and a new requirement are reported", () => {
   const released = { properties: { a: { type: "string", description: "A." }, b: { type: "string" } } };
   const now = { properties: { a: { type: "integer", description: "An a." }, c: {} }, required: ["c"] };

@@ -511,5 +511,7 @@ function json(schema: Json): Json {
 }
 
 function object(required: Json, optional: Json = {}): Json {
-  return { type: "object", required: Object.keys(required), properties: { ...required, ...optional } };
+  const names = Object.keys(required);
+  // OpenAPI 3.0 refuses an empty list.
+  return { type: "object", ...(names.length > 0 && { required: names }), properties: { ...required, ...optional } };
 }
