@@ -17,6 +17,7 @@ const OPTIONS = {
   skipErrorChecking: true,
   disableSources: true,
   excludeExternals: true,
+  excludeInternal: true,
   sort: ["source-order"],
   sortEntryPoints: false,
   validation: { invalidLink: true, notExported: false },
