@@ -45,6 +45,7 @@ const REGRESSIONS = {
   "a transfer that restarts with a newer snapshot does not wait for reads of the old one": 1799081133477175,
   "a key whose TTL ends in an outage that the date shows breaks no rule": 1799163345873280,
   "an idle cluster with one copy and distant nodes keeps its backups": 1799170594716561,
+  "a result of singleFlight that ends in an outage that the date shows breaks no rule": 1799417556344241,
 };
 
 const IS_QUICK = process.env["VIEWSTAMP_SIM_QUICK"] !== undefined;

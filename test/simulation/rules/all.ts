@@ -34,7 +34,7 @@ export function allRules(
     tokens(model, clients),
     wakeUps(model),
     expiry,
-    oneResult,
+    oneResult(model),
     servedResults,
     ...subscriptionRules,
     majorityDate(hostOf),

@@ -47,6 +47,8 @@ export type {
 const STEAL_WAITS_MS = 1000;
 
 export class LockModel {
+  /** The most that results of `singleFlight` have aged by the date, which a wrong one can make too much. */
+  outageMs = 0;
   readonly sessions: Set<string> = new Set();
   readonly ended: Set<string> = new Set();
   /** Counts of lock events, for the coverage report. */

@@ -14,6 +14,10 @@ export class LockWitness {
     this.#violated = violated;
   }
 
+  get outageMs(): number {
+    return this.#model.outageMs;
+  }
+
   /** A client acts under a lock that it believes it holds. */
   acts(client: number, name: string, token: bigint): void {
     const lock = this.#model.named(name);

@@ -7,11 +7,12 @@ import type { FlightFinish, FlightNotice, FlightStatus } from "../../../src/lock
 import { decodeCall, decodeNotice, decodeReply } from "../../../src/protocol/calls.ts";
 import { sessionIdOf } from "../../../src/protocol/session.ts";
 import type { Rule } from "../../../src/simulator/oracle/rule.ts";
+import type { LockModel } from "./lock-model.ts";
 import { Outages } from "./outages.ts";
 
 export const ONE_RESULT = 17;
 
-export const oneResult: Rule = {
+export const oneResult = (model: LockModel): Rule => ({
   number: ONE_RESULT,
   statement:
     "A `singleFlight` key has one runner at a time, only the runner stores a result, and no run starts while that result lasts.",
@@ -46,7 +47,8 @@ export const oneResult: Rule = {
     return {
       applied(entry, { reply, duplicate, notices }) {
         outages.applied(entry);
-        const time = entry.time + outages.msBetween(0, entry.seqno);
+        model.outageMs = outages.msBetween(0, entry.seqno);
+        const time = entry.time + model.outageMs;
         if (entry.kind === "command" && !duplicate && reply !== undefined)
           command(entry.body, reply, sessionIdOf(entry.session), time);
         if (entry.kind === "end")
@@ -60,7 +62,7 @@ export const oneResult: Rule = {
       },
     };
   },
-};
+});
 
 function flightCallOf(body: Uint8Array): { readonly name: string; readonly input: unknown } | undefined {
   try {

@@ -47,10 +47,10 @@ export class SingleFlightCalls {
     const options = { ttlMs: this.#ttlMs, retry: random.chance(0.8), ...timeout };
     const [runMs, throws] = [random.between(0, MAX_RUN_MS), random.chance(0.25)];
     const run = async ({ token }: FlightRun): Promise<string> => {
-      const startedAt = this.#now();
+      const startedAt = this.#resultTime();
       await sleep(runMs);
       if (throws) throw PLANTED;
-      this.#returned.set(`${key} ${token}`, { key, startedAt, endedAt: this.#now() });
+      this.#returned.set(`${key} ${token}`, { key, startedAt, endedAt: this.#resultTime() });
       return `${key} ${token}`;
     };
     try {
@@ -61,6 +61,11 @@ export class SingleFlightCalls {
       if (!isOwn && !isExpectedRefusal(error) && !(throws && error === PLANTED))
         this.#violated(ONE_RESULT, `a caller of singleFlight was given ${String(error)}`);
     }
+  }
+
+  /** A result also ages by the outages that the date shows. */
+  #resultTime(): number {
+    return this.#now() + this.#witness.outageMs;
   }
 
   #got(key: string, value: unknown): void {
