@@ -35,7 +35,7 @@ withPostgres("each committed row gives one job, through a lost forwarder, a fail
     await pool.query(/```sql\n(.*?)```/s.exec(page)![1]);
     await pool.query(`BEGIN; ${insert(`VALUES ('mail', '"rolled back"')`)} ROLLBACK`);
     await late.query(`BEGIN; ${insert(`VALUES ('mail', '"committed late"')`)}`);
-    await pool.query(insert("VALUES ('mail', to_jsonb(repeat('x', 200000)))"));
+    await pool.query(insert("VALUES ('mail', to_jsonb(repeat('x', 11000000)))"));
     await pool.query(insert("SELECT 'mail', to_jsonb(n) FROM generate_series(1, 500) n"));
 
     const cluster = await Cluster.ready(["a", "b", "c"], { machines: [viewstampJobs], suspectMs: 3000 });
