@@ -1,6 +1,7 @@
 // Drives every built-in command, and compares the memory that it takes with what the quota counts.
 // Arguments: a seed, and a part of the titles to run.
 import { setImmediate } from "node:timers/promises";
+import { getHeapSpaceStatistics } from "node:v8";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { RecentChanges } from "../../src/jobs/machine/state/changes.ts";
@@ -13,7 +14,7 @@ import { RECIPES } from "./recipes.ts";
 const [seed = 1 + Math.floor(Math.random() * 1e9), only = ""] = process.argv.slice(2);
 const FILL_BYTES = 3_000_000;
 const MAX_ROUNDS = 4000;
-/** Compiled code, and the codec's buffers. */
+/** What V8 learns about the code, and the codec's buffers. */
 const NOISE_BYTES = 400_000;
 const SETTLED_BYTES = 20_000;
 const { lasting, uncounted } = HEAP_SHARES;
@@ -28,6 +29,12 @@ function maxRatio(title: string) {
 History.prototype.add = () => {};
 RecentChanges.prototype.note = () => {};
 
+/** V8 discards the code that it has optimized for a driver together with that driver. */
+function codeBytes() {
+  const spaces = getHeapSpaceStatistics().filter(({ space_name }) => /code|trusted/.test(space_name));
+  return spaces.reduce((sum, { space_used_size }) => sum + space_used_size, 0);
+}
+
 /**
  * Byte arrays and some other garbage outlast the collection that finds them, so this collects until little is freed.
  */
@@ -37,7 +44,7 @@ async function memory() {
     await setImmediate();
     collectGarbage();
     const { heapUsed, external } = process.memoryUsage();
-    const bytes = heapUsed + external;
+    const bytes = heapUsed + external - codeBytes();
     if (before - bytes < SETTLED_BYTES) return Math.min(before, bytes);
     before = bytes;
   }

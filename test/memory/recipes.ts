@@ -284,7 +284,12 @@ export const RECIPES: Record<string, (d: Driver) => unknown> = {
     }
     return d.newSession() && input;
   },
-  "viewstampJobs.stage": (d) => ({ queue: d.text(256), number: 1, bytes: limits.MAX_VALUE_BYTES, use: "work" }),
+  "viewstampJobs.stage": (d) => ({
+    queue: d.text(256),
+    number: ++lastStaged,
+    bytes: limits.MAX_VALUE_BYTES,
+    use: "work",
+  }),
   "viewstampJobs.stagePart": (d) => ({ ...staged(d), index: 0, part: new Uint8Array(limits.PART_BYTES) }),
   "viewstampJobs.unstage": staged,
   "viewstampJobs.releaseResult": (d) => ({ queue: d.queue, id: added(d).id }),
