@@ -547,12 +547,17 @@ export class Tables {
   }
 
   #newQueue(name: string): JobQueue {
-    const turnOf = (group: string): number | undefined => this.turns.get(jobKey(name, group));
-    const isStopped = (group: string): boolean => {
-      const row = this.group({ queue: name, group });
-      return row !== undefined && (row.isPaused || row.isThrottled);
-    };
-    return new JobQueue(name, this.store, turnOf, isStopped, () => this.ledger.of(name));
+    // A tool that keeps the names of closures, such as tsx, would add 256 bytes to each queue for each named one.
+    return new JobQueue(
+      name,
+      this.store,
+      (group) => this.turns.get(jobKey(name, group)),
+      (group) => {
+        const row = this.group({ queue: name, group });
+        return row !== undefined && (row.isPaused || row.isThrottled);
+      },
+      () => this.ledger.of(name),
+    );
   }
 
   /** Adds a job to the indexes and the account, or removes it. */
