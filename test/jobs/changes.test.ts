@@ -184,47 +184,6 @@ check("a handler may put the time into its data as it begins a step or gets a re
   assert.is(state, "done");
 });
 
-for (const [where, rootOf] of Object.entries(ROOTS))
-  for (const [what, change] of Object.entries(CHANGES))
-    check(`a deploy may drop a branch's own change to ${what} in ${where}`, async ({ app }) => {
-      const answer = gate();
-      let runs = 0;
-      const { state, result } = await runWith(app, newData(), async (job) => {
-        const isOldCode = ++runs === 1;
-        const data = await rootOf(job);
-        const slow = job.step("slow", () => answer.then(nothing));
-        await job.step("quick", nothing);
-        if (isOldCode) change(data);
-        await job.step("open", answer.open).then(() => slow);
-        await job.sleep("rest", MINUTE);
-        return data;
-      });
-      assert.equal([state, result], ["done", newData()]);
-    });
-
-for (const [what, [wrap, goOn]] of Object.entries<Loose>({
-  "awaits a call": [(load) => load, (_, answer) => answer],
-  "awaits a call through a function, and ends": [async (load) => await load, nothing],
-  "awaits a call through a function, and begins a step": [
-    async (load) => await load,
-    (job, answer) => job.step("save", () => answer),
-  ],
-}))
-  check(`a change is a step's if the step ${what}`, async ({ app }) => {
-    const answer = gate();
-    const { error } = await runWith(app, 0, async (job) => {
-      const offers = wrap(job.step("load", () => [2, 1]));
-      const rank = job.step("rank", async () => {
-        (await offers).sort();
-        await goOn(job, answer.then(nothing));
-      });
-      await offers.then(() => microtasks(40));
-      await job.step("open", answer.open).then(() => rank);
-      await job.sleep("rest", MINUTE);
-    });
-    assert.match(error, 'changed while step "rank" ran');
-  });
-
 for (const [which, index] of Object.entries({ first: 0, last: 1499 }))
   check(`a change to the ${which} of 1,500 results is noted`, async ({ app }) => {
     const { state } = await runWith(app, 0, async (job) => {
@@ -434,5 +393,21 @@ check("a replay fails if the handler has reset a shared object that a step has f
   });
   assert.match(error, "lacks the change");
 });
+
+for (const [what, goOn] of Object.entries({ "goes on to I/O": io, ends: nothing }))
+  check(`a change is noted if its step awaits a call through a function, and ${what}`, async ({ app }) => {
+    const { error } = await runWith(app, { price: 100 }, async (job) => {
+      const coupon = (async () => await job.step("coupon", () => io().then(() => 20)))();
+      const discount = job.step("discount", async () => {
+        const off = await coupon;
+        job.data.price -= off;
+        await goOn();
+      });
+      await Promise.all([discount, coupon.then(() => job.step("audit", nothing))]);
+      await job.sleep("rest", MINUTE);
+      return job.data.price;
+    });
+    assert.match(error, "lacks the change");
+  });
 
 test.run();

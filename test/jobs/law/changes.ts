@@ -49,8 +49,6 @@ interface Draws {
   turns(): number;
   /** Attaches an object of the handler's own, and changes it through the handler's variable. */
   own(): [attach: () => void, change: (by?: number) => void];
-  /** Adds an item and removes it, but only in the job's first run, as if a deploy had followed. */
-  dropped(): [add: () => void, remove: () => void];
   /** Attaches what the worker cannot compare, uses it up, and takes it off again. */
   opaque(): [attach: () => void, use: () => void, detach: () => void];
   /** A result that contains all that the block changes. */
@@ -82,10 +80,6 @@ const BY_HANDLER = {
     return ({ step, pause }) =>
       Promise.all(branches.map(([name, n, change]) => step(name, () => pause(n)).then(change)));
   },
-  "after a result, until a deploy":
-    ({ dropped }, [add, remove] = dropped()) =>
-    ({ step, pause }) =>
-      Promise.all([step("a", () => pause(1)).then(add), step("b", () => pause(14))]).then(remove),
   "as a step begins":
     ({ commuting }, change = commuting()) =>
     ({ step, pause }) =>
@@ -205,14 +199,12 @@ interface World {
   /** The blocks that have failed. The reference has none, and never fails. */
   readonly failed?: Set<number>;
   readonly paused?: () => unknown;
-  runs?: number;
 }
 
 function handlerOf(family: string, seed: number, world: World) {
   const { first, others } = FAMILIES[family];
   return async (job: Loose) => {
     const random = new Random(seed);
-    const isFirstRun = (world.runs = (world.runs ?? 0) + 1) === 1;
     const pick = <Item>(items: readonly Item[]) => random.pick(items);
     const roots = [job.data, await job.step("load", newData)].map((root) => ({ root, alias: root.items[0] }));
     const owned: object[] = [];
@@ -229,7 +221,6 @@ function handlerOf(family: string, seed: number, world: World) {
         apart: (first = pick(COMMUTING)) => [draw([first]), draw(COMMUTING.filter((other) => other !== first))],
         any: () => draw([...COMMUTING, ...ORDERED]),
         turns: () => pick([1, 6, 14]),
-        dropped: () => [() => void (isFirstRun && root.list.push(-1)), () => void (isFirstRun && root.list.pop())],
         result: () => pick([() => ({ root, alias }), () => [alias, new Map([["root", root]])]]),
         threaded() {
           const held: { state?: Loose } = {};

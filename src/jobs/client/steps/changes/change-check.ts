@@ -21,8 +21,6 @@ interface Expected {
   readonly steps: readonly string[];
   /** If the handler may have made the change, any new value will do. It may have written the time. */
   takesAnyValue: boolean;
-  /** The handler need not repeat what only it has changed. Its code, the time or the attempt may differ by now. */
-  readonly isHandlers: boolean;
 }
 
 interface Missing extends Expected {
@@ -80,7 +78,7 @@ export class ChangeCheck {
       const finished = note.steps.filter((step) => this.#hasEnd(step) && !isForgotten(step));
       // A step that runs again starts over, and so does the handler's reaction to its error.
       if (note.steps.length > 0 && finished.length === 0) continue;
-      if ((note.moment === "reaction" || note.moment === "handler") && isForgotten(note.after)) continue;
+      if (note.moment === "reaction" && isForgotten(note.after)) continue;
       this.#unchecked.add(note);
       append(this.#following, note.after, note);
       for (const step of finished) if (this.#replay.entry(step)!.index > index) append(this.#preceding, step, note);
@@ -165,7 +163,6 @@ export class ChangeCheck {
     const due = notes.filter((note) => this.#unchecked.delete(note));
     this.#next = this.#next.filter((note) => this.#unchecked.has(note));
     for (const [id, expected] of lasting(due)) {
-      if (expected.isHandlers) continue;
       const [origin, path, field, hash, oldHash] = expected.change;
       // This run has not received the object, or has a field on the way to it that is stale itself.
       if (!isContainer(this.#objects.get(JSON.stringify(origin)))) continue;
@@ -242,7 +239,6 @@ function lasting(notes: readonly Note[]): Map<string, Expected> {
         change: [origin, path, field, hash, earlier?.change[4] ?? oldHash, isDeleted],
         steps,
         takesAnyValue: moment !== "other" && (earlier?.takesAnyValue ?? true),
-        isHandlers: moment === "handler" && (earlier?.isHandlers ?? true),
       });
     }
   return expected;

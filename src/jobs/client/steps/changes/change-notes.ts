@@ -14,10 +14,9 @@ import { type Change, DATA, type WatchedData } from "./watched-data.ts";
 
 /**
  * When a change came. The handler goes on in the microtasks after it has begun a step (`start`) or received a result
- * (`reaction`), so a change in those may be its own. Each result comes in a task of its own, so a reaction is the
- * handler's alone (`handler`), unless there is a sign that the result has woken a step too.
+ * (`reaction`), so a change in those may be its own.
  */
-export type Moment = "start" | "handler" | "reaction" | "other";
+export type Moment = "start" | "reaction" | "other";
 
 export interface Note {
   /** The call that had settled last, or `DATA`. */
@@ -29,7 +28,7 @@ export interface Note {
 }
 
 /** A step that awaits nothing has ended within `start`, which saves a comparison. */
-const MICROTASKS = { start: 3, handler: 32, reaction: 32 };
+const MICROTASKS = { start: 3, reaction: 32 };
 const MAX_LISTED_STEPS = 8;
 /** Notes must leave a job's records and bytes to its steps, so it gets no more than these allow. */
 const MAX_BYTES_OF_JOB = 1024 * 1024;
@@ -45,7 +44,6 @@ export class ChangeNotes {
   #after = DATA;
   #moment: Moment = "other";
   #microtasksLeft = 0;
-  #mayWakeSteps = false;
   /** A step that runs again makes its changes again. So a note waits here until one of its steps has finished. */
   readonly #held: { readonly note: Note; readonly bytes: number }[] = [];
   /** How many of `#held` no longer wait. */
@@ -63,15 +61,9 @@ export class ChangeNotes {
     this.#freeBytes -= Math.max(MIN_BYTES_OF_NOTE, capture(note, "the note", Infinity).bytes);
   }
 
-  /** A step has used the promise of one of the handler's calls. */
-  awaitedInStep(): void {
-    this.#mayWakeSteps = true;
-  }
-
   /** Call before the step's function. */
   began(step: string, isNested: boolean): void {
     this.#data.stepBegan();
-    if (isNested) this.#stepRuns();
     if (this.#running.size === 0) this.#data.skipChanges();
     else if (this.#moment !== "start") this.#look();
     this.#running.set(step, (this.#running.get(step) ?? 0) + 1);
@@ -79,7 +71,6 @@ export class ChangeNotes {
   }
 
   ended(step: string): void {
-    this.#stepRuns();
     this.#look();
     const tries = this.#running.get(step)! - 1;
     if (tries > 0) this.#running.set(step, tries);
@@ -90,7 +81,7 @@ export class ChangeNotes {
   settling(call: string): void {
     this.#look();
     this.#after = call;
-    if (this.#running.size > 0) this.#enter(this.#mayWakeSteps ? "reaction" : "handler");
+    if (this.#running.size > 0) this.#enter("reaction");
   }
 
   /** The step will not run again, unless its error ends the attempt. */
@@ -108,10 +99,6 @@ export class ChangeNotes {
       link.write({ name, kind: "step", isNested: true, value: note }, bytes);
     }
     this.#due = 0;
-  }
-
-  #stepRuns(): void {
-    if (this.#moment === "handler") this.#moment = "reaction";
   }
 
   #enter(moment: keyof typeof MICROTASKS): void {
