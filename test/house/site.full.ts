@@ -79,15 +79,9 @@ test("the check of searches reports a word that leads elsewhere", async () => {
   assert.match((await missedSearches(html, { cron: "fencing" })).join(), /"cron" misses fencing.*job-schedules/);
 });
 
-test("a warning is a callout, and a rare case is folded until it is opened", async () => {
+test("a warning is a callout", async () => {
   await page.goto(`${site}docs/guides/jobs.html`);
   await page.locator(".custom-block.warning").waitFor();
-  await page.goto(`${site}docs/guides/job-schedules.html`);
-  await page.locator("summary").first().waitFor();
-  const folded = page.locator("details p").first();
-  assert.not(await folded.isVisible());
-  await page.locator("summary").first().click();
-  assert.ok(await folded.isVisible());
   await screenshot("callouts");
 });
 

@@ -18,16 +18,6 @@ function renderCode(markdown) {
   markdown.renderer.rules.code_inline = (...args) => code_inline(...args).replace("<code", "<code v-pre");
 }
 
-/** A page may have `details` as HTML, since GitHub has no other way to fold text. */
-function renderFolds(markdown) {
-  markdown.core.ruler.before("block", "folds", (state) => {
-    state.src = state.src.replaceAll(
-      /^<details>\n<summary>(.*?)<\/summary>$(.*?)^<\/details>$/gms,
-      "::: details $1$2:::",
-    );
-  });
-}
-
 export default {
   title: "viewstamp",
   description,
@@ -43,7 +33,7 @@ export default {
     html: false,
     attrs: { disable: true },
     anchor: { slugify },
-    config: (markdown) => markdown.use(renderCode).use(renderFolds),
+    config: (markdown) => markdown.use(renderCode),
   },
   // Mermaid is large, and only pages with a diagram load it.
   shouldPreload: (link) => /\/(framework|theme)\.|\.md\./.test(link),
