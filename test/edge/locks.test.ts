@@ -25,7 +25,7 @@ function requestWithClocks(cluster: Cluster, clocks: object, ttlMs: number, call
   const environment = { ...systemClock, ...clocks };
   const settings = {
     urls,
-    credential: undefined,
+    credential: "",
     timeoutMs: 30_000,
     ...PATIENT,
     fetch: send,
