@@ -149,7 +149,8 @@ test("calls behind proxies ask the addresses for their cluster once", async () =
   const cluster = await Cluster.ready(["a", "b", "c"]);
   const urls: string[] = [];
   const proxy = (url: string, init: RequestInit) => {
-    urls.push(url);
+    // A survey that is decided aborts its remaining requests, and those that have not begun reach no proxy.
+    if (!init.signal.aborted) urls.push(url);
     return fetch(
       url.replace(/^http:\/\/(\w)\.test/, (_, id) => cluster.addresses[id].replace("ws", "http")),
       init,
