@@ -63,7 +63,7 @@ export class Law {
     if (reply?.type === "ok" && call.name !== "gateway") replica.thrown.push(...thrownByHints);
     if (isTraced && call) console.log(`  ${shown(outcome.reply)}`);
 
-    if (!isStrict) this.fault = releasedFaultIn(replica, call?.name ?? entry.kind) ?? this.fault;
+    if (!isStrict) this.fault = releasedFaultIn(replica, entry, call?.name ?? entry.kind) ?? this.fault;
     if (this.isExempt) return outcome;
     checkNothingThrown(replica);
     if (call) this.#checkReply(entry, call, reply);

@@ -2,14 +2,15 @@
 // symptom, and only up to the last version that has it. Never list a version that is not released.
 import type { Loose } from "../jobs/support.ts";
 import type { Generator } from "./generator.ts";
-import { JOBS, type Replica } from "./replica.ts";
+import { type Entry, JOBS, type Replica } from "./replica.ts";
+import { unwokenQueue } from "./stranded-jobs.ts";
 
 export interface Fault {
   name: string;
   machine: string;
   lastVersion: number;
   /** Asked after each entry. `call` is the name of its command, or its kind. */
-  shows(seen: { state: Loose; thrown: string; call: string }): boolean;
+  shows(seen: { state: Loose; thrown: string; call: string; replica: Replica; entry: Entry }): boolean;
   /** Deletes what the fault leaves even after the migration, so that it is not reported as a leak. */
   clearRemains?(g: Generator, state: Loose): void;
 }
@@ -35,11 +36,19 @@ export const RELEASED_FAULTS: Fault[] = [
     lastVersion: 3,
     shows: ({ thrown }) => /^value\.result.*more than 32 levels/.test(thrown),
   },
+  {
+    name: "a record that frees an undo's reserve wakes no worker for the jobs that it held back",
+    machine: JOBS,
+    lastVersion: 6,
+    shows: ({ state, call, replica, entry }) =>
+      call === "journal" && state.shortage !== undefined && unwokenQueue(replica, entry) !== undefined,
+  },
 ];
 
-export function releasedFaultIn({ router, thrown }: Replica, call: string): Fault | undefined {
+export function releasedFaultIn(replica: Replica, entry: Entry, call: string): Fault | undefined {
+  const { router, thrown } = replica;
   return RELEASED_FAULTS.find(({ machine, lastVersion, shows }) => {
     const { version, state } = router.find(machine);
-    return version <= lastVersion && shows({ state, call, thrown: thrown[0]?.message ?? "" });
+    return version <= lastVersion && shows({ state, call, thrown: thrown[0]?.message ?? "", replica, entry });
   });
 }

@@ -4,7 +4,12 @@ import type { Loose } from "../jobs/support.ts";
 import { type Entry, JOBS, type Replica, shown } from "./replica.ts";
 
 /** While an idle worker could take a job, a worker of its queue is woken or a tick is due. */
-export function checkWaking({ router, build, machine }: Replica, { now, calendarOffset = 0 }: Entry): void {
+export function checkWaking(replica: Replica, entry: Entry): void {
+  const name = unwokenQueue(replica, entry);
+  if (name !== undefined) throw new Error(`no worker is woken for the jobs of queue ${shown(name)}`);
+}
+
+export function unwokenQueue({ router, build, machine }: Replica, { now, calendarOffset = 0 }: Entry) {
   if (machine.nextDeadline(calendarOffset) <= now) return;
   const { state } = router.find(JOBS);
   for (const [name, queue] of state.queues) {
@@ -12,8 +17,7 @@ export function checkWaking({ router, build, machine }: Replica, { now, calendar
     if (idle.size === 0 || woken.size > 0 || build.freeSlotsOf(queue, now + calendarOffset) <= 0) continue;
     // A full state limits the running jobs of all queues together. When one ends, only its own queue is woken.
     if (state.shortage?.freeBytes <= state.shortage?.reserveBytes / 4 && queue.ready.held > 0) continue;
-    if ([...idle].some(([, worker]) => build.nextJob(state, queue, worker)))
-      throw new Error(`no worker is woken for the jobs of queue ${shown(name)}`);
+    if ([...idle].some(([, worker]) => build.nextJob(state, queue, worker))) return name;
   }
 }
 
