@@ -7,9 +7,9 @@ const REFUSED = [
   // One schema of the gateway serves all feature levels.
   /^~system 1 command gateway(<create>|<call>\.lease|.*\.key\.(budgetBytes|acks))/,
   /^~system [12] command gateway<commit>/,
-  // The levels below 6 check a commit with an earlier schema, which refuses these fields.
+  // The lower levels check a commit with earlier schemas, which refuse these fields.
   /^~system [345] command commit\.(jobs\[\]\.(maxBackoffMs|jitter)|writes\[\]<.*>\.(ttlMs=null|keep=|neverEarly=))/,
-  /^~system [3456] command commit\.jobs\[\]\.tags/,
+  /^~system [3456] command commit\.(jobs\[\]\.(tags|parts)|outcome\.parts)/,
   // A child has the schema of any job, with a further check.
   /<child>\.job\.debounce/,
 ];
