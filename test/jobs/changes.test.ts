@@ -18,6 +18,11 @@ const newData = () => ({
   at: new Date(1),
   bytes: Uint8Array.of(1),
 });
+/** Deno's `structuredClone` wraps the error of a getter in its own, so there the fields are read first. */
+function copyOf(data) {
+  if ("Deno" in globalThis) JSON.stringify(data);
+  return structuredClone(data);
+}
 const ROOTS = { "job.data": (job) => job.data, "a result": (job) => job.step("load", newData) };
 
 async function runWith(app, data: unknown, handler, options = {}) {
@@ -47,9 +52,9 @@ for (const [where, rootOf] of Object.entries(ROOTS))
       let hasRun = false;
       await job.step("edit", () => void (hasRun = change(data) !== null));
       if (isRepeated && !hasRun) change(data);
-      await job.step("before", () => void seen.push(structuredClone(data)));
+      await job.step("before", () => void seen.push(copyOf(data)));
       await job.sleep("rest", MINUTE);
-      await job.step("after", () => void seen.push(structuredClone(data)));
+      await job.step("after", () => void seen.push(copyOf(data)));
     };
     const changed = newData();
     change(changed);
@@ -368,6 +373,17 @@ check("a replay fails even if the handler catches the error of a stale field", a
     return job.step("read", () => job.data.price).catch(() => 0);
   });
   assert.match(error, "lacks the change");
+});
+
+check("a replay fails on every runtime if a step clones a stale field", async ({ app }) => {
+  const clones = [];
+  const { state, error } = await runWith(app, {}, async (job) => {
+    await job.step("add", () => void (job.data.price = 1));
+    await job.sleep("rest", MINUTE);
+    await job.step("read", () => void clones.push(structuredClone(job.data)));
+  });
+  assert.equal([state, clones], ["failed", []]);
+  assert.match(error, '"job.data.price" changed while step "add" ran');
 });
 
 check("a replay in the same process may read a shared object that has changed since", async ({ app }) => {
