@@ -167,8 +167,11 @@ test("a socket's held events are bounded", async () => {
     socket.on("chat", (text) => heard.push(text));
     await server.io.fetchSockets().finally(() => heard.push("fetched"));
   });
-  const { client } = await server.join();
+  const { client, arrived } = await server.join();
   client.emit("unknown").emit("chat", "hello");
+  // The count begins with the first held event, and Deno reads several frames before Socket.IO sees that one.
+  await arrived();
+  assert.equal(heard, []);
   for (let n = 0; n < 9; n++) client.emit("unknown", "x".repeat(MAX_HELD_BYTES / 8));
   await until("the event", () => heard.length > 0);
   assert.equal(heard, ["hello"]);
