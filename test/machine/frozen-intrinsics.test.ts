@@ -2,6 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { NODE, needing } from "../harness/needs.ts";
 
 const PROGRAM = `
   import * as v from "valibot";
@@ -23,9 +24,7 @@ const PROGRAM = `
   console.log(JSON.stringify([host.value("bag", "add", 2), [...flawsOf(init())]]));
 `;
 
-const testOnNode = "bun" in process.versions || "deno" in process.versions ? test.skip : test;
-
-testOnNode("a plain state keeps its changes, and counts as plain data", () => {
+needing(test, NODE)("a plain state keeps its changes, and counts as plain data", () => {
   const args = ["--frozen-intrinsics", "--input-type=module", "--eval", PROGRAM];
   const { stdout, stderr } = spawnSync(process.execPath, args, { cwd: import.meta.dirname, encoding: "utf8" });
   assert.is(stdout.trim(), JSON.stringify([[2, 2, [1, 2], 2, 2], []]), `${stdout}${stderr}`);

@@ -4,6 +4,7 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, query } from "../../mod.ts";
 import { wrapKeptGlobals } from "../../src/machine/kept-globals.ts";
+import { condition, needing } from "../harness/needs.ts";
 import { hostAt } from "./support.ts";
 
 const DATE = 4_000_000_000_000;
@@ -37,7 +38,7 @@ test("level 6, and a check that is turned off, keep the real values", () => {
 });
 
 const { Temporal } = globalThis;
-const testTemporal = Temporal === undefined ? test.skip : test;
+const testTemporal = needing(test, condition("Temporal", Temporal !== undefined));
 
 testTemporal("Temporal.Now gives the cluster's date in a handler from level 7, and the real one elsewhere", () => {
   const { Now } = Temporal;
