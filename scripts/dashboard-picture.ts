@@ -1,7 +1,7 @@
 // Makes dashboard.png and timeline.png in docs/images, from three nodes that work on a shop's orders.
 // It needs Chromium and pngquant.
 //
-//   node --import tsx scripts/dashboard-picture.ts
+//   node scripts/dashboard-picture.ts
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -13,6 +13,8 @@ export const outputOf = (source) => source.replace(/^\.\/(src\/)?/, "").replace(
 export const libraryEntries = ({ exports: { "./cli": _, ...entries } } = readJson("deno.json")) => entries;
 
 const SOURCES = ["mod.ts", "src", "transports"];
+/** With `--conditions` and this name, Node runs the sources of a clone. The tarball has neither. */
+const SOURCE_CONDITION = "viewstamp-source";
 
 /** The manifests, by file name, with their maps derived from the list of entry points. */
 export function withEntries(manifests, { hasSources = true } = {}) {
@@ -30,7 +32,12 @@ export function withEntries(manifests, { hasSources = true } = {}) {
   const typesOf = (dist) => ({ require: `${dist}.d.cts`, default: `${dist}.d.ts` });
   const targetsOf = ({ source, dist }) =>
     hasSources
-      ? { bun: { types: typesOf(dist), default: source }, ...conditionsOf(dist), default: source }
+      ? {
+          [SOURCE_CONDITION]: source,
+          bun: { types: typesOf(dist), default: source },
+          ...conditionsOf(dist),
+          default: source,
+        }
       : conditionsOf(dist);
   const foreign = Object.entries(jsr.imports).filter(([name]) => name.split("/")[0] !== npm.name);
   return {

@@ -55,7 +55,7 @@ jobs:
       - run: npm run build
       # The suites of storage, open, sharing and the CLI.
       - if: runner.os == 'Windows'
-        run: node --import tsx test/host/windows.full.ts
+        run: node test/host/windows.full.ts
       - if: runner.os == 'macOS'
         run: |
           status=0

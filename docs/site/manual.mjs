@@ -56,7 +56,7 @@ export function writeManual() {
   writePage("public/logo.svg", read("docs/images/logo.svg"));
   writePage("LICENSE.md", `# ${read("LICENSE")}`);
   cpSync(join(root, "docs/images"), join(pages, "docs/images"), { recursive: true });
-  execFileSync(process.execPath, ["--import", "tsx", "examples/playground/main.ts", "--build"], {
+  execFileSync(process.execPath, ["--conditions=viewstamp-source", "examples/playground/main.ts", "--build"], {
     cwd: root,
     stdio: "pipe",
   });

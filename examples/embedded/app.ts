@@ -1,7 +1,7 @@
 /**
  * A web app that is also a node of its own cluster. Its pages, the replica and the HTTP API share one port.
  *
- *     SECRET=… node --import tsx app.ts ID CLUSTER DATA_DIRECTORY
+ *     SECRET=… node app.ts ID CLUSTER DATA_DIRECTORY
  *
  * @module
  */

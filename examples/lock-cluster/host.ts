@@ -22,7 +22,7 @@ export const program: string = fileURLToPath(new URL(isClone ? "src/cli/main.ts"
 
 /** How each runtime prints an expression, and runs TypeScript. */
 const FLAGS = {
-  node: { print: ["-p"], run: ["--import", "tsx"] },
+  node: { print: ["-p"], run: [] },
   bun: { print: ["-p"], run: [] },
   deno: { print: ["eval", "-p"], run: ["run", "--no-check", "--allow-all"] },
 };
