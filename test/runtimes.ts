@@ -1,12 +1,10 @@
 // The runtimes the tests run on. The scenario harness starts its nodes with these command lines too.
 import { spawnSync } from "node:child_process";
-import { closeSync, existsSync, openSync, readSync, renameSync, rmSync } from "node:fs";
-import { createRequire } from "node:module";
+import { closeSync, existsSync, openSync, readSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { fileURLToPath } from "node:url";
 
-/** `node` is the installed Node, and `newer` the newest of a later line. */
-export type RuntimeName = "node" | "newer" | "bun" | "deno";
+export type RuntimeName = "node" | "bun" | "deno";
 
 export interface Runtime {
   readonly name: RuntimeName;
@@ -15,17 +13,12 @@ export interface Runtime {
   readonly version: string;
 }
 
-export const runtimeNames: readonly RuntimeName[] = ["node", "newer", "bun", "deno"];
+export const runtimeNames: readonly RuntimeName[] = ["node", "bun", "deno"];
 
 /** The root of the checkout. */
 export const root: string = fileURLToPath(new URL("..", import.meta.url));
 
-/** Any of these installs packages of conda-forge. */
-const CONDA: readonly string[] = ["micromamba", "mamba", "conda"];
-const newerFolder = join(root, "node_modules", ".cache", "viewstamp", "nodejs-newer");
-const newerBinary = join(newerFolder, "bin", "node");
 const OWN_NAME = (["bun", "deno"] as const).find((name) => name in process.versions) ?? "node";
-const require = createRequire(import.meta.url);
 
 /**
  * The runtime of that name, or undefined when this machine does not have it.
@@ -35,7 +28,7 @@ export function findRuntime(name: RuntimeName): Runtime | undefined {
   const binary = name === OWN_NAME ? process.execPath : binaries[name]();
   if (binary === undefined) return undefined;
   const version = name === OWN_NAME ? process.versions[name] : versionOf(binary);
-  return version === undefined ? undefined : { name, command: [binary, ...flags[name]()], version };
+  return version === undefined ? undefined : { name, command: [binary, ...FLAGS[name]], version };
 }
 
 /**
@@ -44,7 +37,7 @@ export function findRuntime(name: RuntimeName): Runtime | undefined {
  */
 export function presentRuntimes(): RuntimeName[] {
   const needsAll = OWN_NAME === "node" && !existsSync(join(root, "node_modules", ".deno"));
-  return (["node", "bun", "deno"] as const).filter((name) => needsAll || findRuntime(name));
+  return runtimeNames.filter((name) => needsAll || findRuntime(name));
 }
 
 /** Like {@link findRuntime}, for runtimes that `npm ci` always brings. */
@@ -59,34 +52,6 @@ export function thisRuntime(): Runtime {
   return getRuntime(OWN_NAME);
 }
 
-/**
- * Fetches a newer Node from conda-forge, where there is a program for that, and keeps it until the next `npm ci`.
- * Node's makers have no package of it on npm.
- *
- * @returns undefined when it is there, else why it is not.
- */
-export function fetchNewerNode(): string | undefined {
-  if (existsSync(newerBinary)) return undefined;
-  const installer = CONDA.find((program) => versionOf(program) !== undefined);
-  if (installer === undefined) return `none of ${CONDA.join(", ")} is here to install it`;
-  const staging = `${newerFolder}.${process.pid}`;
-  const spec = `nodejs>=${Number.parseInt(getRuntime("node").version, 10) + 1}`;
-  const from = ["-c", "conda-forge", "--override-channels"];
-  try {
-    const done = spawnSync(installer, ["create", "-y", "-p", staging, ...from, spec], {
-      encoding: "utf8",
-      timeout: 120_000,
-    });
-    if (done.status !== 0) return `${installer} could not install ${spec}: ${done.error ?? lastLine(done.stderr)}`;
-    if (!existsSync(newerFolder)) renameSync(staging, newerFolder);
-    return existsSync(newerBinary) ? undefined : `${spec} has no bin/node`;
-  } catch (error) {
-    return String(error);
-  } finally {
-    rmSync(staging, { recursive: true, force: true });
-  }
-}
-
 /** Runs npm with an environment that does not carry the settings of an npm script around us. */
 export function npm(
   args: readonly string[],
@@ -98,19 +63,15 @@ export function npm(
   return spawnSync(file, [...before, ...args], { cwd: root, env, encoding: "utf8", timeout: timeoutMs });
 }
 
-/** Under Wine the installed esbuild cannot run, so host/windows.full.ts bundles all programs into this folder. */
-export const PREBUNDLED: string | undefined = process.env["VIEWSTAMP_PREBUNDLED"];
-
-const flags: Record<RuntimeName, () => string[]> = {
-  node: () => (PREBUNDLED ? [] : ["--import", tsxLoader()]),
-  newer: () => ["--import", tsxLoader()],
-  bun: () => [],
-  deno: () => ["run", "--no-check", "--allow-all"],
+/** The condition makes the name `viewstamp` lead to the sources. Bun and Deno find them without it. */
+const FLAGS: Record<RuntimeName, readonly string[]> = {
+  node: ["--conditions=viewstamp-source"],
+  bun: [],
+  deno: ["run", "--no-check", "--allow-all"],
 };
 
 const binaries: Record<RuntimeName, () => string | undefined> = {
   node: nodeOnPath,
-  newer: () => existing(newerBinary),
   bun: () =>
     packagedBinary([
       [bunPackage(), executable("bin/bun")],
@@ -123,11 +84,6 @@ const binaries: Record<RuntimeName, () => string | undefined> = {
       ["deno", executable("deno")],
     ]),
 };
-
-/** An absolute address, because a bare `tsx` would be looked up from the child's working directory. */
-function tsxLoader(): string {
-  return pathToFileURL(require.resolve("tsx")).href;
-}
 
 /** Where there is no Node, Bun and Deno answer to its name. */
 function nodeOnPath(): string | undefined {
@@ -148,8 +104,8 @@ function bunPackage(): string {
 /** Looks into the platform package first: after `npm ci --ignore-scripts` only that one has the binary. */
 function packagedBinary(places: readonly (readonly [string, string])[]): string | undefined {
   for (const [name, file] of places) {
-    const found = existing(join(root, "node_modules", name, file));
-    if (found !== undefined && isBinary(found)) return found;
+    const found = join(root, "node_modules", name, file);
+    if (existsSync(found) && isBinary(found)) return found;
   }
   return undefined;
 }
@@ -163,15 +119,7 @@ function isBinary(file: string): boolean {
   return String.fromCharCode(...head) !== "#!";
 }
 
-function existing(file: string): string | undefined {
-  return existsSync(file) ? file : undefined;
-}
-
 function versionOf(binary: string): string | undefined {
   const { status, stdout } = spawnSync(binary, ["--version"], { encoding: "utf8" });
   return status === 0 ? stdout.match(/\d+\.\d+\.\d+[^\s]*/)?.[0] : undefined;
-}
-
-function lastLine(text: string): string {
-  return text.trim().split("\n").at(-1) ?? "";
 }

@@ -65,7 +65,7 @@ test("express-rate-limit: a decrement that is made or arrives after its window l
   await using cluster = await startCluster({ nodes: 1, machine: kv });
   const client = await cluster.connect();
   const nextWindow = async (key) => {
-    await until("the window ends", async () => (await client.get(`rate-limit/${key}`)) === undefined, 30_000);
+    await until("the window ends", async () => (await client.get(`rate-limit/${key}`)) === undefined);
     await client.increment({ key: `rate-limit/${key}`, by: 2, ttlMs: 600_000 });
   };
   const slowDecrements = async (input) => {

@@ -99,7 +99,7 @@ test("io.close() ends although the cluster does not answer", async () => {
   const wrap = (store) => ({ ...store, transact: (input) => (isDown ? new Promise(() => {}) : store.transact(input)) });
   await using all = await start({ wrap });
   isDown = true;
-  await within(30_000, "the close", all.a.io.close());
+  await within("the close", all.a.io.close());
 });
 
 test("remote sockets get what local ones do: toJSON, bytes and large messages", async () => {
@@ -342,7 +342,7 @@ test("an emit with acknowledgements and a close with an open request end under f
   await using app = await openTest();
   const nsp = new Server({ adapter: createAdapter(app.kv) }).of("/");
   const { setTimeout: set } = globalThis;
-  const limit = within(5000, "both calls", Promise.resolve().then(useFakeTimers));
+  const limit = within("both calls", Promise.resolve().then(useFakeTimers));
   async function useFakeTimers() {
     globalThis.setTimeout = () => set(() => {}, 0);
     assert.equal(await nsp.serverSideEmitWithAck("ask"), []);
@@ -604,7 +604,7 @@ test("a server that listens again after io.close() accepts clients", async () =>
   const { io } = all.a;
   await io.close();
   await once(io.httpServer.listen(0, "127.0.0.1"), "listening");
-  await within(30_000, "the connection", once(visitor(io.httpServer.address().port, "websocket"), "connect"));
+  await within("the connection", once(visitor(io.httpServer.address().port, "websocket"), "connect"));
 });
 
 test("a namespace that its last socket has left keeps the connection open", async () => {
@@ -620,7 +620,7 @@ test("a close with an open request ends although no timer fires, as under Bun's 
   const { setTimer } = systemClock;
   systemClock.setTimer = () => ({ cancel() {} });
   const ended = Promise.all([nsp.fetchSockets(), nsp.adapter.close()]);
-  await within(30_000, "the close", ended).finally(() => (systemClock.setTimer = setTimer));
+  await within("the close", ended).finally(() => (systemClock.setTimer = setTimer));
 });
 
 test("servers that close together do not wait for each other's responses", async () => {

@@ -1,7 +1,6 @@
 // No default admits a stranger, and no refusal shows a password. Nothing here listens beyond loopback.
 import { createServer } from "node:http";
 import { inspect } from "node:util";
-import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, startReplica } from "../../mod.ts";
@@ -11,6 +10,7 @@ import { loadPlatform } from "../../src/setup/platform.ts";
 import { resolveSetup } from "../../src/setup/replica-setup.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { webSocket } from "../../transports/websocket.ts";
+import { fc } from "../harness/properties.ts";
 import { rejection } from "../harness/rejection.ts";
 
 const secret = "7a".repeat(32);

@@ -11,7 +11,7 @@ import type { View } from "../../src/protocol/view.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { underLoad } from "../scenarios/load.ts";
 import { authority } from "../transports/certificates.ts";
@@ -57,20 +57,20 @@ class MixedCluster {
     this.#running.set(id, child);
     this.#all.push(child);
     const ready = child.waitFor(({ event }) => event === "ready");
-    await within(PROCESS_START_MS, `${id} loads`, ready);
+    await within(`${id} loads`, ready);
     const tls = { ...this.authority.issue(), ca: this.authority.pem };
     child.say({ id, cluster: this.#addresses, data: join(this.#folder, id), tls, ...settings });
     const isWhole = (vid: unknown): boolean =>
       viewsOf(child).some((view) => view.vid === vid && view.members.length === 3);
     const serves = child.waitFor((fact) => ["active", "following"].includes(fact.event) && isWhole(fact["vid"]));
-    await within(REJOIN_MS, `${id} serves in a view of three`, serves);
+    await within(`${id} serves in a view of three`, serves);
   }
 
   async end(id: Id, how: "stop" | "kill"): Promise<void> {
     const child = this.#running.get(id)!;
     if (how === "kill") child.signal("SIGKILL");
     else child.say({});
-    await within(PROCESS_START_MS, `${id} ends`, child.exited);
+    await within(`${id} ends`, child.exited);
   }
 
   story(): string {

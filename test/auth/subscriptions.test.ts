@@ -10,7 +10,6 @@ import { bodyOf, credential, HOUR_MS, outcome, TestNode, URL_OF_NODE } from "./k
 
 const codeOf = (promise) =>
   within(
-    20_000,
     "the iteration ends",
     promise.then(
       () => "resolved",

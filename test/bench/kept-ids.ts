@@ -1,4 +1,4 @@
-// The memory of a million kept ids, and the longest entry that frees them. Run with `node --expose-gc --import tsx`.
+// The memory of a million kept ids, and the longest entry that frees them. Run with `node --expose-gc`.
 import { RETAINED_JOBS, RETAINED_MS } from "../../src/jobs/machine/limits.ts";
 import { done, Replica } from "../jobs/support.ts";
 

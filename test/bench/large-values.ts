@@ -1,4 +1,4 @@
-// What values of 10 MiB cost a worker and a cluster. Run with `node --import tsx`, and `steps` or `link`.
+// What values of 10 MiB cost a worker and a cluster. Run with `steps` or `link`.
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";

@@ -1,6 +1,6 @@
 // Kills the primary of three nodes while many clients hold one lock each, and counts the locks that are lost.
 //
-//   node --import tsx test/bench/lock-holders.ts
+//   node test/bench/lock-holders.ts
 //   --holders=1000,5000   the numbers of clients, each with its own connection and session
 //   --rounds=3            failovers for each number, each on a new cluster
 //   --signal=SIGKILL      SIGSTOP leaves the connections open, like a machine that loses power

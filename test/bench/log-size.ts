@@ -1,6 +1,6 @@
 /**
  * How large the data of a node gets under writes that go on and on:
- * `node --import tsx test/bench/log-size.ts [seconds]`. The state stays small (1000 keys); what grows could only be the
+ * `node test/bench/log-size.ts [seconds]`. The state stays small (1000 keys); what grows could only be the
  * log.
  */
 import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";

@@ -1,5 +1,5 @@
 /**
- * Many locks in the hands of many sessions: `node --import tsx test/bench/many-locks.ts [sessions] [locks of each]
+ * Many locks in the hands of many sessions: `node test/bench/many-locks.ts [sessions] [locks of each]
  * [runtime]`. Memory of the replicas for each lock; the gap that a client sees when the primary is killed, and whether
  * a session was lost by it; how long it takes after the holders' death until nothing is held any more.
  */

@@ -1,6 +1,6 @@
 // Throughput and memory at a load that saturates a real cluster, and at ten times that load. The two alternate.
 //
-//   node --import tsx test/bench/overload.ts
+//   node test/bench/overload.ts
 //   --seconds=8   how long each load lasts
 //   --rounds=3    how often the two alternate
 import { parseArgs } from "node:util";

@@ -1,6 +1,6 @@
 // How long one node's event loop pauses while it starts with a long log, starts with a large state, gives a copy of
 // that and takes a snapshot of it:
-// `node --import tsx test/bench/pauses.ts --runtime=deno --entries=300000 --megabytes=100 --valueBytes=4096
+// `node test/bench/pauses.ts --runtime=deno --entries=300000 --megabytes=100 --valueBytes=4096
 // --sessions=100000 --state=kv`.
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";

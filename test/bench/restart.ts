@@ -1,5 +1,5 @@
 /**
- * How long a node with large data takes to start, and how much memory: `node --import tsx test/bench/restart.ts
+ * How long a node with large data takes to start, and how much memory: `node test/bench/restart.ts
  * [MiB of snapshot] [MiB of log] [runtime]`. The data is made first: kv values of 1000 bytes, half in the snapshot.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";

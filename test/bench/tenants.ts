@@ -1,4 +1,4 @@
-// What stopped tenants cost the others, in the machine alone. Run with `node --import tsx`.
+// What stopped tenants cost the others, in the machine alone.
 import { done, type Loose, Replica } from "../jobs/support.ts";
 
 const GROUPS = 10_000;

@@ -1,5 +1,5 @@
 // A large state goes to a node that joins, while a client goes on: how long commits stand still, and how long each
-// event loop does. Real processes: `node --import tsx test/bench/transfer.ts --runtimes=deno --state=locks
+// event loop does. Real processes: `node test/bench/transfer.ts --runtimes=deno --state=locks
 // --megabytes=100`.
 import { parseArgs } from "node:util";
 import type { Member, View } from "../../src/protocol/view.ts";

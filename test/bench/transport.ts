@@ -1,4 +1,4 @@
-// Round trips per second over one connection: node --import tsx test/bench/transport.ts [SECONDS]
+// Round trips per second over one connection: node test/bench/transport.ts [SECONDS]
 // WebSocket runs against an echoing process of each runtime, memory within this one.
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";

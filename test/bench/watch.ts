@@ -1,7 +1,7 @@
 // What watches cost, on a real cluster of three processes. It reads the primary's CPU time and memory from /proc
 // (Linux).
 //
-//   node --import tsx test/bench/watch.ts
+//   node test/bench/watch.ts
 //   --seconds=3          how long each put rate is measured
 //   --rounds=3           how often the numbers of idle watchers alternate
 //   --memory-puts=100000 puts between two measurements of memory

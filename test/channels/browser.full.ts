@@ -45,7 +45,7 @@ test("a page publishes and subscribes", async () => {
   await page.goto(origin);
   await page.addScriptTag({ content: outputFiles[0].text });
   const result = page.evaluate((options) => globalThis.run(options), { cluster: [node.url], credential });
-  assert.equal(await within(30_000, "the page's messages", result), [{ id: 7 }, [8], "Forbidden"]);
+  assert.equal(await within("the page's messages", result), [{ id: 7 }, [8], "Forbidden"]);
 });
 
 test.run();

@@ -9,7 +9,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { bucketUrl } from "../../src/cli/backup/s3.ts";
 import type { Child } from "../harness/child.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { cleanUp, fileWith, folder, freeUrl, piped, saysOnly, serve, start, unheard, viewstamp } from "./support.ts";
 
 let url = "";
@@ -17,7 +17,6 @@ let clusterId = "";
 
 const next = (child: Child, name: string, since = 0) =>
   within(
-    PROCESS_START_MS,
     `the schedule logs "${name}"`,
     child.waitFor(({ event }) => event === name, since),
   );
@@ -30,7 +29,7 @@ function scheduleIn(name: string, everyMs: number, ...more: string[]): Child {
 
 async function stop(child: Child): Promise<void> {
   child.signal("SIGTERM");
-  assert.is((await within(PROCESS_START_MS, "the schedule exits", child.exited)).code, 0, child.complaints);
+  assert.is((await within("the schedule exits", child.exited)).code, 0, child.complaints);
 }
 
 test.before(async () => {
@@ -119,7 +118,7 @@ test("of two schedules one is elected, and its successor continues from the stor
   await next(second, "elected");
   const reported = async (): Promise<number> => (await lastSuccess()) || reported();
   const { savedAt } = JSON.parse((await viewstamp("snapshot", "verify", `${file}`, "--json")).out);
-  assert.is(await within(PROCESS_START_MS, "the successor reports the backup", reported()), savedAt / 1000);
+  assert.is(await within("the successor reports the backup", reported()), savedAt / 1000);
   await stop(second);
   assert.equal(readdirSync(join(folder, "shared")), [basename(`${file}`)]);
 });

@@ -5,7 +5,7 @@ import { request } from "node:http";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { counter } from "../host/counter.ts";
 import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "../host/support.ts";
 import { root } from "../runtimes.ts";
@@ -17,7 +17,7 @@ test.after(cleanUp);
 const secret = "0123456789abcdef".repeat(4);
 const counterUrl = new URL("../host/counter.ts", import.meta.url).href;
 const node = (data, options = {}) => opened({ data, machines: [counter], closeMs: 5000, ...options });
-const line = (child, matches) => within(PROCESS_START_MS, "the command's next line", child.waitFor(matches));
+const line = (child, matches) => within("the command's next line", child.waitFor(matches));
 
 async function output(...args) {
   const { code, out, err } = await viewstamp(...args);
@@ -242,7 +242,7 @@ test("ui serves the dashboard to the first user of its link, and to no other cal
   });
   assert.is((await app.jobs.get("mail", "j")).data, "é");
   ui.signal("SIGINT");
-  await within(PROCESS_START_MS, "ui ends", ui.exited);
+  await within("ui ends", ui.exited);
 });
 
 test.run();

@@ -6,8 +6,7 @@ import { defineMachine, issueCredential, startReplica } from "../../mod.ts";
 import { kv as builtInKv } from "../../src/entry/kv.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { freePorts } from "../harness/ports.ts";
-import { commandFor } from "../harness/program.ts";
-import { root, thisRuntime } from "../runtimes.ts";
+import { root } from "../runtimes.ts";
 import { cleanUp, fileWith, piped, saysOnly, serve, viewstampWith } from "./support.ts";
 
 const secret = "5e".repeat(32);
@@ -20,7 +19,7 @@ async function callAs(right: string, ...args: string[]) {
 const call = (...args: string[]) => callAs("admin", ...args);
 
 test.before(async () => {
-  const machine = commandFor(thisRuntime(), join(root, "test/compat/notes-machine.ts")).at(-1)!;
+  const machine = join(root, "test/compat/notes-machine.ts");
   [url] = await serve("--memory", "--secret-file", fileWith("secret", secret), "--machine", machine);
 });
 

@@ -34,9 +34,9 @@ export async function run(name: string, script: string, graceMs: number): Promis
   const lost = new AbortController();
   const env = { FILE: file };
   const ended = runChild(["sh", "-c", script], { env, signal: lost.signal, graceMs, print });
-  const pid = Number(await within(10_000, "the command runs", written(file)));
+  const pid = Number(await within("the command runs", written(file)));
   lost.abort();
-  const { code } = await within(10_000, "the command ends", ended);
+  const { code } = await within("the command ends", ended);
   return { code, pid };
 }
 

@@ -24,11 +24,11 @@ needing(test, LINUX)(
     const script = `sh -c 'trap "" INT; echo $$ > "$FILE"; exec sleep 60' & echo $$ > "$FILE.shell"; wait`;
     await at("stdout", async () => {
       const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 10_000, print });
-      const worker = Number(await within(10_000, "the command runs", written(file)));
-      const shell = Number(await within(10_000, "its shell reports its pid", written(`${file}.shell`)));
+      const worker = Number(await within("the command runs", written(file)));
+      const shell = Number(await within("its shell reports its pid", written(`${file}.shell`)));
       process.emit("SIGINT");
       process.kill(shell, "SIGINT");
-      assert.is((await within(5000, "the command ends", ended)).code, 128 + 2);
+      assert.is((await within("the command ends", ended)).code, 128 + 2);
       assert.not(isAlive(worker));
     });
   },
@@ -61,9 +61,9 @@ test("Ctrl-C is forwarded to a command that has its own process group at the ter
     const never = new AbortController().signal;
     const command = ["perl", "-e", OWN_GROUP, "sh", "-c", script];
     const ended = runChild(command, { env: { FILE: file }, signal: never, graceMs: 1000, print });
-    await within(10_000, "the command runs", written(file));
+    await within("the command runs", written(file));
     process.emit("SIGINT");
-    assert.is((await within(10_000, "the command ends", ended)).code, 5);
+    assert.is((await within("the command ends", ended)).code, 5);
   });
   assert.is(await written(file), "ready\nINT");
 });

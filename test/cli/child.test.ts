@@ -50,15 +50,18 @@ for (const terminal of ["stdout", undefined] as const)
       void runChild(["sh", "-c", process.env.SCRIPT], { env: {}, graceMs: 300, orphanGraceMs: 300, print: console.error });
       console.log("watched");`;
     const env = { ...process.env, FILE: file, SCRIPT: script };
-    const holder = spawn("node", ["--import", "tsx", "--input-type=module", "-e", program], { env, cwd: root });
+    const holder = spawn("node", ["--conditions=viewstamp-source", "--input-type=module", "-e", program], {
+      env,
+      cwd: root,
+    });
     const names = ["command", "orphan", "apart", "bare"];
-    const pids = (
-      await within(60_000, "the processes", Promise.all(names.map((name) => written(`${file}.${name}`))))
-    ).map(Number);
+    const pids = (await within("the processes", Promise.all(names.map((name) => written(`${file}.${name}`))))).map(
+      Number,
+    );
     try {
-      await within(60_000, "the watchdog", new Promise((resolve) => holder.stdout.once("data", resolve)));
+      await within("the watchdog", new Promise((resolve) => holder.stdout.once("data", resolve)));
       holder.kill("SIGKILL");
-      await until("all of them have ended", () => !pids.some(isAlive), 20_000);
+      await until("all of them have ended", () => !pids.some(isAlive));
       assert.is(await written(`${file}.told`), "told");
     } finally {
       for (const pid of pids.filter(isAlive)) process.kill(pid, "SIGKILL");
@@ -83,17 +86,17 @@ for (const [name, script] of Object.entries(OTHER_GROUPS))
         process.once("message", () => (lost.abort(), process.disconnect())).send("watched");`;
       const env = { ...process.env, FILE: file, SCRIPT: script, WORK };
       const stdio = ["ignore", "ignore", "ignore", "ipc"] as const;
-      const holder = spawn("node", ["--import", "tsx", "--input-type=module", "-e", program], {
+      const holder = spawn("node", ["--conditions=viewstamp-source", "--input-type=module", "-e", program], {
         env,
         cwd: root,
         stdio,
       });
-      await within(60_000, "the watchdog", new Promise((resolve) => holder.once("message", resolve)));
-      const pid = Number(await within(60_000, "the work", written(file)));
+      await within("the watchdog", new Promise((resolve) => holder.once("message", resolve)));
+      const pid = Number(await within("the work", written(file)));
       try {
         if (end === "is killed") holder.kill("SIGKILL");
         else holder.send("lost");
-        await until("the work has ended", () => !isAlive(pid), 20_000);
+        await until("the work has ended", () => !isAlive(pid));
         assert.is(readFileSync(`${file}.told`, "utf8"), "told\n");
       } finally {
         if (isAlive(pid)) process.kill(pid, "SIGKILL");
@@ -108,9 +111,9 @@ test("a stopped command is over only when its descendants have exited", async ()
   await at(undefined, async () => {
     const command = ["sh", "-c", `sh -c "$WORKER"; echo never`];
     const ended = runChild(command, { env, signal: never, graceMs: 10_000, print });
-    await within(10_000, "the command runs", written(file));
+    await within("the command runs", written(file));
     process.emit("SIGTERM");
-    assert.is((await within(10_000, "the command ends", ended)).code, 128 + 15);
+    assert.is((await within("the command ends", ended)).code, 128 + 15);
   });
   assert.is(readFileSync(`${file}.last`, "utf8"), "last\n");
 });
@@ -121,12 +124,12 @@ test("a command that survives a signal and later exits normally leaves its desce
   const never = new AbortController().signal;
   await at(undefined, async () => {
     const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 100, print });
-    await within(10_000, "it has started another", written(`${file}.2`));
+    await within("it has started another", written(`${file}.2`));
     const pid = Number(await written(file));
     process.emit("SIGQUIT");
     await sleep(500);
     writeFileSync(`${file}.end`, "");
-    assert.is((await within(10_000, "the command ends", ended)).code, 0);
+    assert.is((await within("the command ends", ended)).code, 0);
     await sleep(300);
     const wasAlive = isAlive(pid);
     if (wasAlive) process.kill(pid, "SIGKILL");
@@ -140,10 +143,10 @@ test("after SIGTERM descendants end with the command, even if it outlasts the gr
   const never = new AbortController().signal;
   await at(undefined, async () => {
     const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 100, print });
-    await within(10_000, "it has started another", written(`${file}.2`));
+    await within("it has started another", written(`${file}.2`));
     const pid = Number(await written(file));
     process.emit("SIGTERM");
-    await within(10_000, "the command ends", ended);
+    await within("the command ends", ended);
     const wasAlive = isAlive(pid);
     if (wasAlive) process.kill(pid, "SIGKILL");
     assert.not(wasAlive);
@@ -162,7 +165,7 @@ test("a command that this user may not stop is waited for, and reported at once"
     printed.length = 0;
     lost.abort();
     assert.equal(printed, ["viewstamp: cannot stop sh: it or one of its child processes runs as another user"]);
-    assert.is((await within(10_000, "the command ends", ended)).code, 3);
+    assert.is((await within("the command ends", ended)).code, 3);
     assert.is(printed.length, 1, "once");
   } finally {
     process.kill = kill;
@@ -247,12 +250,12 @@ test("a signal is passed on as often as it comes", async () => {
   void ended.then(() => {
     isOver = true;
   });
-  assert.is(await within(10_000, "the command runs", written(file)), "ready");
+  assert.is(await within("the command runs", written(file)), "ready");
   for (let n = 1; n <= 3; n++) {
     process.kill(process.pid, n === 2 ? "SIGQUIT" : "SIGHUP");
     while (!isOver && readFileSync(file, "utf8").trim() !== String(n)) await sleep(5);
   }
-  assert.is((await within(10_000, "the command ends", ended)).code, 7);
+  assert.is((await within("the command ends", ended)).code, 7);
 });
 
 /** What the command gets of a SIGINT to us, ended by a SIGTERM. */
@@ -261,9 +264,9 @@ async function interrupted(file: string, terminal: "stdout" | "stdin" | undefine
     const script = `trap 'echo INT >> "$FILE"' INT; trap 'exit 0' TERM; echo ready > "$FILE"; while :; do sleep 0.05; done`;
     const never = new AbortController().signal;
     const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 1, print });
-    await within(10_000, "the command runs", written(file));
+    await within("the command runs", written(file));
     for (const name of ["SIGINT", "SIGTERM"] as const) process.emit(name);
-    await within(10_000, "the command ends", ended);
+    await within("the command ends", ended);
   });
   return await written(file);
 }
@@ -284,11 +287,11 @@ test("every signal that can be caught is passed on", async () => {
     const script = `${traps} echo ready > "$FILE"; while :; do sleep 0.01; done`;
     const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: stop.signal, graceMs: 1000, print });
     try {
-      await within(10_000, "the command runs", written(file));
+      await within("the command runs", written(file));
       for (const name of names) {
         writeFileSync(file, "");
         process.kill(process.pid, `SIG${name}`);
-        assert.is(await within(10_000, `it receives ${name}`, written(file)), name);
+        assert.is(await within(`it receives ${name}`, written(file)), name);
       }
     } finally {
       stop.abort();
@@ -304,9 +307,9 @@ for (const terminal of ["stdout", undefined] as const) {
     const never = new AbortController().signal;
     await at(terminal, async () => {
       const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 1000, print });
-      const worker = Number(await within(10_000, "the command runs", written(file)));
+      const worker = Number(await within("the command runs", written(file)));
       process.emit("SIGALRM");
-      assert.is((await within(10_000, "the command ends", ended)).code, 128 + 14);
+      assert.is((await within("the command ends", ended)).code, 128 + 14);
       assert.not(isAlive(worker));
     });
   });

@@ -6,7 +6,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import WebSocket from "ws";
 import { connectLocks } from "../../src/entry/locks.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import {
   cleanUp,
   type Ended,
@@ -117,7 +117,6 @@ program("dev runs a whole cluster in one process, until it is told to stop", asy
     "--json",
   );
   await within(
-    PROCESS_START_MS,
     "it takes requests",
     cluster.waitFor(({ event }) => event === "active"),
   );
@@ -129,12 +128,12 @@ program("dev runs a whole cluster in one process, until it is told to stop", asy
   assert.is(await pageOutcome(url, "https://b.example"), "Unexpected server response: 403");
   saysOnly(await viewstamp("dev", "--nodes", "1", "--port", port), 1, /in use/);
   cluster.signal("SIGTERM");
-  assert.is((await within(PROCESS_START_MS, "it stops", cluster.exited)).code, 0, cluster.complaints);
+  assert.is((await within("it stops", cluster.exited)).code, 0, cluster.complaints);
 });
 
 program("as a process, prints one error message and sets the exit code", async () => {
   const child = start("serve", "--id", "a", "--colour");
-  assert.is((await within(PROCESS_START_MS, "it ends", child.exited)).code, 2);
+  assert.is((await within("it ends", child.exited)).code, 2);
   assert.match(child.complaints, "viewstamp: unknown option --colour");
   assert.is(child.facts.length, 0);
 });
@@ -165,7 +164,7 @@ program("serves, puts, gets, prints its status, and stops gracefully", async () 
   saysOnly(await viewstamp(...elsewhere, "--data", join(file, "x")), 1, /file/);
 
   node.signal("SIGTERM");
-  assert.is((await within(PROCESS_START_MS, "it stops", node.exited)).code, 0, node.complaints);
+  assert.is((await within("it stops", node.exited)).code, 0, node.complaints);
   assert.is(node.facts.at(-1)?.event, "stopped");
 });
 
@@ -235,12 +234,12 @@ program("releases the lock even if a signal arrives after the command has exited
   const how = ["--cluster", url, "--ttl-ms", "60000", "--", "sh", "-c"];
   const holder = start("lock", "door", ...how, `kill -STOP ${node.pid}; echo '{"event":"done"}'`);
   const done = holder.waitFor(({ event }) => event === "done");
-  await within(PROCESS_START_MS, "the command is done", done);
+  await within("the command is done", done);
   await new Promise((resume) => setTimeout(resume, 200));
   holder.signal("SIGTERM");
   await new Promise((resume) => setTimeout(resume, 100));
   node.signal("SIGCONT");
-  assert.is((await within(PROCESS_START_MS, "it ends", holder.exited)).code, 0, holder.complaints);
+  assert.is((await within("it ends", holder.exited)).code, 0, holder.complaints);
   await using locks = await connectLocks({ cluster: [url] });
   assert.equal((await locks.query()).held, []);
 });
@@ -269,7 +268,6 @@ program("grants the next waiter when a signal ends the wait for a lock", async (
   const script = 'echo \'{"event":"held"}\'; exec sleep 30';
   const holder = start(...door("--", "sh", "-c", script));
   await within(
-    PROCESS_START_MS,
     "the door is held",
     holder.waitFor(({ event }) => event === "held"),
   );
@@ -279,11 +277,11 @@ program("grants the next waiter when a signal ends the wait for a lock", async (
   const stands = async () => (await locks.query()).pending.some(({ owner }) => owner.endsWith(` ${waiter.pid}`));
   while (!(await stands()));
   waiter.signal("SIGTERM");
-  assert.is((await within(PROCESS_START_MS, "it gives up", waiter.exited)).code, 128 + 15);
+  assert.is((await within("it gives up", waiter.exited)).code, 128 + 15);
   assert.equal((await locks.query()).pending, []);
   await locks.close();
   holder.signal("SIGTERM");
-  assert.is((await within(PROCESS_START_MS, "the command ends", holder.exited)).code, 128 + 15);
+  assert.is((await within("the command ends", holder.exited)).code, 128 + 15);
   assert.is((await viewstamp(...door("--", "true"))).code, 0);
 });
 
@@ -299,12 +297,12 @@ program("a node keeps running when its log is no longer read", async () => {
   // A peer that sends something other than a hello is worth a log line.
   const stranger = new WebSocket(url);
   stranger.on("open", () => stranger.send("who is there?"));
-  await within(PROCESS_START_MS, "it cuts the stranger off", once(stranger, "close"));
+  await within("it cuts the stranger off", once(stranger, "close"));
   assert.match((await viewstamp("status", "--cluster", url)).out, "members a, primary a, serving");
   const ended = once(node, "exit");
   // Not by the child's own `kill`, after which Deno says that it was killed, however it ended.
   process.kill(node.pid!, "SIGTERM");
-  assert.equal(await within(PROCESS_START_MS, "it stops", ended), [0, null]);
+  assert.equal(await within("it stops", ended), [0, null]);
 });
 
 program("changes the membership", async () => {
@@ -321,7 +319,6 @@ program("changes the membership", async () => {
   start("serve", "--id", "b", ...how);
   const isActive = (wanted: number) =>
     within(
-      PROCESS_START_MS,
       `view ${wanted} is active`,
       node.waitFor(({ vid, event }) => event === "active" && vid === wanted),
     );

@@ -13,7 +13,7 @@ import { webSocket } from "../../transports/websocket.ts";
 import { Child } from "../harness/child.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import { until } from "../harness/until.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { getRuntime, type RuntimeName, root } from "../runtimes.ts";
 import { enlargeState } from "./large-state.ts";
 import { savings } from "./savings-machine.ts";
@@ -78,12 +78,12 @@ async function cluster(name: string) {
         ({ out } = await status("--json"));
         return isSo(JSON.parse(out));
       };
-      await until(() => `${what}: ${out}`, holds, PROCESS_START_MS);
+      await until(() => `${what}: ${out}`, holds);
       return JSON.parse(out);
     },
     async using<T>(work: (client: Awaited<ReturnType<typeof connectTo>>) => Promise<T>): Promise<T> {
       const client = await connectTo(urls);
-      return await within(PROCESS_START_MS, "the calls end", work(client)).finally(() => client.close());
+      return await within("the calls end", work(client)).finally(() => client.close());
     },
   };
 }

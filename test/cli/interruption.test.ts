@@ -17,7 +17,7 @@ import { call } from "../../src/storage/steps.ts";
 import { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";
 import { until } from "../harness/until.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
 import { cleanUp, folder, start } from "./support.ts";
@@ -41,9 +41,9 @@ for (const [signal, code] of [
     mkdirSync(directory);
     const node = await silentNode();
     const saving = start("snapshot", "save", join(directory, "state.backup"), "--cluster", node.url);
-    await until("the file is begun", () => readdirSync(directory).length > 0, PROCESS_START_MS);
+    await until("the file is begun", () => readdirSync(directory).length > 0);
     saving.signal(signal);
-    const ended = await within(PROCESS_START_MS, "it ends", saving.exited);
+    const ended = await within("it ends", saving.exited);
     node.close();
     assert.equal(readdirSync(directory), []);
     assert.equal(ended, { code, signal: null }, saving.complaints);
@@ -65,7 +65,7 @@ needing(interruption, POSIX)("a process ends though its disk hangs", async () =>
   ];
   writeFileSync(program, lines.join("\n"));
   const child = new Child("hangs", thisRuntime(), program, []);
-  await within(PROCESS_START_MS, "it ends", child.exited).finally(() => child.signal("SIGKILL"));
+  await within("it ends", child.exited).finally(() => child.signal("SIGKILL"));
 });
 
 needing(interruption, POSIX)("a second signal ends a program whose work does not end", async () => {
@@ -84,10 +84,10 @@ needing(interruption, POSIX)("a second signal ends a program whose work does not
       });
     });
     process.kill(process.pid, "SIGTERM");
-    await until("it is asked to end", () => isAsked, PROCESS_START_MS);
+    await until("it is asked to end", () => isAsked);
     assert.equal(exits, []);
     process.kill(process.pid, "SIGTERM");
-    await until("it is ended", () => exits.length > 0, PROCESS_START_MS);
+    await until("it is ended", () => exits.length > 0);
     assert.equal(exits, [143]);
     end();
     await working;
@@ -103,16 +103,14 @@ interruption("dev closes its nodes at the first signal, and ends at once at the 
   try {
     const { terminal, messages } = recordingTerminal();
     const running = runCli(["dev", "--port", "0"], commands, terminal);
-    await until(
-      "it takes requests",
-      () => messages.some((line) => line.endsWith("primary in view 1, serving requests")),
-      PROCESS_START_MS,
+    await until("it takes requests", () =>
+      messages.some((line) => line.endsWith("primary in view 1, serving requests")),
     );
     process.emit("SIGINT");
     assert.equal(exits, []);
     process.emit("SIGINT");
     assert.equal(exits, [130]);
-    assert.is(await within(PROCESS_START_MS, "it ends", running), 0);
+    assert.is(await within("it ends", running), 0);
   } finally {
     process.exit = exit;
   }

@@ -11,7 +11,7 @@ import { type ClusterLocks, connectLocks } from "../../src/entry/locks.ts";
 import { Child } from "../harness/child.ts";
 import type { Fact } from "../harness/control.ts";
 import { until } from "../harness/until.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
 import { cleanUp, folder, freeUrl, saysOnly, serve, start, viewstamp } from "./support.ts";
@@ -37,7 +37,6 @@ function inShort({ locks }: Listed): string[] {
 function sayingsOf(child: ReturnType<typeof start>): (what: string, since: number) => Promise<Fact> {
   return (what, since) =>
     within(
-      PROCESS_START_MS,
       `it says ${what}`,
       child.waitFor(({ event }) => event === what, since),
     );
@@ -45,7 +44,7 @@ function sayingsOf(child: ReturnType<typeof start>): (what: string, since: numbe
 
 async function untilPending(locks: ClusterLocks, pending: number): Promise<void> {
   const holds = async () => (await locks.query()).pending.length === pending;
-  await until(`${pending} requests wait`, holds, PROCESS_START_MS);
+  await until(`${pending} requests wait`, holds);
 }
 
 program("names the holder to a waiting lock or elect", async () => {
@@ -58,9 +57,9 @@ program("names the holder to a waiting lock or elect", async () => {
   ];
   for (const [index, name] of ["door", "chief"].entries()) {
     const said = new RegExp(`viewstamp: waiting for the lock "${name}": held by ann for \\d+\\.\\ds\n`);
-    await until(`the wait for ${name} is reported`, () => said.test(waits[index]!.complaints), PROCESS_START_MS);
+    await until(`the wait for ${name} is reported`, () => said.test(waits[index]!.complaints));
     await held[index]!.release();
-    await within(PROCESS_START_MS, "it runs its command", waits[index]!.exited);
+    await within("it runs its command", waits[index]!.exited);
     assert.is(waits[index]!.complaints.match(/waiting for/g)?.length, 1, "once");
   }
   await ann.close();
@@ -71,7 +70,7 @@ program("a wait asks only about its own locks, and disturbs no cache", async () 
     const query = (options: never) => new Promise(() => resolve(options));
     reportLongWait({ query } as unknown as ClusterLocks, ["door", "gate"], recordingTerminal().terminal);
   });
-  const { names, showsKept } = await within(PROCESS_START_MS, "it asks", asked);
+  const { names, showsKept } = await within("it asks", asked);
   assert.equal([names, showsKept], [["door", "gate"], true]);
 });
 
@@ -102,9 +101,8 @@ program("lists holders and waiters, and steals", async () => {
   assert.is(stolen.code, 0, stolen.err);
   assert.is(stolen.err, 'viewstamp: stole "door" from ann, and released it');
   assert.match(stolen.out, new RegExp(`^door exclusive \\S+ ann \\d+\\.\\ds ${held.token}$`));
-  assert.ok((await within(PROCESS_START_MS, "bob has the door", next)).token > held.token);
+  assert.ok((await within("bob has the door", next)).token > held.token);
   await within(
-    PROCESS_START_MS,
     "ann hears of it",
     new Promise<void>((heard) => {
       if (held.signal.aborted) heard();
@@ -172,7 +170,6 @@ program("watches until it is interrupted", async () => {
   const watcher = start("locks", "--watch", "--json", "--interval-ms", "3600000", "--cluster", url);
   const shows = (wanted: string[]): Promise<Fact> =>
     within(
-      PROCESS_START_MS,
       `the watcher shows ${wanted}`,
       watcher.waitFor((fact) => String(inShort(fact as unknown as Listed)) === String(wanted), watcher.facts.length),
     );
@@ -186,7 +183,7 @@ program("watches until it is interrupted", async () => {
   await gone;
   assert.is(watcher.facts.length, 3, "only changes are shown");
   watcher.signal("SIGINT");
-  assert.is((await within(PROCESS_START_MS, "it ends", watcher.exited)).code, 0, watcher.complaints);
+  assert.is((await within("it ends", watcher.exited)).code, 0, watcher.complaints);
   await ann.close();
 });
 
@@ -204,8 +201,8 @@ program("redraws the ages at a terminal, even if no request changes", async () =
         await new Promise((again) => setTimeout(again, 5));
       }
     };
-    await within(PROCESS_START_MS, "it is drawn three times", drawn()).finally(() => process.emit("SIGINT"));
-    assert.is(await within(PROCESS_START_MS, "it ends", watching), 0, messages.join());
+    await within("it is drawn three times", drawn()).finally(() => process.emit("SIGINT"));
+    assert.is(await within("it ends", watching), 0, messages.join());
   } finally {
     process.stdout.isTTY = isTTY;
   }
@@ -216,7 +213,6 @@ program("gives up after --timeout-ms, also when a client that caches locks does 
   const [url] = await serve("--memory");
   const holder = new Child("holder", thisRuntime(), join(root, "test/cli/caching-holder.ts"), [url]);
   await within(
-    PROCESS_START_MS,
     "it holds the lock",
     holder.waitFor(({ event }) => event === "held"),
   );
@@ -229,7 +225,7 @@ program("gives up after --timeout-ms, also when a client that caches locks does 
   } finally {
     holder.signal("SIGCONT");
     holder.signal("SIGTERM");
-    await within(PROCESS_START_MS, "it ends", holder.exited);
+    await within("it ends", holder.exited);
   }
 });
 
@@ -241,7 +237,7 @@ program("elect --timeout-ms limits the first connection, but not the wait to be 
   const held = await locks.acquire("chief");
   const candidate = viewstamp(...elect(url));
   await untilPending(locks, 1);
-  await until("the limit has passed", async () => (await locks.query()).pending[0].ageMs > 2500, PROCESS_START_MS);
+  await until("the limit has passed", async () => (await locks.query()).pending[0].ageMs > 2500);
   await held.release();
   assert.is((await candidate).code, 0);
 });
@@ -269,10 +265,10 @@ program("runs a command while elected, and again after a loss", async () => {
   const waiter = start(...elect, "--", "true");
   await untilPending(locks, 1);
   waiter.signal("SIGTERM");
-  assert.is((await within(PROCESS_START_MS, "the waiter ends", waiter.exited)).code, 128 + 15);
+  assert.is((await within("the waiter ends", waiter.exited)).code, 128 + 15);
   await untilPending(locks, 0);
   candidate.signal("SIGTERM");
-  assert.is((await within(PROCESS_START_MS, "the leader ends", candidate.exited)).code, 128 + 15);
+  assert.is((await within("the leader ends", candidate.exited)).code, 128 + 15);
   assert.is((await viewstamp(...elect, "--", "sh", "-c", "exit 7")).code, 7, "another can be elected at once");
   const wrong = await viewstamp(...elect, "--", "no-such-command");
   assert.is(wrong.code, 127);
@@ -286,12 +282,12 @@ program("leaves the queue when its terminal is gone", async () => {
   const held = await locks.acquire("door");
   const how = ["--cluster", url, "--ttl-ms", "60000", "--", "true"];
   const waiters = [start("lock", "door", ...how), start("elect", "door", ...how)];
-  await within(PROCESS_START_MS, "both wait", untilPending(locks, 2));
+  await within("both wait", untilPending(locks, 2));
   for (const waiter of waiters) waiter.signal("SIGHUP");
   for (const waiter of waiters) {
-    assert.is((await within(PROCESS_START_MS, "a waiter ends", waiter.exited)).code, 128 + 1);
+    assert.is((await within("a waiter ends", waiter.exited)).code, 128 + 1);
   }
-  await within(PROCESS_START_MS, "no request waits", untilPending(locks, 0));
+  await within("no request waits", untilPending(locks, 0));
   await held.release();
   await locks.close();
 });
@@ -307,7 +303,7 @@ program("SIGHUP goes to the leader's command, and does not end the candidacy", a
   assert.is((await viewstamp("steal", "chief", "--cluster", url)).code, 0);
   await says("leads", 2);
   candidate.signal("SIGTERM");
-  await within(PROCESS_START_MS, "it ends", candidate.exited);
+  await within("it ends", candidate.exited);
 });
 
 program("leads for --max-hold-ms, and is elected again", async () => {
@@ -320,7 +316,7 @@ program("leads for --max-hold-ms, and is elected again", async () => {
   assert.ok(BigInt(second["term"] as string) > BigInt(first["term"] as string));
   assert.match(candidate.complaints, /the leadership of "chief" reached --max-hold-ms; the command was stopped/);
   candidate.signal("SIGTERM");
-  await within(PROCESS_START_MS, "it ends", candidate.exited);
+  await within("it ends", candidate.exited);
 });
 
 program("a command past its time limit holds the lock until it exits", async () => {
@@ -334,8 +330,8 @@ program("a command past its time limit holds the lock until it exits", async () 
   await using locks = await connectLocks({ cluster: [url] });
   assert.is(await locks.acquire("door", { ifAvailable: true }), null);
   writeFileSync(done, "");
-  await within(PROCESS_START_MS, "the next has its turn", locks.acquire("door"));
-  assert.is((await within(PROCESS_START_MS, "it ends", holder.exited)).code, 4);
+  await within("the next has its turn", locks.acquire("door"));
+  assert.is((await within("it ends", holder.exited)).code, 4);
 });
 
 program("a leader that is told to exit while its command is stopping does not campaign again", async () => {
@@ -348,7 +344,7 @@ program("a leader that is told to exit while its command is stopping does not ca
   await sayingsOf(leader)("asked", 0);
   leader.signal("SIGHUP");
   writeFileSync(done, "");
-  assert.is((await within(PROCESS_START_MS, "it ends", leader.exited)).code, 128 + 1);
+  assert.is((await within("it ends", leader.exited)).code, 128 + 1);
 });
 
 program("stands for election again only when the command of the last term has ended", async () => {
@@ -362,13 +358,13 @@ program("stands for election again only when the command of the last term has en
   assert.is((await viewstamp("steal", "chief", "--cluster", url)).code, 0);
   await says("asked", 1);
   const ann = await connectLocks({ cluster: [url], owner: "ann" });
-  const held = await within(PROCESS_START_MS, "the lock is free", ann.acquire("chief"));
+  const held = await within("the lock is free", ann.acquire("chief"));
   writeFileSync(done, "");
   await untilPending(ann, 1);
   await held.release();
   await says("leads", 2);
   candidate.signal("SIGTERM");
-  await within(PROCESS_START_MS, "it ends", candidate.exited);
+  await within("it ends", candidate.exited);
   await ann.close();
 });
 

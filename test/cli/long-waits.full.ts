@@ -6,7 +6,7 @@ import * as assert from "uvu/assert";
 import { connectLocks } from "../../src/entry/locks.ts";
 import type { Child } from "../harness/child.ts";
 import { until } from "../harness/until.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { cleanUp, folder, freeUrl, saysOnly, serve, start, viewstamp } from "./support.ts";
 
 const program = suite("viewstamp after a wait");
@@ -14,7 +14,7 @@ const program = suite("viewstamp after a wait");
 program("a node of a new cluster names the nodes that it waits for, and so does a waiting lock command", async () => {
   const [url, other] = [await freeUrl(), await freeUrl()];
   const node = start("serve", "--id", "a", "--cluster", `a=${url},b=${other}`, "--memory", "--with-parent");
-  await until("it reports the wait", () => node.complaints.includes("waiting for"), PROCESS_START_MS);
+  await until("it reports the wait", () => node.complaints.includes("waiting for"));
   assert.match(node.complaints, `a waiting for b (${other}): a new cluster starts once all its nodes are running`);
   const lock = await viewstamp("lock", "door", "--cluster", url, "--timeout-ms", "1500", "--", "true");
   saysOnly(lock, 3, /no primary is to be found/);
@@ -28,7 +28,7 @@ program("a node with a view reports no new cluster, even if its own address does
   const node = (id: string, data: string, ...more: string[]) =>
     start("serve", "--id", id, "--data", join(folder, data), "--with-parent", ...cluster, ...more);
   const logs = (child: Child, ...events: string[]) =>
-    until(`${events} is logged`, () => child.facts.some(({ event }) => events.includes(`${event}`)), PROCESS_START_MS);
+    until(`${events} is logged`, () => child.facts.some(({ event }) => events.includes(`${event}`)));
   const first = [node("a", "old-a"), node("b", "old-b")];
   for (const child of first) await logs(child, "active", "following");
   for (const child of first) child.signal("SIGKILL");
@@ -38,7 +38,7 @@ program("a node with a view reports no new cluster, even if its own address does
   // This node starts later, so its report shows that the other's is due.
   const fresh = node("a", "new-a", "--listen", await freeUrl());
   const speaksOfNew = ({ facts }: Child) => facts.some(({ text }) => /a new cluster starts/.test(`${text}`));
-  await until("the empty node reports its wait", () => speaksOfNew(fresh), PROCESS_START_MS);
+  await until("the empty node reports its wait", () => speaksOfNew(fresh));
   assert.not.ok(speaksOfNew(old));
 });
 
@@ -50,9 +50,9 @@ program("an empty node reports that the cluster is not new if other nodes have q
   const node = (id: string, directory: string) =>
     start("serve", "--id", id, "--cluster", `a=${url},b=${other}`, "--data", directory);
   const a = node("a", data);
-  await until("a listens", () => a.complaints.includes("listening"), PROCESS_START_MS);
+  await until("a listens", () => a.complaints.includes("listening"));
   const b = node("b", join(folder, "empty"));
-  await until("it reports the wait", () => b.complaints.includes("waiting for"), PROCESS_START_MS);
+  await until("it reports the wait", () => b.complaints.includes("waiting for"));
   assert.match(b.complaints, /b.*waiting for a node with healthy data, .*a: its data was (set aside|quarantined)/);
   for (const child of [a, b]) child.signal("SIGTERM");
   await Promise.all([a.exited, b.exited]);
@@ -64,7 +64,7 @@ for (const command of ["lock", "elect"])
     const delay = ["--ttl-ms", "1000", "--lock-delay-ms", "60000"];
     await using locks = await connectLocks({ cluster: [url] });
     const killed = start(command, "door", "--cluster", url, ...delay, "--", "sh", "-c", "kill -KILL $PPID");
-    await within(PROCESS_START_MS, "it is killed", killed.exited);
+    await within("it is killed", killed.exited);
     const whenLost = async (): Promise<number> => {
       for (;;) {
         const [holder] = (await locks.query()).held;
@@ -73,24 +73,23 @@ for (const command of ["lock", "elect"])
       }
     };
     // While a busy machine gives a node no time its clock stands still, and so do its clients' sessions.
-    assert.ok((await within(2 * PROCESS_START_MS, "its session is lost", whenLost())) > 50_000);
+    assert.ok((await within("its session is lost", whenLost())) > 50_000);
   });
 
 program("explains a wait for a lock when no node answers", async () => {
   const [url, node] = await serve("--memory");
   const chief = start("elect", "chief", "--ttl-ms", "500", "--cluster", url, "--", "sleep", "60");
   const said = (words: string) => () => chief.complaints.includes(words);
-  await until("it is elected", said("elected"), PROCESS_START_MS);
+  await until("it is elected", said("elected"));
   node.signal("SIGKILL");
-  await until("its problem is reported", said('waiting for the lock "chief": no node answers'), PROCESS_START_MS);
+  await until("its problem is reported", said('waiting for the lock "chief": no node answers'));
   chief.signal("SIGTERM");
-  await within(PROCESS_START_MS, "it ends", chief.exited);
+  await within("it ends", chief.exited);
 });
 
 program("a node on port 0 survives its check for a slow start", async () => {
   const node = start("serve", "--id", "a", "--cluster", "a=ws://127.0.0.1:0", "--memory", "--json", "--with-parent");
   await within(
-    PROCESS_START_MS,
     "it serves",
     node.waitFor(({ event }) => event === "active"),
   );

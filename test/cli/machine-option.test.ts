@@ -9,13 +9,12 @@ import { parseArguments } from "../../src/cli/arguments.ts";
 import { machineOption, machinesOf } from "../../src/cli/machine-option.ts";
 import { kv } from "../../src/entry/kv.ts";
 import notes from "../compat/notes-machine.ts";
-import { commandFor } from "../harness/program.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
-import { root, thisRuntime } from "../runtimes.ts";
+import { within } from "../harness/within.ts";
+import { root } from "../runtimes.ts";
 import { enlargeState } from "./large-state.ts";
 import { cleanUp, fileWith, folder, freeUrl, saysOnly, serve, start, viewstamp, viewstampWith } from "./support.ts";
 
-const notesFile = commandFor(thisRuntime(), join(root, "test/compat/notes-machine.ts")).at(-1)!;
+const notesFile = join(root, "test/compat/notes-machine.ts");
 const USAGE = 2;
 
 test.after(cleanUp);
@@ -39,7 +38,6 @@ test("a restart with --machine adds it to existing data, which then needs it", a
   await before.exited;
   const [url, node] = await serve(...data, "--config", fileWith("node.json", JSON.stringify({ machine: [notesFile] })));
   const { machines } = await within(
-    PROCESS_START_MS,
     "it is added",
     node.waitFor(({ event }) => event === "upgraded"),
   );
@@ -59,7 +57,6 @@ test("dev runs the machine from the start", async () => {
   const url = await freeUrl();
   const node = start("dev", "--nodes", "1", "--port", new URL(url).port, "--json", "--machine", notesFile);
   await within(
-    PROCESS_START_MS,
     "dev serves",
     node.waitFor(({ event }) => event === "active"),
   );
@@ -73,7 +70,6 @@ test("dev takes the flag that its warning names after a handler was edited", asy
     start("dev", "--nodes", "1", "--port", new URL(url).port, "--json", "--data", data, "--machine", ...args);
   const told = (node: ReturnType<typeof start>, what: string, text = "") =>
     within(
-      PROCESS_START_MS,
       what,
       node.waitFor((line) => line.event === what && String(line.text).includes(text)),
     );
@@ -91,7 +87,7 @@ test("dev takes the flag that its warning names after a handler was edited", asy
   first.signal("SIGKILL");
   await first.exited;
 
-  const editedFile = commandFor(thisRuntime(), join(root, "test/cli/edited-notes-machine.ts")).at(-1)!;
+  const editedFile = join(root, "test/cli/edited-notes-machine.ts");
   const second = dev(editedFile);
   const { text } = await told(second, "warning", "serves nothing");
   second.signal("SIGKILL");

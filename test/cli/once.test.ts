@@ -7,7 +7,7 @@ import { signalCode } from "../../src/cli/signals.ts";
 import type { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";
 import { until } from "../harness/until.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { cleanUp, folder, freeUrl, saysOnly, serve, start, viewstamp } from "./support.ts";
 
 const HOUR = "3600000";
@@ -17,10 +17,9 @@ let url: string;
 
 const argsOf = (key: string, forMs: string, cluster = url) => ["once", key, "--for-ms", forMs, "--cluster", cluster];
 const shell = (args: string[], script: string): Child => start(...args, "--", "sh", "-c", script);
-const codeOf = async (child: Child) => (await within(PROCESS_START_MS, `${child.name} ends`, child.exited)).code;
+const codeOf = async (child: Child) => (await within(`${child.name} ends`, child.exited)).code;
 const said = (child: Child, what: string) =>
   within(
-    PROCESS_START_MS,
     `the command says ${what}`,
     child.waitFor(({ event }) => event === what),
   );
@@ -60,7 +59,7 @@ posix("the next command starts only after --for-ms, beside one that outlasts its
   const first = shell(argsOf("long", "2000"), `${lasting(file)}; exit 7`);
   await said(first, "started");
   const isRun = async () => (await viewstamp(...argsOf("long", "2000"), "--", "touch", file)).code === 0;
-  await until("the claim has ended", isRun, PROCESS_START_MS);
+  await until("the claim has ended", isRun);
   assert.ok(performance.now() - began >= 2000);
   assert.is(await codeOf(first), 7);
 });

@@ -1,7 +1,7 @@
 // What scripts around a node rely on: `status --wait`, SIGHUP, and range errors.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { cleanUp, freeUrl, saysOnly, serve, start, viewstamp } from "./support.ts";
 
 test("status --wait returns once the last node has caught up, and exits with 3 at its timeout", async () => {
@@ -23,7 +23,7 @@ test("a node logs each SIGHUP and keeps serving", async () => {
   for (let round = 0; round < 2; round++) {
     const logged = node.waitFor(({ text }) => /ignored SIGHUP/.test(`${text}`), node.facts.length);
     node.signal("SIGHUP");
-    await within(PROCESS_START_MS, "the node logs the signal", logged);
+    await within("the node logs the signal", logged);
   }
   assert.is((await viewstamp("put", "k", "v", "--cluster", url)).code, 0);
 });

@@ -13,7 +13,7 @@ import { runCli } from "../../src/cli/run.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { VERSION } from "../../src/protocol/release.ts";
 import { needing, POSIX } from "../harness/needs.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
 
@@ -169,12 +169,12 @@ needing(looks, POSIX)("never blocks a node's log, but waits for a slow reader of
     const unread = spawn(binary, [...flags, file], { stdio: ["ignore", "pipe", "inherit"] });
     // Deno waits in the system for a reader, and cannot be kept from it.
     if (thisRuntime().name === "deno") unread.stdout.resume();
-    await within(PROCESS_START_MS, "it ends", once(unread, "exit"));
+    await within("it ends", once(unread, "exit"));
     writeFileSync(file, tells("data"));
     const read = spawn(binary, [...flags, file], { stdio: ["ignore", "pipe", "inherit"] });
     let bytes = 0;
     setTimeout(() => read.stdout.on("data", (chunk: Uint8Array) => void (bytes += chunk.length)), 300);
-    await within(PROCESS_START_MS, "it ends, too", once(read, "close"));
+    await within("it ends, too", once(read, "close"));
     assert.is(bytes, 2_000_000);
   } finally {
     rmSync(folder, { recursive: true });

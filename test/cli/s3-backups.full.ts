@@ -80,7 +80,6 @@ test.after(async () => {
 
 const next = (child: Child, name: string, since = 0) =>
   within(
-    LIMIT_MS,
     `the schedule logs "${name}"`,
     child.waitFor(({ event }) => event === name, since),
   ).catch((error) => {

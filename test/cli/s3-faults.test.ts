@@ -9,7 +9,7 @@ import { AwsClient } from "aws4fetch";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { S3Store } from "../../src/cli/backup/s3.ts";
-import { HANG_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { cleanUp, fileWith } from "./support.ts";
 
 type Fault = (response: ServerResponse) => unknown;
@@ -97,7 +97,6 @@ test("a signal ends a stalled request, also after a garbage collection", async (
   using s3 = await bucket([stall]);
   assert.is(
     await within(
-      HANG_MS,
       "the upload ends",
       s3.store.add("x", small, stop.signal).catch((reason) => reason),
     ),

@@ -4,16 +4,15 @@ import process from "node:process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { variableOf } from "../../src/protocol/option-checks.ts";
-import { commandFor } from "../harness/program.ts";
 import { until } from "../harness/until.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { closeAll, newDirectory, opened } from "../host/support.ts";
-import { root, thisRuntime } from "../runtimes.ts";
+import { root } from "../runtimes.ts";
 import { cleanUp, fileWith, freeUrl, saysOnly, start, viewstampWith } from "./support.ts";
 import { other } from "./two-machines.ts";
 
 const [secret, second] = ["1f".repeat(32), "2e".repeat(32)];
-const machine = commandFor(thisRuntime(), join(root, "test/cli/two-machines.ts")).at(-1);
+const machine = join(root, "test/cli/two-machines.ts");
 
 async function withVariables(settings, use) {
   const all = { id: "a", cluster: `a=${await freeUrl()}`, data: newDirectory(), ...settings };
@@ -88,7 +87,7 @@ test("both listen at a bare port, and add only the default export of a module", 
   });
   const byServe = await withVariables(settings, async () => {
     const active = start("serve", "--json", "--with-parent").waitFor(({ event }) => event === "active");
-    await within(PROCESS_START_MS, "the node is active", active);
+    await within("the node is active", active);
     return status();
   });
   assert.equal([namesIn(byOpen), namesIn(byServe)], [["main"], ["main"]]);

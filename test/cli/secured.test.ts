@@ -7,7 +7,7 @@ import { connectLocks } from "../../src/entry/locks.ts";
 import type { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";
 import { until } from "../harness/until.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { authority } from "../transports/certificates.ts";
 import { cleanUp, fileWith, folder, freeUrl, saysOnly, serve, start, viewstamp, viewstampWith } from "./support.ts";
 
@@ -36,7 +36,6 @@ test.before(async () => {
   const config = fileWith("node.json", JSON.stringify({ id: "a", cluster: { a: url }, data: "data", ...files }));
   node = start("serve", "--config", config, "--json", "--with-parent");
   await within(
-    PROCESS_START_MS,
     "the node serves",
     node.waitFor(({ event }) => event === "active"),
   );
@@ -86,10 +85,10 @@ test("status --wait names an untrusted certificate at once, and goes on when it 
     fileWith("ann", issued.out),
   ];
   const waiting = start("status", "--wait", "--cluster", base["VIEWSTAMP_CLUSTER"]!, ...trust);
-  await until("a first line", () => waiting.complaints.includes("\n"), PROCESS_START_MS);
+  await until("a first line", () => waiting.complaints.includes("\n"));
   assert.match(waiting.complaints, /^viewstamp: waiting: .*certificate is not trusted.*--tls-ca/);
   fileWith("renewed.pem", readFileSync(base["VIEWSTAMP_TLS_CA"]!));
-  assert.is((await within(PROCESS_START_MS, "the wait ends", waiting.exited)).code, 0);
+  assert.is((await within("the wait ends", waiting.exited)).code, 0);
 });
 
 needing(test, POSIX)("a backup and a restored directory are private", async () => {
@@ -109,7 +108,7 @@ test("the certificate is verified, and a renewed one is served without a restart
   assert.match((await trustingNext()).out, /not ready: .*certificate/i);
   install(next);
   const isServed = async () => node.ended || (await trustingNext()).code === 0;
-  await until("the new certificate is served", isServed, PROCESS_START_MS);
+  await until("the new certificate is served", isServed);
   assert.is((await as("admin", "status", "--tls-ca", join(folder, "next.pem"))).code, 0);
   assert.is((await as("admin", "status")).code, 3);
 });

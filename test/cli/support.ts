@@ -31,7 +31,7 @@ export function viewstamp(...args: string[]): Promise<Ended> {
 export async function viewstampWith(variables: Record<string, string>, ...args: string[]): Promise<Ended> {
   const { terminal, data, messages } = recordingTerminal();
   const ended = runCli(args, commands, terminal, variables);
-  const code = await within(PROCESS_START_MS, `viewstamp ${args.join(" ")} ends`, ended);
+  const code = await within(`viewstamp ${args.join(" ")} ends`, ended);
   return { code, out: data.join("\n"), err: messages.join("\n") };
 }
 
@@ -63,7 +63,7 @@ export async function startUnread(...args: string[]): Promise<ChildProcess> {
   const child = spawn(binary, [...before, ...args], {
     stdio: ["pipe", "pipe", "ignore"],
   });
-  await within(PROCESS_START_MS, "a first line", once(child.stdout, "data"));
+  await within("a first line", once(child.stdout, "data"));
   child.stdout.destroy();
   return child;
 }
@@ -75,7 +75,7 @@ export async function unheard(stream: "stdout" | "stderr", ...args: string[]): P
     stdio: ["ignore", stream === "stdout" ? "pipe" : "ignore", stream === "stderr" ? "pipe" : "ignore"],
   });
   child[stream]?.destroy();
-  return (await within(PROCESS_START_MS, `viewstamp ${args.join(" ")} ends`, once(child, "exit")))[0];
+  return (await within(`viewstamp ${args.join(" ")} ends`, once(child, "exit")))[0];
 }
 
 export async function freeUrl(): Promise<string> {
@@ -88,7 +88,7 @@ export async function serve(...args: string[]): Promise<[url: string, node: Chil
   const url = await freeUrl();
   const node = start("serve", "--id", "a", "--cluster", `a=${url}`, "--json", "--with-parent", ...args);
   const active = node.waitFor(({ event }) => event === "active");
-  await within(PROCESS_START_MS, "a takes requests", active).catch((error: Error) => {
+  await within("a takes requests", active).catch((error: Error) => {
     throw new Error(`${error.message}\n${node.complaints}`);
   });
   return [url, node];

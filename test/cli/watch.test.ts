@@ -9,7 +9,7 @@ import * as assert from "uvu/assert";
 import { connect } from "../../src/entry/client.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { commandFor } from "../harness/program.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { cleanUp, serve } from "./support.ts";
 
@@ -17,7 +17,7 @@ function watching(...args: string[]) {
   const [binary = "", ...before] = commandFor(thisRuntime(), join(root, "src/cli/main.ts"));
   const child = spawn(binary, [...before, "watch", ...args], { stdio: ["ignore", "pipe", "ignore"] });
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-  const line = async () => (await within(PROCESS_START_MS, "watch prints a line", lines.next())).value;
+  const line = async () => (await within("watch prints a line", lines.next())).value;
   return { child, line, [Symbol.dispose]: () => void child.kill("SIGKILL") };
 }
 
@@ -48,7 +48,7 @@ test("watch prints a snapshot and each change, as lines or as JSON, until it is 
 
   // After `ChildProcess.kill`, Deno reports the signal as the cause of the exit even if the child handled it.
   process.kill(plain.child.pid!, "SIGINT");
-  assert.equal(await within(PROCESS_START_MS, "watch ends", once(plain.child, "exit")), [0, null]);
+  assert.equal(await within("watch ends", once(plain.child, "exit")), [0, null]);
 });
 
 test.after(cleanUp);

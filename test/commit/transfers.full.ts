@@ -113,7 +113,7 @@ test("each transfer is applied exactly once", async () => {
 
   try {
     for (let count = 0; count < 3; count++) startWorker();
-    await within(400_000, "all transfers are done", Promise.all([run(), steal()]));
+    await within("all transfers are done", Promise.all([run(), steal()]), 400_000);
   } finally {
     isOver = true;
     for (const worker of workers) worker.signal("SIGKILL");

@@ -10,14 +10,14 @@ import { webSocket } from "../../transports/websocket.ts";
 import type { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
 import { commandFor } from "../harness/program.ts";
-import { HANG_MS, PROCESS_START_MS, within } from "../harness/within.ts";
+import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import notes from "./notes-machine.ts";
 import { buildRelease, LAST_RELEASE, listOf, serve, serving } from "./release.ts";
 
 const old = await buildRelease(LAST_RELEASE);
 const currentCli = join(root, "src/cli/main.ts");
-const notesFile = commandFor(getRuntime("node"), join(root, "test/compat/notes-machine.ts")).at(-1)!;
+const notesFile = join(root, "test/compat/notes-machine.ts");
 const programs = {
   released: [old.cli, []],
   current: [currentCli, []],
@@ -36,7 +36,7 @@ async function newCluster() {
     const node = nodes.get(id);
     nodes.delete(id);
     node?.signal(signal);
-    await within(HANG_MS, `${id} exits`, node?.exited ?? Promise.resolve());
+    await within(`${id} exits`, node?.exited ?? Promise.resolve());
   };
   const start = async (id: string, program: keyof typeof programs) => {
     await stop(id);
@@ -67,7 +67,6 @@ async function newCluster() {
 
 const event = (node: Child | undefined, name: string, has = "") =>
   within(
-    PROCESS_START_MS,
     `${node!.name} reports ${name}`,
     node!.waitFor((fact) => fact.event === name && JSON.stringify(fact).includes(has)),
   );
@@ -106,7 +105,7 @@ test("a rolling restart adds the machine, and can be rolled back until the last 
 
     for (const program of ["released", "current"] as const) {
       const node = await cluster.start("a", program);
-      assert.is((await within(PROCESS_START_MS, `${program} is refused`, node.exited)).code, WRONG_MACHINE);
+      assert.is((await within(`${program} is refused`, node.exited)).code, WRONG_MACHINE);
       assert.match(JSON.stringify(node.facts) + node.complaints, "notes");
     }
     await cluster.restart("a", "withNotes");

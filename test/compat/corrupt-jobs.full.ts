@@ -77,7 +77,7 @@ async function start(ids: string[], flags: string[] = []) {
       // Only the removal of the first shows that a restart would use the second.
       for (const marker of ["first snapshot", "second snapshot"]) {
         await store.put({ key: "filler", value: marker.padEnd(9000) });
-        for (const id of ids) await until(`the ${marker} of ${id}`, () => holdsOnly(id, marker), TIMEOUT_MS);
+        for (const id of ids) await until(`the ${marker} of ${id}`, () => holdsOnly(id, marker));
       }
     },
     /** A node stores the hash of its results only once per heartbeat. */
@@ -86,15 +86,11 @@ async function start(ids: string[], flags: string[] = []) {
       for (const value of ["one", "two"]) {
         const before = record();
         await store.put({ key: "filler", value });
-        await until("the results are recorded", () => record() !== before, TIMEOUT_MS);
+        await until("the results are recorded", () => record() !== before);
       }
     },
     async checkRepaired() {
-      await until(
-        "the upgrade",
-        async () => (await work(0, [], { queue: "probe", worker: 2 })).version >= 4,
-        TIMEOUT_MS,
-      );
+      await until("the upgrade", async () => (await work(0, [], { queue: "probe", worker: 2 })).version >= 4);
       await work(0, [], { leave: true });
       assert.is((await workers()) ?? 0, 0);
       assert.is((await store.get("before")).value, "acknowledged");
@@ -113,7 +109,7 @@ async function start(ids: string[], flags: string[] = []) {
 async function miscountRows({ work, workers, runningChild, cli }) {
   await work(0, [await runningChild()], { leave: true });
   const isBack = async () => /"viewstampJobs.workers",\s*"value": ?1/.test((await cli("status", "--json")).out);
-  await until("the worker is back", isBack, TIMEOUT_MS);
+  await until("the worker is back", isBack);
   assert.is(await workers(), 1);
 }
 
@@ -139,7 +135,7 @@ const SYMPTOMS = {
     const [{ id, token }] = (await world.work(1)).jobs;
     await world.work(0, [{ id, token, ok: false, next: { type: "retry", ms: 5000 } }]);
     await loseParent(world);
-    await until("a tick throws", async () => /tick .* throws/.test((await world.cli("status")).out), TIMEOUT_MS);
+    await until("a tick throws", async () => /tick .* throws/.test((await world.cli("status")).out));
   },
 };
 
@@ -164,7 +160,6 @@ async function diverge(world, between = async () => {}) {
 
 const warning = (node, text: string) =>
   within(
-    TIMEOUT_MS,
     text,
     node.waitFor((fact) => fact.event === "warning" && fact.text.includes(text)),
   );
@@ -180,7 +175,7 @@ for (const order of ["cba", "abc"])
       await world.store.put({ key: id, value: "upgraded" });
     }
     // A restarted backup may diverge too. It follows the primary while it fetches the snapshot that repairs it.
-    await until("the repairs", async () => !/backup +diverged/.test((await world.cli("status")).out), TIMEOUT_MS);
+    await until("the repairs", async () => !/backup +diverged/.test((await world.cli("status")).out));
     await world.checkRepaired();
     assert.is((await world.store.get("after")).value, "acknowledged");
   });

@@ -1,8 +1,9 @@
 // Version 1 of kv runs beside released nodes and replays their logs, so it must compute the same bytes as the release.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import { kv } from "../../src/entry/kv.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
+import { fc } from "../harness/properties.ts";
 import { Kv } from "../kv/support.ts";
 import { drain, sameBytes } from "../machine/support.ts";
 import { buildRelease } from "./release.ts";

@@ -1,12 +1,12 @@
 // Version 1 of locks runs beside released nodes and replays their logs, so it must compute the same bytes as the
 // release.
 import { pathToFileURL } from "node:url";
-import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { locks, MachineError } from "../../src/entry/locks.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
+import { fc } from "../harness/properties.ts";
 import { drain } from "../locks/lock-log.ts";
 import { buildRelease } from "./release.ts";
 

@@ -1,6 +1,6 @@
 // Writes the fixture of a release with that release's CLI and client, and the OpenAPI document of the newest:
 //
-//   node --import tsx test/compat/make-fixture.ts VERSION
+//   node test/compat/make-fixture.ts VERSION
 //
 // The fixture stands for data that users already have. If it no longer opens, fix the code, not the fixture.
 import { execFileSync } from "node:child_process";

@@ -1,7 +1,7 @@
 // Writes released-calls.json from the releases in git history. Run it after adding a release
 // to release.ts:
 //
-//   node --import tsx test/compat/pin-calls.ts
+//   node test/compat/pin-calls.ts
 import { writeFileSync } from "node:fs";
 import { buildOf } from "../state/build.ts";
 import { extractRelease, RELEASE_NAMES } from "./release.ts";

@@ -1,6 +1,6 @@
 // Records generated runs of the built-in machines and of users' machines, with digests of what a release computed:
 //
-//   node --import tsx test/compat/record-log.ts VERSION
+//   node test/compat/record-log.ts VERSION
 //
 // The log stands for nodes that users already run. If it no longer replays, fix the code, not the log.
 import { writeFileSync } from "node:fs";

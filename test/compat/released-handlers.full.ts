@@ -1,7 +1,7 @@
 // Until the switch, generated handlers give the replies, states, digests and snapshots of 0.14.0. After it, a replica
 // that has executed everything agrees with one that began from a snapshot of 0.14.0.
 //
-//   node --import tsx test/compat/released-handlers.full.ts [RUNS [FIRST_SEED]]
+//   node test/compat/released-handlers.full.ts [RUNS [FIRST_SEED]]
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { test } from "uvu";

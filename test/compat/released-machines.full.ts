@@ -1,6 +1,6 @@
 // Every machine version of a release executes generated runs as that release's source does, faults included.
 //
-//   node --import tsx test/compat/released-machines.full.ts [RUNS [FIRST_SEED]]
+//   node test/compat/released-machines.full.ts [RUNS [FIRST_SEED]]
 
 import { test } from "uvu";
 import { decodeReply } from "../../src/protocol/calls.ts";

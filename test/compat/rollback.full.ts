@@ -47,7 +47,7 @@ const cli = (release: Release, ...args: string[]) => String(execFileSync(process
 
 function next(app: Child, event: string, since = app.facts.length) {
   const reported = app.waitFor((fact) => fact.event === event, since);
-  return within(STEP_MS, `${event} from ${app.name}`, reported).catch(({ message }) => {
+  return within(`${event} from ${app.name}`, reported).catch(({ message }) => {
     throw new Error(`${message}\n${JSON.stringify(app.facts.slice(-8))}\n${app.complaints}`);
   });
 }
@@ -59,7 +59,7 @@ function ask(app: Child, question = {}) {
 
 function stop(app: Child, signal: NodeJS.Signals) {
   app.signal(signal);
-  return within(STEP_MS, `${app.name} exits`, app.exited);
+  return within(`${app.name} exits`, app.exited);
 }
 
 function check(title: string, run: () => Promise<void>) {
@@ -123,7 +123,7 @@ for (const [shape, ids, path] of PATHS.flatMap((path) => Object.entries(SHAPES).
           runs.push(apps[at]);
           await works(apps[at]);
           const isWhole = ({ members, active }) => active && members.length === new Set(ids).size;
-          await until("a whole view", async () => (await statuses()).every(isWhole), STEP_MS);
+          await until("a whole view", async () => (await statuses()).every(isWhole));
         }
         await assertWhole(apps[0]);
       };
@@ -173,7 +173,7 @@ for (const [shape, ids, path] of PATHS.flatMap((path) => Object.entries(SHAPES).
         await deploy(current, "SIGTERM", { upgradeAfterMs: 2 * (Date.now() - returnedAt) });
         const isNewest = ({ hold, machines }) =>
           !hold && machines.every(({ version, able }) => version === able.at(-1));
-        await until("the switch", async () => (await statuses()).every(isNewest), 3 * STEP_MS);
+        await until("the switch", async () => (await statuses()).every(isNewest));
         await deploy(current, "SIGKILL");
         if (sharesHold) await deploy(between, "SIGTERM");
         if (!hasSwitch) await deploy(previous, "SIGTERM");

@@ -1,7 +1,6 @@
 // At feature level 1 this build runs beside 0.2.0 nodes and replays their logs, so it must compute the same bytes.
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { withSystem } from "../../src/gateway/system.ts";
@@ -9,6 +8,7 @@ import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
+import { fc } from "../harness/properties.ts";
 import { drain } from "../machine/support.ts";
 import { extractRelease } from "./release.ts";
 

@@ -21,7 +21,7 @@ import { builtInMachines } from "../../src/host/machines.ts";
 import { ROLLBACK_FLOOR } from "../../src/protocol/release.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { memory } from "../../transports/memory.ts";
-import { HANG_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { viewstamp } from "../scenarios/program-nodes.ts";
 import {
   finishJobs,
@@ -160,7 +160,7 @@ function testFixtureOf(release: ReleaseName): void {
       const firesSlot = async (transport: Transport) => {
         await using jobs = await connectJobs({ cluster, transport });
         const fired = new Promise((resolve) => jobs.work("snapshot", ({ slot }) => slot && resolve(slot)));
-        assert.is(await within(HANG_MS, "the schedule fires", fired), nextAt);
+        assert.is(await within("the schedule fires", fired), nextAt);
       };
       await withNodes(ids, firesSlot, nextAt);
     });
@@ -171,7 +171,7 @@ function testFixtureOf(release: ReleaseName): void {
       const continues = async (transport: Transport) => {
         await using jobs = await connectJobs({ cluster, transport });
         for (const queue of ["snapshot/steps", "tail/steps"])
-          await within(HANG_MS, "the jobs finish", finishSuspendedJobs(jobs, queue));
+          await within("the jobs finish", finishSuspendedJobs(jobs, queue));
       };
       await withNodes(ids, continues, expected.writtenAt + 2 * 86_400_000);
     });
@@ -182,7 +182,7 @@ function testFixtureOf(release: ReleaseName): void {
       await withNodes(ids, async (transport) => {
         await using jobs = await connectJobs({ cluster, transport });
         for (const queue of ["snapshot/parents", "tail/parents"])
-          await within(HANG_MS, "the parent finishes", finishParent(jobs, queue));
+          await within("the parent finishes", finishParent(jobs, queue));
       });
     });
 
@@ -191,8 +191,7 @@ function testFixtureOf(release: ReleaseName): void {
       cpSync(fixture, folder, { recursive: true });
       const undoes = async (transport: Transport) => {
         await using jobs = await connectJobs({ cluster, transport });
-        for (const queue of ["snapshot/sagas", "tail/sagas"])
-          await within(HANG_MS, "the sagas end", finishSagas(jobs, queue));
+        for (const queue of ["snapshot/sagas", "tail/sagas"]) await within("the sagas end", finishSagas(jobs, queue));
       };
       await withNodes(ids, undoes, expected.writtenAt + 2 * 3_600_000);
     });
@@ -224,7 +223,7 @@ function testFixtureOf(release: ReleaseName): void {
       await withNodes(ids, async (transport) => {
         await using jobs = await connectJobs({ cluster, transport });
         for (const queue of ["snapshot/nested", "tail/nested"])
-          await within(HANG_MS, "the sagas end", finishNestedSagas(jobs, queue));
+          await within("the sagas end", finishNestedSagas(jobs, queue));
       });
     });
 

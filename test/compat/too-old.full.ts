@@ -10,7 +10,7 @@ import { kv } from "../../src/entry/kv.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { buildRelease, serve, serving } from "./release.ts";
 
@@ -60,7 +60,7 @@ test("a node beside one of 0.2.0 logs which of them to upgrade", async () => {
   started(serve(old.cli, "a", urls, folder));
   const isRefusal = ({ event, code }) => event === "rejected" && code === "WrongProtocol";
   const logged = started(serve(currentCli, "b", urls, folder)).waitFor(isRefusal);
-  assert.match((await within(PROCESS_START_MS, "the refusal", logged)).text, "upgrade");
+  assert.match((await within("the refusal", logged)).text, "upgrade");
 });
 
 test("a process is told to upgrade the owner of its shared directory, if that runs 0.12.0", async () => {
@@ -69,7 +69,6 @@ test("a process is told to upgrade the owner of its shared directory, if that ru
   const dist = pathToFileURL(join((await buildRelease("0.12.0")).cli, "../..")).href;
   const owner = started(new Child("owner", getRuntime("node"), program, [JSON.stringify({ dist, options })]));
   await within(
-    PROCESS_START_MS,
     "the owner opens",
     owner.waitFor(({ event }) => event === "opened"),
   );

@@ -122,7 +122,7 @@ for (const [name, upgrades] of [
           () => "done",
           ({ data }) => data.error,
         );
-      const ends = await within(60_000, "the jobs end", Promise.all(IDS.map(endOf)));
+      const ends = await within("the jobs end", Promise.all(IDS.map(endOf)));
       assert.equal(ends, [...Array(IDS.length - 1).fill("done"), "PermanentError: no van"]);
       assert.equal(effects, expected(2));
     } finally {

@@ -1,8 +1,8 @@
-import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { forget, type Intent, type MembershipChange, nextView, type Situation } from "../../src/config/next-view.ts";
 import { findById, includesIdentity, type View } from "../../src/protocol/view.ts";
+import { fc } from "../harness/properties.ts";
 import { member, members, textOf, viewOf } from "./views.ts";
 
 interface Told {

@@ -34,7 +34,7 @@ function start(program: string, flags: Record<string, string | number>): void {
   servers.push(server);
 }
 
-const eventually = <Found>(what: string, check: () => Promise<Found>) => until(() => `${what}\n${log}`, check, 120_000);
+const eventually = <Found>(what: string, check: () => Promise<Found>) => until(() => `${what}\n${log}`, check);
 
 async function startControlPlane(): Promise<void> {
   const [etcd, peers, api] = await freePorts(3);

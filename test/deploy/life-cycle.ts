@@ -78,16 +78,14 @@ async function runSteps(deployment: Deployment): Promise<void> {
     return await Promise.all(keys.map(async (key) => (await store.get(key))?.value));
   };
   const untilReady = () =>
-    until(
-      "all nodes are ready",
-      async () => (await Promise.all(shell.env.VIEWSTAMP_CLUSTER.split(",").map(isReady))).every(Boolean),
-      120_000,
+    until("all nodes are ready", async () =>
+      (await Promise.all(shell.env.VIEWSTAMP_CLUSTER.split(",").map(isReady))).every(Boolean),
     );
   async function killAll() {
     const expected = (await ofAll(deployment.restartsOf)).map((count) => count + 1);
     await ofAll(deployment.kill);
     const areBack = async () => (await ofAll(deployment.restartsOf)).every((count, at) => count >= expected[at]);
-    await until("the supervisor restarts the nodes", areBack, 60_000);
+    await until("the supervisor restarts the nodes", areBack);
     await untilReady();
     assert.equal(await ofAll(deployment.restartsOf), expected, "each node starts at the first attempt");
   }

@@ -116,14 +116,14 @@ class Site {
       ),
     );
     this.#writer.say({ to: "overwrite", times, bytes });
-    await within(WAIT_MS, () => `an early snapshot\n${this.#log()}`, begun).finally(() => watcher.close());
+    await within(() => `an early snapshot\n${this.#log()}`, begun).finally(() => watcher.close());
     await sleep(randomInt(20));
   }
 
   async writeUntilFull(): Promise<void> {
     this.#writer.say({ to: "write", round: this.#round });
     const hasStopped = () => this.#told("failed").length > 0 || this.#children.some(({ ended }) => ended);
-    await until(() => `a node stops\n${this.#log()}`, hasStopped, WAIT_MS);
+    await until(() => `a node stops\n${this.#log()}`, hasStopped);
     assert.match(this.#log(), /disk is full|no space left/);
   }
 
@@ -180,7 +180,7 @@ class Site {
       if (this.#children.some(({ ended }) => ended)) throw new Error(`a process ended before ${what}\n${this.#log()}`);
       return check();
     };
-    return until(() => `${what}\n${this.#log()}`, checkAlive, WAIT_MS);
+    return until(() => `${what}\n${this.#log()}`, checkAlive);
   }
 
   async #kill(): Promise<void> {

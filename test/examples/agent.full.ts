@@ -42,7 +42,7 @@ async function primaryOf(main): Promise<string> {
     const statuses = await Promise.all(urls.map((url) => ask(url).catch(() => ({}))));
     return statuses.find(({ role, active, members }) => role === "primary" && active && members.length === 3)?.id;
   };
-  return until("three nodes have a primary", find, LIMIT_MS);
+  return until("three nodes have a primary", find);
 }
 
 test("the service has at most 100 lines", () => {

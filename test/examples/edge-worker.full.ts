@@ -11,7 +11,6 @@ import { isShownBy } from "../house/samples.ts";
 import { readFile } from "../house/source.ts";
 import { Project } from "../package/project.ts";
 import { root } from "../runtimes.ts";
-import { LIMIT_MS } from "./program.ts";
 
 const [page, guide] = readFile("examples/edge-worker/README.md").split("## Keep the Worker running");
 const outputOn = (text: string) => /```text\n(.*?)```/s.exec(text)[1];
@@ -34,7 +33,7 @@ function start(command: string, env = {}) {
   return {
     async printed(pattern: RegExp): Promise<string> {
       const describe = () => `${pattern} in ${output}`;
-      return (await until(describe, () => pattern.exec(output), LIMIT_MS))[0];
+      return (await until(describe, () => pattern.exec(output)))[0];
     },
     async [Symbol.asyncDispose]() {
       if (child.exitCode === null) process.kill(-child.pid, "SIGKILL");

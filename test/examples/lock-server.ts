@@ -8,7 +8,6 @@ import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import type { Project } from "../package/project.ts";
 import { getRuntime, root } from "../runtimes.ts";
-import { LIMIT_MS } from "./program.ts";
 
 /** Copies examples/lock-server/ into a project that has the package. Only its ports are changed. */
 export async function copyLockServer(project: Project, runtime: "node" | "bun" | "deno") {
@@ -45,14 +44,14 @@ export async function copyLockServer(project: Project, runtime: "node" | "bun" |
       const closed = once(child, "close");
       children.push(child);
       createInterface({ input: child.stdout }).on("line", (line) => printed.push(line));
-      return Object.assign(child, { exited: async () => (await within(LIMIT_MS, `${name} exits`, closed))[0] });
+      return Object.assign(child, { exited: async () => (await within(`${name} exits`, closed))[0] });
     },
     /** Waits for a line that begins with each text. Tokens and process ids may differ. */
     async untilPrinted(...texts: string[]): Promise<void> {
       const plain = (line: string) => line.replace(/(token|process) \d+/, "$1");
       const missing = () => texts.filter((text) => !printed.some((line) => plain(line).startsWith(plain(text))));
       const describe = () => `${missing()} in:\n${printed.join("\n")}`;
-      await until(describe, () => missing().length === 0, LIMIT_MS);
+      await until(describe, () => missing().length === 0);
     },
     [Symbol.dispose]: () => children.forEach((child) => void child.kill("SIGKILL")),
   };

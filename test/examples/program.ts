@@ -16,7 +16,7 @@ export function startExample(file: string, env: Record<string, string> = { PORT:
     /** Waits for the pattern in the output, and gives its first group. */
     async printed(pattern: RegExp): Promise<string> {
       const describe = () => `${pattern} in ${program.output}`;
-      return (await until(describe, () => pattern.exec(program.output), LIMIT_MS))[1];
+      return (await until(describe, () => pattern.exec(program.output)))[1];
     },
     /** Uses the command that main.ts has printed last. */
     async killCopy(id: string): Promise<void> {

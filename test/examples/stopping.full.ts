@@ -25,7 +25,7 @@ for (const { name, put, events, working, finished } of [
     assert.ok((await fetch(url + put, { method: "PUT", body: "Why?" })).ok);
     const cutOff = (await fetch(url + events)).text().catch(() => {});
     await first.printed(working);
-    assert.is(await within(LIMIT_MS, "the copy exits", first.stop()), 0);
+    assert.is(await within("the copy exits", first.stop()), 0);
     assert.not.match(first.output, "exitOnStop", "the function neither fails nor hangs on the stream");
     await cutOff;
 
@@ -61,13 +61,13 @@ for (const name of ["agent", "live-page", "web-service", "webhooks"]) {
     // The first answer shows that the server has read the start of the second request.
     const head = "GET /none HTTP/1.1\r\nHost: localhost\r\n";
     socket.write(`${head}\r\n${head}`);
-    await until("the first answer", () => received !== "", LIMIT_MS);
+    await until("the first answer", () => received !== "");
     const exited = copy.stop();
-    await until("the server stops listening", () => isRefused(port), LIMIT_MS);
+    await until("the server stops listening", () => isRefused(port));
     socket.write("\r\n");
-    await within(LIMIT_MS, "the connection closes", closed);
+    await within("the connection closes", closed);
     assert.match(received, /Connection: keep-alive.*HTTP\/1.1 404.*Connection: close/s);
-    assert.is(await within(LIMIT_MS, "the copy exits", exited), 0);
+    assert.is(await within("the copy exits", exited), 0);
     assert.not.match(copy.output, "exitOnStop");
   });
 }
@@ -81,7 +81,7 @@ test("live-page exits with 0 while it waits for the other instances", async () =
     VIEWSTAMP_CLUSTER: ports.map((one, index) => `${"abc"[index]}=ws://127.0.0.1:${one}`).join(),
   });
   await first.printed(/still waiting/);
-  assert.is(await within(LIMIT_MS, "the copy exits", first.stop()), 0, first.output);
+  assert.is(await within("the copy exits", first.stop()), 0, first.output);
 });
 
 test.run();

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { getRuntime, root } from "../runtimes.ts";
 import { Child } from "./child.ts";
 import { rejection } from "./rejection.ts";
-import { PROCESS_START_MS, within } from "./within.ts";
+import { within } from "./within.ts";
 
 const file = join(root, "test/harness/fake-child.ts");
 const children: Child[] = [];
@@ -14,7 +14,6 @@ async function start(): Promise<Child> {
   const child = new Child("fake", getRuntime("bun"), file);
   children.push(child);
   await within(
-    PROCESS_START_MS,
     "ready",
     child.waitFor(({ event }) => event === "ready"),
   );
@@ -60,7 +59,7 @@ life("that cannot start is noticed", async () => {
 });
 
 life("a limit on waiting says what was waited for", async () => {
-  const failure = failureOf(within(1, "the world ends", new Promise(() => {})));
+  const failure = failureOf(within("the world ends", new Promise(() => {}), 1));
   assert.match(await failure, "not within 1 ms: the world ends");
 });
 

@@ -10,7 +10,7 @@ import { NodeProcess, type Standing } from "./node-process.ts";
 import { PATIENT_NODE } from "./patient.ts";
 import { freePorts } from "./ports.ts";
 import { assertViews } from "./view-sequence.ts";
-import { PROCESS_START_MS, STEP_MS, within } from "./within.ts";
+import { STEP_MS, within } from "./within.ts";
 
 export interface ClusterOptions {
   readonly nodes: number;
@@ -157,7 +157,7 @@ export class Cluster {
    * requests, the others follow it.
    */
   async view(...members: string[]): Promise<Standing> {
-    return within(this.#viewMs, `view {${members.join(" ")}} is active`, this.#viewOf(members));
+    return within(`view {${members.join(" ")}} is active`, this.#viewOf(members));
   }
 
   async #viewOf(members: readonly string[]): Promise<Standing> {
@@ -205,7 +205,7 @@ export class Cluster {
   /** Ends every process, whatever state it is in, and removes the data. */
   async dispose(): Promise<void> {
     const gone = Promise.all([...this.#nodes.values()].map((node) => node.dispose()));
-    await within(PROCESS_START_MS, "all processes end", gone);
+    await within("all processes end", gone);
     rmSync(this.folder, { recursive: true, force: true });
   }
 

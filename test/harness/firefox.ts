@@ -6,7 +6,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { onPath } from "./chromium.ts";
 import { until } from "./until.ts";
-import { PROCESS_START_MS } from "./within.ts";
 
 export async function launchFirefox() {
   const profile = mkdtempSync(join(tmpdir(), "viewstamp-firefox-"));
@@ -16,7 +15,7 @@ export async function launchFirefox() {
   process.on("exit", () => child.kill("SIGKILL"));
   let log = "";
   child.stderr.on("data", (text) => (log += text));
-  const url = await until("Firefox listens", async () => /listening on (ws:\S+)\s/.exec(log)?.[1], PROCESS_START_MS);
+  const url = await until("Firefox listens", async () => /listening on (ws:\S+)\s/.exec(log)?.[1]);
   const socket = new WebSocket(`${url}/session`);
   await once(socket, "open");
 

@@ -4,7 +4,7 @@ import type { CacheOptions } from "../../src/locks/client/options.ts";
 import { getRuntime, type RuntimeName, root } from "../runtimes.ts";
 import { Child } from "./child.ts";
 import type { Fact } from "./control.ts";
-import { HANG_MS, PROCESS_START_MS, within } from "./within.ts";
+import { within } from "./within.ts";
 
 export type LockerOrder =
   | {
@@ -30,7 +30,7 @@ export class LockerProcess {
 
   async connect(cluster: readonly string[], cache: CacheOptions | false, sessionTtlMs: number): Promise<void> {
     const ready = this.#child.waitFor(({ event }) => event === "ready");
-    await within(PROCESS_START_MS, `${this.#child.name} loads`, ready);
+    await within(`${this.#child.name} loads`, ready);
     await this.#order({ do: "connect", cluster, cache, sessionTtlMs });
   }
 
@@ -47,7 +47,7 @@ export class LockerProcess {
   /** SIGKILL. */
   async kill(): Promise<void> {
     this.#child.signal("SIGKILL");
-    await within(HANG_MS, `${this.#child.name} ends`, this.#child.exited);
+    await within(`${this.#child.name} ends`, this.#child.exited);
   }
 
   /** SIGSTOP: it stands still, its connections stay open. */
@@ -63,7 +63,7 @@ export class LockerProcess {
   /** The first thing that happens in it after the last pause. */
   woke(): Promise<Fact> {
     const woke = this.#child.waitFor(({ event }) => event === "woke", this.#factsBeforePause);
-    return within(HANG_MS, `${this.#child.name} wakes`, woke);
+    return within(`${this.#child.name} wakes`, woke);
   }
 
   /** How often it has worked under its lock. */
@@ -75,7 +75,7 @@ export class LockerProcess {
     const number = ++this.#orders;
     this.#child.say({ ...order, order: number });
     const answer = this.#child.waitFor((fact) => fact["order"] === number);
-    const fact = await within(PROCESS_START_MS, `${this.#child.name} obeys ${order.do}`, answer);
+    const fact = await within(`${this.#child.name} obeys ${order.do}`, answer);
     if (fact.event !== "obeyed") throw new Error(`${this.#child.name} cannot ${order.do}: ${String(fact["text"])}`);
     return fact;
   }

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { type Runtime, root } from "../runtimes.ts";
 import { Child } from "./child.ts";
 import type { DiskFault, Fact, NodeOptions, Order, Trap } from "./control.ts";
-import { HANG_MS, PROCESS_START_MS, STEP_MS, within } from "./within.ts";
+import { HANG_MS, STEP_MS, within } from "./within.ts";
 
 const program = join(root, "test/harness/node.ts");
 
@@ -48,7 +48,6 @@ export class NodeProcess {
   async warmUp(): Promise<void> {
     this.#spare ??= new Child(this.id, this.runtime, program);
     await within(
-      PROCESS_START_MS,
       `${this.id} loads`,
       this.#spare.waitFor(({ event }) => event === "ready"),
     );
@@ -73,7 +72,7 @@ export class NodeProcess {
   /** Resolves when the process is gone, whatever killed it. */
   async ended(limitMs: number = HANG_MS): Promise<void> {
     if (this.#life === undefined) throw new Error(`${this.id} was never started`);
-    await within(limitMs, `${this.id} ends`, this.#life.exited);
+    await within(`${this.id} ends`, this.#life.exited);
   }
 
   /** SIGSTOP: it stands still, its connections stay open. */
@@ -111,13 +110,13 @@ export class NodeProcess {
   /** Waits until the trap has sprung. */
   async trapped(name: string, limitMs: number = STEP_MS): Promise<void> {
     const sprung = this.#started().waitFor((fact) => fact.event === "trapped" && fact["name"] === name);
-    await within(limitMs, `${this.id} is trapped: ${name}`, sprung);
+    await within(`${this.id} is trapped: ${name}`, sprung);
   }
 
   /** Waits until something has happened to it in this life. */
   happened(event: string, matches: (fact: Fact) => boolean = () => true, limitMs: number = STEP_MS): Promise<Fact> {
     const fact = this.#started().waitFor((one) => one.event === event && matches(one));
-    return within(limitMs, `${this.id} tells of "${event}"`, fact);
+    return within(`${this.id} tells of "${event}"`, fact);
   }
 
   /** Waits for so long, and fails if such a thing happens meanwhile. That nothing happens can only be waited for. */
@@ -204,7 +203,7 @@ export class NodeProcess {
     const number = ++this.#orders;
     life.say({ ...order, order: number });
     const answer = life.waitFor((fact) => fact["order"] === number);
-    const { event, text } = await within(PROCESS_START_MS, `${this.id} obeys ${order.do}`, answer);
+    const { event, text } = await within(`${this.id} obeys ${order.do}`, answer);
     if (event !== "obeyed") throw new Error(`${this.id} cannot ${order.do}: ${text}`);
   }
 

@@ -1,15 +1,14 @@
-// The product's own time limits, scaled like those of the tests, so that a process that lacks CPU is not taken for
+// Timeouts for nodes and clients that a slow machine does not reach, so that a process that lacks CPU is not taken for
 // dead.
-import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
-import { patience } from "./within.ts";
+import { HANG_MS } from "./within.ts";
 
-export const scaled = (ms: number) => Math.min(Math.ceil(ms * patience), 600_000);
+/**
+ * Nodes with these options change their view only when told to, as by a graceful stop. A test that needs a node to be
+ * suspected keeps the defaults, and allows for further views.
+ */
+export const PATIENT_NODE = { suspectMs: 60_000, slowNodeMs: 0 };
 
-/** The patience of the workflows, which must test the nodes as they ship. */
-const MAX_PATIENCE_WITH_DEFAULTS = 3;
+export const PATIENT_CLIENT = { sessionTtlMs: HANG_MS, timeoutMs: HANG_MS };
 
-/** These options turn off the detection of slow nodes, and also early suspicion, as any `suspectMs` does. */
-export const PATIENT_NODE =
-  patience > MAX_PATIENCE_WITH_DEFAULTS ? { suspectMs: scaled(CORE_DEFAULTS.suspectMs), slowNodeMs: 0 } : {};
-
-export const PATIENT_CLIENT = { sessionTtlMs: scaled(10_000), timeoutMs: scaled(30_000) };
+// To be deleted with its last use.
+export const scaled = (ms: number) => ms;

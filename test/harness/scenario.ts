@@ -36,7 +36,7 @@ export function scenario(
     const visitors = new Visitors(cluster.urls, cache);
     try {
       await cluster.start();
-      await within(limitMs, title, story(cluster, visitors));
+      await within(title, story(cluster, visitors));
       if (printsViews) console.log(`\nVIEWS ${JSON.stringify({ title, views: cluster.viewSequence() })}`);
     } catch (error) {
       console.log(`\n${title}\n${cluster.story()}\n`);

@@ -4,12 +4,12 @@ import { within } from "./within.ts";
 export async function until<Found>(
   what: string | (() => string),
   check: () => Found | Promise<Found>,
-  ms = 20_000,
+  limitMs?: number,
 ): Promise<NonNullable<Found>> {
   let isOver = false;
   const poll = async () => {
     // The interval grows with the wait, so that short waits end quickly and long ones add little load.
-    for (let intervalMs = 1; !isOver; intervalMs = Math.min(2 * intervalMs, ms / 1000)) {
+    for (let intervalMs = 1; !isOver; intervalMs = Math.min(1.2 * intervalMs, 100)) {
       const found = await check();
       if (found) return found;
       await new Promise((resolve) => setTimeout(resolve, intervalMs));
@@ -17,7 +17,7 @@ export async function until<Found>(
     return undefined;
   };
   try {
-    return (await within(ms, what, poll()))!;
+    return (await within(what, poll(), limitMs))!;
   } finally {
     isOver = true;
   }

@@ -10,7 +10,7 @@ import { systemEnvironment } from "../../src/setup/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { MortalTransport } from "./mortal-transport.ts";
 import { tally } from "./tally.ts";
-import { HANG_MS, PROCESS_START_MS, STEP_MS, within } from "./within.ts";
+import { STEP_MS, within } from "./within.ts";
 
 export type TestClient = MachinesClient<readonly [typeof kv, typeof tally]>;
 
@@ -69,12 +69,12 @@ export class Visitors {
 
   /** Waits until these nodes have applied the same requests, and says how many entries that were. */
   agree(...ids: string[]): Promise<number> {
-    return within(STEP_MS, `${ids.join(", ")} have equal state`, this.#agreement(ids));
+    return within(`${ids.join(", ")} have equal state`, this.#agreement(ids));
   }
 
   /** The same, with time for a node that has just started to execute its log. */
   caughtUp(...ids: string[]): Promise<number> {
-    return within(PROCESS_START_MS, `${ids.join(", ")} have executed their logs`, this.#agreement(ids));
+    return within(`${ids.join(", ")} have executed their logs`, this.#agreement(ids));
   }
 
   async #agreement(ids: readonly string[]): Promise<number> {
@@ -90,7 +90,7 @@ export class Visitors {
   /** Closes all clients. */
   async leave(): Promise<void> {
     for (const transport of this.#mortals) transport.die();
-    await within(HANG_MS, "all clients close", Promise.all(this.#present.map((one) => one.close())));
+    await within("all clients close", Promise.all(this.#present.map((one) => one.close())));
   }
 
   #welcome<Visitor extends Closable>(visitor: Visitor): Visitor {

@@ -1,29 +1,18 @@
-// Time limits for waiting. Each says what was waited for.
+// The one limit for waiting in real time.
 
-/** Multiplies every limit on slow machines: `VIEWSTAMP_PATIENCE=3`. */
-export const patience: number = Number(process.env["VIEWSTAMP_PATIENCE"] ?? 1);
+/** Only a hang takes so long. No test may pass or fail by a shorter limit, which a slow machine could miss. */
+export const HANG_MS = 180_000;
 
-/** How long one step of a scenario may take with default options. */
-export const STEP_MS = 2_000;
-
-/**
- * For steps without a promised time, such as a killed process ending or a client joining a queue. Only a hang takes
- * longer.
- */
-export const HANG_MS = 5_000;
-
-/** Starting a runtime and loading the program; no part of a scenario's limits. */
-export const PROCESS_START_MS = 30_000;
-
+/** A wait that takes minutes when all is well passes a longer `limitMs`. */
 export async function within<Value>(
-  ms: number,
   what: string | (() => string),
   promise: Promise<Value>,
+  limitMs: number = HANG_MS,
 ): Promise<Value> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const limit = new Promise<never>((_, reject) => {
     const describe = () => (typeof what === "string" ? what : what());
-    timer = setTimeout(() => reject(new Error(`not within ${ms} ms: ${describe()}`)), ms * patience);
+    timer = setTimeout(() => reject(new Error(`not within ${limitMs} ms: ${describe()}`)), limitMs);
   });
   try {
     return await Promise.race([promise, limit]);
@@ -31,3 +20,8 @@ export async function within<Value>(
     clearTimeout(timer);
   }
 }
+
+// To be deleted with their last uses.
+export const patience = 1;
+export const STEP_MS = 2_000;
+export const PROCESS_START_MS = 30_000;

@@ -1,11 +1,11 @@
 import { utimesSync, writeFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";
-import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { announceMainThread, BUNDLED, watchReloads } from "../../src/host/advice.ts";
 import { flagsIn } from "../../src/host/thread-flags.ts";
 import { VERSION } from "../../src/protocol/release.ts";
+import { fc } from "../harness/properties.ts";
 import { counter } from "./counter.ts";
 import { closeAll, newDirectory, opened } from "./support.ts";
 

@@ -30,7 +30,7 @@ async function startHolder(data, role, { prefix = [], mode = "" } = {}) {
   const [binary, ...args] = [...prefix, ...command, data, mode];
   const child = spawn(binary, args, { stdio: ["ignore", "pipe", "inherit"] });
   children.push(child);
-  assert.is(`${await within(PROCESS_START_MS, "the holder", once(child.stdout, "data"))}`.trim(), role);
+  assert.is(`${await within("the holder", once(child.stdout, "data"))}`.trim(), role);
   return async () => {
     child.kill("SIGKILL");
     await once(child, "exit");

@@ -39,16 +39,16 @@ async function withClone(directory: "copied" | "empty") {
 test("status names a second process with a member's id and a copied directory", async () => {
   const { a, clone, status, logsBoth } = await withClone("copied");
   const isNamed = async () => (await status()).out.includes('two processes run as node "c"');
-  await until("status names the clone", isNamed, 30_000);
+  await until("status names the clone", isNamed);
   // Each peer notices the clone by itself, and `status` may have heard it from b.
-  await until("a's log has both addresses", () => logsBoth(a), 30_000);
+  await until("a's log has both addresses", () => logsBoth(a));
   await clone.close({ graceMs: 0 });
   assert.is((await status("--wait")).code, 0);
 });
 
 test("a second process with a member's id and an empty directory is refused, and both sides say so", async () => {
   const { a, clone, addresses, status, logsBoth } = await withClone("empty");
-  await until("both logs have both addresses", () => logsBoth(a) && logsBoth(clone), 30_000);
+  await until("both logs have both addresses", () => logsBoth(a) && logsBoth(clone));
   const { code, out } = await status("--wait");
   assert.equal([code, out.includes(addresses.original), out.includes(addresses.clone)], [0, true, false], out);
 });

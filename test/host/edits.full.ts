@@ -29,7 +29,7 @@ async function start(options, build = current) {
   children.push(child);
   const reports = [];
   let answered = (_) => {};
-  const answer = () => within(60_000, "an answer", new Promise((resolve) => (answered = resolve)));
+  const answer = () => within("an answer", new Promise((resolve) => (answered = resolve)));
   child.on("message", (message) => {
     if (message.warning === undefined) answered(message.answer);
     else if (/different rows|other results|could not be saved/.test(message.warning)) reports.push(message.warning);
@@ -43,7 +43,7 @@ async function start(options, build = current) {
     },
     async end(signal) {
       child.kill(signal);
-      await within(60_000, "the exit", once(child, "exit"));
+      await within("the exit", once(child, "exit"));
     },
   };
 }

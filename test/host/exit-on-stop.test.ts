@@ -12,7 +12,7 @@ import { needing, POSIX } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { samplesIn } from "../house/samples.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { closeAll, newDirectory, opened } from "./support.ts";
@@ -30,7 +30,7 @@ async function started(mode) {
   const data = newDirectory();
   const child = new Child("the service", thisRuntime(), PROGRAM, [data, mode]);
   children.push(child);
-  const wait = (what, promise) => within(PROCESS_START_MS, () => `${what}\n${child.complaints}`, promise);
+  const wait = (what, promise) => within(() => `${what}\n${child.complaints}`, promise);
   const told = (event) =>
     wait(
       event,
@@ -86,10 +86,10 @@ withSignals("closing ends although the reader of the log has gone, as after Ctrl
   const [binary, ...args] = [...commandFor(thisRuntime(), PROGRAM), data, "logs"];
   const child = spawn(binary, args);
   children.push({ signal: (name) => child.kill(name) });
-  await within(PROCESS_START_MS, "the job", once(child.stdout, "data"));
+  await within("the job", once(child.stdout, "data"));
   await Promise.all([child.stdout, child.stderr].map((stream) => once(stream.destroy(), "close")));
   child.kill("SIGINT");
-  await within(PROCESS_START_MS, "the exit", once(child, "exit"));
+  await within("the exit", once(child, "exit"));
   assert.is((await (await opened({ data })).jobs.get("q", "j")).state, "done");
 });
 
@@ -130,7 +130,7 @@ withSignals("a shared node that fails starts again, and the process goes on", as
 async function stopped(mode, data = newDirectory()) {
   const child = new Child("the service", thisRuntime(), join(root, "test/host/exiting-otherwise.ts"), [data, mode]);
   children.push(child);
-  const wait = (what, promise) => within(PROCESS_START_MS, () => `${what}\n${child.complaints}`, promise);
+  const wait = (what, promise) => within(() => `${what}\n${child.complaints}`, promise);
   await wait(
     "the start",
     child.waitFor(({ event }) => event === "ready"),
@@ -245,8 +245,8 @@ test("an open that fails leaves no signal listener", async () => {
 });
 
 withSignals("a worker thread is refused the option", async () => {
-  const worker = new Worker(commandFor(thisRuntime(), PROGRAM).at(-1), { workerData: newDirectory() });
-  const [{ code, message }] = await within(PROCESS_START_MS, "the refusal", once(worker, "message"));
+  const worker = new Worker(PROGRAM, { workerData: newDirectory() });
+  const [{ code, message }] = await within("the refusal", once(worker, "message"));
   await worker.terminate();
   assert.is(code, "InvalidOptions");
   assert.match(message, "needs the main thread");

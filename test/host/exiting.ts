@@ -31,7 +31,7 @@ async function serve() {
   const isClosing = async () => (await app.locks.query({ names: [DRAINING_LOCK], showsKept: true })).held.length > 0;
   app.jobs.work("q", async () => {
     tell("working");
-    await until("the handle closes", isClosing, 60_000);
+    await until("the handle closes", isClosing);
   });
   // The process must end although this would keep it alive.
   setInterval(() => {}, 1000);

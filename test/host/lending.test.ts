@@ -21,7 +21,6 @@ test("while a directory has no owner, a process has a credential for each secret
     ]);
     owner.say({});
     await within(
-      PROCESS_START_MS,
       "the owner serves",
       owner.waitFor(({ role }) => role === "node"),
     );

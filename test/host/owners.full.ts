@@ -93,7 +93,7 @@ class Run {
       if (!this.living.every(isLiving)) throw new Error(`a process has failed after ${shown()}`);
       return owners().length === 1 && this.living.every(({ done }) => loads.every((load) => done.includes(load)));
     };
-    await until(() => `all go on after ${shown()}`, hasGoneOn, LIMIT_MS);
+    await until(() => `all go on after ${shown()}`, hasGoneOn);
     return owners()[0];
   }
 
@@ -106,7 +106,7 @@ class Run {
   async close(one) {
     one.isDismissed = true;
     one.child.stdin.write("close\n");
-    assert.is((await within(LIMIT_MS, `${one.kind} exits by itself`, one.ended))[0], 0, one.errors);
+    assert.is((await within(`${one.kind} exits by itself`, one.ended))[0], 0, one.errors);
   }
 
   deleteLock() {

@@ -46,7 +46,7 @@ async function assertUndisturbed(...names: string[]): Promise<void> {
     const child = running.get(name)!;
     const reported = child.waitFor(({ event }) => event === "report", child.facts.length);
     child.say({});
-    const { role, failures } = await within(STEP_MS, `${name} reports`, reported).catch((error) => {
+    const { role, failures } = await within(`${name} reports`, reported).catch((error) => {
       throw new Error(`${error.message}\n${child.complaints}`);
     });
     assert.equal([name, role, failures], [name, name in directories ? "node" : "client", []], `${name}: ${failures}`);
@@ -58,7 +58,7 @@ async function stop(name: string, signal: "SIGTERM" | "SIGKILL" = "SIGTERM"): Pr
   const child = running.get(name)!;
   running.delete(name);
   child.signal(signal);
-  const { code } = await within(STEP_MS, `${name} exits`, child.exited);
+  const { code } = await within(`${name} exits`, child.exited);
   assert.is(code, signal === "SIGTERM" ? 0 : null, child.complaints);
 }
 

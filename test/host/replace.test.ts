@@ -2,13 +2,13 @@
 // and no other handle closes. The process has one listener for each signal exactly while a handle with `exitOnStop` is
 // open.
 import process from "node:process";
-import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
 import { processWide } from "../../src/host/process-wide.ts";
+import { fc } from "../harness/properties.ts";
 import { rejection } from "../harness/rejection.ts";
 import { counter } from "./counter.ts";
 import { closeAll, newDirectory, opened } from "./support.ts";

@@ -56,13 +56,13 @@ async function progress() {
   };
   const shown = (all) => JSON.stringify(all, ["name", "runtime", "role", ...LOADS]);
   const what = () => `all processes go on under one owner, from ${shown(before)}; they are at ${shown(living())}`;
-  await until(what, () => hasGoneOn() && owners().length === 1, LIMIT_MS);
+  await until(what, () => hasGoneOn() && owners().length === 1);
   return owners()[0];
 }
 
 async function close({ name, child, ended }) {
   child.kill("SIGTERM");
-  assert.is((await within(LIMIT_MS, `${name} exits by itself`, ended))[0], 0);
+  assert.is((await within(`${name} exits by itself`, ended))[0], 0);
 }
 
 async function checkData(data) {
@@ -81,11 +81,11 @@ async function checkData(data) {
     const unreported = Number((await app.kv.get(`count/${name}`)).value) - counted;
     assert.ok(unreported === 0 || unreported === 1, `the counter of ${name} is off by ${unreported}`);
     const isDone = async () => (await doneBy(name)).filter((round) => round <= added).length === added;
-    await until(`the jobs of ${name} are done`, isDone, LIMIT_MS);
+    await until(`the jobs of ${name} are done`, isDone);
   }
   // One scan of the directory ends a dead process's session, and the next removes its note.
   const notes = () => readdirSync(data).filter((name) => name.startsWith("session-"));
-  await until("only this process's session has a note", () => notes().length <= 1, LIMIT_MS);
+  await until("only this process's session has a note", () => notes().length <= 1);
   await app.close();
   const litter = readdirSync(data).filter((name) => /^(local|lock|owner|session)-/.test(name));
   assert.equal(litter, []);

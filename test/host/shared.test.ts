@@ -214,7 +214,7 @@ test("when the only node stops, waiting and later calls reject with its error as
   });
   const wrong = [];
   for (const [name, call] of [...waiting, ...later]) {
-    const error = await within(5000, name, call).catch((late) => late);
+    const error = await within(name, call).catch((late) => late);
     if (error?.cause !== cause) wrong.push(`${name}: ${error}`);
   }
   assert.equal(wrong, []);
@@ -273,13 +273,13 @@ test("a client's side reports its close only once its socket has closed", async 
     received() {},
     closed: () => isClosed.dispatchEvent(new Event("now")),
   });
-  await within(5000, "the connection opens", once(isOpen, "now"));
+  await within("the connection opens", once(isOpen, "now"));
   const reported = once(isClosed, "now").then(() => "reported");
   connection.close("the client was closed");
   // The node's answer takes I/O, so it cannot come before the pending promise callbacks have run.
   const early = new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve, "waiting")));
   assert.is(await Promise.race([reported, early]), "waiting");
-  await within(5000, "the connection closes", reported);
+  await within("the connection closes", reported);
 });
 
 test("the node that created a directory tells its cluster, to which a joining handle is bound", async () => {

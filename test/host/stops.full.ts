@@ -21,7 +21,6 @@ const dataWaitMs = 20 * PROCESS_START_MS;
 
 const told = (copy, event) =>
   within(
-    3 * PROCESS_START_MS,
     `${copy.name}: ${event}`,
     copy.waitFor((fact) => fact.event === event),
   );
@@ -80,7 +79,7 @@ async function stop(layout, runtime, seed) {
     appendFileSync(recordFile, `${JSON.stringify({ at: Date.now(), event: "stop" })}\n`);
     old.signal(random.pick(["SIGTERM", "SIGINT"]));
     await disturb?.();
-    assert.is((await within(PROCESS_START_MS, "the exit", old.exited)).code, 0, "the exit code");
+    assert.is((await within("the exit", old.exited)).code, 0, "the exit code");
     await told(next, "contend");
     const record = readFileSync(recordFile, "utf8").trim().split("\n").map(JSON.parse);
     assertLaw(plan, record, { slackMs: 20, exits: true });

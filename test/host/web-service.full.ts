@@ -11,7 +11,7 @@ import * as assert from "uvu/assert";
 import { generateSecret } from "../../mod.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { Project } from "../package/project.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { clusterOf } from "./support.ts";
@@ -57,7 +57,7 @@ async function start(id, variables = { ...clustered, VIEWSTAMP_ID: id }) {
       else receipts.set(last, (receipts.get(last) ?? 0) + 1);
     }),
   );
-  assert.is(await within(PROCESS_START_MS, `${id} serves`, role), id in nodes ? "node" : "client");
+  assert.is(await within(`${id} serves`, role), id in nodes ? "node" : "client");
   serving.set(id, { child, port, ended });
 }
 
@@ -67,7 +67,7 @@ function stop(signal, ...some) {
       const { child, ended } = serving.get(id);
       serving.delete(id);
       child.kill(signal);
-      const [code] = await within(15_000, `${id} ends`, ended);
+      const [code] = await within(`${id} ends`, ended);
       assert.is(code, signal === "SIGTERM" ? 0 : null, `the exit code of ${id}`);
     }),
   );
@@ -95,7 +95,7 @@ const load = Array.from({ length: 4 }, async () => {
 /** More orders are taken, and every order so far has its receipt. */
 async function nothingIsLost() {
   const count = acknowledged.length + 40;
-  await until("new orders are taken", () => acknowledged.length >= count, 60_000);
+  await until("new orders are taken", () => acknowledged.length >= count);
   const unchecked = [...acknowledged];
   const isConfirmed = async (order) => {
     const state = await ask("GET", order);
@@ -103,14 +103,12 @@ async function nothingIsLost() {
     return state === "confirmed";
   };
   while (unchecked.length > 0)
-    await Promise.all(
-      unchecked.splice(0, 32).map((order) => until(`${order} is confirmed`, () => isConfirmed(order), 60_000)),
-    );
+    await Promise.all(unchecked.splice(0, 32).map((order) => until(`${order} is confirmed`, () => isConfirmed(order))));
 }
 
 async function allNodesAreMembers() {
   for (const url of Object.values(nodes))
-    await until(`${url} is ready`, async () => (await fetch(`${url.replace("ws", "http")}/readyz`)).ok, 90_000);
+    await until(`${url} is ready`, async () => (await fetch(`${url.replace("ws", "http")}/readyz`)).ok);
 }
 
 test("one instance, replaced by an overlapping deploy", async () => {

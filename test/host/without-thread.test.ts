@@ -6,7 +6,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { needing, PATCHABLE_FS } from "../harness/needs.ts";
 import { rejection } from "../harness/rejection.ts";
-import { HANG_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { counter } from "./counter.ts";
 import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support.ts";
 
@@ -93,7 +93,7 @@ test("the node opens, writes and closes while the global timers stand still", as
     return [value, thread];
   };
   // `use` begins once `within` has set its own timer.
-  const used = within(HANG_MS, "the node is used", Promise.resolve().then(use));
+  const used = within("the node is used", Promise.resolve().then(use));
   for (const name of Object.keys(saved)) globalThis[name] = () => ({ ref() {}, unref() {} });
   assert.equal(await used.finally(() => Object.assign(globalThis, saved)), [1, CHOSEN]);
 });

@@ -90,7 +90,7 @@ function startShell() {
     const report = () => `${block}\nprinted:\n${output.slice(start)}\n${logs()}`;
     shell.stdin.write(`${block}\necho "block ended with $?"\n`);
     const ending = () => /block ended with (\d+)/.exec(output.slice(start))?.[1] ?? shell.exitCode?.toString();
-    assert.is(await until(report, ending, BLOCK_MS), "0", report());
+    assert.is(await until(report, ending), "0", report());
     return output.slice(start);
   }
 
@@ -122,7 +122,7 @@ const counted = () =>
 
 async function bothClientsCount(): Promise<void> {
   const before = counted().length;
-  await until(shell!.report, () => counted().length >= before + 6, BLOCK_MS);
+  await until(shell!.report, () => counted().length >= before + 6);
   await shell!.run("kill -0 $(cat clients)");
 }
 

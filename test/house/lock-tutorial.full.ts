@@ -29,7 +29,7 @@ test("the lock and its queue survive the primary, as the tutorial shows", async 
   await untilPrinted(...shown[0].slice(0, 2));
   start("client.mjs", "bob");
   const firstToken = tokenIn(await nextBlock());
-  await until("bob in the queue", () => /held.*ada\n.*waiting.*bob/.test(cli("locks")), 30_000);
+  await until("bob in the queue", () => /held.*ada\n.*waiting.*bob/.test(cli("locks")));
   assert.match(await (await fetch(`http://${address}/ui`)).text(), "<!doctype html>");
 
   process.kill(Number(pidOfPrimary), "SIGKILL");

@@ -93,7 +93,7 @@ function start({ place, code, output }, label, url) {
 }
 
 async function untilWithoutCrash(what, isDone) {
-  await until(what, () => isDone() || crashes.length > 0, 60_000);
+  await until(what, () => isDone() || crashes.length > 0);
   assert.equal(crashes, []);
 }
 

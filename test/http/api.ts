@@ -61,7 +61,7 @@ export class Api {
   }
 
   untilOwners(wanted: string) {
-    return until(`the locks are held and awaited by "${wanted}"`, async () => (await this.owners()) === wanted, 30_000);
+    return until(`the locks are held and awaited by "${wanted}"`, async () => (await this.owners()) === wanted);
   }
 
   /** The events of a stream, one for each call of `next`; `undefined` at its end. */

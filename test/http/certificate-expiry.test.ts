@@ -23,7 +23,7 @@ test("a certificate is a note before it expires, a problem after that, and neith
     observer: (event) => void (event.event === "warning" && logged.push(event.text)),
   });
   afterwards(() => replica.stop());
-  await until("the node serves", async () => (await replica.status()).active, 30_000);
+  await until("the node serves", async () => (await replica.status()).active);
 
   for (const [days, noteCount, problemCount] of [
     [2, 1, 0],

@@ -61,11 +61,7 @@ scenario(
 
     const goesOn = (): Promise<void> => {
       const { http, socket } = grants;
-      return until(
-        "both kinds get the lock",
-        async () => grants.http > http + 20 && grants.socket > socket + 20,
-        30_000,
-      );
+      return until("both kinds get the lock", async () => grants.http > http + 20 && grants.socket > socket + 20);
     };
     const contenders = Promise.all([overHttp(), overHttp(), overHttp(), overSocket(), overSocket()]);
     const kills = async (): Promise<void> => {

@@ -133,14 +133,10 @@ test("metrics name a bounded number of readable queues, and still show a hung or
   }
   await jobs.pause("tenant/0");
   const headers = { Authorization: `Bearer ${await credentialOf("viewstampJobs:read:tenant/*")}` };
-  const text = await until(
-    "the attempt has run for a second",
-    async () => {
-      const text = await (await fetch(`${new Api(cluster.urls[0]!).url}/metrics`, { headers })).text();
-      return /oldest_running_seconds\{queue=""\} [1-9]/.test(text) ? text : "";
-    },
-    30_000,
-  );
+  const text = await until("the attempt has run for a second", async () => {
+    const text = await (await fetch(`${new Api(cluster.urls[0]!).url}/metrics`, { headers })).text();
+    return /oldest_running_seconds\{queue=""\} [1-9]/.test(text) ? text : "";
+  });
   const value = (name) => seriesOf(text)[`viewstamp_queue_${name}`];
   assert.not.match(text, "hidden");
   assert.is(new Set(text.match(/queue="[^"]+"/g)).size, 100);

@@ -1,10 +1,11 @@
 // The position of a mistake in JSON.
-import * as fc from "fast-check";
+
 import { parse } from "jsonc-parser";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { jsonMistake } from "../../src/http/api/json-mistake.ts";
 import { unlessThrown } from "../../src/util/unless-thrown.ts";
+import { fc } from "../harness/properties.ts";
 
 test("a text has a mistake exactly if JSON.parse refuses it", async () => {
   const inserted = fc.constantFrom("", ...'{}[],:"\\ \n\t0-.eu\0', "null");

@@ -105,7 +105,7 @@ test("If-Match is compare-and-set, also with a TTL, and a fence refuses an older
   const next = await api.ok("PUT /v1/kv/k", matching(version));
   assert.equal(await api.ok("DELETE /v1/kv/k", matching(next.version)), { deleted: true });
   await api.ok("PUT /v1/kv/k?ttlMs=50", matching(0));
-  await until("the key expires", async () => (await api.outcome("GET /v1/kv/k")) === "404 NotFound", 30_000);
+  await until("the key expires", async () => (await api.outcome("GET /v1/kv/k")) === "404 NotFound");
   await api.ok("PUT /v1/kv/k?fence=7");
   const { status, json } = await api.send("PUT /v1/kv/k?fence=6");
   assert.equal([status, json.code, json.data], [409, "Fenced", { key: "k", token: "6", greatest: "7" }]);
@@ -259,7 +259,7 @@ test("watches count against maxClients until their client leaves", async () => {
   const streams = [await api.events("/v1/watch"), await api.events("/v1/watch")];
   assert.is(await api.outcome("GET /v1/kv"), "503 Overloaded");
   streams[0]!.close();
-  await until("there is capacity", async () => (await api.outcome("GET /v1/kv")) === "200", 30_000);
+  await until("there is capacity", async () => (await api.outcome("GET /v1/kv")) === "200");
   streams[1]!.close();
 });
 
@@ -269,11 +269,7 @@ test("at the quota a write is refused, while a retry gets its answer and locks a
   const answers = await earlier();
   const body = "x".repeat(60_000);
   let count = 0;
-  await until(
-    "the quota is reached",
-    async () => (await api.outcome(`PUT /v1/kv/${count++}`, { body })) !== "200",
-    30_000,
-  );
+  await until("the quota is reached", async () => (await api.outcome(`PUT /v1/kv/${count++}`, { body })) !== "200");
   assert.is(await api.outcome("PUT /v1/kv/more", keyed("put", body)), "507 QuotaExceeded");
   assert.is(await api.outcome("POST /v1/locks/more"), "200");
   assert.equal(await earlier(), answers);

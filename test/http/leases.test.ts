@@ -47,15 +47,11 @@ test("a lock that a client has only cached is available, and shared holders coex
   const locks = await connectLocks({ cluster: cluster.urls, cache: { minReuses: 0, idleMs: 60_000 } });
   afterwards(() => locks.close());
   const untilCached = () =>
-    until(
-      "the lock is cached",
-      async () => {
-        await locks.request("jobs/1", () => {});
-        const { requests } = await api.ok("POST /v1/machines/locks/list", { body: { name: "", index: 0 } });
-        return requests[0]?.kept !== undefined;
-      },
-      30_000,
-    );
+    until("the lock is cached", async () => {
+      await locks.request("jobs/1", () => {});
+      const { requests } = await api.ok("POST /v1/machines/locks/list", { body: { name: "", index: 0 } });
+      return requests[0]?.kept !== undefined;
+    });
   await untilCached();
   await locks.request("jobs/1", async () => assert.is(await api.outcome(LOCK), "409 LockUnavailable"));
   await untilCached();

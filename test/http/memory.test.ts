@@ -134,7 +134,7 @@ test("past the share for requests a body is refused, an EventSource is told to r
   const headers = { Accept: "text/event-stream" };
   assert.match(await api.ok("GET /v1/watch", { headers }), /^retry: \d+\nevent: error\ndata: \{"code":"Overloaded"/);
   for (const stream of streams) await stream.leave();
-  await until("there is capacity", async () => (await put()) === "200", 30_000);
+  await until("there is capacity", async () => (await put()) === "200");
   assert.is(await api.outcome("GET /v1/watch?after=x", { headers }), "400 InvalidInput");
 });
 

@@ -41,14 +41,10 @@ function startNode(id: string) {
 }
 
 const allReady = () =>
-  until(
-    "all nodes are ready",
-    async () => {
-      const answers = ports.map((port) => fetch(`http://127.0.0.1:${port}/readyz`).then((one) => one.json(), Object));
-      return (await Promise.all(answers)).every(({ ready }) => ready);
-    },
-    90_000,
-  );
+  until("all nodes are ready", async () => {
+    const answers = ports.map((port) => fetch(`http://127.0.0.1:${port}/readyz`).then((one) => one.json(), Object));
+    return (await Promise.all(answers)).every(({ ready }) => ready);
+  });
 
 /** The configuration of "Deploying", changed as "Behind a proxy" says for nodes without TLS and for its page. */
 function nginxConfig(port: number, pem: string): string {
@@ -86,17 +82,13 @@ async function startProxy(name: "nginx" | "haproxy"): Promise<number> {
   await once(proxy, "spawn").catch(() => assert.unreachable(`this test needs ${name} on PATH`));
   let log = "";
   proxy.stderr!.on("data", (data) => (log = (log + data).slice(-2000)));
-  await until(
-    `${name} serves`,
-    () => {
-      assert.is(proxy.exitCode, null, log);
-      return pooledFetch()(`https://127.0.0.1:${port}/readyz`, {}).then(
-        ({ ok }) => ok,
-        () => false,
-      );
-    },
-    90_000,
-  );
+  await until(`${name} serves`, () => {
+    assert.is(proxy.exitCode, null, log);
+    return pooledFetch()(`https://127.0.0.1:${port}/readyz`, {}).then(
+      ({ ok }) => ok,
+      () => false,
+    );
+  });
   return port;
 }
 
@@ -192,12 +184,12 @@ test("every client is served through a rolling restart and a 30 s outage", async
     await direct.kv.put({ key: `config/${phase}`, value: "done" });
     const check = counters.map(async (counter) => {
       const before = counter.count;
-      await until(`${counter.key} counts after ${phase}`, () => counter.failure ?? counter.count >= before + 3, 90_000);
+      await until(`${counter.key} counts after ${phase}`, () => counter.failure ?? counter.count >= before + 3);
       assert.is(counter.failure, undefined, `${counter.key} in ${phase}: ${counter.failure}`);
     });
     await Promise.all(check);
     for (const page of pages)
-      await until(`a page shows ${phase}`, async () => (await page.text()) === JSON.stringify(config), 90_000);
+      await until(`a page shows ${phase}`, async () => (await page.text()) === JSON.stringify(config));
   }
 
   await allAreServed("0-start");

@@ -52,7 +52,7 @@ test("keys end when their lease expires or their lock is released, unless a plai
   );
   const { lease } = await api.ok("POST /v1/leases", { body: { ttlMs: 1000 } });
   await api.ok(`PUT /v1/kv/expiring?lease=${lease}`, { body: "up" });
-  await until("the key has ended", async () => (await api.outcome("GET /v1/kv/expiring")) === "404 NotFound", 30_000);
+  await until("the key has ended", async () => (await api.outcome("GET /v1/kv/expiring")) === "404 NotFound");
 });
 
 test("bad requests for leases and listings are refused and write nothing", async () => {
@@ -89,7 +89,7 @@ test("a listing has the holders and waiters under its prefix that the caller may
     tokens.push((await admin.ok(`POST /v1/locks/${name}`, { body: { owner: "http", ttlMs: 60_000 } })).token);
   await locks.semaphore("jobs/pool", 3).acquire();
   locks.acquire("jobs/1").catch(() => {});
-  await until("the waiter is queued", async () => (await admin.ok("GET /v1/locks")).pending.length === 1, 30_000);
+  await until("the waiter is queued", async () => (await admin.ok("GET /v1/locks")).pending.length === 1);
 
   const { held, pending } = await admin.ok("GET /v1/locks?prefix=jobs/1");
   assert.equal(

@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import { startCluster } from "../../mod.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
-import { HANG_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 
 export async function start(options = {}) {
   const cluster = await startCluster({ nodes: 1, machine: viewstampJobs, minSessionTtlMs: 100, ...options });
@@ -21,7 +21,7 @@ export async function start(options = {}) {
   };
 }
 
-export const story = (name: string, body: () => Promise<void>) => test(name, () => within(2 * HANG_MS, name, body()));
+export const story = (name: string, body: () => Promise<void>) => test(name, () => within(name, body()));
 
 /** A handler that hands its signal to the test, and runs until the signal aborts. */
 export function hold(signal: AbortSignal, started) {

@@ -34,10 +34,10 @@ test("an embedded node opens data in which jobs were added, and keeps them", asy
   const storage = memoryStorage();
   const start = (machines) => startReplica({ ...options, id: "a", machines, storage });
   const first = await start(embedded);
-  await until("the cluster has begun", async () => (await first.status()).active, 30_000);
+  await until("the cluster has begun", async () => (await first.status()).active);
   await first.stop();
   const served = await start(builtInMachines);
-  await until("jobs are added", async () => (await namesOf(served)).includes("viewstampJobs"), 30_000);
+  await until("jobs are added", async () => (await namesOf(served)).includes("viewstampJobs"));
   await using jobs = await connectJobs(options);
   const { id } = await jobs.add("mail", 1);
   await served.stop();

@@ -2,7 +2,7 @@
 
 import { test } from "uvu";
 import { openTest } from "../../src/entry/testing.ts";
-import { HANG_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import type { Loose } from "./support.ts";
 
 export const DAY = 86_400_000;
@@ -41,7 +41,7 @@ export function rule(name: string, body: (world: Loose) => Promise<void>, option
     };
     await body({ app, run, runMoving, errors, reports });
   };
-  test(name, () => within(12 * HANG_MS, name, check()));
+  test(name, () => within(name, check()));
 }
 
 export function fail(error: unknown): never {

@@ -140,6 +140,6 @@ async function checkLaw(seed: number): Promise<void> {
 
 for (let seed = FIRST; seed < FIRST + RUNS; seed++)
   test(`values arrive whole through kills, retries and restores, and are freed, seed ${seed}`, () =>
-    within(4 * HANG_MS, `seed ${seed}`, checkLaw(seed)));
+    within(`seed ${seed}`, checkLaw(seed)));
 
 test.run();

@@ -85,15 +85,15 @@ async function onViewstamp(q: string, use): Promise<unknown[]> {
 function row(advice: string, { effects, theirs, ours, q = `q${queues++}` }): void {
   needing(test, REDIS)(advice, async () => {
     assert.ok(page.includes(advice), "the page gives this advice");
-    assert.equal(await within(90_000, "BullMQ", onBullmq(q, theirs)), effects, "on BullMQ");
-    assert.equal(await within(90_000, "viewstamp", onViewstamp(q, ours)), effects, "on viewstamp");
+    assert.equal(await within("BullMQ", onBullmq(q, theirs)), effects, "on BullMQ");
+    assert.equal(await within("viewstamp", onViewstamp(q, ours)), effects, "on viewstamp");
   });
 }
 
 /** Runs a worker whose handler is `die`. */
 async function crash(program: string): Promise<void> {
   project.write({ "crash.mjs": `const die = () => process.kill(process.pid, "SIGKILL");\n${program}` });
-  const args = ["--import", "tsx", join(project.folder, "crash.mjs")];
+  const args = ["--conditions=viewstamp-source", join(project.folder, "crash.mjs")];
   const child = spawn(process.execPath, args, { cwd: root, stdio: "inherit", timeout: 60_000 });
   assert.equal(await once(child, "exit"), [null, "SIGKILL"]);
 }

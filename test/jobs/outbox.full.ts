@@ -44,17 +44,17 @@ withPostgres("each committed row gives one job, through a lost forwarder, a fail
     jobs.work("mail", ({ data }) => void seen.push(data), { concurrency: 16 });
     // The first forwarder adds its jobs, and never deletes their rows.
     await forwardOutbox(lost, { query: (sql) => (sql.startsWith("SELECT") ? pool.query(sql) : gate()) });
-    await until("its jobs have run", async () => seen.length === 99, 30_000);
+    await until("its jobs have run", async () => seen.length === 99);
     await lost.close();
     await Promise.all([forwardOutbox(jobs, pool), forwardOutbox(other, pool)]);
     await cluster.replicas.get(await cluster.primary())!.stop();
-    await until("the other rows have run", async () => seen.length >= 501, 30_000);
+    await until("the other rows have run", async () => seen.length >= 501);
     await late.query("COMMIT");
 
     const left = async () => (await pool.query("SELECT error FROM outbox")).rows;
-    await until("only the refused row is left", async () => (await left()).length === 1, 30_000);
+    await until("only the refused row is left", async () => (await left()).length === 1);
     assert.match((await left())[0].error, /bytes/);
-    await until("the late row has run", async () => seen.includes("committed late"), 30_000);
+    await until("the late row has run", async () => seen.includes("committed late"));
     const numbers = Array.from({ length: 500 }, (_, at) => at + 1);
     assert.equal(seen.sort(), [{ to: "ada@example.com" }, "committed late", ...numbers].sort());
   } finally {

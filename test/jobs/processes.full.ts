@@ -15,7 +15,7 @@ import { within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { IDS, startNodes } from "./processes.ts";
 
-const story = (name: string, body: () => Promise<void>) => test(name, () => within(300_000, name, body()));
+const story = (name: string, body: () => Promise<void>) => test(name, () => within(name, body(), 300_000));
 const numbered = (length: number, options = {}) => Array.from({ length }, (_, data) => ({ data, ...options }));
 
 story("new and released workers share queues while the cluster upgrades beneath them", async () => {

@@ -55,12 +55,11 @@ export async function startNodes(runtimes: readonly RuntimeName[], flags: readon
       await nodes.kill(...ids);
       await nodes.start(...ids);
     },
-    primary: () =>
-      until("a primary", async () => (await statuses()).find(({ role }) => role === "primary")?.primary, PHASE_MS),
+    primary: () => until("a primary", async () => (await statuses()).find(({ role }) => role === "primary")?.primary),
     upgraded(machine) {
       const isUpgraded = ({ machines }) =>
         machines.some(({ name, version }) => name === machine.name && version === machine.version);
-      return until("the cluster upgrades", async () => (await statuses()).every(isUpgraded), PHASE_MS);
+      return until("the cluster upgrades", async () => (await statuses()).every(isUpgraded));
     },
     async [Symbol.asyncDispose]() {
       await nodes.kill(...IDS);

@@ -10,7 +10,7 @@ import { buildRelease, LAST_RELEASE } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
 import { until } from "../harness/until.ts";
 import { getRuntime, root } from "../runtimes.ts";
-import { CURRENT_CLI, IDS, PHASE_MS, retried, startNodes } from "./processes.ts";
+import { CURRENT_CLI, IDS, retried, startNodes } from "./processes.ts";
 
 // The sagas run on the newest version, which would otherwise wait a day.
 process.env["VIEWSTAMP_UPGRADE_AFTER"] = "0";
@@ -58,7 +58,7 @@ test("each saga is either completed or compensated, and never goes back to an ea
   const reaches = async (state: string, count: number, queue = "sagas") => {
     let found = await counts(queue);
     const hasReached = async () => (found = await counts(queue))[state] + found.failed >= count;
-    await until(() => `${count} ${queue} are ${state}: ${JSON.stringify(found)}`, hasReached, PHASE_MS);
+    await until(() => `${count} ${queue} are ${state}: ${JSON.stringify(found)}`, hasReached);
   };
   const batchOf = (index: number) => SAGAS.slice(index * BATCH, (index + 1) * BATCH);
   const add = (index: number) =>

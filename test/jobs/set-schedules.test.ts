@@ -1,7 +1,7 @@
 // The law of `setSchedules`: a call leaves its queue with the given schedules and those that `schedule` made, and
 // returns the names that it deleted, or is refused and changes nothing. No other queue's schedule changes. Of
 // overlapping calls, one keeps all its names.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, generateSecret, issueCredential } from "../../mod.ts";
@@ -10,6 +10,7 @@ import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { setSchedules } from "../../src/jobs/client/declaring.ts";
 import { MAX_SCHEDULES } from "../../src/jobs/machine/limits.ts";
+import { fc } from "../harness/properties.ts";
 import { rejection } from "../harness/rejection.ts";
 import { start, story } from "./cluster.ts";
 

@@ -8,7 +8,7 @@ import { openTest } from "../../src/entry/testing.ts";
 import { eventsOf } from "../../src/jobs/client/stream-events.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
 import { SeededRandom } from "../../src/util/random.ts";
-import { HANG_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { type Loose, Replica } from "./support.ts";
 
 const [runs = 40, firstSeed = 1] = process.argv.slice(2).map(Number).filter(Boolean);
@@ -225,7 +225,7 @@ async function handlers(seed: number) {
 }
 
 test("every reader, and every run of the handler, ends with the values of each step's last try", async () => {
-  for (let seed = firstSeed; seed < firstSeed + runs; seed++) await within(HANG_MS, `seed ${seed}`, handlers(seed));
+  for (let seed = firstSeed; seed < firstSeed + runs; seed++) await within(`seed ${seed}`, handlers(seed));
 });
 
 test.run();

@@ -128,13 +128,9 @@ test("no job is lost, no attempts overlap, keys keep their order, and each slot 
     jobs.work("slots", () => {});
     await jobs.schedule("tick", { queue: "slots", cron: "* * * * * *", attempts: 100 });
     const lanes = Array.from({ length: LANES }, (_, number) => lane(number));
-    await within(900_000, "all jobs end", Promise.all([faults(), ...lanes]));
+    await within("all jobs end", Promise.all([faults(), ...lanes]), 900_000);
     const endedAt = Date.now();
-    await until(
-      "the schedule goes on",
-      async () => (await listAll(jobs, "slots")).some(({ slot }) => slot! > endedAt),
-      60_000,
-    );
+    await until("the schedule goes on", async () => (await listAll(jobs, "slots")).some(({ slot }) => slot! > endedAt));
   } finally {
     isOver = true;
     for (const worker of workers) worker.signal("SIGKILL");

@@ -10,7 +10,7 @@ import { buildRelease, LAST_RELEASE } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
 import { until } from "../harness/until.ts";
 import { getRuntime, root } from "../runtimes.ts";
-import { CURRENT_CLI, IDS, PHASE_MS, retried, startNodes } from "./processes.ts";
+import { CURRENT_CLI, IDS, retried, startNodes } from "./processes.ts";
 
 // The sagas run on the newest version, which would otherwise wait a day.
 process.env["VIEWSTAMP_UPGRADE_AFTER"] = "0";
@@ -71,7 +71,7 @@ test("each saga is done with nothing undone, or has undone each recorded step, n
       found = await retried(() => jobs.counts("orders"));
       return states.reduce((sum, state) => sum + found[state], 0) >= count;
     };
-    await until(() => `${count} are ${states}: ${JSON.stringify(found)}`, hasReached, PHASE_MS);
+    await until(() => `${count} are ${states}: ${JSON.stringify(found)}`, hasReached);
   };
   const batchOf = (index: number) => SAGAS.slice(index * BATCH, (index + 1) * BATCH);
   const jobOf = (data) => ({

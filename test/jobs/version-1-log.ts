@@ -1,5 +1,5 @@
 // A log of random calls with the results that release 0.3.0 gave for them. It was recorded once, with
-// `node --import tsx test/jobs/version-1-log.ts`, which runs that release from git history.
+// `node test/jobs/version-1-log.ts`, which runs that release from git history.
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,5 +1,5 @@
 // A log of random calls with the results that release 0.4.0 gave for them: steps, limits, commits and `ctx.addJob`. It
-// was recorded once, with `node --import tsx test/jobs/version-2-log.ts`, which runs that release from git history.
+// was recorded once, with `node test/jobs/version-2-log.ts`, which runs that release from git history.
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";

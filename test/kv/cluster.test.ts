@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { connect, startCluster, ViewstampError } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { rejection } from "../harness/rejection.ts";
-import { HANG_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 
 test("refusals reach the caller as typed errors with its own values", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: kv });
@@ -48,7 +48,7 @@ test("a failover does not renew a TTL, and a key expires no earlier than its TTL
   const expiry = async () => {
     while ((await client.get("short")) !== undefined);
   };
-  await within(HANG_MS, "the key expires", expiry());
+  await within("the key expires", expiry());
   assert.ok(performance.now() - began >= 199);
   await cluster.kill((await cluster.status("a")).primary!);
   assert.is(await client.get("short"), undefined);

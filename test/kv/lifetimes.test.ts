@@ -1,5 +1,5 @@
 // A conditional write changes a key's TTL or owner only if it says so, and otherwise the whole call changes nothing.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { outcomeOf } from "../../src/client/session/outcome.ts";
@@ -11,6 +11,7 @@ import { lowestVersion } from "../../src/kv/signature.ts";
 import { defineMachine } from "../../src/machine/define.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { FEATURE_LEVELS, SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
+import { fc } from "../harness/properties.ts";
 import { drain, Host, throwsCode } from "../machine/support.ts";
 
 const WAYS = ["compareAndSet", "transact", "commit"] as const;

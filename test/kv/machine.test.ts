@@ -1,5 +1,5 @@
 // The key-value machine.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { withSystem } from "../../src/gateway/system.ts";
@@ -18,6 +18,7 @@ import { encodeCall } from "../../src/protocol/calls.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
 import { SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
 import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
+import { fc } from "../harness/properties.ts";
 import { drain, Host, sameBytes } from "../machine/support.ts";
 
 class Store extends Host {

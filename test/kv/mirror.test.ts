@@ -69,7 +69,7 @@ test("age counts from sending the probe, not from its answer", async () => {
   link.hold();
   const synced = copy.sync();
   const sentAt = performance.now();
-  await until("time passes", () => performance.now() - sentAt > 100, 30_000);
+  await until("time passes", () => performance.now() - sentAt > 100);
   link.release();
   await synced;
   assert.ok(copy.ageMs > 100);
@@ -98,14 +98,14 @@ test("in an outage reads throw Stale, unless maxStaleMs is Infinity, and afterwa
   const strict = await client.mirror({ maxStaleMs: 300 });
   const lenient = await client.mirror({ maxStaleMs: Number.POSITIVE_INFINITY });
   await cluster.kill("a");
-  await until("the copy is old", () => strict.ageMs > 300, 30_000);
+  await until("the copy is old", () => strict.ageMs > 300);
   assert.throws(() => strict.get("k"), hasCode("Stale"));
   assert.throws(() => strict.entries(), hasCode("Stale"));
   assert.is(lenient.get("k").value, "before");
   assert.is(await strict.sync({ timeoutMs: 20 }).catch(({ code }) => code), "Timeout");
   await cluster.restart("a");
   await client.put({ key: "k", value: "after" });
-  await until("the copy is fresh", () => strict.ageMs < 100 && strict.get("k").value === "after", 30_000);
+  await until("the copy is fresh", () => strict.ageMs < 100 && strict.get("k").value === "after");
 });
 
 test("a lazy client's mirror waits for the cluster", async () => {
@@ -128,7 +128,7 @@ test("closing the mirror or its client ends reads and a waiting `sync`", async (
   await one.close();
   await client.close();
   assert.equal(await Promise.all(syncs), ["Closed", "Closed"]);
-  await until("both are closed", () => [one, other].every((copy) => isClosed(copy)), 30_000);
+  await until("both are closed", () => [one, other].every((copy) => isClosed(copy)));
 });
 
 function isClosed(copy): boolean {

@@ -17,7 +17,7 @@ test("the key is present until the registration is closed, also after someone de
   const registration = await client.register(entry);
   assert.is((await client.get(entry.key)).value, entry.value);
   await client.delete(entry.key);
-  await until("the key is back", () => client.get(entry.key), 30_000);
+  await until("the key is back", () => client.get(entry.key));
   await registration.close();
   assert.is(await client.get(entry.key), undefined);
 });
@@ -29,9 +29,9 @@ test("after an outage that ends the session, the key moves to the next session",
   await client.register(entry);
   const { version } = await observer.get(entry.key);
   await cluster.kill("a");
-  await until("the session is lost", () => client.session === undefined, 30_000);
+  await until("the session is lost", () => client.session === undefined);
   await cluster.restart("a");
-  await until("the key is written again", async () => (await observer.get(entry.key))?.version > version, 30_000);
+  await until("the key is written again", async () => (await observer.get(entry.key))?.version > version);
   await client.close();
   assert.is(await observer.get(entry.key), undefined);
 });
@@ -45,7 +45,7 @@ test("closing leaves the key of a successor, and a survivor takes it back", asyn
   await old.close();
   assert.is((await first.get("k")).value, "third");
   await third.close();
-  await until("the survivor has the key", async () => (await first.get("k"))?.value === "second", 30_000);
+  await until("the survivor has the key", async () => (await first.get("k"))?.value === "second");
 });
 
 test("closing in an outage resolves, and the key goes when the cluster is back", async () => {
@@ -55,7 +55,7 @@ test("closing in an outage resolves, and the key goes when the cluster is back",
   await cluster.kill("a");
   await registration.close();
   await cluster.restart("a");
-  await until("the key is gone", async () => (await client.get(entry.key)) === undefined, 30_000);
+  await until("the key is gone", async () => (await client.get(entry.key)) === undefined);
 });
 
 test("an update that timed out in an outage is written under the next session, and ends with it", async () => {
@@ -63,10 +63,10 @@ test("an update that timed out in an outage is written under the next session, a
   const [client, observer] = [await cluster.connect({ sessionTtlMs: 500 }), await cluster.connect()];
   const registration = await client.register(entry);
   await cluster.kill("a");
-  await until("the session is lost", () => client.session === undefined, 30_000);
+  await until("the session is lost", () => client.session === undefined);
   await rejection(registration.update("ready", { timeoutMs: 1 }), "Timeout");
   await cluster.restart("a");
-  await until("the new value", async () => (await observer.get(entry.key))?.value === "ready", 30_000);
+  await until("the new value", async () => (await observer.get(entry.key))?.value === "ready");
   await client.close();
   assert.is(await observer.get(entry.key), undefined);
 });

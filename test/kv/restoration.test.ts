@@ -1,6 +1,6 @@
 // The law: a state that is restored from the snapshot's bytes equals the one restored from its decoded values, in its
 // entries and in the quota that they take.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { EntryMap } from "../../src/kv/counted-map.ts";
@@ -8,6 +8,7 @@ import { account, storeOf } from "../../src/kv/state.ts";
 import { StoreRestoration, snapshotOf } from "../../src/kv/state-snapshot.ts";
 import { type KvState, packed } from "../../src/kv/values.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
+import { fc } from "../harness/properties.ts";
 
 const text = fc
   .tuple(fc.constantFrom("a", "é", "€", "\ud800"), fc.constantFrom(0, 1, 31, 32, 600, 1024, 1025), fc.boolean())

@@ -1,10 +1,11 @@
 // The law: a replica that restarts from a snapshot and its saved history tells a watcher exactly the changes that were
 // made, or that it no longer knows them. It knows the newest ones, and that a quiet prefix had none.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { History, type KvChange, MAX_HISTORY_CHANGES, SAVED_HISTORY_BYTES } from "../../src/kv/history.ts";
 import { entryBytes, packed } from "../../src/kv/values.ts";
+import { fc } from "../harness/properties.ts";
 
 function changesOf(history: History, prefix: string, after: number, latest: number): KvChange[] | undefined {
   const all: KvChange[] = [];

@@ -1,9 +1,10 @@
 // What version 2 of kv adds: expiry, ephemeral keys, fencing, transactions, counters and bulk calls.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { kv } from "../../src/kv/machine.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
+import { fc } from "../harness/properties.ts";
 import { drain, sameBytes } from "../machine/support.ts";
 import { Kv } from "./support.ts";
 

@@ -74,7 +74,6 @@ test("watchers' copies equal list after 10,000 writes with two failovers and a p
   ]);
   const allReach = (version, ms) =>
     within(
-      ms,
       `the watchers reach ${version}`,
       Promise.race([failed, Promise.all(copies.map((copy) => copy.reach(version)))]),
     );

@@ -1,10 +1,10 @@
 // The whole lock API, with several clients, against a plain model of it: generated programs, with the cache on and off.
 //
 //   VIEWSTAMP_MODEL_RUNS=1000 (fresh ones of each kind), VIEWSTAMP_MODEL_SEED=7 (of the fresh ones)
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import type { LockClientOptions } from "../../src/locks/client/options.ts";
-import { WITH_ERROR } from "../harness/properties.ts";
+import { fc, WITH_ERROR } from "../harness/properties.ts";
 import { ClientProgram } from "./model/client-program.ts";
 import { ClusterRig } from "./model/cluster-rig.ts";
 import { FakeServiceRig } from "./model/fake-service-rig.ts";

@@ -1,10 +1,11 @@
 // The same generated programs against our lock manager and against Node's: what it is called
 // back with, in which order, how each promise ends and what a query shows. Where there is none (Bun) our
 // own that keeps nothing stands in; also on Deno, whose own (2.9) never answers `ifAvailable` beside a waiter.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { LockClientOptions } from "../../src/locks/client/options.ts";
+import { fc } from "../harness/properties.ts";
 import { FakeLockService } from "./fake-lock-service.ts";
 import { inTime } from "./support.ts";
 

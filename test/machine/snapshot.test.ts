@@ -1,5 +1,5 @@
 // A snapshot is the state at one moment, whatever happens afterwards, and a machine restored from it goes on alike.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -8,6 +8,7 @@ import { locks } from "../../src/locks/machine/machine.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
 import { MAX_CHUNK_BYTES } from "../../src/protocol/machine.ts";
+import { fc } from "../harness/properties.ts";
 import { drain, Host, sameBytes, throwsCode } from "./support.ts";
 
 /** Plain data of every kind, changed in place, with an order that later replies show. */

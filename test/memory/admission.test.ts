@@ -44,7 +44,7 @@ async function start() {
     write: () => store.put({ key: "k", value: "v" }),
     status: async () => (await viewstampWith({ VIEWSTAMP_CLUSTER: cluster.join() }, "status")).out,
     finished: (queue: string, count: number) =>
-      until(`${count} jobs of ${queue} are done`, async () => (await jobs.counts(queue)).done === count, TIMEOUT_MS),
+      until(`${count} jobs of ${queue} are done`, async () => (await jobs.counts(queue)).done === count),
     /** The jobs have one attempt, so one that a wait for free quota used would never be done. */
     async runUntilRefused(count: number, handler) {
       await jobs.addMany(
@@ -52,7 +52,7 @@ async function start() {
         times(count, (n) => ({ data: n, id: `${n}`, attempts: 1 })),
       );
       jobs.work("q", handler, { concurrency: 2, onError: (error) => errors.push(error) });
-      await until("a refusal is reported", () => errors.length > 0, TIMEOUT_MS);
+      await until("a refusal is reported", () => errors.length > 0);
     },
   };
 }
@@ -77,7 +77,7 @@ for (const [way, [count, handler, isReplayed]] of Object.entries(WAYS_IN))
     let sent = 0;
     jobs.work("mail", () => write().then(() => void sent++), { concurrency: 8 });
     await finished("q", count);
-    await until("all mails are sent", () => sent === 120, TIMEOUT_MS);
+    await until("all mails are sent", () => sent === 120);
     assert.is((await jobs.counts("mail")).waiting, 0);
     if (!isReplayed) assert.is(runs, count);
   });
@@ -99,7 +99,7 @@ async function crawl(roots: number) {
     done++;
   };
   jobs.work("q", handler, { concurrency: 8, onError() {} });
-  await until("all jobs are done", () => done === 3 * roots, TIMEOUT_MS);
+  await until("all jobs are done", () => done === 3 * roots);
   return { runs, mostBytes: mostLeaves * TEXT.length };
 }
 
@@ -117,7 +117,7 @@ test("a commit to its own queue and a longer one waits for that one, and its han
   await runUntilRefused(1, (job) => ++runs <= 60 && job.commit(successors("q", "mail", "mail")));
   await write();
   jobs.work("mail", () => void sent++, { concurrency: 8 });
-  await until("all mails are sent", () => sent === 120, TIMEOUT_MS);
+  await until("all mails are sent", () => sent === 120);
 });
 
 test("a parent that has returned lends its slot to its children, and runs once", async () => {
@@ -130,7 +130,7 @@ test("a parent that has returned lends its slot to its children, and runs once",
   jobs.work("q", handler, { concurrency: 1, onError() {} });
   await jobs.add("q", 0, { id: "p" });
   await jobs.result("q", "p");
-  await until("all children have run", () => runs.child === 120, TIMEOUT_MS);
+  await until("all children have run", () => runs.child === 120);
   assert.is(runs.parent, 1);
 });
 
@@ -187,7 +187,7 @@ test("failed jobs all stay, and stop the new jobs of their queue before anything
       ({ message }) => assert.match(message, /failed jobs.*prune/),
     )
   )
-    await until("all have failed", async () => (await jobs.counts("q")).failed === count, TIMEOUT_MS);
+    await until("all have failed", async () => (await jobs.counts("q")).failed === count);
   await write();
   await jobs.add("other", 0);
   assert.is(await jobs.prune("q", "failed"), count);

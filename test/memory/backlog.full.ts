@@ -60,7 +60,7 @@ for (const bytes of [100, 2048, 12_000]) {
     const upgradeAndDrain = async (source: string) => {
       await apps.start(built);
       const isNew = ({ name, version }) => name === "viewstampJobs" && version >= 3;
-      await until("the upgrade", async () => (await apps.statuses())[0]?.machines.some(isNew), 120_000);
+      await until("the upgrade", async () => (await apps.statuses())[0]?.machines.some(isNew));
       assert.is(await apps.programs.a.ask("fill", { queue: "new", bytes, delayMs: 0, count: 1000 }), 1000);
       for (const backlog of backlogs) assert.is(await apps.programs.a.ask("drain", backlog), backlog.count);
       checkPeak(apps, `from the ${source}`);

@@ -39,7 +39,7 @@ function startProgram(built: string, options: object) {
   const child = spawn(process.execPath, args, { stdio: ["ignore", "inherit", "inherit", "ipc"] });
   const exited = once(child, "exit");
   const answer = async (what: string) => {
-    const [message] = await within(LIMIT_MS, what, Promise.race([once(child, "message"), exited]));
+    const [message] = await within(what, Promise.race([once(child, "message"), exited]));
     if (!Array.isArray(message)) throw new Error(`the application died in ${what}`);
     return message[0];
   };
@@ -89,7 +89,7 @@ export async function applications(count: number, options = {}) {
       for (const id of some) programs[id] = startProgram(built, { ...options, id, cluster, data: join(folder, id) });
       await Promise.all(some.map((id) => programs[id].opened));
       const serves = (status) => status?.active && status.members.length === count;
-      await until("all nodes serve", async () => (await statuses()).every(serves), 120_000);
+      await until("all nodes serve", async () => (await statuses()).every(serves));
     },
     async [Symbol.asyncDispose]() {
       await kill();

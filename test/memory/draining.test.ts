@@ -47,14 +47,10 @@ async function start(maxStateBytes = QUOTA) {
   const [jobs, store, planner, machine] = clients;
   const status = async () => (await viewstampWith({ VIEWSTAMP_CLUSTER: cluster.join() }, "status")).out;
   const ended = async (count: number) => {
-    await until(
-      "all jobs end",
-      async () => {
-        const { done, failed } = await jobs.counts("q");
-        return done + failed === count;
-      },
-      60_000,
-    );
+    await until("all jobs end", async () => {
+      const { done, failed } = await jobs.counts("q");
+      return done + failed === count;
+    });
     await store.put({ key: "k", value: "v" });
     return jobs.counts("q");
   };
@@ -96,11 +92,11 @@ for (const end of ["awaits them", "returns", "commits"])
     await jobs.add("q", 0, { id: "p", attempts: 1 });
     await new Promise((onError) => jobs.work("q", handler, { onError }));
     if (end !== "returns" && end !== "commits")
-      await until("the parent frees its slot", async () => (await jobs.get("q", "p")).isSuspended, 60_000);
+      await until("the parent frees its slot", async () => (await jobs.get("q", "p")).isSuspended);
     assert.ok((await jobs.counts("c")).waiting < 12);
     jobs.work("c", () => {});
     await jobs.result("q", "p", { timeoutMs: 60_000 });
-    await until("all children run", async () => (await jobs.counts("c")).done === 12, 60_000);
+    await until("all children run", async () => (await jobs.counts("c")).done === 12);
   });
 
 test("a full backlog that fails leaves keys their share, and its retry finishes every job", async () => {
@@ -114,14 +110,10 @@ test("a full backlog that fails leaves keys their share, and its retry finishes 
   assert.is((await ended(accepted)).failed, accepted);
   isDown = false;
   assert.is(await jobs.retryAll("q", "failed"), accepted);
-  await until(
-    "all jobs have run again",
-    async () => {
-      const { waiting, running } = await jobs.counts("q");
-      return waiting + running === 0;
-    },
-    60_000,
-  );
+  await until("all jobs have run again", async () => {
+    const { waiting, running } = await jobs.counts("q");
+    return waiting + running === 0;
+  });
   assert.is((await jobs.counts("q")).failed, 0);
 });
 
@@ -141,7 +133,7 @@ for (const [what, queues, count, { id }] of [
           times(10, (m) => ({ data: 0, id: id && id + (n + m) })),
         );
     for (const queue of queues) jobs.work(queue, handler, { concurrency: 1000 });
-    await until("all jobs have run", () => codes.length === count * queues.length, 60_000);
+    await until("all jobs have run", () => codes.length === count * queues.length);
     assert.equal([...new Set(codes)], ["stored"]);
   });
 
@@ -233,7 +225,7 @@ test("waiting jobs hold back only their own queue, and leave free quota for writ
     await job.waitFor("go");
   };
   jobs.work("q", handler, { concurrency: 4 });
-  await until("room is short", async () => /room is short/.test(await status()), 60_000);
+  await until("room is short", async () => /room is short/.test(await status()));
   jobs.work("plain", () => store.put({ key: "k", value: "v" }).then(() => "ran"));
   assert.is(await jobs.result("plain", (await jobs.add("plain", 0)).id), "ran");
   assert.ok((await jobs.counts("q")).waiting > 0);
@@ -296,12 +288,12 @@ test("ids of finished jobs keep out only jobs with an id, until the retention is
 test("ticks wait while free quota is short, and lose no job", async () => {
   const { jobs, store, planner, status } = await start();
   await planner.plan(300);
-  await until("the ticks wait", async () => /ticks of machine "reminders" wait/.test(await status()), 60_000);
+  await until("the ticks wait", async () => /ticks of machine "reminders" wait/.test(await status()));
   await store.put({ key: "k", value: "v" });
   assert.is((await jobs.counts("q")).waiting + (await planner.left()), 300);
   let ran = 0;
   jobs.work("q", () => void ran++, { concurrency: 16 });
-  await until("all have run", () => ran === 300, 60_000);
+  await until("all have run", () => ran === 300);
 });
 
 test("status shows the four thresholds, and how many more jobs fit", async () => {

@@ -19,7 +19,7 @@ needing(test, LINUX)("neither the hold nor the switch copies a full backlog", as
     await apps.kill();
     await apps.start(build);
     const isNewest = ({ version, able }) => version === able.at(-1);
-    await until("the versions", async () => (await apps.statuses())[0]?.machines.every(isNewest) === !isHeld, 120_000);
+    await until("the versions", async () => (await apps.statuses())[0]?.machines.every(isNewest) === !isHeld);
     // This reads the whole state in slices, so other sliced work gets as far meanwhile.
     await runCli(build, "status", "--verify", "--cluster", apps.cluster);
     return apps.peakMiB();

@@ -8,7 +8,7 @@ import { kv } from "../../src/entry/kv.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { TIMEOUTS } from "../../src/jobs/client/timeouts.ts";
 import { SeededRandom } from "../../src/util/random.ts";
-import { HANG_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { Cluster } from "../http/cluster.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 
@@ -44,8 +44,8 @@ for (let seed = firstSeed; seed < firstSeed + runs; seed++)
     const outcomes = Promise.all(added.map(outcomeOf));
     jobs.work("children", () => LARGE, { concurrency: 8, onError() {} });
     jobs.work("q", handler, { concurrency: 8, onError() {} });
-    for (const outcome of await within(12 * HANG_MS, "the jobs", outcomes)) assert.match(outcome, /^done|JobOutOfRoom/);
-    assert.is(await within(12 * HANG_MS, "a later job", outcomeOf(await jobs.add("q", [false, false]))), "done");
+    for (const outcome of await within("the jobs", outcomes)) assert.match(outcome, /^done|JobOutOfRoom/);
+    assert.is(await within("a later job", outcomeOf(await jobs.add("q", [false, false]))), "done");
   });
 
 test("a job whose large result is kept out by other data keeps its steps for a retry", async () => {

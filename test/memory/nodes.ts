@@ -52,7 +52,7 @@ export async function smallNodes(flags: string[] = []) {
           assert.not(ended, `${name} died before ${what}: ${complaints.slice(0, 800)}`);
         return holds();
       };
-      await until(what, check, 180_000);
+      await until(what, check);
     },
     async kill(ids = IDS) {
       for (const id of ids) children.get(id)?.signal("SIGKILL");

@@ -67,7 +67,7 @@ test("a backlog stops its own queue first, and leaves free quota for its handler
     },
     { concurrency: 36 },
   );
-  await until("all are done", async () => (await jobs.counts("mail")).done === count, 30_000);
+  await until("all are done", async () => (await jobs.counts("mail")).done === count);
   assert.ok((await jobs.add("mail", LARGE)).added);
 });
 
@@ -98,7 +98,7 @@ test("one queue's ids leave quota for those of another, and a shorter retention 
   };
   let warnedAt = Infinity;
   const { count, message } = await fill(async (batch) => {
-    await until("the jobs are done", isIdle, 30_000);
+    await until("the jobs are done", isIdle);
     if (batch === 24 && /at the present rate.*queue "hooks".*retention/.test(await status())) warnedAt = batch;
     await jobs.addMany(
       "hooks",
@@ -109,14 +109,11 @@ test("one queue's ids leave quota for those of another, and a shorter retention 
   assert.ok(warnedAt < count / 2, `status warns at batch ${warnedAt} of ${count}`);
   assert.ok((await jobs.add("other", 1, { id: "a" })).added);
   await jobs.configure("hooks", { retention: { done: { count: 100 } } });
-  await until(
-    "the id is free",
-    () =>
-      jobs.add("hooks", 1, { id: "0/0" }).then(
-        ({ added }) => added,
-        () => false,
-      ),
-    30_000,
+  await until("the id is free", () =>
+    jobs.add("hooks", 1, { id: "0/0" }).then(
+      ({ added }) => added,
+      () => false,
+    ),
   );
 });
 
@@ -139,14 +136,10 @@ test("finished jobs give way to keys on every replica, and locks and leases outl
   assert.is(await jobs.result("late", "last"), LARGE, "the newest result still arrives");
   await api.ok("POST /v1/locks/gate");
   assert.is(await api.outcome("PUT /v1/kv/k", { body: "v" }), "507 QuotaExceeded");
-  await until(
-    "every replica has dropped them",
-    async () => {
-      const statuses = await Promise.all(apis.map((one) => one.ok("GET /status")));
-      return statuses.every(({ gauges }) => gauges.find(({ name }) => name === "droppable_bytes").value <= QUOTA / 32);
-    },
-    30_000,
-  );
+  await until("every replica has dropped them", async () => {
+    const statuses = await Promise.all(apis.map((one) => one.ok("GET /status")));
+    return statuses.every(({ gauges }) => gauges.find(({ name }) => name === "droppable_bytes").value <= QUOTA / 32);
+  });
 });
 
 test("workers and their queues have a bound above the quota, past which a queue still gets its first worker", async () => {

@@ -1,6 +1,6 @@
 // The installed CLI chooses between three builds. They answer alike, and a user's machine meets only one of them.
 //
-//   node --import tsx test/package/cli-builds.ts NODE_BINARY FOLDER_WITH_THE_PACKAGE
+//   node test/package/cli-builds.ts NODE_BINARY FOLDER_WITH_THE_PACKAGE
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";

@@ -87,7 +87,7 @@ function recipe(heading, claim, run) {
 }
 
 const sh = (command) => project.run("sh", ["-c", command]);
-const printed = (line) => until(line, () => output.includes(line), WAIT_MS);
+const printed = (line) => until(line, () => output.includes(line));
 
 function start(command, cwd = project.folder) {
   const child = spawn("sh", ["-c", command], { cwd, env: project.env, detached: true });
@@ -103,7 +103,7 @@ process.on("exit", () => signalAll("SIGKILL"));
 
 async function end(signal) {
   signalAll(signal);
-  await until(`the end after ${signal}`, () => [...groups].every((group) => survivors(group) === 0), WAIT_MS);
+  await until(`the end after ${signal}`, () => [...groups].every((group) => survivors(group) === 0));
   groups.clear();
 }
 
@@ -127,10 +127,10 @@ async function ask(method, path) {
       () => undefined,
     );
   };
-  const socket = await until("the server listens", dial, WAIT_MS);
+  const socket = await until("the server listens", dial);
   const options = { method, headers: { connection: "keep-alive" }, createConnection: () => socket };
   const asking = request(`http://localhost:${port}${path}`, options).end();
-  return (await within(WAIT_MS, `the answer to ${path}`, once(asking, "response")))[0];
+  return (await within(`the answer to ${path}`, once(asking, "response")))[0];
 }
 
 /** An open stream of events, as a browser's tab has it. */
@@ -145,7 +145,7 @@ async function openTab() {
     () => "ended",
     () => "cut off",
   );
-  return { ended, hears: (line) => until(`the event ${line}`, () => heard.includes(`data: ${line}\n`), WAIT_MS) };
+  return { ended, hears: (line) => until(`the event ${line}`, () => heard.includes(`data: ${line}\n`)) };
 }
 
 async function order() {
@@ -163,12 +163,12 @@ async function assertOrder(number) {
 /** Places an order, and gives the first word of what its worker prints. */
 async function verb() {
   const line = new RegExp(`(\\w+) order ${await order()}\n`);
-  return (await until(`${line}`, () => line.exec(output), WAIT_MS))[1];
+  return (await until(`${line}`, () => line.exec(output)))[1];
 }
 
 async function assertWorkerIsReplaced(file) {
   edit(file, "mailed", "posted");
-  await until("the edit is noticed", async () => (await verb()) === "posted", WAIT_MS);
+  await until("the edit is noticed", async () => (await verb()) === "posted");
   assert.equal(await Promise.all(Array.from({ length: 12 }, verb)), Array(12).fill("posted"));
 }
 
@@ -188,7 +188,7 @@ async function assertExitsWithoutItsDirectory(command) {
   await printed("holding");
   const exited = once(start(`VIEWSTAMP_DATA_WAIT_MS=100 ${command}`), "close");
   const knock = setInterval(() => fetch(`http://localhost:${port}/orders`, { method: "POST" }).catch(() => {}), 500);
-  const [code] = await within(WAIT_MS, "the exit", exited).finally(() => clearInterval(knock));
+  const [code] = await within("the exit", exited).finally(() => clearInterval(knock));
   assert.is(code, 1);
   assert.match(output, /Error.*is in use by process/);
 }
@@ -232,7 +232,7 @@ for (const [index, runtime] of ["Deno", "Bun", "bun --hot", "Node"].entries())
       const exited = once(service, "close");
       service.kill("SIGTERM");
       assert.is(await text(await busy), "answered");
-      assert.equal(await within(WAIT_MS, "the exit", exited), [0, null]);
+      assert.equal(await within("the exit", exited), [0, null]);
       assert.is(await tab.ended, "ended");
       assert.match(output, "500 published before the close");
       const check = `const app = await (await import("viewstamp")).open({ data: "./data" });
@@ -273,7 +273,7 @@ recipe("Hono", "a copy that still waits for the others exits with 0 on SIGTERM",
     const service = start(`VIEWSTAMP_ID=a VIEWSTAMP_CLUSTER=${cluster} exec ${command}`);
     (await ask("GET", "/")).destroy();
     service.kill("SIGTERM");
-    assert.equal(await within(WAIT_MS, "the exit", once(service, "close")), [0, null]);
+    assert.equal(await within("the exit", once(service, "close")), [0, null]);
   }
 });
 
@@ -319,7 +319,7 @@ for (const heading of ["Fastify", "node:cluster"])
     const exited = once(service, "close");
     service.kill("SIGTERM");
     assert.is(await ordered, 1);
-    assert.equal(await within(WAIT_MS, "the exit", exited), [0, null]);
+    assert.equal(await within("the exit", exited), [0, null]);
     assert.not.match(output, "still runs");
   });
 
@@ -353,7 +353,7 @@ recipe("Next.js", "in development, edits reach the worker and the machine", asyn
   await assertOrder(1);
   await assertWorkerIsReplaced("lib/app.ts");
   edit("lib/orders.mjs", "return state.count", "return -state.count");
-  await until("the edited machine answers", async () => (await order()) < 0, WAIT_MS);
+  await until("the edited machine answers", async () => (await order()) < 0);
 });
 
 recipe("Next.js", "a standalone build has a thread, also far from the project's modules", async (_, build, serve) => {
@@ -364,7 +364,7 @@ recipe("Next.js", "a standalone build has a thread, also far from the project's 
   renameSync(join(project.folder, ".next"), join(folder, ".next"));
   for (const number of [1, 2]) {
     start(serve, folder);
-    await until("the node starts without a request", () => readdirSync(folder).includes("data"), WAIT_MS);
+    await until("the node starts without a request", () => readdirSync(folder).includes("data"));
     await assertOrder(number);
     await end("SIGTERM");
   }
@@ -379,7 +379,7 @@ recipe("Vite", "an edit replaces the worker", async (dev) => {
 });
 
 recipe("node:cluster", "the workers share their orders, also after the node's process is killed", async (serve) => {
-  const listening = (count) => until(`${count} workers`, () => output.match(/listens/g)?.length === count, WAIT_MS);
+  const listening = (count) => until(`${count} workers`, () => output.match(/listens/g)?.length === count);
   start(serve);
   await listening(2);
   for (const number of [1, 2, 3]) await assertOrder(number);
@@ -400,11 +400,10 @@ recipe("pm2", "the instances share their orders, also during a reload", async (s
       assert.is(await order(), ++number);
       return output.includes("reloaded");
     };
-    await until("the reload ends", isReloaded, WAIT_MS);
+    await until("the reload ends", isReloaded);
     await until(
       "every order is mailed",
       () => new Set(sh("cat .pm2/logs/*").match(/mailed order \d+/g)).size === number,
-      WAIT_MS,
     );
   } finally {
     sh("npx pm2 kill");

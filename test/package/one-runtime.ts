@@ -1,14 +1,13 @@
 // On a machine with git and one runtime, the manual's recipe installs the package. Every entry point and the command
 // then work, and the user's code type-checks. The install needs the npm registry.
 //
-//   node --import tsx test/package/one-runtime.ts bun
+//   node test/package/one-runtime.ts bun
 import { copyFileSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { libraryEntries, readJson } from "../../scripts/entries.mjs";
 import { copyLockServer } from "../examples/lock-server.ts";
-import { LIMIT_MS } from "../examples/program.ts";
 import { needing, POSIX } from "../harness/needs.ts";
 import { until } from "../harness/until.ts";
 import { getRuntime, root } from "../runtimes.ts";
@@ -88,7 +87,7 @@ law("a lock survives a kill of the primary, and the command shows the next view"
   const statusOf = () => sh(`${cli} status --cluster ${example.addresses} || true`);
   let primary: string;
   const hasAll = () => (primary = /members \w\W+\w\W+\w, primary (\w), serving/.exec(statusOf())?.[1]) !== undefined;
-  await until("all three nodes are in the view", hasAll, LIMIT_MS);
+  await until("all three nodes are in the view", hasAll);
   nodes[primary].kill("SIGKILL");
   await nodes[primary].exited();
   client.stdin.write("\n");

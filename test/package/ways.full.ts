@@ -1,7 +1,7 @@
 // However the package gets into a project, each runtime that this way allows finds the files that it needs, and
 // installing it changes no tracked file of the clone. ways.ts has the table. The tools come from the npm registry.
 //
-//   node --import tsx test/package/ways.full.ts [--rows=REGEX] [--one-build] [--commit=REVISION]
+//   node test/package/ways.full.ts [--rows=REGEX] [--one-build] [--commit=REVISION]
 //
 // With --one-build, the ways that would run the build themselves get a copy too. --commit tests a release in place of
 // the working tree, and needs that release's tarball in VIEWSTAMP_TARBALL.

@@ -1,6 +1,7 @@
 /** Helpers for the codec tests: random values, corruption, and comparing bytes. */
-import * as fc from "fast-check";
+
 import { ViewstampError } from "../../src/protocol/errors.ts";
+import { fc } from "../harness/properties.ts";
 
 /** Any JavaScript string: the full range of code units, lone surrogates included. */
 export const anyString: fc.Arbitrary<string> = fc.oneof(

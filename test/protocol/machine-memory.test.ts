@@ -1,9 +1,10 @@
 // The memory of an input, estimated from its encoding.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
 import { measureEncoded, measureValue } from "../../src/protocol/machine-memory.ts";
+import { fc } from "../harness/properties.ts";
 import { carriedValue, corrupted, onlyBadMessage } from "./arbitraries.ts";
 
 const measured = (bytes: Uint8Array) => [...measureValue(decodeValue(bytes))].reduce((sum, one) => sum + one.bytes, 0);

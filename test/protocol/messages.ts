@@ -1,11 +1,12 @@
 /** Random messages of every type; wire.test.ts compares these tables with the codec's. */
-import * as fc from "fast-check";
+
 import type { ClientMessage, ConnectionMessage, ServerMessage } from "../../src/protocol/client-messages.ts";
 import { type EntryFields, makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
 import type { Hello, HelloReply } from "../../src/protocol/hello.ts";
 import type { PeerMessage, Run } from "../../src/protocol/messages.ts";
 import type { View, Viewstamp } from "../../src/protocol/view.ts";
+import { fc } from "../harness/properties.ts";
 import { anyString } from "./arbitraries.ts";
 
 type OneOfEach<M extends { readonly type: string }> = {

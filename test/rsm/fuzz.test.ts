@@ -20,7 +20,7 @@ for (const seed of seeds()) {
     try {
       chaos.run();
     } catch (error) {
-      const replay = `SEED=${seed} node --import tsx test/rsm/fuzz.test.ts`;
+      const replay = `SEED=${seed} node test/rsm/fuzz.test.ts`;
       const what = error instanceof Error ? error.message : String(error);
       throw new Error([what, replay, ...chaos.story.slice(-25), chaos.situation].join("\n    "), { cause: error });
     }

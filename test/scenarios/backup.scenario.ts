@@ -9,7 +9,7 @@ import { connectLocks } from "../../src/entry/locks.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import type { Child } from "../harness/child.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { Nodes, viewstamp } from "./program-nodes.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-backup-"));
@@ -23,7 +23,7 @@ async function clusterIn(name: string, ids: readonly string[] = ["a", "b", "c"])
 
 function told(child: Child, event: string): Promise<unknown> {
   const heard = child.waitFor((fact) => fact.event === event);
-  return within(PROCESS_START_MS, `${event} is told`, heard).catch((error: Error) => {
+  return within(`${event} is told`, heard).catch((error: Error) => {
     throw new Error(`${error.message}\n${JSON.stringify(child.facts)}\n${child.complaints}`);
   });
 }

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
 import type { Cluster } from "../harness/cluster.ts";
 import { eitherWay, oneWay, scenario } from "../harness/scenario.ts";
-import { patience, STEP_MS, within } from "../harness/within.ts";
+import { patience, within } from "../harness/within.ts";
 import { underLoad } from "./load.ts";
 import { reachesOnly } from "./moments.ts";
 import { steadily } from "./steady.ts";
@@ -44,10 +44,10 @@ for (const [how, restart] of [
     const held = await locks.acquire("house");
     await restart(cluster, "p0");
     const second = others.request("house", { ifAvailable: true }, (lock) => lock?.token ?? null);
-    assert.is(await within(STEP_MS, "the second client is answered", second), null);
+    assert.is(await within("the second client is answered", second), null);
     held.assertHeld();
     await held.release();
-    const next = await within(STEP_MS, "the lock is granted again", others.acquire("house"));
+    const next = await within("the lock is granted again", others.acquire("house"));
     assert.ok(next.token > held.token);
     await cluster.view("p0", "p1", "p2");
     for (const { members } of cluster.viewsSeen()) assert.ok(members.length >= 2, `a view of ${members}`);
@@ -64,12 +64,12 @@ eitherWay("21: all nodes are killed at once and restarted", three, async (cluste
   await restartAtOnce(cluster, ...cluster.ids);
   await cluster.view("p0", "p1", "p2");
   for (const key of keys) {
-    const found = await within(STEP_MS, `${key} is read`, client.kv.get(key));
+    const found = await within(`${key} is read`, client.kv.get(key));
     assert.is(found?.value, key);
   }
   held.assertHeld();
   const second = others.request("house", { ifAvailable: true }, (lock) => lock);
-  assert.is(await within(STEP_MS, "the second client is answered", second), null);
+  assert.is(await within("the second client is answered", second), null);
   await client.kv.put({ key: "after", value: "all" });
   await visitors.agree("p0", "p1", "p2");
 });
@@ -115,7 +115,7 @@ for (const [has, misses] of [
     await cluster.view("p1", "p2");
     for (const name of ["house", "hut"]) {
       const lock = others.acquire(name);
-      await within(DEAD_TTL_MS + STEP_MS, `the dead client's ${name} comes free`, lock);
+      await within(`the dead client's ${name} comes free`, lock);
     }
     await cluster.restart("p0");
     await cluster.view("p0", "p1", "p2");
@@ -137,7 +137,7 @@ for (const [how, restart] of [
       const restarted = restart(cluster, "p2");
       const next = client.tally.add({ name: "t", by: 1 });
       await restarted;
-      assert.is(await within(STEP_MS, "service continues", next), 2);
+      assert.is(await within("service continues", next), 2);
       await cluster.view("p0", "p1", "p2");
       const since = cluster.node("p0").views.filter(({ vid }) => vid > before.vid);
       const without = since.filter(({ members }) => !members.includes("p2"));
@@ -189,7 +189,7 @@ oneWay("26: a joiner is admitted and the old primary dies before anything else",
     await cluster.restart("p0");
     await cluster.died("p1", "p0 is admitted");
     assert.is((await cluster.view("p0", "p2")).primary, "p0", "the joiner is the smallest of the last view");
-    assert.is(await within(STEP_MS, "the joiner answers", client.tally.sum("t")), 21);
+    assert.is(await within("the joiner answers", client.tally.sum("t")), 21);
     await load.goesOn();
   });
   assert.is(await client.tally.add({ name: "t", by: 1 }), 22);

@@ -7,7 +7,7 @@ import type { Cluster } from "../harness/cluster.ts";
 import type { DiskFault } from "../harness/control.ts";
 import { oneWay, scenario } from "../harness/scenario.ts";
 import type { TestClient, Visitors } from "../harness/visitors.ts";
-import { STEP_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { underLoad } from "./load.ts";
 import { steadily } from "./steady.ts";
 
@@ -127,7 +127,7 @@ for (const victim of ["p0", "p2"]) {
     const { reason } = await cluster.node(victim).happened("setAside");
     assert.match(String(reason), /corrupt/);
     await cluster.view("p0", "p1", "p2");
-    assert.is(await within(STEP_MS, "a read", client.tally.sum("t")), 200);
+    assert.is(await within("a read", client.tally.sum("t")), 200);
     await client.tally.add({ name: "t", by: 1 });
     await visitors.agree("p0", "p1", "p2");
     assert.is.not(await incarnationOf(visitors, victim), before, "it is another incarnation");

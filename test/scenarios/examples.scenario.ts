@@ -17,7 +17,7 @@ for (const name of ["fencing", "reservations", "simulate-your-machine", "tcp-tra
     let said = "";
     for (const stream of [example.stdout, example.stderr]) stream.on("data", (chunk) => (said += String(chunk)));
     try {
-      const [code] = await within(LIMIT_MS, "it ends", once(example, "close"));
+      const [code] = await within("it ends", once(example, "close"));
       assert.is(code, 0, said);
       assert.not.match(said, CHECK_WARNING, said);
     } finally {

@@ -30,7 +30,7 @@ class Watcher implements Load {
   }
 
   async goesOn(limitMs = STEP_MS): Promise<void> {
-    await within(limitMs, "the load is served", this.#grantsMore(1));
+    await within("the load is served", this.#grantsMore(1));
     await this.#grantsMore(grantsThatShowService);
   }
 

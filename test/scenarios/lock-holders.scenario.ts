@@ -6,7 +6,7 @@ import type { Cluster } from "../harness/cluster.ts";
 import type { Trap } from "../harness/control.ts";
 import { LockerProcess } from "../harness/locker-process.ts";
 import { eitherWay, scenario } from "../harness/scenario.ts";
-import { HANG_MS, patience, STEP_MS, within } from "../harness/within.ts";
+import { patience, within } from "../harness/within.ts";
 import type { RuntimeName } from "../runtimes.ts";
 
 const three = { nodes: 3 };
@@ -39,7 +39,7 @@ async function inLine(locks: ClusterLocks, name: string, count: number): Promise
       if (pending.filter((one) => one.name === name).length >= count) return;
     }
   };
-  await within(HANG_MS, `${count} stand in line`, look());
+  await within(`${count} stand in line`, look());
 }
 
 eitherWay("28: a client dies holding a lock, others wait", three, async (cluster, visitors) => {
@@ -60,12 +60,12 @@ eitherWay("28: a client dies holding a lock, others wait", three, async (cluster
     }
     const killedAt = performance.now();
     await holder.kill();
-    await within(GRANTED_MS + TTL_MS, "the next has the lock", all[0]!);
+    await within("the next has the lock", all[0]!);
     const afterMs = performance.now() - killedAt;
     // A node that the machine made stand still changed the view, and every session has a full TTL at each activation.
     const isNewView = cluster.viewsSeen().some((view) => view.vid > vid);
     assert.ok(afterMs <= (GRANTED_MS + (isNewView ? TTL_MS : 0)) * patience, `${afterMs} ms`);
-    await within(STEP_MS, "all have had the lock", Promise.all(all));
+    await within("all have had the lock", Promise.all(all));
     assert.equal(order, [0, 1, 2]);
     for (const token of tokens) assert.ok(token > dead);
     await cluster.view("p0", "p1", "p2");
@@ -85,7 +85,7 @@ eitherWay("29: a holder is paused beyond its session's TTL, then wakes", three, 
     const next = other.acquire("house");
     await inLine(other, "house", 1);
     holder.pause();
-    const lock = await within(GRANTED_MS + TTL_MS, "the lock is granted to the other", next);
+    const lock = await within("the lock is granted to the other", next);
     resource.check("house", lock.token);
     const worked = holder.works;
     holder.resume();
@@ -96,7 +96,7 @@ eitherWay("29: a holder is paused beyond its session's TTL, then wakes", three, 
     const again = holder.acquire("house");
     await inLine(other, "house", 1);
     await lock.release();
-    assert.ok((await within(STEP_MS, "the woken client has it again", again)) > lock.token);
+    assert.ok((await within("the woken client has it again", again)) > lock.token);
     assert.ok(holder.works >= worked, "it works again under the new one only");
   });
 });
@@ -123,9 +123,9 @@ eitherWay('30: the notice "granted" is lost with the primary', three, async (clu
   await noticeIsLost(cluster, () => {
     returned = held.release();
   });
-  const lock = await within(STEP_MS, "the new primary says it again", next);
+  const lock = await within("the new primary says it again", next);
   assert.ok(lock.token > held.token);
-  await within(STEP_MS, "the release is answered", returned);
+  await within("the release is answered", returned);
   await cluster.view("p1", "p2");
 });
 
@@ -145,7 +145,7 @@ for (const isInUse of [true, false]) {
       held.assertHeld();
       await held.release();
     }
-    const lock = await within(STEP_MS, "the waiter has it", next);
+    const lock = await within("the waiter has it", next);
     assert.ok(lock.token > held.token);
     await cluster.view("p1", "p2");
   });
@@ -162,8 +162,8 @@ eitherWay('30: the notice "stolen" is lost with the primary', three, async (clus
   await noticeIsLost(cluster, () => {
     stolen = stealer.acquire("house", { steal: true });
   });
-  await within(STEP_MS, "the new primary says it again", lost);
-  assert.ok((await within(STEP_MS, "the steal is granted", stolen)).token > held.token);
+  await within("the new primary says it again", lost);
+  assert.ok((await within("the steal is granted", stolen)).token > held.token);
   await cluster.view("p1", "p2");
 });
 

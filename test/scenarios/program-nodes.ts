@@ -5,7 +5,7 @@ import { runCli } from "../../src/cli/run.ts";
 import { recordingTerminal } from "../cli/recording-terminal.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { getRuntime, type RuntimeName, root } from "../runtimes.ts";
 
 export interface Ended {
@@ -17,7 +17,7 @@ export interface Ended {
 export async function viewstamp(...args: string[]): Promise<Ended> {
   const { terminal, data, messages } = recordingTerminal();
   const ended = runCli(args, commands, terminal);
-  const code = await within(PROCESS_START_MS, `viewstamp ${args.join(" ")} ends`, ended);
+  const code = await within(`viewstamp ${args.join(" ")} ends`, ended);
   return { code, out: data.join("\n"), err: messages.join("\n") };
 }
 
@@ -69,6 +69,6 @@ export class Nodes {
     const running = [...this.#children.values()];
     this.#children.clear();
     for (const child of running) child.signal(signal);
-    await within(PROCESS_START_MS, "all end", Promise.all(running.map(({ exited }) => exited)));
+    await within("all end", Promise.all(running.map(({ exited }) => exited)));
   }
 }

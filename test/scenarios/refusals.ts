@@ -5,7 +5,7 @@ import { encodeHello } from "../../src/protocol/codec/hello-codec.ts";
 import { decodeServerFrame, encodeClientFrame } from "../../src/protocol/codec/wire.ts";
 import { PROTOCOL_NEWEST, PROTOCOL_OLDEST } from "../../src/protocol/hello.ts";
 import { webSocket } from "../../transports/websocket.ts";
-import { STEP_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 
 const hello = encodeHello({
   protocol: { least: PROTOCOL_OLDEST, newest: PROTOCOL_NEWEST },
@@ -20,7 +20,7 @@ const open = encodeClientFrame([{ type: "open", xid: 1, ttlMs: 10_000 }]);
 
 /** A write (the opening of a session is one) is answered BUSY, within the time after which a node must know that. */
 export async function refusesWrites(url: string): Promise<void> {
-  const answer = await within(STEP_MS, `${url} answers a write`, askToWrite(url));
+  const answer = await within(`${url} answers a write`, askToWrite(url));
   assert.is(answer.type, "declined");
   assert.is(answer.type === "declined" && answer.code, "BUSY");
 }

@@ -1,4 +1,4 @@
-// SIGKILL again and again, on real files: `node --import tsx test/scenarios/torture.ts --rounds 500`. Each round one,
+// SIGKILL again and again, on real files: `node test/scenarios/torture.ts --rounds 500`. Each round one,
 // two or all replicas die at a random moment under load and come back; then every acknowledged write must be there.
 //
 //   --rounds=500    how many

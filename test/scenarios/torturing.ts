@@ -100,7 +100,7 @@ export async function torture(
   let checked = 0;
   const began = performance.now();
   for (let round = 1; round <= rounds; round++) {
-    kills += await within(120_000, `round ${round}`, oneRound(cluster, clients, written, round));
+    kills += await within(`round ${round}`, oneRound(cluster, clients, written, round));
     checked = await written.check(clients[0]!);
     if (round % 10 === 0) say(`${round} rounds, ${kills} kills, ${written.count} writes acknowledged, none lost`);
   }

@@ -32,7 +32,7 @@ async function fill(client: TestClient, total: number): Promise<void> {
  */
 async function compacted(cluster: Cluster, primary: string, limitMs: number): Promise<void> {
   const isCompacted = cluster.node(primary).until(({ facts }) => facts.some((one) => one["name"] === "logCompacted"));
-  await within(limitMs, `${primary} has compacted its log`, isCompacted);
+  await within(`${primary} has compacted its log`, isCompacted);
 }
 
 /** With `VIEWSTAMP_PAUSES=20`: which event loop stood still when. */

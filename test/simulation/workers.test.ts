@@ -171,20 +171,16 @@ needing(
 )("a campaign that is interrupted says how far it has come, and leaves nothing", async () => {
   const folder = mkdtempSync(join(tmpdir(), "interrupted-"));
   const left = (): string[] => readdirSync(folder).filter((name) => name.startsWith("viewstamp-sim-"));
-  const campaign = spawn(process.execPath, ["--import", "tsx", SIM, "--seeds=1000000", "--workers=1"], {
+  const campaign = spawn(process.execPath, ["--conditions=viewstamp-source", SIM, "--seeds=1000000", "--workers=1"], {
     env: { ...process.env, TMPDIR: folder },
     stdio: ["ignore", "ignore", "pipe"],
   });
   let said = "";
   campaign.stderr.on("data", (chunk) => (said += String(chunk)));
   try {
-    await until(
-      "its worker is built",
-      () => left().some((name) => readdirSync(join(folder, name)).length > 0),
-      LIMIT_MS,
-    );
+    await until("its worker is built", () => left().some((name) => readdirSync(join(folder, name)).length > 0));
     campaign.kill("SIGINT");
-    const [code] = await within(LIMIT_MS, "it ends", once(campaign, "close"));
+    const [code] = await within("it ends", once(campaign, "close"));
     assert.is(code, 130);
     assert.match(said, /^\d+ of 1000000 seeds after/);
     assert.equal(left(), []);
@@ -198,7 +194,7 @@ needing(
 function failingCampaign(...more: string[]): ChildProcessWithoutNullStreams {
   const overrides = overrideArguments({ nodes: 3, calls: 60, work: "calls", faults: ["lost fsync", "all lose power"] });
   const seeds = ["--seed=1", "--seeds=1000000", "--keep-going", "--workers=1"];
-  return spawn(process.execPath, ["--import", "tsx", SIM, ...seeds, ...overrides, ...more]);
+  return spawn(process.execPath, ["--conditions=viewstamp-source", SIM, ...seeds, ...overrides, ...more]);
 }
 
 needing(test, NODE)("what a campaign has found is known although it does not come to its end", async () => {
@@ -206,9 +202,9 @@ needing(test, NODE)("what a campaign has found is known although it does not com
   try {
     unread.stdout.destroy();
     const ends = once(unread, "close");
-    const [said] = await within(LIMIT_MS, "it says something", once(json.stderr, "data"));
+    const [said] = await within("it says something", once(json.stderr, "data"));
     assert.match(String(said), /^FAILED rule .*\n {2}replay: /);
-    assert.equal(await within(LIMIT_MS, "it ends", ends), [1, null]);
+    assert.equal(await within("it ends", ends), [1, null]);
   } finally {
     for (const campaign of [unread, json]) campaign.kill();
   }
@@ -227,16 +223,16 @@ for (const runtime of watched.slice(0, 1)) {
 }
 
 async function endsWithParent(program: string, end: (parent: ChildProcess) => void): Promise<void> {
-  const parent = spawn(process.execPath, ["--import", "tsx", "--input-type=module", "-e", program], {
+  const parent = spawn(process.execPath, ["--conditions=viewstamp-source", "--input-type=module", "-e", program], {
     stdio: ["pipe", "pipe", "inherit"],
   });
-  await within(LIMIT_MS, "the parent has started it", once(parent.stdout, "data"));
+  await within("the parent has started it", once(parent.stdout, "data"));
   const [worker] = workersOf(parent.pid!);
   assert.ok(worker !== undefined);
   try {
-    await until("it is at work", () => Number(statOf(worker.pid)?.[11]) > 50, LIMIT_MS);
+    await until("it is at work", () => Number(statOf(worker.pid)?.[11]) > 50);
     end(parent);
-    await until("it ends", () => statOf(worker.pid) === undefined, LIMIT_MS);
+    await until("it ends", () => statOf(worker.pid) === undefined);
   } finally {
     parent.kill("SIGKILL");
     if (statOf(worker.pid) !== undefined) process.kill(worker.pid, "SIGKILL");

@@ -1,8 +1,9 @@
 // Runs the exported suite on one of our own storages, with fresh histories too.
-import * as fc from "fast-check";
+
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { checkHistory, storageSuite } from "../../src/conformance/storage.ts";
+import { fc } from "../harness/properties.ts";
 import { close, codeOf, open, write } from "./drive.ts";
 import { history } from "./history.ts";
 import { entriesFrom } from "./model.ts";

@@ -1,4 +1,4 @@
-// A sample of the corruption fuzzer; `node --import tsx test/storage/corruption-run.ts` runs all of it.
+// A sample of the corruption fuzzer; `node test/storage/corruption-run.ts` runs all of it.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import {

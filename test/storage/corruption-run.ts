@@ -1,6 +1,6 @@
 /**
  * The whole corruption fuzz, for hand:
- * `node --import tsx test/storage/corruption-run.ts [random places] [seed] [of a huge log]`. Every byte of small logs,
+ * `node test/storage/corruption-run.ts [random places] [seed] [of a huge log]`. Every byte of small logs,
  * 10,000 random places of a log of 2 MiB and as many as asked for of one of 30 MiB, and whole blocks and files in wrong
  * places. With 0 random places it is the huge log alone. It ends with the first corruption that is taken for data.
  */

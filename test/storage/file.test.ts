@@ -14,7 +14,7 @@ import { fileDisk } from "../../src/storage/file/disk.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
 import { equipment, LINUX, NODE, needing, POSIX } from "../harness/needs.ts";
-import { getRuntime, PREBUNDLED, presentRuntimes, type RuntimeName } from "../runtimes.ts";
+import { getRuntime, presentRuntimes, type RuntimeName } from "../runtimes.ts";
 import { testStorage } from "./conformance.ts";
 import { close, codeOf, MUTEX, open, write } from "./drive.ts";
 import { entriesFrom } from "./model.ts";
@@ -235,7 +235,7 @@ function hold(runtime: RuntimeName, directory: string, within: readonly string[]
 killed(
   "is refused to others while it lives, and free at once when it is dead, with all that was acknowledged",
   async () => {
-    for (const runtime of PREBUNDLED ? ["node"] : presentRuntimes()) {
+    for (const runtime of presentRuntimes()) {
       const directory = newDirectory();
       const other = hold(runtime, directory);
       await other.busy;

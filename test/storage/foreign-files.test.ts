@@ -28,7 +28,7 @@ import { runAsync } from "../../src/storage/steps.ts";
 import { StoredState } from "../../src/storage/stored-state.ts";
 import { crc32 } from "../../src/util/crc32.ts";
 import { LINUX, needing, PATCHABLE_FS, POSIX } from "../harness/needs.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, codeOf, MUTEX, open, perform } from "./drive.ts";
 import { after, EMPTY, entriesFrom, type Happening, textOf, viewNumbered } from "./model.ts";
@@ -135,7 +135,7 @@ needing(foreign, POSIX)("a pipe where a segment should be is not waited for", as
   rmSync(join(directory, "log-00000001"));
   execFileSync("mkfifo", [join(directory, "log-00000001")]);
   const opened = open(fileStorage(directory)).catch((fault: unknown) => fault);
-  const error = await within(PROCESS_START_MS, "the start ends", opened);
+  const error = await within("the start ends", opened);
   assert.is((error as { code?: string }).code, "StorageFailed");
   assert.match((error as Error).message, "log-00000001");
   assert.equal(readdirSync(directory).sort(), ["log-00000001", "mark-00000001", ...MUTEX]);

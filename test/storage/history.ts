@@ -1,6 +1,7 @@
 /** Random histories of a storage, which shrink when they fail. */
-import * as fc from "fast-check";
+
 import { historyOf, KINDS } from "../../src/conformance/storage-history.ts";
+import { fc } from "../harness/properties.ts";
 
 const choice = fc.record({ what: fc.constantFrom(...KINDS), number: fc.nat(20), size: fc.nat(60) });
 

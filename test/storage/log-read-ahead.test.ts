@@ -1,10 +1,11 @@
 // Reading ahead in the snapshot that a start has found gives what reading chunk by chunk gives, with fewer reads.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Unreadable } from "../../src/storage/errors.ts";
 import { SCAN_BYTES } from "../../src/storage/scan.ts";
 import { crc32 } from "../../src/util/crc32.ts";
+import { fc } from "../harness/properties.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, commit, open, readChunk, write, writeChunk } from "./drive.ts";
 import { entriesFrom } from "./model.ts";

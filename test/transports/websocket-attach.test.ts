@@ -97,7 +97,7 @@ test("without a path, it warns once when it turns away a WebSocket that the app 
     await chat(`${url}/chat`);
     assert.equal(warnings, []);
     await Promise.all([chat(url), chat(url)]);
-    await until("a warning", () => warnings.length > 0, 30_000);
+    await until("a warning", () => warnings.length > 0);
     assert.equal(
       warnings.map((text) => text.split(" ").at(-1)),
       [`${url}/viewstamp`],
@@ -131,7 +131,7 @@ test("events stream through the app's server, and a reader that leaves frees its
   const second = await api.events("/vs/v1/watch");
   assert.is(await api.outcome("GET /vs/v1/kv"), "503 Overloaded");
   for (const one of [stream, second]) one.close();
-  await until("there is capacity", async () => (await api.outcome("GET /vs/v1/kv")) === "200", 30_000);
+  await until("there is capacity", async () => (await api.outcome("GET /vs/v1/kv")) === "200");
 });
 
 test("something that is not a server is refused", () => {
@@ -154,7 +154,7 @@ test("without a path, an abandoned or refused dial of viewstamp draws no warning
   await once(silent, "open");
   assert.equal(warnings, []);
   await once(silent, "close");
-  await until("a warning", () => warnings.length > 0, 30_000);
+  await until("a warning", () => warnings.length > 0);
 });
 
 test.run();

@@ -23,14 +23,10 @@ async function start(transport = webSocket()) {
   const replica = await startReplica({ id: "a", allowAnonymous: true, ...own });
   afterwards(() => replica.stop());
   const untilClients = (count: number) =>
-    until(
-      `the node has ${count} clients`,
-      async () => {
-        const { gauges } = await replica.status();
-        return gauges?.find(({ name }) => name === "clients")?.value === count;
-      },
-      30_000,
-    );
+    until(`the node has ${count} clients`, async () => {
+      const { gauges } = await replica.status();
+      return gauges?.find(({ name }) => name === "clients")?.value === count;
+    });
   return { replica, untilClients };
 }
 

@@ -1,8 +1,8 @@
-import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { encodeReply } from "../../src/protocol/calls.ts";
 import { BytePool } from "../../src/util/byte-pool.ts";
+import { fc } from "../harness/properties.ts";
 
 test("what a pool gives is zeros of the length asked for, and stays as its taker has filled it", async () => {
   await fc.assert(

@@ -1,7 +1,7 @@
-import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PagedList } from "../../src/util/paged-list.ts";
+import { fc } from "../harness/properties.ts";
 
 /** Few, or about whole pages. */
 const anyCount = fc

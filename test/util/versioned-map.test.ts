@@ -1,8 +1,9 @@
 // The sorted map against a plain one, with snapshots open all the while.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { firstEntry, VersionedMap } from "../../src/util/versioned-map.ts";
+import { fc } from "../harness/properties.ts";
 import { drain } from "../machine/support.ts";
 
 type Entry = [number, number];

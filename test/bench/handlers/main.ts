@@ -1,7 +1,7 @@
 // A command that changes one entry and a query that reads one, through `open`, on the checkout and on a release in
 // turns.
 //
-//   node --import tsx test/bench/handlers/main.ts [--release 0.13.0] [--turns 15] [--only map]
+//   node test/bench/handlers/main.ts [--release 0.13.0] [--turns 15] [--only map]
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,6 +1,6 @@
 // The CPU time of handlers that read 200,000 entries of a plain state, on a release and on the checkout in turns.
 //
-//   node --import tsx test/bench/handlers/reads.ts [RELEASE]
+//   node test/bench/handlers/reads.ts [RELEASE]
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -105,7 +105,7 @@ async function turn(publish: Publish, row: string, ms: number) {
     }
   };
   const loops = Array.from({ length: inFlight }, loop);
-  await within(ms + 30_000, "every message is delivered", Promise.all(loops));
+  await within("every message is delivered", Promise.all(loops));
   return { latencies, rate: (1000 * latencies.length) / (performance.now() - began) };
 }
 

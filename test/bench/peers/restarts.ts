@@ -143,7 +143,7 @@ async function secondsToLock({ cluster, settle, lengthenLog, firstLock }, killed
   await sleep(DOWN_MS);
   const began = performance.now();
   for (const old of victims) servers[servers.indexOf(old)] = startServer(old.spawnargs, directoryOf(old));
-  const client = await within(120_000, "the first lock", firstLock());
+  const client = await within("the first lock", firstLock());
   const seconds = (performance.now() - began) / 1000;
   await client?.close();
   await settle();

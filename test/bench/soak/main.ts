@@ -4,7 +4,7 @@
 // never killed, so that no restart hides a leak. Unless it is given a rate, it first measures what the machine
 // sustains.
 //
-//   node --import tsx test/bench/soak/main.ts [--rounds=30] [--round-ms=60000] [--orders-per-second=N]
+//   node test/bench/soak/main.ts [--rounds=30] [--round-ms=60000] [--orders-per-second=N]
 //   [--backlog=200000]
 import assert from "node:assert/strict";
 import { readdirSync, statSync } from "node:fs";
@@ -154,7 +154,7 @@ function diskOf(id: string): string {
 
 try {
   await fillBacklog();
-  const rate = Number(options["orders-per-second"] ?? (await within(300_000, "the rate is measured", sustainedRate())));
+  const rate = Number(options["orders-per-second"] ?? (await within("the rate is measured", sustainedRate(), 300_000)));
   console.log(`placing ${rate} orders a second`);
   const ordersBefore = orders;
   let behind = 0;
@@ -164,7 +164,7 @@ try {
   for (let round = 0; round < Number(options.rounds); round++) {
     const [name, fault] = faults[round % faults.length]!;
     const faulted = sleep(ROUND_MS / 6).then(() => secondsOf(fault));
-    const [seconds] = await within(ROUND_MS + 60_000, name, Promise.all([faulted, load(rate)]));
+    const [seconds] = await within(name, Promise.all([faulted, load(rate)]));
     assert.equal(await unfinished("backlog"), BACKLOG);
     const memory = await Promise.all([...nodes.children.values(), ...workers].map(memoryOf));
     behind = await unfinishedOrders();
@@ -178,7 +178,7 @@ try {
   // Placing waits for the cluster, so a rate that is far too high leaves few orders unfinished.
   const [placed, due] = [orders - ordersBefore, (rate * Number(options.rounds) * ROUND_MS) / 1000];
   assert.ok(placed >= due / 2, `only ${placed} of ${due} orders were placed; the machine does not sustain this rate`);
-  await within(120_000, "all orders are finished", drain());
+  await within("all orders are finished", drain());
   assert.deepEqual(
     (await app.kv.getMany(COUNTERS)).map((found) => Number(found?.value ?? 0)),
     COUNTERS.map((_, index) => Math.floor((orders + COUNTERS.length - 1 - index) / COUNTERS.length)),

@@ -2,7 +2,7 @@
 // payments go on. Prints each phase's longest pause. Fails if a balance is wrong, or if a view change concerns another
 // node than the restarted one, so it needs an idle machine.
 //
-//   node --import tsx test/bench/tables/million-rows.ts [RUNTIME]
+//   node test/bench/tables/million-rows.ts [RUNTIME]
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -29,7 +29,7 @@ const statusOf = (id: string) =>
     () => undefined,
   );
 const everywhere = (what: string, holds) =>
-  until(what, async () => (await Promise.all(IDS.map(statusOf))).every((one) => one && holds(one)), WAIT_MS);
+  until(what, async () => (await Promise.all(IDS.map(statusOf))).every((one) => one && holds(one)));
 const whole = () => everywhere("all nodes serve", ({ active, members }) => active && members.length === 3);
 
 /** The number of a node's last complete snapshot. The older one is deleted when the newer one is complete. */
@@ -97,7 +97,7 @@ try {
   const twoSnapshots = async (ids: string[]) => {
     note = "x".repeat(10_000);
     const before = ids.map(snapshotOf);
-    await until("two snapshots", () => ids.every((id, at) => snapshotOf(id) >= before[at] + 2), WAIT_MS);
+    await until("two snapshots", () => ids.every((id, at) => snapshotOf(id) >= before[at] + 2));
     note = "";
   };
   const { primary } = await statusOf("a");

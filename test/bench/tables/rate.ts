@@ -1,6 +1,6 @@
 // Payments through `open`, on a table and on a `Map` in turns. Each reads and writes two random rows.
 //
-//   node --import tsx test/bench/tables/rate.ts [ROWS]
+//   node test/bench/tables/rate.ts [ROWS]
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

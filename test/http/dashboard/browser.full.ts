@@ -138,7 +138,7 @@ inBrowser("steals a lock only after the confirmation, and only from the holder t
   const next = await waited;
   await row(page, "billing-2").waitFor();
   assert.ok(await page.evaluate("document.activeElement.closest('main') !== null"), "the focus stays in the list");
-  await until("the holder is notified", async () => held.signal.aborted, 30_000);
+  await until("the holder is notified", async () => held.signal.aborted);
 
   await ask("billing-2");
   await next.release();

@@ -389,7 +389,7 @@ inBrowser(
     await page.getByText("may or may not have been made: the answer was HTTP 502").waitFor();
     refusesWrites = false;
     await press(page, "Save value");
-    await until("the value is stored", async () => (await kv.get("motd"))?.value === "new", 30_000);
+    await until("the value is stored", async () => (await kv.get("motd"))?.value === "new");
   },
 );
 
@@ -512,7 +512,7 @@ inBrowser("on a phone, a refusal and the notice of a steal are in sight", async 
   await press(page, "Steal lock");
   await said(page, "Stole and released lock/30x.");
   await isInSight(".outcome");
-  await until("the holder is notified", async () => stuck.signal.aborted, 30_000);
+  await until("the holder is notified", async () => stuck.signal.aborted);
 
   await delayLock(cluster, "delayed");
   await row(page, "free in").getByRole("button", { name: "Steal…" }).click();

@@ -1,6 +1,5 @@
 // The generated page, and the page's arithmetic.
 import { readFileSync } from "node:fs";
-import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { GENERATED, generate } from "../../../scripts/dashboard.mjs";
@@ -12,6 +11,7 @@ import { inColumns } from "../../../src/http/dashboard/page/row-cells.ts";
 import { sampleOf } from "../../../src/http/dashboard/page/samples.ts";
 import { HTML } from "../../../src/http/dashboard/page.generated.ts";
 import { refusalResponse } from "../../../src/http/dashboard/refusals.ts";
+import { fc } from "../../harness/properties.ts";
 
 test("the generated page is up to date", async () => {
   assert.ok(readFileSync(GENERATED, "utf8") === (await generate()), "the page is stale: run npm run dashboard");

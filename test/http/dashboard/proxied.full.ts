@@ -25,7 +25,7 @@ async function valuesOf(page: Page, expression: string, proxy: RoundRobin, name:
     observer.observe(document.body, { childList: true, characterData: true, subtree: true });
   }`);
   const end = proxy.calls(name) + calls;
-  await until(`${calls} more calls of ${name}`, async () => proxy.calls(name) > end, 60_000);
+  await until(`${calls} more calls of ${name}`, async () => proxy.calls(name) > end);
   return (await page.evaluate("observer.disconnect(), [...seen]")) as string[];
 }
 
@@ -47,7 +47,7 @@ inBrowser("the commit rate is the cluster's, and a stopped backup is reported an
   for (const id of IDS) {
     const options = ["--data", join(folder, id), "--suspect-ms", "4000", "--json", "--with-parent"];
     nodes.set(id, start("serve", "--id", id, "--cluster", list, ...options));
-    await until(`${id} listens`, () => cluster.get(id, "/livez").catch(() => undefined), 60_000);
+    await until(`${id} listens`, () => cluster.get(id, "/livez").catch(() => undefined));
   }
   for (const id of IDS) await cluster.until(id, "/readyz", /"ready":true/);
   const kv = await kvOf(cluster);
@@ -59,7 +59,7 @@ inBrowser("the commit rate is the cluster's, and a stopped backup is reported an
   closedAfterwards({ close: async () => clearInterval(writer) });
   const proxy = await RoundRobin.before(cluster, "/cluster");
   const page = await open(proxy.url);
-  await until("each node has answered", async () => proxy.calls("overview") > 3, 60_000);
+  await until("each node has answered", async () => proxy.calls("overview") > 3);
   const rates = await valuesOf(page, textOf('[aria-label="Commit rate"] b'), proxy, "overview", 6);
   const median = rates.map(Number).sort((a, b) => a - b)[rates.length >> 1]!;
   assert.ok(!rates.includes("–") && median > 35 && median < 70, rates.join());
@@ -93,7 +93,7 @@ inBrowser("a backup that is cut off is reported, although it answers and blames 
   const cluster = await Cluster.ready(IDS, { suspectMs: 3000 });
   const proxy = await RoundRobin.before(cluster);
   const page = await open(proxy.url);
-  await until("each node has answered", async () => proxy.calls("overview") > 3, 60_000);
+  await until("each node has answered", async () => proxy.calls("overview") > 3);
   await health(page, "Healthy");
   const backup = (await cluster.primary()) === "c" ? "b" : "c";
   cluster.isolated.add(backup);

@@ -1,10 +1,11 @@
 // The calls behind the dashboard, on real nodes.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../mod.ts";
 import { PermanentError, viewstampJobs } from "../../../src/entry/jobs.ts";
 import { kv } from "../../../src/kv/machine.ts";
+import { fc } from "../../harness/properties.ts";
 import { shop } from "../../harness/shop.ts";
 import { until } from "../../harness/until.ts";
 import { jobsVersion } from "../../jobs/versions.ts";
@@ -67,14 +68,10 @@ test("a backup reports every node, the primary's lag and latency, and a node tha
   assert.ok(gauges.find(({ name }) => name === "commit_ms.count").value > 0);
 
   await cluster.replicas.get(primary)!.stop();
-  const after = await until(
-    "another node serves",
-    async () => {
-      const one = await call("overview", {});
-      return one.serving && one.primary !== primary && one.isCurrent && one;
-    },
-    30_000,
-  );
+  const after = await until("another node serves", async () => {
+    const one = await call("overview", {});
+    return one.serving && one.primary !== primary && one.isCurrent && one;
+  });
   assert.equal(after.problems, [`${primary}: unreachable, not in the view`]);
   assert.equal([after.views.at(-2).primary, after.views.at(-1).primary], [primary, after.primary]);
 });
@@ -109,14 +106,10 @@ test("locks are searched by prefix, text, holder, session and contention, page b
   const call = callerOf(cluster, "a");
   const search = (wanted: object) => call("locks", { ...ALL, ...wanted });
 
-  const contended = await until(
-    "all wait",
-    async () => {
-      const page = await search({ onlyContended: true });
-      return page.rows[0]?.waiterCount === 12 && page;
-    },
-    30_000,
-  );
+  const contended = await until("all wait", async () => {
+    const page = await search({ onlyContended: true });
+    return page.rows[0]?.waiterCount === 12 && page;
+  });
   assert.equal([namesOf(contended), contended.rows[0].waiters.length], [["job/007"], 10]);
   const first = await search({ text: "job/", match: "prefix" });
   const second = await search({ text: "job/", match: "prefix", from: first.next });
@@ -170,7 +163,7 @@ test("each machine is listed with its version, size, gauges and calls", async ()
   await (await kvOf(cluster)).put({ key: "k", value: "v".repeat(50_000) });
   const listed = async (name: string) =>
     (await callerOf(cluster, "a")("machines", {})).rows.find((row) => row.name === name);
-  await until("the value is measured", async () => (await listed("kv")).bytes > 50_000, 30_000);
+  await until("the value is measured", async () => (await listed("kv")).bytes > 50_000);
   const { version, gauges, commands, queries } = await listed("kv");
   assert.equal([version, gauges[0]], [2, { name: "keys", value: 1 }]);
   assert.ok(commands.includes("put") && queries.includes("get") && !commands.includes("get"));
@@ -217,16 +210,12 @@ test("only the primary shows a session's address and subject, only to admins, an
   const [primary, backup, known] = [await cluster.primary(), await backupOf(cluster), "ada@127.0.0.1,root@127.0.0.1"];
   assert.equal([await holders(primary, admin), await holders(primary, user)], [known, "?@?,?@?"]);
   assert.is(originsOf((await callerOf(cluster, primary, admin)("sessions", { from: 0 })).rows), known);
-  await until(
-    "the backup lists both without origins",
-    async () => (await holders(backup, admin)) === "?@?,?@?",
-    30_000,
-  );
+  await until("the backup lists both without origins", async () => (await holders(backup, admin)) === "?@?,?@?");
 
   await cluster.replicas.get(primary)!.stop();
   const rest = ["a", "b", "c"].filter((id) => id !== primary);
   const isKnown = async () => (await Promise.all(rest.map((id) => holders(id, admin)))).includes(known);
-  await until("the new primary knows both origins", isKnown, 30_000);
+  await until("the new primary knows both origins", isKnown);
 });
 
 test("a credential sees only what it may read, and only an admin sees sessions or steals", async () => {
@@ -240,7 +229,7 @@ test("a credential sees only what it may read, and only an admin sees sessions o
   const [kv, locks] = [await kvOf(cluster, credential), await locksOf(cluster, "holder", { credential })];
   for (const key of ["hidden", "mine/1", "secret"]) await kv.put({ key, value: "v" });
   const [, mine] = await Promise.all(["hidden", "mine/1", "secret"].map((name) => locks.acquire(name)));
-  await until("the backup has the locks", async () => (await admin("locks", ALL)).rows.length === 3, 30_000);
+  await until("the backup has the locks", async () => (await admin("locks", ALL)).rows.length === 3);
 
   for (const name of ["overview", "locks", "sessions", "machines", "keys", "key", "write", "steal"])
     assert.is((await callerOf(cluster, backup)(name, {})).status, 401, name);
@@ -265,7 +254,7 @@ test("a credential sees only what it may read, and only an admin sees sessions o
   assert.is((await admin("steal", { ...steal, newestToken: `${mine!.token - 1n}` })).isStolen, false);
   assert.is(mine!.signal.aborted, false);
   assert.is((await admin("steal", steal)).isStolen, true);
-  await until("the holder is notified", async () => mine!.signal.aborted, 30_000);
+  await until("the holder is notified", async () => mine!.signal.aborted);
   assert.equal((await locks.query({ names: ["mine/1"] })).held, []);
 });
 
@@ -282,7 +271,7 @@ test("a steal spares the same client's next grant, and a shared holder that has 
   const current = await shown();
   const late = await share();
   assert.is((await call("steal", current)).isStolen, true);
-  await until("the readers are notified", async () => readers.every(({ signal }) => signal.aborted), 30_000);
+  await until("the readers are notified", async () => readers.every(({ signal }) => signal.aborted));
   assert.equal(
     (await locks.query()).held.map(({ token }) => token),
     [late.token],
@@ -543,7 +532,7 @@ test("a cached lock is stolen from its client in whichever use it is, and from n
     const { isStolen } = await call("steal", { name: state, newestToken, cachedBy: holders[0].session });
     const left = (await call("locks", { ...ALL, text: state })).rows.length;
     assert.equal([isStolen, left], state === "passed on" ? [false, 1] : [true, 0], state);
-    if (isStolen && held) await until("the holder is notified", async () => held.signal.aborted, 30_000);
+    if (isStolen && held) await until("the holder is notified", async () => held.signal.aborted);
   }
 });
 
@@ -551,7 +540,7 @@ test("a steal ends only the lock delay that was shown, and a client's steal by t
   const cluster = await Cluster.ready(["a"], CALM);
   const [call, locks] = [callerOf(cluster, "a"), await locksOf(cluster, "holder")];
   const token = await delayLock(cluster, "a");
-  await until("the delay runs", async () => (await call("locks", ALL)).rows[0].holders[0].availableInMs, 30_000);
+  await until("the delay runs", async () => (await call("locks", ALL)).rows[0].holders[0].availableInMs);
   const waiting = (await locksOf(cluster, "next")).acquire("a");
   const end = async (shown: bigint) =>
     (await call("steal", { name: "a", newestToken: `${shown}`, endsDelay: true })).isStolen;
@@ -600,7 +589,7 @@ test("a list tells a sleep from a step's backoff, a held key, and a due slot fro
     const { delayed, failed } = await jobs.counts("q");
     return delayed === 2 && failed === 1;
   };
-  await until("all jobs rest", isSettled, 30_000);
+  await until("all jobs rest", isSettled);
   const { rows } = await call("jobs", { queue: "q", search: "" });
   assert.equal(Object.fromEntries(rows.map(({ id, reason }) => [id, reason])), {
     sleeping: "sleeps in rest",
@@ -610,7 +599,7 @@ test("a list tells a sleep from a step's backoff, a held key, and a due slot fro
 
   await jobs.schedule("s", { queue: "idle", everyMs: 100 });
   await jobs.add("idle", 1);
-  await until("the slot is due", async () => (await jobs.counts("idle")).waiting === 2, 30_000);
+  await until("the slot is due", async () => (await jobs.counts("idle")).waiting === 2);
   const idle = await call("jobs", { queue: "idle", search: "", state: "waiting" });
   assert.equal([idle.rows.length, idle.dueSlots], [1, 1]);
 });

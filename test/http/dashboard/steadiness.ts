@@ -15,7 +15,7 @@ interface Tab {
 const SEARCH = `document.querySelector('[aria-label="Part of an id"]')`;
 const element = (selector: string, text: string) =>
   `[...document.querySelectorAll("${selector}")].find((one) => one.textContent.includes("${text}"))`;
-const holds = (tab: Tab, condition: string) => until(condition, () => tab.evaluate(`!!(${condition})`), 30_000);
+const holds = (tab: Tab, condition: string) => until(condition, () => tab.evaluate(`!!(${condition})`));
 const shows = (tab: Tab, text: string) => holds(tab, element("main", text));
 const selected = (tab: Tab) => tab.evaluate("String(getSelection())");
 const focused = (tab: Tab) => tab.evaluate("document.activeElement.textContent");

@@ -1,9 +1,10 @@
 // Caching changes speed, nothing else that a program can see: the same programs with the cache on and off.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { LockClientOptions } from "../../../src/locks/client/options.ts";
 import type { AcquiredLock, LockInfo } from "../../../src/locks/client/types.ts";
+import { fc } from "../../harness/properties.ts";
 import { FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, eitherWay, type Fate, gate, inTime, seen, watch } from "../support.ts";
 

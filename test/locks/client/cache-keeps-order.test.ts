@@ -1,10 +1,10 @@
 // Caching changes speed, nothing else: what is asked for in one turn comes to the same with the cache on and off.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { LockClientOptions } from "../../../src/locks/client/options.ts";
 import type { AcquiredLock, LockMode } from "../../../src/locks/client/types.ts";
-import { WITH_ERROR } from "../../harness/properties.ts";
+import { fc, WITH_ERROR } from "../../harness/properties.ts";
 import { FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, inTime } from "../support.ts";
 

@@ -1,10 +1,11 @@
 // Lock clients under random faults: no holders overlap, every request ends, and nothing is left behind.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { LockClientOptions } from "../../../src/locks/client/options.ts";
 import type { Lock, LockMode, LockOptions } from "../../../src/locks/client/types.ts";
 import type { ErrorCode } from "../../../src/protocol/errors.ts";
+import { fc } from "../../harness/properties.ts";
 import { type FakeCore, FakeLockService } from "../fake-lock-service.ts";
 import { withoutRevision } from "../lock-log.ts";
 import { codeOf, type Fate, held, timersLeft, watch } from "../support.ts";

@@ -1,8 +1,9 @@
 // Groups, semaphores and lock delays: the lock machine against a model that knows one list of requests, oldest first.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { AcquireAllReply, AcquireReply, ListPage } from "../../../src/locks/machine/messages.ts";
+import { fc } from "../../harness/properties.ts";
 import { LockLog } from "../lock-log.ts";
 
 const locks = ["a", "b", "c"];

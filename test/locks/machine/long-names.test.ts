@@ -1,8 +1,8 @@
-import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { NameMap } from "../../../src/locks/machine/name-map.ts";
 import { SortedNames } from "../../../src/locks/machine/sorted-names.ts";
+import { fc } from "../../harness/properties.ts";
 
 const name = fc
   .tuple(

@@ -1,8 +1,9 @@
 // The lock machine against a plain model of it, under random commands.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { AcquireReply, ListPage, TokenBlock } from "../../../src/locks/machine/messages.ts";
+import { fc } from "../../harness/properties.ts";
 import { LockLog } from "../lock-log.ts";
 
 const names = ["", "a", "\ud800"];

@@ -2,7 +2,7 @@
  * The steps of generated programs: what may come next, and how it is done on the model and for real.
  * @module
  */
-import * as fc from "fast-check";
+import { fc } from "../../harness/properties.ts";
 import { type ClientProgram, WAIT_MS } from "./client-program.ts";
 import type { Ask, Model, RequestOptions } from "./model.ts";
 

@@ -3,12 +3,12 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster } from "../../../src/entry/cluster.ts";
 import { connectLocks, locks } from "../../../src/entry/locks.ts";
-import { HANG_MS, within } from "../../harness/within.ts";
+import { within } from "../../harness/within.ts";
 
 /** An observer that polled would not see a change before the test gives up. */
 const NEVER = { intervalMs: 3_600_000 };
 
-const nextOwner = async (leaders) => (await within(HANG_MS, "the observer yields", leaders.next())).value?.owner;
+const nextOwner = async (leaders) => (await within("the observer yields", leaders.next())).value?.owner;
 
 test("an observer hears of each leader at once, also across a failover", async () => {
   await using cluster = await startCluster({ nodes: 3, machine: locks });

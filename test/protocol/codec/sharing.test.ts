@@ -1,5 +1,5 @@
 // The law: bytes that are shared to spare an allocation equal those that a plain encoding gives.
-import * as fc from "fast-check";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { decodeCall, encodeCall } from "../../../src/protocol/calls.ts";
@@ -10,6 +10,7 @@ import { encodePeerFrames, sharedPeerFrames } from "../../../src/protocol/codec/
 import type { Invoke } from "../../../src/protocol/messages.ts";
 import { ORIGIN } from "../../../src/protocol/view.ts";
 import { Log } from "../../../src/rsm/log/log.ts";
+import { fc } from "../../harness/properties.ts";
 
 const isSame = (one: Uint8Array, other: Uint8Array): boolean => Buffer.compare(one, other) === 0;
 const entryOf = (seqno: number, bytes: number) =>

@@ -1,10 +1,10 @@
 // The value codec: what it carries, what it refuses, and that no bytes can hurt it.
 import { runInNewContext } from "node:vm";
-import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { decodeValue, encodeValue } from "../../../src/protocol/codec/values.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
+import { fc } from "../../harness/properties.ts";
 import { anyString, carriedValue, corrupted, differenceOf, onlyBadMessage } from "../arbitraries.ts";
 import { hexOf } from "../hex.ts";
 

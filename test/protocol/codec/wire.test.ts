@@ -1,5 +1,5 @@
 // The wire codec: every message comes back as it was, and no bytes reach the core unchecked.
-import * as fc from "fast-check";
+
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import type { ClientMessage, ServerMessage } from "../../../src/protocol/client-messages.ts";
@@ -28,6 +28,7 @@ import {
 } from "../../../src/protocol/codec/wire-peer.ts";
 import type { Invoke, PeerMessage } from "../../../src/protocol/messages.ts";
 import type { Member, View } from "../../../src/protocol/view.ts";
+import { fc } from "../../harness/properties.ts";
 import { badMessageOf, corrupted, differenceOf, onlyBadMessage } from "../arbitraries.ts";
 import {
   anyClientMessage,

@@ -1,4 +1,3 @@
-import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { LazyEntry } from "../../../src/protocol/codec/lazy-entry.ts";
@@ -6,6 +5,7 @@ import { ViewstampError } from "../../../src/protocol/errors.ts";
 import { ORIGIN, type Viewstamp } from "../../../src/protocol/view.ts";
 import { Log } from "../../../src/rsm/log/log.ts";
 import { PACK_ENTRIES } from "../../../src/rsm/log/packed-entries.ts";
+import { fc } from "../../harness/properties.ts";
 import { entriesOf, entryAt } from "../entries.ts";
 
 function logOf(vids: string, base: Viewstamp = ORIGIN): Log {

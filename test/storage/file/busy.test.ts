@@ -14,7 +14,7 @@ import { createMutex, tryKernelLock } from "../../../src/storage/file/kernel-loc
 import { lockDirectory } from "../../../src/storage/file/lock.ts";
 import { callAsync } from "../../../src/storage/steps.ts";
 import { LINUX, needing, PATCHABLE_FS } from "../../harness/needs.ts";
-import { PROCESS_START_MS, within } from "../../harness/within.ts";
+import { within } from "../../harness/within.ts";
 import { codeOf } from "../drive.ts";
 
 const onNode = needing(test, LINUX, PATCHABLE_FS);
@@ -37,7 +37,7 @@ onNode("with a full thread pool the lease is renewed, and its loss is noticed", 
   const fifo = join(directory, "fifo");
   spawnSync("mkfifo", [fifo]);
   const readers = Array.from({ length: 16 }, () => fs.promises.open(fifo, "r"));
-  const confirmed = () => within(PROCESS_START_MS, "a renewal", callAsync(lock.confirm));
+  const confirmed = () => within("a renewal", callAsync(lock.confirm));
   try {
     for (let count = 0; count < 3; count++) await confirmed();
     fs.writeFileSync(join(directory, `lock-${lock.number + 1}`), "");

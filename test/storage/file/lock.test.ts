@@ -26,7 +26,7 @@ import { fileStorage } from "../../../src/storage/file.ts";
 import { logStorage } from "../../../src/storage/log-storage.ts";
 import { LINUX, needing, PATCHABLE_FS, POSIX } from "../../harness/needs.ts";
 import { settled } from "../../harness/virtual-clock.ts";
-import { PROCESS_START_MS, within } from "../../harness/within.ts";
+import { within } from "../../harness/within.ts";
 import { close, codeOf, MUTEX, open, write } from "../drive.ts";
 import { viewNumbered } from "../model.ts";
 
@@ -194,7 +194,7 @@ needing(files, POSIX)("refuses what has the name of a lock and is no file, in wo
       const foreign = join(directory, `lock-${leftOver.length + 1}`);
       make(foreign);
       const opened = open(quickStorage(directory)).catch((fault: unknown) => fault);
-      const error = (await within(PROCESS_START_MS, "the start ends", opened)) as ViewstampError;
+      const error = (await within("the start ends", opened)) as ViewstampError;
       assert.is(error.code, "StorageFailed", what);
       assert.match(error.message, `${foreign} is named like a lock file but is not a regular file`);
       assert.ok(readdirSync(directory).includes(basename(foreign)), "it must not be removed");
