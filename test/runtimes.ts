@@ -36,7 +36,8 @@ export function findRuntime(name: RuntimeName): Runtime | undefined {
  * But `deno install` brings no Bun, and `deno task test` also runs suites on a Node that it finds.
  */
 export function presentRuntimes(): RuntimeName[] {
-  const needsAll = OWN_NAME === "node" && !existsSync(join(root, "node_modules", ".deno"));
+  const isUnderWine = "WINEPREFIX" in process.env;
+  const needsAll = OWN_NAME === "node" && !isUnderWine && !existsSync(join(root, "node_modules", ".deno"));
   return runtimeNames.filter((name) => needsAll || findRuntime(name));
 }
 

@@ -6,10 +6,9 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import { equipment, needing, POSIX } from "../harness/needs.ts";
-import { scaled } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
 import { root } from "../runtimes.ts";
-import { IDS, isSlowHost, liveThrough, MEMORY_BYTES, NODE_VARIABLES, patiently } from "./life-cycle.ts";
+import { IDS, liveThrough, MEMORY_BYTES, patiently } from "./life-cycle.ts";
 import { BASH, blocksUnder, Shell, succeeds } from "./shell.ts";
 
 /** This reads only the client's settings. A remote engine would publish the ports on another host. */
@@ -27,16 +26,7 @@ const FOLDER = "examples/deploy/docker";
 const name = `viewstamp-test-${randomBytes(4).toString("hex")}`;
 const containerOf = (id: string) => `${name}-${id}-1`;
 
-const ADDED_TO_SERVICE = {
-  mem_limit: MEMORY_BYTES,
-  memswap_limit: MEMORY_BYTES,
-  environment: NODE_VARIABLES,
-  ...(isSlowHost && {
-    stop_grace_period: `${scaled(15_000)}ms`,
-    // Each check starts a Node.
-    healthcheck: { interval: `${scaled(3000)}ms`, timeout: `${scaled(5000)}ms`, start_period: `${scaled(60_000)}ms` },
-  }),
-};
+const ADDED_TO_SERVICE = { mem_limit: MEMORY_BYTES, memswap_limit: MEMORY_BYTES };
 
 needing(
   test,

@@ -3,28 +3,16 @@ import { randomBytes } from "node:crypto";
 import * as assert from "uvu/assert";
 import { connect } from "../../src/entry/client.ts";
 import { kv } from "../../src/kv/machine.ts";
-import { PATIENT_CLIENT, PATIENT_NODE, scaled } from "../harness/patient.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";
+import { HANG_MS } from "../harness/within.ts";
 import type { Shell } from "./shell.ts";
 
 export const IDS = ["a", "b", "c"];
 export const MEMORY_BYTES = 512 * 1024 * 1024;
 
-/** On a slow host the nodes, their supervisor and the commands get longer time limits. */
-export const isSlowHost = "suspectMs" in PATIENT_NODE;
-
-export const NODE_VARIABLES = isSlowHost
-  ? {
-      VIEWSTAMP_HEARTBEAT_MS: `${scaled(25)}`,
-      VIEWSTAMP_SUSPECT_MS: `${PATIENT_NODE.suspectMs}`,
-      VIEWSTAMP_SLOW_NODE_MS: `${PATIENT_NODE.slowNodeMs}`,
-    }
-  : {};
-
 export const patiently = (script: string) =>
-  isSlowHost
-    ? script.replace(/viewstamp (put|snapshot save|status --wait)/g, `$& --timeout-ms ${scaled(30_000)}`)
-    : script;
+  script.replace(/viewstamp (put|snapshot save|status --wait)/g, `$& --timeout-ms ${HANG_MS}`);
 
 export interface Deployment {
   /** Has VIEWSTAMP_CLUSTER and VIEWSTAMP_CREDENTIAL once `start` has run. */
@@ -71,7 +59,7 @@ async function runSteps(deployment: Deployment): Promise<void> {
   const ofAll = <Value>(ask: (id: string) => Promise<Value>) => Promise.all(IDS.map(ask));
   const client = () => {
     const { VIEWSTAMP_CLUSTER: cluster, VIEWSTAMP_CREDENTIAL: credential } = shell.env;
-    return connect({ cluster, credential, machine: kv, silenceMs: scaled(1000), ...PATIENT_CLIENT });
+    return connect({ cluster, credential, machine: kv, ...PATIENT_CLIENT });
   };
   const read = async (...keys: string[]) => {
     await using store = await client();

@@ -7,16 +7,14 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Child } from "../harness/child.ts";
 import { equipment, LINUX, needing, ROOT } from "../harness/needs.ts";
-import { scaled } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
-import { within } from "../harness/within.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { Project } from "../package/project.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { FILE_SYSTEMS, type FileSystem, LoopDisk } from "./loop-disk.ts";
 
 const CUTS = 6;
-const WAIT_MS = 90_000;
 /** Small, so that cuts also meet snapshots and the removal of old files. */
 const SNAPSHOT_EVERY_BYTES = 65_536;
 
@@ -75,12 +73,12 @@ class Site {
 
   /** Starts everything, and resolves to the acknowledged writes that are lost. */
   async start() {
-    const flags = ["--cluster", this.#cluster, "--json", "--with-parent", "--suspect-ms", `${scaled(3000)}`];
+    const flags = ["--cluster", this.#cluster, "--json", "--with-parent", "--suspect-ms", "9000"];
     const { snapshotEveryBytes } = this;
     if (snapshotEveryBytes !== undefined) flags.push("--snapshot-every-bytes", `${snapshotEveryBytes}`);
     const serve = (id: string) => ["serve", "--id", id, "--data", this.#dataOf(id), ...flags];
     const place = this.#cluster ? { cluster: this.#cluster } : { data: this.#dataOf("a"), snapshotEveryBytes };
-    const options = JSON.stringify({ ...place, timeoutMs: scaled(WAIT_MS) });
+    const options = JSON.stringify({ ...place, timeoutMs: HANG_MS });
     this.#children = [
       new Child("writer", node, join(project.folder, "writer.js"), [options]),
       ...this.#ids.map((id) => new Child(id, node, this.program, serve(id))),
@@ -136,7 +134,7 @@ class Site {
 
   save(file: string): Promise<void> {
     const place = this.#cluster ? ["--cluster", this.#cluster] : ["--data", this.#dataOf("a")];
-    return this.#snapshot("save", file, ...place, "--timeout-ms", `${scaled(WAIT_MS)}`);
+    return this.#snapshot("save", file, ...place, "--timeout-ms", `${HANG_MS}`);
   }
 
   restore(file: string): Promise<void> {

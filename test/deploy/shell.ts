@@ -5,11 +5,10 @@ import { copyFileSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { equipment } from "../harness/needs.ts";
-import { patience } from "../harness/within.ts";
 import { Project } from "../package/project.ts";
 import { root } from "../runtimes.ts";
 
-const LIMIT_MS = 600_000 * patience;
+const LIMIT_MS = 600_000;
 
 export const succeeds = (program: string, ...args: string[]) => spawnSync(program, args).status === 0;
 

@@ -5,10 +5,9 @@ import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node
 import { join } from "node:path";
 import { test } from "uvu";
 import { equipment, LINUX, needing, ROOT } from "../harness/needs.ts";
-import { scaled } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
 import { root } from "../runtimes.ts";
-import { IDS, isSlowHost, liveThrough, MEMORY_BYTES, NODE_VARIABLES, patiently } from "./life-cycle.ts";
+import { IDS, liveThrough, MEMORY_BYTES, patiently } from "./life-cycle.ts";
 import { BASH, blocksUnder, Shell } from "./shell.ts";
 
 const SYSTEMD = equipment("systemd as the host's service manager", existsSync("/run/systemd/system"));
@@ -25,8 +24,6 @@ const ADDED_TO_UNIT = [
   `Environment=PATH=${prefix}/bin`,
   `MemoryMax=${MEMORY_BYTES}`,
   "MemorySwapMax=0",
-  ...Object.entries(NODE_VARIABLES).map(([variable, value]) => `Environment=${variable}=${value}`),
-  ...(isSlowHost ? [`TimeoutStopSec=${scaled(15_000)}ms`] : []),
 ].join("\n");
 
 needing(

@@ -7,15 +7,16 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { launchChromium } from "../harness/chromium.ts";
 import { until } from "../harness/until.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { root } from "../runtimes.ts";
-import { LIMIT_MS, startExample } from "./program.ts";
+import { startExample } from "./program.ts";
 
 const TASK = `Is <img src=x onerror="alert(1)"> text? ${"Looo".repeat(15)}ng 🙂`;
 const sourceOf = (file: string) => readFileSync(join(root, "examples/agent", file), "utf8");
 
 async function newPage(browser, faults: unknown[]) {
   const page = await browser.newPage({ viewport: { width: 360, height: 740 } });
-  page.setDefaultTimeout(LIMIT_MS);
+  page.setDefaultTimeout(HANG_MS);
   page.on("pageerror", (error) => faults.push(error));
   return page;
 }

@@ -3,7 +3,8 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { launchChromium } from "../harness/chromium.ts";
-import { LIMIT_MS, startExample } from "./program.ts";
+import { HANG_MS } from "../harness/within.ts";
+import { startExample } from "./program.ts";
 
 /** The page would hide a repeated message, and a reconnect would make up for a lost one. */
 const RECORD_STREAMS = `
@@ -19,7 +20,7 @@ const RECORD_STREAMS = `
 
 async function openTab(browser, url: string, faults: unknown[]) {
   const page = await browser.newPage({ viewport: { width: 360, height: 640 } });
-  page.setDefaultTimeout(LIMIT_MS);
+  page.setDefaultTimeout(HANG_MS);
   page.on("pageerror", (error) => faults.push(error));
   await page.addInitScript(RECORD_STREAMS);
   await page.goto(url);

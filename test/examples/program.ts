@@ -3,8 +3,6 @@ import { once } from "node:events";
 import { until } from "../harness/until.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
-export const LIMIT_MS = 120_000;
-
 /** Runs a file of an example, until it is disposed of. */
 export function startExample(file: string, env: Record<string, string> = { PORT: "0" }) {
   const [node, ...flags] = getRuntime("node").command;

@@ -8,8 +8,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
-import { within } from "../harness/within.ts";
-import { LIMIT_MS, startExample } from "./program.ts";
+import { HANG_MS, within } from "../harness/within.ts";
+import { startExample } from "./program.ts";
 
 const scratch = mkdtempSync(join(tmpdir(), "viewstamp-stopping-"));
 test.after(() => rmSync(scratch, { recursive: true, force: true }));
@@ -32,7 +32,7 @@ for (const { name, put, events, working, finished } of [
     await using second = startExample(`${name}/server.ts`, env);
     await second.printed(/serving/);
     let received = "";
-    const { body, headers } = await fetch(url + events, { signal: AbortSignal.timeout(LIMIT_MS) });
+    const { body, headers } = await fetch(url + events, { signal: AbortSignal.timeout(HANG_MS) });
     assert.equal([headers.get("cache-control"), headers.get("x-accel-buffering")], ["no-store, no-transform", "no"]);
     for await (const text of body.pipeThrough(new TextDecoderStream())) {
       received += text;

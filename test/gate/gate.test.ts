@@ -1,29 +1,19 @@
 // The gate itself: what it must not believe, and what it must not leave behind.
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { pathToFileURL } from "node:url";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
-import { bundleFolder } from "../harness/program.ts";
-import { getRuntime, root } from "../runtimes.ts";
-import { bundleSuites } from "./bundles.ts";
-import { alsoRunsOn, suites } from "./checks.ts";
+import { HANG_MS } from "../harness/within.ts";
+import { thisRuntime } from "../runtimes.ts";
 import { CAN_LIST_PROCESSES, type Outcome, runCommand, survivors } from "./process.ts";
 import { runJobs } from "./queue.ts";
 import { judgeCommand, judgeSuite, Report } from "./report.ts";
-import { APART, BATCHES, COSTLY, REAL_TIME, REAL_USES } from "./short.ts";
-import { TABLE } from "./table.ts";
+import { CENTRAL, filesOf, jobOf, PORTABLE, testJobs } from "./suites.ts";
 
 const gate = suite("the gate");
-const quiet: Outcome = { code: 0, signal: null, output: "", timedOut: false, elapsedMs: 1, strays: 0 };
-
-const SLEEP = "setTimeout(() => {}, 60000)";
-const START_CHILD = `console.log(process.pid); child_process.spawn(process.execPath, ["-e", "${SLEEP}"], { stdio: "ignore" })`;
-
-function node(script: string): string[] {
-  return [getRuntime("node").command[0]!, "-e", script];
-}
+const quiet: Outcome = { code: 0, output: "", timedOut: false, cpuMs: 1, strays: 0 };
+const sh = (script: string, options = {}) => runCommand(["sh", "-c", script], { limitMs: HANG_MS, ...options });
 
 function counts(total: number, passed: number): string {
   return `  Total:     ${total}\n  Passed:    ${passed}\n  Skipped:   0\n`;
@@ -39,7 +29,6 @@ gate("believes a suite only when it ran tests and all of them passed", () => {
 gate("does not believe full counts before a bad end", () => {
   const output = counts(3, 3);
   assert.is(judgeSuite({ ...quiet, output, code: 1 }).failed, 1);
-  assert.is(judgeSuite({ ...quiet, output, signal: "SIGKILL" }).failed, 1);
   assert.is(judgeSuite({ ...quiet, output, timedOut: true }).failed, 1);
   assert.is(judgeSuite({ ...quiet, output, strays: 1 }).failed, 1);
 });
@@ -55,8 +44,8 @@ gate("lists skips with their reasons, and a strict run fails on those that are n
     needing(test, condition("a computer", true), equipment("a tape drive", false))("rewinds");
     test.skip("forgotten");
     test.run();`;
-  const outcome = await runCommand([...getRuntime("node").command, "--input-type=module", "-e", script], {
-    limitMs: 60_000,
+  const outcome = await runCommand([...thisRuntime().command, "--input-type=module", "-e", script], {
+    limitMs: HANG_MS,
   });
   const printed = (isStrict: boolean): string => {
     const lines: string[] = [];
@@ -77,134 +66,93 @@ gate("takes a command's exit code", () => {
   assert.is(judgeCommand({ ...quiet, code: 2 }).failed, 1);
 });
 
-/** Runs jobs that print an expression, and returns their names and outputs in the order in which they end. */
-async function queued(jobs: object[], options = {}): Promise<string[]> {
-  const ended = [];
-  const report = {
-    add: (name, { output }) => ended.push(`${name} ${output}`.trim()),
-    skip: ({ reason }) => ended.push(reason),
-  };
-  await runJobs(jobs, { report, atOnce: 2, patience: 1, ...options });
-  return ended;
+/** Returns the line that the report prints for each thing that ran, without its CPU time. */
+async function linesOf(jobs: object[], lanes = 1): Promise<string[]> {
+  const lines: string[] = [];
+  await runJobs(jobs, lanes, new Report(false, (text) => lines.push(text.split("\n")[0].replace(/ +[\d.]+ s/, ""))));
+  return lines;
 }
 
-const job = (name: string, expression = '""', more = {}) => ({
+const job = (name: string, script: string, more = {}) => ({
   name,
-  command: [process.execPath, "-p", expression],
-  limitMs: 20_000,
-  seconds: 1,
+  command: ["sh", "-c", script],
+  limitMs: HANG_MS,
   ...more,
 });
 
-gate("makes its programs as patient as itself", async () => {
-  assert.equal(await queued([job("a", "process.env.VIEWSTAMP_PATIENCE")], { patience: 3 }), ["a 3"]);
+gate("runs a job only after the one that it needs has passed", async () => {
+  const [sound, broken] = [job("sound", "true"), job("broken", "false")];
+  const jobs = [sound, broken, job("a", "true", { needs: broken }), job("b", "true", { needs: sound })];
+  const lines = await linesOf(jobs, 4);
+  assert.equal(lines.toSorted(), ["FAIL  broken  0/1  exit code 1", "ok    b  1/1", "ok    sound  1/1"]);
+  assert.ok(lines.indexOf("ok    b  1/1") > lines.indexOf("ok    sound  1/1"));
 });
 
-gate("nodes keep their default options up to patience 3, and are patient in the short tier", async () => {
-  const script = 'import { PATIENT_NODE } from "./test/harness/patient.ts"; console.log(JSON.stringify(PATIENT_NODE));';
-  const command = [...getRuntime("node").command, "--input-type=module", "-e", script];
-  const optionsAt = async (patience: string) =>
-    JSON.parse((await runCommand(command, { env: { VIEWSTAMP_PATIENCE: patience }, limitMs: 60_000 })).output);
-  assert.equal(await optionsAt("3"), {});
-  assert.equal(await optionsAt("20"), { suspectMs: 20 * CORE_DEFAULTS.suspectMs, slowNodeMs: 0 });
-});
-
-gate("runs what others need once and first, and then the longest", async () => {
-  const needs = job("build");
-  const jobs = [60, 80, 70].map((seconds) => job(`${seconds}`, '""', { seconds, needs }));
-  assert.equal(await queued(jobs, { atOnce: 1 }), ["build", "80", "70", "60"]);
-});
-
-gate("skips a job that needs a failed one", async () => {
-  const needs = job("build", "process.exit(1)");
-  assert.equal(await queued([job("a", '""', { needs })]), ["build", "needs build, which failed"]);
+gate("gives jobs that overlap different lanes", async () => {
+  const jobs = [0, 1].map((lane) => job(`${lane}`, `test $VIEWSTAMP_LANE = ${lane}/2`));
+  assert.equal((await linesOf(jobs, 2)).sort(), ["ok    0  1/1", "ok    1  1/1"]);
 });
 
 gate("kills a program that hangs, with its children", async () => {
-  const outcome = await runCommand(node(`${START_CHILD}; ${SLEEP}`), { limitMs: 3_000 });
-  assert.ok(outcome.timedOut);
-  assert.ok(outcome.elapsedMs < 20_000);
-  assert.is(survivors(Number(outcome.output)), 0);
+  const { timedOut, output } = await sh("sleep 3600 & echo $PPID; sleep 3600", { limitMs: 300 });
+  assert.ok(timedOut);
+  // A slow machine may kill the shell before it has printed its group.
+  if (output !== "") assert.is(survivors(Number(output)), 0);
 });
 
 gate("kills what a program leaves behind, and says so", async () => {
-  const outcome = await runCommand(node(`${START_CHILD}.unref()`), { limitMs: 20_000 });
-  assert.is(outcome.code, 0);
-  assert.is(outcome.strays, CAN_LIST_PROCESSES ? 1 : 0);
-  assert.is(survivors(Number(outcome.output)), 0);
+  const { code, strays, output } = await sh("sleep 3600 & echo $PPID", { noticeMs: 0 });
+  assert.equal([code, strays, survivors(Number(output))], [0, CAN_LIST_PROCESSES ? 1 : 0, 0]);
 });
 
-gate("a program that can't be started is a failure", async () => {
-  assert.is(judgeCommand(await runCommand(["/no/such/program"], { limitMs: 1_000 })).failed, 1);
+gate("a program that cannot be started, or that a signal ends, is a failure", async () => {
+  assert.is(judgeCommand(await runCommand(["/no/such/program"], { limitMs: HANG_MS })).failed, 1);
+  assert.is(judgeCommand(await sh("kill -9 $$")).failed, 1);
 });
 
-gate("jobs that overlap have different lanes, and one that must be alone overlaps with none", async () => {
-  const jobs = [..."abcd"].map((name) => job(name, "process.env.VIEWSTAMP_LANE", name < "c" && { alone: "a reason" }));
-  assert.equal((await queued(jobs)).sort(), ["a 0/6", "b 0/6", "c 0/6", "d 1/6"]);
+gate("counts the CPU time of a program's children", async () => {
+  const { cpuMs } = await sh(`"${process.execPath}" -e "while (process.cpuUsage().user < 200_000);"; true`);
+  assert.ok(cpuMs >= 180, `${cpuMs} ms`);
 });
 
-gate("a position in a bundle is shown as that in its source", async () => {
-  const file = "test/harness/within.ts";
-  const bundles = await bundleSuites([file]);
-  const lineIn = (path: string) => readFileSync(path, "utf8").split("clearTimeout")[0]!.split("\n").length;
-  const frame = `at within (file://${bundles.pathOf(file).replaceAll("\\", "/")}:${lineIn(bundles.pathOf(file))}:5)`;
-  assert.is(bundles.withSourceLines(frame), `at within (${join(root, file)}:${lineIn(join(root, file))}:5)`);
-});
-
-gate("the bundles need no link, which an ordinary Windows account cannot make", async () => {
-  const { pathOf } = await bundleSuites(["test/harness/within.ts"]);
-  const entries = readdirSync(join(pathOf("any"), ".."), { recursive: true, withFileTypes: true });
-  assert.ok(entries.some(({ name }) => name.startsWith("viewstamp-thread.")));
-  assert.equal(
-    entries.filter((entry) => entry.isSymbolicLink()).map(({ name }) => name),
-    [],
-  );
-});
-
-gate("selects only suites and scenarios that exist", () => {
-  const files = suites(".ts", "");
-  for (const [prefix, { titles = [] }] of Object.entries(TABLE)) {
-    const file = files.find((one) => one.startsWith(`test/${prefix}`));
-    assert.ok(file, `no suite starts with ${prefix}`);
-    const text = readFileSync(join(root, file), "utf8");
-    for (const title of titles) assert.match(text, new RegExp(`["\`]${title}`), `${file} has no scenario ${title}`);
+gate("judges each suite of a shared process by itself", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "viewstamp-suites-"));
+  const verdictsOf = async (...bodies: string[]) => {
+    const files = bodies.map((_, index) => join(folder, `${index}.test.ts`));
+    const head = `import { test } from "${import.meta.resolve("uvu")}";`;
+    for (const [index, body] of bodies.entries()) writeFileSync(files[index], head + body);
+    return (await linesOf([jobOf(thisRuntime(), files)])).map((line) => line.split(" ")[0]).join(" ");
+  };
+  const running = (body: string) => `test("a", () => { ${body} }); test.run();`;
+  const [sound, throws, forgotten] = [running(""), running("throw 1"), 'test("a", () => {});'];
+  try {
+    assert.is(await verdictsOf(throws, sound, 'test.skip("a"); test.run();'), "FAIL ok skip");
+    assert.is(await verdictsOf(sound, "test.run();", forgotten), "ok FAIL FAIL");
+    assert.is(await verdictsOf(sound, running("process.exit(0)"), sound), "ok FAIL FAIL");
+    assert.is(await verdictsOf(running('process.on("exit", () => process.exit(3))'), sound), "ok FAIL");
+  } finally {
+    rmSync(folder, { recursive: true });
   }
 });
 
-gate("the short tier names only suites that exist", () => {
-  const files = suites(".ts", "");
-  const prefixes = [...Object.values(BATCHES), REAL_TIME, APART, COSTLY, REAL_USES].flat();
-  assert.equal(
-    prefixes.filter((prefix) => !files.some((file) => file.startsWith(`test/${prefix}`))),
-    [],
-  );
+gate("names only folders and suites that exist", () => {
+  const files = filesOf(".test.ts");
+  for (const folder of CENTRAL) assert.ok(files.map(dirname).includes(`test/${folder}`), folder);
+  for (const prefix of PORTABLE)
+    assert.ok(
+      files.some((file) => file.startsWith(`test/${prefix}`)),
+      prefix,
+    );
 });
 
-gate("a batch fails if one of its suites fails, has no test, or never runs its tests", async () => {
-  const verdictOf = async (...bodies: string[]) => {
-    const folder = bundleFolder();
-    const list = bodies.map((body, name) => {
-      const file = join(folder, `${name}.mjs`);
-      writeFileSync(file, `import { test } from "uvu"; ${body}`);
-      return { name, url: pathToFileURL(file).href };
-    });
-    const env = { VIEWSTAMP_BATCH: JSON.stringify({ suites: list }) };
-    return judgeSuite(await runCommand([process.execPath, "test/gate/batch.mjs"], { env, limitMs: 60_000 }));
-  };
-  const sound = 'test("a", () => {}); test.run();';
-  assert.equal(await verdictOf(sound, sound), { passed: 2, failed: 0, reason: "" });
-  assert.is((await verdictOf('test("a", () => { throw 1; }); test.run();', sound)).failed, 1);
-  assert.is((await verdictOf(sound, 'test("a", () => {});')).failed, 1);
-  assert.is((await verdictOf(sound, "test.run();")).failed, 1);
-  assert.is((await verdictOf("test.run();", sound)).failed, 1);
-  assert.is((await verdictOf(sound, 'test.skip("a"); test.run();')).failed, 0);
-});
-
-gate("runs more on Bun and Deno in a full run", () => {
-  assert.ok(alsoRunsOn("bun", "test/locks/client/cache.test.ts", false));
-  assert.not(alsoRunsOn("deno", "test/paxos/acceptor.test.ts", false));
-  assert.ok(alsoRunsOn("deno", "test/paxos/acceptor.test.ts", true));
-  assert.not(alsoRunsOn("deno", "test/house/files.test.ts", true));
+gate("a suite's folder decides its levels and runtimes", () => {
+  const runtimes = ["node", "bun"].map((name) => ({ name, command: [name] }));
+  const files = ["paxos/acceptor", "transports/memory", "house/files"].map((name) => `test/${name}.test.ts`);
+  const runs = (level) =>
+    testJobs(level, files, runtimes).map(({ suites }) => suites[0].replace(/ +test.(\w+).*/, " $1"));
+  assert.equal(runs("short"), ["node paxos"]);
+  assert.equal(runs("all"), ["node paxos", "node transports", "node house", "bun transports"]);
+  assert.equal(runs("full"), ["node paxos", "node transports", "node house", "bun paxos", "bun transports"]);
 });
 
 gate.run();

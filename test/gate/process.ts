@@ -1,100 +1,87 @@
 // Runs one command in a process group of its own, with a wall-clock limit, and leaves nothing behind.
-import { type ChildProcess, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 import { root } from "../runtimes.ts";
 
 export interface Outcome {
   readonly code: number | null;
-  readonly signal: string | null;
   readonly output: string;
   readonly timedOut: boolean;
-  readonly elapsedMs: number;
+  /** Includes the descendants that it waited for. */
+  readonly cpuMs: number;
   /** Processes of its group that outlived it (they are killed). */
   readonly strays: number;
 }
 
 export interface RunOptions {
   readonly limitMs: number;
+  readonly noticeMs?: number;
   readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;
 }
 
-const HAS_GROUPS = process.platform !== "win32";
+const IS_POSIX = process.platform !== "win32";
 /** Without /proc, the processes that a job leaves behind are still killed, but they are not counted. */
 export const CAN_LIST_PROCESSES: boolean = existsSync("/proc/self/stat");
 
-const live = new Set<ChildProcess>();
-const drainMs = 1_000;
-/** A helper that ends when its parent's pipe closes, as the one of tsx does, gets so long to notice. */
-const noticeMs = 500;
+/** Only a child's parent learns its CPU time, and Node does not ask. The shell's `times` ends with that of the child. */
+const TIMED = '"$@" 2>&1; code=$?; times >&2; exit $code';
+/** A helper that ends when its parent's pipe closes, as the one of esbuild does, gets so long to notice. */
+const NOTICE_MS = 30_000;
 
-export function runCommand(command: readonly string[], options: RunOptions): Promise<Outcome> {
-  const [file = "", ...args] = command;
-  const startedAt = performance.now();
-  return new Promise((resolve) => {
-    const child = spawn(file, args, {
-      cwd: options.cwd ?? root,
-      env: { ...process.env, NO_COLOR: "1", FORCE_COLOR: "0", DENO_NO_UPDATE_CHECK: "1", ...options.env },
-      stdio: ["ignore", "pipe", "pipe"],
-      detached: HAS_GROUPS,
-    });
-    live.add(child);
-    let output = "";
-    let timedOut = false;
-    const collect = (chunk: Uint8Array): void => {
-      output += new TextDecoder().decode(chunk);
-    };
-    child.stdout.on("data", collect);
-    child.stderr.on("data", collect);
-    const limit = setTimeout(() => {
-      timedOut = true;
-      killGroup(child);
-    }, options.limitMs);
-    child.on("exit", () => {
-      // A stray that holds the pipes open would keep `close` from ever coming.
-      setTimeout(() => killGroup(child), drainMs).unref();
-    });
-    const finish = async (code: number | null, signal: string | null): Promise<void> => {
-      clearTimeout(limit);
-      const elapsedMs = performance.now() - startedAt;
-      const strays = timedOut ? 0 : await groupIsGone(child, noticeMs);
-      killGroup(child);
-      await groupIsGone(child, drainMs);
-      live.delete(child);
-      resolve({ code, signal, output, timedOut, strays, elapsedMs });
-    };
-    child.on("close", (code, signal) => void finish(code, signal));
-    child.on("error", (error) => {
-      output += String(error);
-      void finish(-1, null);
-    });
+const groups = new Set<number>();
+
+export async function runCommand(command: readonly string[], options: RunOptions): Promise<Outcome> {
+  const [file, ...args] = IS_POSIX ? ["/bin/sh", "-c", TIMED, "sh", ...command] : command;
+  const child = spawn(file, args, {
+    cwd: options.cwd ?? root,
+    env: { ...process.env, NO_COLOR: "1", FORCE_COLOR: "0", DENO_NO_UPDATE_CHECK: "1", ...options.env },
+    stdio: ["ignore", "pipe", "pipe"],
+    detached: IS_POSIX,
   });
+  let [output, times] = ["", ""];
+  child.stdout.setEncoding("utf8").on("data", (text) => (output += text));
+  child.stderr.setEncoding("utf8").on("data", (text) => (IS_POSIX ? (times += text) : (output += text)));
+  const closed = new Promise((resolve) => child.on("close", resolve));
+  const group = child.pid!;
+  groups.add(group);
+  let timedOut = false;
+  const limit = setTimeout(() => {
+    timedOut = true;
+    kill(group);
+  }, options.limitMs);
+  const [code] = await once(child, "exit");
+  clearTimeout(limit);
+  const strays = await untilGone(group, options.noticeMs ?? NOTICE_MS);
+  kill(group);
+  await untilGone(group, NOTICE_MS);
+  groups.delete(group);
+  // A stray in another group may hold the pipes open.
+  await Promise.race([closed, sleep(NOTICE_MS, undefined, { ref: false })]);
+  const spent = [...times.matchAll(/(\d+)m([\d.]+)s/g)].slice(-2);
+  const cpuMs = spent.reduce((sum, [, minutes, seconds]) => sum + 60_000 * Number(minutes) + 1000 * Number(seconds), 0);
+  return { code, output, timedOut, cpuMs, strays };
 }
 
 export function killAll(): void {
-  for (const child of live) killGroup(child);
+  for (const group of groups) kill(group);
 }
 
-function killGroup(child: ChildProcess): void {
-  if (child.pid === undefined) return;
+function kill(group: number): void {
   try {
-    if (HAS_GROUPS) process.kill(-child.pid, "SIGKILL");
-    else child.kill("SIGKILL");
+    process.kill(IS_POSIX ? -group : group, "SIGKILL");
   } catch {
     // The group is gone already.
   }
 }
 
-/**
- * Waits until no process of the group lives, for at most so long (the kernel cannot end each one); gives how many do.
- */
-async function groupIsGone(child: ChildProcess, ms: number): Promise<number> {
+/** Waits for at most so long until no process of the group lives, and returns how many do. */
+async function untilGone(group: number, ms: number): Promise<number> {
   const end = performance.now() + ms;
-  for (;;) {
-    const living = survivors(child.pid);
-    if (living === 0 || performance.now() >= end) return living;
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
+  while (survivors(group) > 0 && performance.now() < end) await sleep(20);
+  return survivors(group);
 }
 
 /** The living processes of a group. Zombies do not count, because another process must reap them. */

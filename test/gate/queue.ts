@@ -1,85 +1,46 @@
-// The one queue in which all checks run.
-import { cpus } from "node:os";
-import { setTimeout } from "node:timers/promises";
+// Runs jobs side by side, in the order given.
 import { type Outcome, type RunOptions, runCommand } from "./process.ts";
-import { judgeCommand, type Report, type Verdict } from "./report.ts";
-import type { Verdicts } from "./verdicts.ts";
+import { judgeCommand, judgeSuite, type Report } from "./report.ts";
 
 export interface Job extends RunOptions {
   readonly name: string;
   readonly command: readonly string[];
-  /** The program under test/ from which its inputs follow. Without one, every file is an input. */
-  readonly file?: string;
-  /** An estimate. */
-  readonly seconds: number;
-  /** Why nothing may run beside it. */
-  readonly alone?: string;
-  /** The job that makes what this one uses. */
+  /** The names of the uvu suites that it runs. Without them, the exit code is its one test. */
+  readonly suites?: readonly string[];
+  /** An earlier job, which makes what this one uses. */
   readonly needs?: Job;
-  readonly judge?: (outcome: Outcome) => Verdict;
-  /** Rewrites the output of a failure. */
-  readonly explain?: (output: string) => string;
 }
 
-interface QueueOptions {
-  readonly report: Report;
-  /** How many jobs run at once while no core is idle. */
-  readonly atOnce: number;
-  /** Multiplies every time limit. */
-  readonly patience: number;
-  readonly verdicts?: Verdicts;
-}
+export async function runJobs(jobs: readonly Job[], lanes: number, report: Report): Promise<void> {
+  const passes = new Map<Job, Promise<boolean>>();
 
-/** A job this long has busy phases that a sample cannot foresee, so it never starts just because a core is idle. */
-const LONG_SECONDS = 60;
-const SAMPLE_MS = 100;
-
-/** Many suites mostly wait for timers and sockets, so up to three times as many run while a core is idle. */
-export async function runJobs(
-  jobs: readonly Job[],
-  { report, atOnce, patience, verdicts }: QueueOptions,
-): Promise<void> {
-  const due = jobs.filter((job) => !verdicts?.reuse(job, patience));
-  const needed = new Set(due.flatMap(({ needs }) => needs ?? []));
-  const waiting = [...needed, ...due.sort((a, b) => Number(!!a.alone) - Number(!!b.alone) || b.seconds - a.seconds)];
-  const lanes: ({ job: Job; ended: Promise<void> } | undefined)[] = Array(Math.ceil(3 * atOnce)).fill(undefined);
-  const passed = new Map<Job, boolean>();
-
-  async function run(job: Job, lane: number): Promise<void> {
-    if (job.needs && !passed.get(job.needs))
-      return report.skip({ title: job.name, reason: `needs ${job.needs.name}, which failed`, kind: "expected" });
-    const env = { VIEWSTAMP_PATIENCE: String(patience), VIEWSTAMP_LANE: `${lane}/${lanes.length}`, ...job.env };
-    const outcome = await runCommand(job.command, { ...job, env, limitMs: job.limitMs * patience });
-    const verdict = (job.judge ?? judgeCommand)(outcome);
-    const explained = verdict.failed > 0 ? job.explain?.(outcome.output) : undefined;
-    verdicts?.store(job, patience, outcome, verdict);
-    report.add(job.name, { ...outcome, output: explained ?? outcome.output }, verdict);
-    passed.set(job, verdict.failed === 0);
-  }
-
-  while (waiting.length > 0 || lanes.some(Boolean)) {
-    const running = lanes.filter((lane) => lane !== undefined);
-    const long = running.filter(({ job }) => job.seconds >= LONG_SECONDS).length;
-    const job = waiting.find(
-      ({ needs, alone, seconds }) =>
-        (!needs || passed.has(needs)) &&
-        running.every((other) => !alone && !other.job.alone) &&
-        (seconds < LONG_SECONDS || long < atOnce),
-    );
-    const lane = lanes.indexOf(undefined);
-    if (!job || running.length >= atOnce) {
-      const idleness = job && lane >= 0 ? [hasIdleCore()] : [];
-      if ((await Promise.race([...running.map(({ ended }) => ended), ...idleness])) !== true) continue;
+  async function run(job: Job, lane: number): Promise<boolean> {
+    if (job.needs && (await passes.get(job.needs)) === false) {
+      report.skip({ title: job.name, reason: `needs ${job.needs.name}, which failed`, kind: "expected" });
+      return false;
     }
-    waiting.splice(waiting.indexOf(job), 1);
-    lanes[lane] = { job, ended: run(job, lane).finally(() => (lanes[lane] = undefined)) };
+    // Each lane has ports of its own.
+    const outcome = await runCommand(job.command, { ...job, env: { VIEWSTAMP_LANE: `${lane}/${lanes}`, ...job.env } });
+    const { failed } = report;
+    if (job.suites === undefined) report.add(job.name, outcome, judgeCommand(outcome));
+    else for (const [name, part] of bySuite(job.suites, outcome)) report.add(name, part, judgeSuite(part));
+    return report.failed === failed;
   }
+
+  const waiting = jobs.values();
+  const work = async (_: unknown, lane: number) => {
+    for (const job of waiting) await passes.set(job, run(job, lane)).get(job);
+  };
+  await Promise.all(Array.from({ length: lanes }, work));
 }
 
-/** Whether a third of a core goes unused during the next sample. */
-async function hasIdleCore(): Promise<boolean> {
-  const idleMs = () => cpus().reduce((sum, { times }) => sum + times.idle, 0);
-  const before = idleMs();
-  await setTimeout(SAMPLE_MS);
-  return idleMs() - before > SAMPLE_MS / 3;
+/** Splits the output of together.ts. The suite that ran last answers for how the process ended. */
+function bySuite(names: readonly string[], outcome: Outcome): [string, Outcome][] {
+  const parts = outcome.output.split(/^SUITE ENDED after (\d+) ms of CPU$/m);
+  const ended = (parts.length - 1) / 2;
+  return names.map((name, index) => {
+    const ending = index === Math.min(ended, names.length - 1) ? outcome : { code: 0, timedOut: false, strays: 0 };
+    const output = (parts[2 * index] ?? "") + (ended === names.length && index === ended - 1 ? parts.at(-1) : "");
+    return [name, { ...ending, output, cpuMs: names.length === 1 ? outcome.cpuMs : Number(parts[2 * index + 1] ?? 0) }];
+  });
 }

@@ -16,7 +16,7 @@ export interface Skip {
 }
 
 /** The tests that a uvu program skipped. One that did not say why may lack anything. */
-export function skipsIn(output: string): Skip[] {
+function skipsIn(output: string): Skip[] {
   const explained: Skip[] = [...output.matchAll(/^SKIP (\{.*\})$/gm)].map(([, json]) => JSON.parse(json!));
   const unexplained: Skip = { title: "a test", reason: "gives no reason; see test/harness/needs.ts", kind: "missing" };
   return [...explained, ...Array.from({ length: lastCount(output, "Skipped") - explained.length }, () => unexplained)];
@@ -43,8 +43,7 @@ export function judgeSuite(outcome: Outcome): Verdict {
 }
 
 function failureOf(outcome: Outcome): string {
-  if (outcome.timedOut) return `killed after ${Math.round(outcome.elapsedMs)} ms`;
-  if (outcome.signal !== null) return `ended by ${outcome.signal}`;
+  if (outcome.timedOut) return "killed at its time limit";
   if (outcome.code !== 0) return `exit code ${outcome.code}`;
   if (outcome.strays > 0) return `left ${outcome.strays} processes behind`;
   return "";
@@ -55,16 +54,15 @@ function lastCount(output: string, label: string): number {
   return Number(lines.at(-1)?.[1] ?? 0);
 }
 
-const SLOWEST_SHOWN = 10;
+const COSTLIEST_SHOWN = 10;
+const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`;
 
 export class Report {
   passed = 0;
   failed = 0;
-  #reused = 0;
   readonly #failures: string[] = [];
-  readonly #times: { readonly name: string; readonly ms: number }[] = [];
+  readonly #costs: { readonly name: string; readonly cpuMs: number }[] = [];
   readonly #skips: Skip[] = [];
-  readonly #leftOut: string[] = [];
   readonly #isStrict: boolean;
   readonly #print: (line: string) => void;
 
@@ -74,63 +72,35 @@ export class Report {
     this.#print = print;
   }
 
-  add(name: string, outcome: Outcome, verdict: Verdict): void {
-    this.passed += verdict.passed;
-    this.failed += verdict.failed;
-    this.#times.push({ name, ms: outcome.elapsedMs });
-    const skips = skipsIn(outcome.output);
+  add(name: string, { output, cpuMs }: Outcome, { passed, failed, reason }: Verdict): void {
+    this.passed += passed;
+    this.failed += failed;
+    this.#costs.push({ name, cpuMs });
+    const skips = skipsIn(output);
     for (const skip of skips) this.skip({ ...skip, title: `${name}: ${skip.title}` });
     const skipped = skips.length > 0 ? `, ${skips.length} skipped` : "";
-    const counts = `${verdict.passed}/${verdict.passed + verdict.failed}${skipped}`;
-    const line = `${name}  ${counts}  ${Math.round(outcome.elapsedMs)} ms`;
-    if (verdict.failed === 0) {
-      this.#print(`${verdict.passed > 0 ? "ok  " : "skip"}  ${line}`);
-      return;
-    }
-    this.#failures.push(`${name}: ${verdict.reason}`);
-    this.#print(`FAIL  ${line}  ${verdict.reason}`);
-    this.#print(outcome.output.trimEnd().replace(/^/gm, "      | "));
-  }
-
-  reuse(name: string, { passed, skips, at }: { passed: number; skips: Skip[]; at: string }): void {
-    this.passed += passed;
-    this.#reused++;
-    for (const skip of skips) this.skip({ ...skip, title: `${name}: ${skip.title}` });
-    this.#print(`reused  ${name}  ${passed}/${passed}  from ${at}`);
-  }
-
-  fail(text: string): void {
-    this.failed++;
-    this.#failures.push(text);
+    const line = `${name}  ${passed}/${passed + failed}${skipped}  ${seconds(cpuMs)}`;
+    if (failed === 0) return this.#print(`${passed > 0 ? "ok  " : "skip"}  ${line}`);
+    this.#failures.push(`${name}: ${reason}`);
+    this.#print(`FAIL  ${line}  ${reason}\n${output.trimEnd().replace(/^/gm, "      | ")}`);
   }
 
   skip(skip: Skip): void {
     this.#skips.push(skip);
-    if (this.#isStrict && skip.kind === "missing") this.fail(`${skip.title}: ${skip.reason}`);
+    if (!this.#isStrict || skip.kind !== "missing") return;
+    this.failed++;
+    this.#failures.push(`${skip.title}: ${skip.reason}`);
   }
 
-  /** Notes suites that run only with `--all`. */
-  leaveOut(files: readonly string[]): void {
-    this.#leftOut.push(...files);
-  }
-
-  /** Prints the slowest jobs, the skips, the failures and the counts; the counts are the last line. */
+  /** Prints the costliest files, the skips, the failures and the counts; the counts are the last line. */
   close(): void {
-    if (this.#times.length > SLOWEST_SHOWN) {
-      this.#print(`\n-- the slowest of ${this.#times.length} jobs`);
-      for (const { name, ms } of this.#times.sort((a, b) => b.ms - a.ms).slice(0, SLOWEST_SHOWN))
-        this.#print(`${(ms / 1000).toFixed(1).padStart(7)} s  ${name}`);
-      this.#print("");
-    }
+    const totalMs = this.#costs.reduce((sum, { cpuMs }) => sum + cpuMs, 0);
+    this.#print(`\n-- the costliest files, of ${seconds(totalMs)} of CPU time in ${seconds(performance.now())}`);
+    for (const { name, cpuMs } of this.#costs.sort((a, b) => b.cpuMs - a.cpuMs).slice(0, COSTLIEST_SHOWN))
+      this.#print(`${seconds(cpuMs).padStart(9)}  ${name}`);
+    this.#print("");
     this.#listSkips("expected", "skipped");
     this.#listSkips("missing", "NOT TESTED, because this machine lacks a program or a right");
-    if (this.#leftOut.length > 0) {
-      const folders = [...new Set(this.#leftOut.map((file) => file.split("/")[1]))].sort();
-      this.#print("-- left out of this short run; npm test -- --all has them");
-      this.#print("the linter, the checks of the package, fresh seeds, and most suites on further runtimes");
-      this.#print(`${this.#leftOut.length} suites in ${folders.join(", ")}\n`);
-    }
-    if (this.#reused > 0) this.#print(`${this.#reused} verdicts reused, ${this.#times.length} checks run`);
     for (const failure of this.#failures) this.#print(`failed: ${failure}`);
     this.#print(`${this.passed} passed, ${this.failed} failed`);
   }

@@ -2,13 +2,23 @@
 // WINDOWS_NODE names a node.exe of 22.18 or later; otherwise micromamba fetches one. An argument selects suites.
 
 import { execFileSync, spawnSync } from "node:child_process";
-import { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import {
+  closeSync,
+  cpSync,
+  globSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
+import { transformSync } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { bundleSuites } from "../gate/bundles.ts";
-import { rowOf } from "../gate/table.ts";
 import { equipment, needing } from "../harness/needs.ts";
 import { root } from "../runtimes.ts";
 
@@ -57,37 +67,40 @@ const POSIX_ONLY = [
   "secured",
   "watch",
 ].map((name) => `test/cli/${name}.`);
-/** Windows would skip all its tests. */
-const LINUX_ONLY = "test/storage/file/drive-cache.test.ts";
+/** Windows would skip all tests of the first, and the others only compute, at length. */
+const LEFT_OUT = /\/(drive-cache|corruption-fuzz|log-crash)\./;
 const suites = ["storage", "storage/file", "host", "cli"]
   .flatMap((part) => readdirSync(join(root, "test", part)).map((name) => `test/${part}/${name}`))
   .filter(
     (file) =>
-      file.endsWith(".test.ts") &&
-      file !== LINUX_ONLY &&
-      rowOf(file).quickOn?.length !== 0 &&
+      /\.(test|release)\.ts$/.test(file) &&
+      !LEFT_OUT.test(file) &&
       !POSIX_ONLY.some((prefix) => file.startsWith(prefix)) &&
       file.match(process.argv[2] ?? ""),
   );
 
-const PROGRAMS = [
-  "src/cli/main.ts",
-  "test/host/holder.ts",
-  "test/host/member.ts",
-  "test/compat/notes-machine.ts",
-  "test/cli/two-machines.ts",
-];
-// Wine shows the root directory as a drive. The Node that it runs cannot parse `await using`.
-const { pathOf } = await bundleSuites([...suites, ...PROGRAMS], ...(isWindows ? [] : ["/Z:", "node22"]));
-env.VIEWSTAMP_PREBUNDLED = dirname(pathOf("any"));
+/** The Node that Wine can run does not parse `using`, so it gets a copy of the checkout without that syntax. */
+function copyForWine(): string {
+  const copy = join(folder, "checkout");
+  for (const path of ["mod.ts", "src", "transports", "test", "scripts", "docs", "package.json", "deno.json"])
+    cpSync(join(root, path), join(copy, path), { recursive: true });
+  symlinkSync(join(root, "node_modules"), join(copy, "node_modules"));
+  for (const file of globSync(join(copy, "{src,transports,test}/**/*.{ts,mjs}"))) {
+    const text = readFileSync(file, "utf8");
+    if (/\busing \w+ =/.test(text)) writeFileSync(file, transformSync(text, { loader: "ts", target: "node22" }).code);
+  }
+  return copy;
+}
+
+const cwd = WINDOWS.isMet && !isWindows ? copyForWine() : root;
 
 for (const file of suites)
   needing(test, WINDOWS)(`${file} passes on Windows`, () => {
     // Node under Wine cannot use a Unix pipe as its output.
     const log = join(folder, "log");
     const output = openSync(log, "w+");
-    const { status } = spawnSync(binary, [...flags, pathOf(file)], {
-      cwd: root,
+    const { status } = spawnSync(binary, [...flags, "--conditions=viewstamp-source", file], {
+      cwd,
       env,
       stdio: [output, output, output],
       timeout: LIMIT_MS,

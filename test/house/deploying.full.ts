@@ -12,12 +12,11 @@ import * as assert from "uvu/assert";
 import { equipment, needing, POSIX } from "../harness/needs.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
-import { patience } from "../harness/within.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { Project } from "../package/project.ts";
 import { getRuntime } from "../runtimes.ts";
 import { readFile } from "./source.ts";
 
-const BLOCK_MS = 120_000;
 const SERVER_AUTH = "1.3.6.1.5.5.7.3.1";
 const PRINTED_PORTS = ["7001", "7002", "7003", "7004", "8443"];
 
@@ -75,7 +74,6 @@ function startShell() {
     PATH: [bin, dirname(process.execPath), process.env.PATH].join(delimiter),
     npm_config_prefer_offline: "true",
     npm_config_audit: "false",
-    ...(patience > 3 && { VIEWSTAMP_SUSPECT_MS: `${500 * patience}`, VIEWSTAMP_SLOW_NODE_MS: "0" }),
   };
   const shell = spawn("sh", { cwd: project.folder, env, detached: true, stdio: ["pipe", "pipe", "inherit"] });
   let output = "";
@@ -127,7 +125,7 @@ async function bothClientsCount(): Promise<void> {
 }
 
 async function members(): Promise<string[]> {
-  const listing = await shell!.run(`viewstamp members list --json --timeout-ms ${BLOCK_MS}`);
+  const listing = await shell!.run(`viewstamp members list --json --timeout-ms ${HANG_MS}`);
   const { members } = JSON.parse(/^\{.*\}$/ms.exec(listing)![0]);
   return members.flatMap(({ id, role }) => (role === "primary" || role === "backup" ? [id] : [])).sort();
 }

@@ -51,7 +51,7 @@ function narrowed({ path, text }: Source): string[] {
   return /^\s*[\w.]+\.only\(/m.test(text) ? [`${path}: .only leaves the other tests out`] : [];
 }
 
-const suiteFiles = everything.filter(({ path }) => /\.(test|scenario|full)\.ts$/.test(path));
+const suiteFiles = everything.filter(({ path }) => /\.(test|release|full)\.ts$/.test(path));
 
 suites("run every suite they make, and every test in it", () => {
   assert.equal(suiteFiles.flatMap(forgottenRuns), []);

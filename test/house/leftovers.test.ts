@@ -6,6 +6,7 @@ import { dirname, join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { equipment, needing } from "../harness/needs.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { findRuntime, getRuntime, npm } from "../runtimes.ts";
 import { readFile } from "./source.ts";
 
@@ -43,7 +44,7 @@ const run = (cwd: string, binary: string, ...args: string[]) => spawnSync(binary
 test("npm packs no secret, backup or tarball", () => {
   const { name, version, files } = JSON.parse(readFile("package.json"));
   const folder = checkoutWith({ "package.json": JSON.stringify({ name, version, files }) });
-  assertListsOnlyShipped(npm(["pack", folder, "--dry-run", "--json", "--offline"], 120_000));
+  assertListsOnlyShipped(npm(["pack", folder, "--dry-run", "--json", "--offline"], HANG_MS));
 });
 
 needing(test, equipment("Deno", findRuntime("deno") !== undefined))("JSR gets no secret, backup or tarball", () => {

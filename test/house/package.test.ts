@@ -37,7 +37,12 @@ maps("derives every map of a new entry point from one line in deno.json", () => 
   };
   const source = exports["./adapters/extra"];
   const bun = { types: { require: built.require.types, default: built.import.types }, default: source };
-  assert.equal(next["package.json"].exports["./adapters/extra"], { bun, ...built, default: source });
+  assert.equal(next["package.json"].exports["./adapters/extra"], {
+    "viewstamp-source": source,
+    bun,
+    ...built,
+    default: source,
+  });
   assert.equal(withEntries(next, { hasSources: false })["package.json"].exports["./adapters/extra"], built);
   assert.equal(next["package.json"].typesVersions["*"]["adapters/extra"], ["./dist/adapters/extra.d.cts"]);
   assert.equal(next["tsconfig.json"].compilerOptions.paths["viewstamp/adapters/extra"], ["./src/adapters/extra.ts"]);

@@ -1,5 +1,6 @@
-// The manual's programs print what their pages show. They run here in one process, on real nodes; programs.full.ts runs
-// each as a process on the tarball. VIEWSTAMP_PAGE=job-steps selects pages by their path.
+// Needs its own process: the programs add listeners and print warnings that a process gives only once.
+// The manual's programs print what their pages show. They run here in one process, on real nodes; programs.release.ts
+// runs each as a process on the tarball. VIEWSTAMP_PAGE=job-steps selects pages by their path.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -7,19 +8,27 @@ import { pathToFileURL } from "node:url";
 import { format } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { readJson } from "../../scripts/entries.mjs";
 import { freePorts } from "../harness/ports.ts";
+import { within } from "../harness/within.ts";
 import { root } from "../runtimes.ts";
 import { allPrograms, programs } from "./pages.ts";
 import { unclosed } from "./sample-entry.ts";
 import { CHECK_WARNING, directoryOf, isShownBy, samplesIn } from "./samples.ts";
 
-const TIME_LIMIT_MS = 60_000;
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-programs-"));
 writeFileSync(join(folder, "package.json"), '{ "type": "module" }');
 
+const { imports } = readJson("deno.json");
+
+/** The package's own names lead to the sources, whichever conditions this process has. */
+function resolve(name: string): string {
+  if (name === "viewstamp") return import.meta.resolve("./sample-entry.ts");
+  return import.meta.resolve(name.startsWith("viewstamp/") ? `../../${imports[name]}` : name);
+}
+
 function writeModules({ code, modules }): string {
   const own = mkdtempSync(join(folder, "modules-"));
-  const resolve = (name) => import.meta.resolve(name === "viewstamp" ? "./sample-entry.ts" : name);
   for (const [name, text] of Object.entries<string>({ ...modules, "sample.ts": code })) {
     mkdirSync(dirname(join(own, name)), { recursive: true });
     writeFileSync(join(own, name), text.replace(/(?<=from ")[^.].*(?=";)/g, resolve));
@@ -47,22 +56,17 @@ async function run(program) {
     (...values) =>
       void (printed[stream] += `${format(...values)}\n`);
   Object.assign(console, { log: into("stdout"), warn: into("stderr"), error: into("stderr") });
-  let timer: NodeJS.Timeout;
   try {
-    await new Promise((resolve, reject) => {
-      timer = setTimeout(() => reject(new Error(`the program hangs after ${format(printed)}`)), TIME_LIMIT_MS);
-      import(writeModules({ ...program, code })).then(resolve, reject);
-    });
+    await within(() => `the program ends, after ${format(printed)}`, import(writeModules({ ...program, code })));
     return printed;
   } finally {
-    clearTimeout(timer);
     await Promise.all([...unclosed].map((app) => app.close({ graceMs: 0 })));
     Object.assign(console, { log, warn, error });
     process.chdir(root);
   }
 }
 
-/** A simulation takes seconds, so only programs.full.ts runs it. */
+/** A simulation takes seconds, so only programs.release.ts runs it. */
 function simulates({ code, modules }): boolean {
   const imported = code.match(/(?<=from "\.\/)[^"]+/g) ?? [];
   return code.includes("viewstamp/simulator") || imported.some((name) => simulates({ code: modules[name], modules }));

@@ -1,6 +1,6 @@
 // The installed CLI chooses between three builds. They answer alike, and a user's machine meets only one of them.
 //
-//   node test/package/cli-builds.ts NODE_BINARY FOLDER_WITH_THE_PACKAGE
+//   node test/package/cli-builds.ts FOLDER_WITH_THE_PACKAGE
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
@@ -8,18 +8,16 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { condition, equipment, LINUX, needing } from "../harness/needs.ts";
+import { equipment, LINUX, needing } from "../harness/needs.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { getRuntime } from "../runtimes.ts";
 import { authority } from "../transports/certificates.ts";
 
-const [node, home] = process.argv.slice(2);
+const [node, , home] = process.argv;
 const installed = join(home, "node_modules/viewstamp");
 const [LAUNCHER, SHARED] = ["scripts/viewstamp.js", "dist/cli/main.js"].map((path) => join(installed, path));
 const cwd = mkdtempSync(join(home, "cli-"));
 const write = (name: string, text: string) => writeFileSync(join(cwd, name), text);
-const nodeHas = (expression: string) => spawnSync(node, ["-p", `!!(${expression})`]).stdout.includes("true");
-const choosesBuild = nodeHas("process.getBuiltinModule");
-const hasCache = nodeHas('require("node:module").enableCompileCache && process.geteuid');
 
 // At exit, a process lists the scripts that it has compiled.
 write(
@@ -38,11 +36,11 @@ const BUILDS = { client: /dist\/cli\/client\.cjs/, node: /dist\/host\/standalone
 function assertLoaded(pid: number, build: keyof typeof BUILDS, what: string): void {
   const loaded = readFileSync(join(cwd, `${pid}.loaded`), "utf8");
   const builds = Object.keys(BUILDS).filter((name) => BUILDS[name].test(loaded));
-  assert.equal(builds, [choosesBuild ? build : "shared"], what);
+  assert.equal(builds, [build], what);
 }
 
 const argsOf = (program: string, line: string) => ["--require", "./preload.cjs", program, ...line.split(" ")];
-const optionsOf = (env: object) => ({ cwd, env: { ...process.env, TMPDIR: cwd, ...env }, timeout: 150_000 });
+const optionsOf = (env: object) => ({ cwd, env: { ...process.env, TMPDIR: cwd, ...env }, timeout: HANG_MS });
 
 function run(line: string, env = {}, program = LAUNCHER) {
   const { pid, status, stdout, stderr } = spawnSync(node, argsOf(program, line), optionsOf(env));
@@ -156,7 +154,7 @@ test("the compile cache is private, and a command runs where it cannot be writte
   for (const TMPDIR of [writable, missing]) assertAlike("get --help", 0, /^Usage/, { TMPDIR });
   assert.not.ok(existsSync(missing));
   const isPrivate = (name: string) => (statSync(join(writable, name)).mode & 0o077) === 0;
-  assert.equal(readdirSync(writable).map(isPrivate), hasCache ? [true] : []);
+  assert.equal(readdirSync(writable).map(isPrivate), [true]);
 });
 
 /** Runs the launcher as "$@" of a shell script, with a temporary folder of its own. */
@@ -167,7 +165,6 @@ function runInShell(script: string, line: string, program = LAUNCHER, before: st
   return { status, stdout, stderr };
 }
 
-const CACHE = condition("a Node that has a compile cache", hasCache);
 const NAMESPACES = equipment("unshare, and the right to use it", spawnSync("unshare", ["-Urm", "true"]).status === 0);
 const onDiskOf = (size: string) => `mount -t tmpfs -o size=${size} tmpfs "$TMPDIR"`;
 
@@ -179,7 +176,7 @@ for (const [where, isKept, setUp, ...before] of [
   ["where all owners look alike", false, "true", "unshare", "-U"],
   ["without user ids, as on Windows", false, "export NODE_OPTIONS=--import=data:text/javascript,process.geteuid=null"],
 ] as const) {
-  const needs = [LINUX, CACHE, ...(before.length > 0 ? [NAMESPACES] : [])];
+  const needs = [LINUX, ...(before.length > 0 ? [NAMESPACES] : [])];
   needing(test, ...needs)(`a command ${isKept ? "keeps its compile cache" : "leaves no file"} ${where}`, () => {
     const script = `${setUp} && "$@" > /dev/null && find "$TMPDIR" -type f`;
     const { status, stdout, stderr } = runInShell(script, "get --help", LAUNCHER, before);

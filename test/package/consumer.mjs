@@ -1,5 +1,4 @@
 // Runs in an empty folder where only the packed tarball and its dependencies are installed.
-// Plain JavaScript, because the installed Node can't strip types.
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync } from "node:fs";
 

@@ -17,7 +17,6 @@ import { within } from "../harness/within.ts";
 import { root } from "../runtimes.ts";
 import { Project } from "./project.ts";
 
-const WAIT_MS = 120_000;
 const project = new Project();
 project.installPackage(
   ...[

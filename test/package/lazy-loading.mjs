@@ -39,7 +39,4 @@ assert.deepEqual(
 
 // The thread starts before the options are checked. It must not keep the process alive after a refusal.
 const refused = `import("viewstamp").then(({ open }) => open({ data: "unused", id: 1 })).catch(({ code }) => console.log(code))`;
-assert.equal(
-  execFileSync(process.execPath, ["-e", refused], { encoding: "utf8", timeout: 30_000 }),
-  "InvalidOptions\n",
-);
+assert.equal(execFileSync(process.execPath, ["-e", refused], { encoding: "utf8" }), "InvalidOptions\n");

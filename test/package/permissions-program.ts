@@ -1,4 +1,4 @@
-// One use of the package, for permissions.test.ts. It prints "ok", or the code and the message of a typed error.
+// One use of the package, for permissions.release.ts. It prints "ok", or the code and the message of a typed error.
 import { join } from "node:path";
 import { open, startCluster, startReplica, ViewstampError } from "../../mod.ts";
 import { connect } from "../../src/entry/client.ts";

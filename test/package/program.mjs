@@ -8,7 +8,7 @@ import { createInterface } from "node:readline";
 const [file, ...args] = process.argv.slice(2);
 
 function viewstamp(...more) {
-  const { status, stdout, stderr } = spawnSync(file, [...args, ...more], { encoding: "utf8", timeout: 30_000 });
+  const { status, stdout, stderr } = spawnSync(file, [...args, ...more], { encoding: "utf8" });
   assert.equal(status, 0, `viewstamp ${more.join(" ")} ended with ${status}: ${stderr}`);
   return stdout;
 }

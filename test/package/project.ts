@@ -13,6 +13,8 @@ export class Project {
   readonly env = { ...process.env, NO_COLOR: "1", NEXT_TELEMETRY_DISABLED: "1", DENO_NO_UPDATE_CHECK: "1", CI: "1" };
 
   constructor() {
+    // Users have no such cache, and it would fill with the files of temporary projects.
+    delete this.env.NODE_COMPILE_CACHE;
     process.on("exit", () => rmSync(this.folder, { recursive: true, force: true }));
   }
 

@@ -18,7 +18,6 @@ import * as assert from "uvu/assert";
 import { killAll, runCommand } from "../gate/process.ts";
 import { needing, POSIX } from "../harness/needs.ts";
 import { freePorts } from "../harness/ports.ts";
-import { patience } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { changedFiles, clone, copyDependencies, makeRepository, replaceBuild } from "./clones.ts";
 import { Project } from "./project.ts";
@@ -38,7 +37,7 @@ let cluster: string;
 /** Unlike `Project.run`, this lets the servers of this process answer meanwhile. */
 async function sh(line: string, cwd: string, more = {}): Promise<string> {
   const env = { ...home.env, ...more };
-  const { code, output } = await runCommand(["/bin/sh", "-ec", line], { cwd, env, limitMs: 600_000 * patience });
+  const { code, output } = await runCommand(["/bin/sh", "-ec", line], { cwd, env, limitMs: 600_000 });
   if (code !== 0) throw new Error(`${line} ended with ${code}:\n${output}`);
   return output;
 }

@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { runCommand } from "../gate/process.ts";
-import { patience } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
 const COMMANDS = {
@@ -23,14 +22,14 @@ const files = execFileSync("git", ["ls-files", "-z", "--cached", "--others", "--
   .filter((file) => file !== "" && existsSync(join(root, file)));
 // Besides the PATH, npm's variables tell Bun where Node is.
 for (const name of Object.keys(process.env))
-  if (/^(NODE$|npm_(?!config_registry)|VIEWSTAMP_PATIENCE)/.test(name)) delete process.env[name];
+  if (/^(NODE$|NODE_COMPILE_CACHE|npm_(?!config_registry)|VIEWSTAMP_)/.test(name)) delete process.env[name];
 
 for (const [name, { start, tests }] of Object.entries(COMMANDS)) {
   const test = suite(`with only ${name}`);
   const scratch = mkdtempSync(join(tmpdir(), "viewstamp-without-node-"));
   const [cwd, bin] = [join(scratch, "clone"), join(scratch, "bin")];
   const { command, version } = getRuntime(name);
-  const run = (line) => runCommand(["/bin/sh", "-c", line], { cwd, env: { PATH: bin }, limitMs: 900_000 * patience });
+  const run = (line) => runCommand(["/bin/sh", "-c", line], { cwd, env: { PATH: bin }, limitMs: 900_000 });
 
   async function passes(line) {
     assert.match(readme, line);
@@ -55,7 +54,7 @@ for (const [name, { start, tests }] of Object.entries(COMMANDS)) {
 
   test("the short tier passes", async () => {
     const output = await passes(tests);
-    assert.match(output, new RegExp(`^ok +${name} +consensus`, "m"));
+    assert.match(output, new RegExp(`^ok +${name} +test/paxos/`, "m"));
     assert.match(output, /^\d{4,} passed, 0 failed$/m);
   });
 

@@ -4,9 +4,11 @@ import type { Browser, Page } from "playwright-core";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { launchChromium } from "../../harness/chromium.ts";
+import { PATIENT_NODE } from "../../harness/patient.ts";
+import { HANG_MS } from "../../harness/within.ts";
 import { closeAll, closedAfterwards } from "./rig.ts";
 
-export const CALM = { suspectMs: 20_000 };
+export const CALM = { suspectMs: PATIENT_NODE.suspectMs };
 let browser: Browser;
 /** Script errors, violations of the content security policy, and requests to anything but the page's own routes. */
 const faults: string[] = [];
@@ -30,7 +32,7 @@ export async function open(url: string, hash = ""): Promise<Page> {
   const page = await closedAfterwards(
     await browser.newContext({ viewport: { width: 1200, height: 800 }, ignoreHTTPSErrors: true }),
   ).newPage();
-  page.setDefaultTimeout(60_000);
+  page.setDefaultTimeout(HANG_MS);
   page.on("pageerror", (error) => faults.push(String(error)));
   page.on("dialog", (dialog) => {
     if (dialog.type() === "beforeunload") void dialog.accept();

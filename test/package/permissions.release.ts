@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { open } from "../../mod.ts";
-import { PROCESS_START_MS } from "../harness/within.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { readFile } from "../house/source.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { Project } from "./project.ts";
@@ -32,7 +32,7 @@ let app: Awaited<ReturnType<typeof open>>;
 let runs = 0;
 
 function run(flags: string[], args: string[], variables = {}): Promise<{ code; stdout: string; stderr: string }> {
-  const options = { cwd: root, env: { ...project.env, ...variables }, timeout: 4 * PROCESS_START_MS };
+  const options = { cwd: root, env: { ...project.env, ...variables }, timeout: HANG_MS };
   return new Promise((resolve) =>
     execFile(deno, ["run", "--no-prompt", ...flags, ...args], options, (error, stdout, stderr) =>
       resolve({ code: error === null ? 0 : error.code, stdout, stderr }),
