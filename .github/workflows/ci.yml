@@ -13,10 +13,6 @@ concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
-env:
-  # Shared runners are slower than the machines for which the tests' time limits are set.
-  VIEWSTAMP_PATIENCE: 3
-
 jobs:
   linux:
     runs-on: ubuntu-latest
@@ -57,9 +53,4 @@ jobs:
       - if: runner.os == 'Windows'
         run: node test/host/windows.full.ts
       - if: runner.os == 'macOS'
-        run: |
-          status=0
-          for folder in storage app host cli; do
-            npm test -- --only=unit --runtime=node --match="test/$folder/" || status=1
-          done
-          exit "$status"
+        run: npm test -- --runtime=node test/storage/ test/app/ test/host/ test/cli/

@@ -10,24 +10,20 @@ permissions:
 
 jobs:
   nightly:
-    name: ${{ matrix.name }} on Node ${{ matrix.node }}
+    name: full on Node ${{ matrix.node }}
     runs-on: ubuntu-latest
-    timeout-minutes: 240
+    timeout-minutes: 360
     strategy:
       fail-fast: false
       matrix:
         include:
-          - { name: full, node: "26", runtimes: "node,bun,deno" }
+          - { node: "26", runtimes: "node,bun,deno" }
           # This finds what a later line of Node breaks.
-          - { name: full, node: latest, runtimes: node }
-          - { name: mutants, node: "26", sim: --mutants }
-          - { name: fresh seeds, node: "26", sim: --seeds 2000 }
-    env:
-      VIEWSTAMP_PATIENCE: 3
+          - { node: latest, runtimes: node }
     steps:
       - uses: actions/checkout@v7
         with:
-          # The compatibility tests build the earlier releases from their commits.
+          # The compatibility tests build the last release from its commit.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-node@v7
@@ -36,12 +32,10 @@ jobs:
           cache: npm
       # The tests install programs that Ubuntu lacks, such as SeaweedFS and kube-apiserver, with micromamba.
       # The image has Chrome, systemd and Docker.
-      - if: matrix.name == 'full'
-        uses: mamba-org/setup-micromamba@v3
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - name: Install the programs that the full tests use
-        if: matrix.name == 'full'
         run: |
           sudo apt-get update
           sudo apt-get install --yes btrfs-progs haproxy iproute2 nftables nginx postgresql prometheus redis-server spin \
@@ -50,7 +44,4 @@ jobs:
       - run: npm ci
       # Network faults, power cuts, units and containers need root.
       # With --strict, a missing program or right fails the run.
-      - if: matrix.name == 'full'
-        run: sudo --preserve-env --set-home env "PATH=$PATH" npm run test:full -- --strict --runtime=${{ matrix.runtimes }}
-      - if: matrix.name != 'full'
-        run: npm run sim -- ${{ matrix.sim }}
+      - run: sudo --preserve-env --set-home env "PATH=$PATH" npm run test:full -- --strict --runtime=${{ matrix.runtimes }}

@@ -37,7 +37,7 @@ export function judgeSuite(outcome: Outcome): Verdict {
   const passed = lastCount(outcome.output, "Passed");
   let reason = failureOf(outcome);
   if (reason === "" && total + lastCount(outcome.output, "Skipped") === 0) reason = "ran no test";
-  if (reason === "" && passed !== total) reason = `${passed} of ${total} passed, yet exit code 0`;
+  if (reason === "" && passed !== total) reason = `${passed} of ${total} passed`;
   if (reason === "") return { passed, failed: 0, reason };
   return { passed, failed: Math.max(1, total - passed), reason };
 }
