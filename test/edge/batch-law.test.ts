@@ -8,12 +8,14 @@ import { issueCredential } from "../../src/auth/credentials.ts";
 import { MachineError } from "../../src/entry/edge.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
+import { sample } from "../harness/seeds.ts";
 import { Cluster } from "../http/cluster.ts";
 import { randomOf } from "../storage/crash-disk.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { clientOf, isBatch, loseAnswer, never, type Sent, sleep, stopPrimary } from "./support.ts";
 
-const SEEDS = Number(process.env.SEEDS ?? 2);
+const SEEDS = Number(process.env.SEEDS ?? sample(1, 2));
 const ROUNDS = 12;
 const secret = "0123456789abcdef".repeat(4);
 
@@ -103,6 +105,7 @@ async function run(seed: number): Promise<void> {
   assert.ok(batches >= ROUNDS && executed.length > ROUNDS);
 }
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 for (let seed = 1; seed <= SEEDS; seed++) test(`each command runs once, seed ${seed}`, () => run(seed));

@@ -4,6 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { issueCredential } from "../../src/auth/credentials.ts";
 import { edgeClient } from "../../src/entry/edge.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { Cluster } from "../http/cluster.ts";
@@ -25,6 +26,7 @@ async function count({ kv }: Pick<ReturnType<typeof edgeClient>, "kv">, calls: n
   );
 }
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 test("calls share a request up to its bounds, but lone calls, lock requests and other clients do not", async () => {

@@ -6,6 +6,7 @@ import { requestLock } from "../../src/edge/locks.ts";
 import { Requests } from "../../src/edge/requests.ts";
 import { type EdgeLock, edgeClient } from "../../src/entry/edge.ts";
 import { systemClock } from "../../src/setup/clock.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { Cluster } from "../http/cluster.ts";
@@ -37,6 +38,7 @@ function requestWithClocks(cluster: Cluster, clocks: object, ttlMs: number, call
   return requestLock(settings, "a", { ttlMs }, callback);
 }
 
+onPacedClock(test, 5);
 test.after.each(cleanUp);
 
 test("a free lock takes two requests, and is released whether the callback returns or throws", async () => {
@@ -269,7 +271,7 @@ test("a freeze that only the wall clock sees loses the lock, with or without a c
       frozenMs = LONG.ttlMs;
       return callback();
     };
-    const clocks = { wallNow: () => Date.now() + frozenMs };
+    const clocks = { wallNow: () => systemClock.wallNow() + frozenMs };
     await rejection(requestWithClocks(await oneNode(), clocks, LONG.ttlMs, freeze), "LockLost");
   }
 });
@@ -284,7 +286,7 @@ test("while clocks stand still, renew and the release find that the lease has ex
       if (renews) await lock.renew();
       hasPassed = true;
     };
-    await rejection(requestWithClocks(cluster, { now: () => 0, wallNow: () => 0 }, 500, callback), "LockLost");
+    await rejection(requestWithClocks(cluster, { now: () => 0, wallNow: () => 0 }, 4000, callback), "LockLost");
     assert.is(hasPassed, !renews);
   }
 });

@@ -5,6 +5,7 @@ import { isWanted } from "../../src/client/http/wanted-cluster.ts";
 import { edgeClient } from "../../src/entry/edge.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { allowedClusters, generatedList, type Site } from "../client/address-lists.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 
 let worlds = 0;
 
@@ -35,6 +36,8 @@ function setUp(sites: Site[], hidesStatus = false) {
 
 const [A, B] = ["00000000000000aa", "00000000000000bb"];
 const three = (cluster: string, lists: number[]): Site[] => [0, 1, 2].map(() => ({ cluster, lists, state: "up" }));
+
+onPacedClock(test, 5);
 
 test("on generated lists, all calls go to one cluster that the reference names, or to none", async () => {
   const check = async (seed: number): Promise<string> => {

@@ -4,11 +4,13 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, query } from "../../mod.ts";
 import { kv } from "../../src/kv/machine.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { Api, keyed } from "../http/api.ts";
 import { Cluster } from "../http/cluster.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { clientOf, loseAnswer } from "./support.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const doc = defineMachine({

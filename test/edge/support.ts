@@ -2,6 +2,7 @@
 import { createServer, type Socket } from "node:net";
 import { type EdgeClientOptions, edgeClient } from "../../src/entry/edge.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
+import { systemClock } from "../../src/setup/clock.ts";
 import type { Cluster } from "../http/cluster.ts";
 import { afterwards } from "../transports/recorder.ts";
 
@@ -51,7 +52,7 @@ export async function loseAnswer(request: Sent): Promise<never> {
 
 export const never = (): Promise<never> => new Promise(() => {});
 
-export const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+export const sleep = (ms: number) => new Promise<void>((resolve) => systemClock.setTimer(ms, resolve));
 
 export function gate() {
   let open!: () => void;

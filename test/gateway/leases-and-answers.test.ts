@@ -8,6 +8,7 @@ import { replicated } from "../../src/machine/replicated.ts";
 import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import type { Notice } from "../../src/protocol/machine.ts";
 import { Mutator } from "../fuzz/mutate.ts";
+import { sample } from "../harness/seeds.ts";
 import { withoutRevision } from "../locks/lock-log.ts";
 
 const NODE = "1.1";
@@ -234,7 +235,7 @@ test("nothing of version 2 runs at feature level 1, or in a call of version 1", 
 });
 
 test("under random requests, a replica that keeps restarting from snapshots stays equal, tokens rise, and nothing is left", () => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= sample(4, 20); seed++) {
     const random = new Mutator(seed);
     const [steady, restarting] = [new Replica(), new Replica()];
     const holders = new Map<string, bigint>();

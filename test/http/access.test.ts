@@ -7,6 +7,7 @@ import { builtInMachines } from "../../src/host/machines.ts";
 import { openApi } from "../../src/http/api/openapi.ts";
 import { loadSecurity } from "../../src/setup/platform.ts";
 import { acquisition, bodyOf, outcome, TestNode } from "../auth/kit.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Api, type Init, keyed } from "./api.ts";
 import { Cluster } from "./cluster.ts";
@@ -105,14 +106,16 @@ const test = suite("access to the HTTP API");
 let url = "";
 let owner: Api;
 let lease = "";
-let expired = "";
+// Issued before the clock is paced, because that clock falls behind the date.
+const expired = await credential("billing", { ttlMs: 1 });
 
 async function contents(): Promise<unknown> {
   return [await owner.ok("GET /v1/kv"), await owner.owners(), await owner.outcome(`PUT /v1/leases/${lease}`)];
 }
 
+onPacedClock(test);
+
 test.before(async () => {
-  expired = await credential("billing", { ttlMs: 1 });
   // The nodes are in the middle of a rotation: the backup's first secret is one that the primary does not have.
   const plan = await Cluster.plan(["a", "b"]);
   const secrets = { a: [secret], b: [generateSecret(), secret] };
@@ -155,7 +158,7 @@ test("subjects do not share idempotency keys", async () => {
 });
 
 test("a watch and a lock wait end when their credential expires", async () => {
-  const api = new Api(url, await credential("billing", { ttlMs: 2000 }));
+  const api = new Api(url, await credential("billing", { ttlMs: 1000 }));
   const waiting = api.outcome("POST /v1/locks/billing/lock", { body: { waitMs: 600_000, owner: "waiter" } });
   const stream = await api.events("/v1/watch?prefix=billing/");
   assert.is((await stream.next())?.event, "snapshot");

@@ -2,12 +2,14 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { issueCredential } from "../../src/auth/credentials.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster } from "./cluster.ts";
 
 const increment = { path: "machines/kv/increment", body: '{"key":"n"}' };
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 async function linesOf(api: Api, calls: unknown[]) {

@@ -1,4 +1,5 @@
-// Real nodes in this process, on loopback ports, with links that a test can cut.
+// Real nodes in this process, on loopback ports, with links that a test can cut. They have the default timeouts, so
+// a suite with several nodes runs on the paced clock, or passes longer ones.
 
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/kv/machine.ts";
@@ -10,6 +11,7 @@ import { memoryStorage } from "../../src/storage/memory.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { afterwards } from "../transports/recorder.ts";
 
 export class Cluster {
@@ -77,7 +79,7 @@ export class Cluster {
   }
 
   #transport(id: string): Transport {
-    const real = webSocket();
+    const real = webSocket({ dialTimeoutMs: HANG_MS });
     return {
       listen: async (url, accept, options) => ({
         ...(await real.listen(url, accept, options)),

@@ -2,10 +2,12 @@
 import { gzipSync } from "node:zlib";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Api, keyed } from "./api.ts";
 import { Cluster } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const oneNode = async () => new Api((await Cluster.ready(["a"])).urls[0]!);

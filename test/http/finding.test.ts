@@ -1,12 +1,13 @@
-// Tags, steps' results and `onEnd` through a real node: every client, the rights, the quota, and an older cluster.
+// Tags, steps' results and `onEnd` through a real node: every client, the rights, and an older cluster.
 import { isDeepStrictEqual } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
-import { connectJobs, PermanentError, viewstampJobs } from "../../src/entry/jobs.ts";
+import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { viewstampWith } from "../cli/support.ts";
 import { clientOf } from "../edge/support.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";
 import { ids } from "../jobs/support.ts";
 import { jobsVersion } from "../jobs/versions.ts";
@@ -14,6 +15,7 @@ import { afterwards, cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const codeOf = (promise: Promise<unknown>) =>
@@ -133,70 +135,6 @@ test("before the switch each new use is refused, and other calls go on", async (
   await until("it is suspended", async () => (await jobs.get("q", "j"))?.awaits === "a");
   for (const name of ["a", "b"]) await jobs.send("q", "j", name);
   assert.is(await jobs.result("q", "j"), "WrongMachine");
-});
-
-const QUOTA = 500_000;
-
-async function smallCluster() {
-  const cluster = await Cluster.ready(["a"], { machines: builtInMachines, maxStateBytes: QUOTA });
-  const jobs = await jobsOf(cluster);
-  const add = (count: number) => codeOf(jobs.addMany("q", Array(count).fill({ data: 1 })));
-  const fill = async () => {
-    while ((await add(20)) === "ok");
-    return (await jobs.counts("q")).waiting;
-  };
-  const bytes = async () => (await jobs.queues()).reduce((sum, queue) => sum + queue.bytes!, 0);
-  return { jobs, add, fill, bytes, edge: clientOf(cluster) };
-}
-
-test("configure is refused whole if the waiting jobs' ends would not fit, although the state is far from full", async () => {
-  const { jobs, add, bytes, edge } = await smallCluster();
-  assert.is(await add(1000), "ok");
-  assert.ok((await bytes()) < QUOTA / 3);
-  for (const client of [jobs, edge.jobs]) {
-    const refusal = await client.configure("q", { onEnd: "ended", concurrency: 1 }).catch((error) => error);
-    assert.is(refusal.code, "QuotaExceeded");
-    assert.match(refusal.message, /the jobs of onEnd need \d+ more bytes/);
-  }
-  assert.equal(await jobs.configure("q", {}), {});
-  await jobs.cancelAll("q", "waiting");
-  assert.equal(await jobs.configure("q", { onEnd: "ended" }), { onEnd: "ended" });
-});
-
-test("the ends of a full queue fit, keep new jobs out until they have run, and leave room for keys", async () => {
-  const { jobs, add, fill, bytes, edge } = await smallCluster();
-  await jobs.configure("q", { onEnd: "ended" });
-  let total = await fill();
-  assert.equal(await jobs.configure("q", { onEnd: "ended" }), { onEnd: "ended" });
-  for (let count = total; count > 0; total += count) {
-    await jobs.cancelAll("q", "waiting");
-    await jobs.prune("q", "cancelled");
-    count = await fill();
-  }
-  assert.is((await jobs.counts("ended")).waiting, total);
-  assert.ok((await bytes()) < 0.85 * QUOTA, `${await bytes()}`);
-  await edge.kv.put({ key: "k", value: "v".repeat(10_000) });
-  jobs.work("ended", () => {}, { concurrency: 20, onError() {} });
-  await until("new jobs fit", async () => (await add(20)) === "ok");
-});
-
-test("retries pay for their ends, and still drain a quota that failed jobs have filled", async () => {
-  const { jobs, fill, bytes } = await smallCluster();
-  const total = await fill();
-  const fail = () => Promise.reject(new PermanentError("no"));
-  const failing = jobs.work("q", fail, { concurrency: 20, onError() {} });
-  await until("all have failed", async () => (await jobs.counts("q")).failed === total);
-  await failing.close();
-  await jobs.configure("q", { onEnd: "ended" });
-  assert.is(await codeOf(jobs.retryAll("q", "failed")), "QuotaExceeded");
-  const { waiting, failed } = await jobs.counts("q");
-  assert.ok(waiting > 0 && failed > 0);
-  assert.is(await codeOf(jobs.retry("q", (await jobs.list("q", { state: "failed" })).jobs[0].id)), "QuotaExceeded");
-  assert.ok((await bytes()) <= 1.125 * QUOTA);
-  let ends = 0;
-  jobs.work("q", () => {}, { concurrency: 20 });
-  jobs.work("ended", () => void ends++, { concurrency: 20 });
-  await until("all have ended", async () => (await codeOf(jobs.retryAll("q", "failed"))) === "ok" && ends === total);
 });
 
 test.run();

@@ -5,10 +5,12 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import * as z from "zod";
 import { command, defineMachine, issueCredential, query } from "../../mod.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const secret = "0123456789abcdef0123456789abcdef";

@@ -3,11 +3,13 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { edgeClient } from "../../src/entry/edge.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { gate } from "../jobs/support.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const READ = "/v1/watch/stream?queue=q&id=a";

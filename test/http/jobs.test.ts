@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
 import { edgeClient } from "../../src/entry/edge.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { gate } from "../jobs/support.ts";
@@ -13,6 +14,7 @@ import { cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster, seriesOf } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 test("a job added over HTTP reaches a worker once, and bad or forbidden requests add nothing", async () => {

@@ -6,6 +6,7 @@ import * as assert from "uvu/assert";
 import { jsonMistake } from "../../src/http/api/json-mistake.ts";
 import { unlessThrown } from "../../src/util/unless-thrown.ts";
 import { fc } from "../harness/properties.ts";
+import { sample } from "../harness/seeds.ts";
 
 test("a text has a mistake exactly if JSON.parse refuses it", async () => {
   const inserted = fc.constantFrom("", ...'{}[],:"\\ \n\t0-.eu\0', "null");
@@ -14,7 +15,7 @@ test("a text has a mistake exactly if JSON.parse refuses it", async () => {
     const edited = json.slice(0, at) + text + json.slice(at + removed);
     assert.is(jsonMistake(edited) === undefined, unlessThrown(() => JSON.parse(edited)) !== undefined, edited);
   });
-  await fc.assert(law, { seed: 1, numRuns: 3000 });
+  await fc.assert(law, { numRuns: sample(500, 3000) });
 });
 
 test("a text with comments and trailing commas has a mistake exactly if jsonc-parser finds one", async () => {
@@ -29,7 +30,7 @@ test("a text with comments and trailing commas has a mistake exactly if jsonc-pa
     parse(edited, errors, { allowTrailingComma: true });
     assert.is(jsonMistake(edited, "jsonc") === undefined, errors.length === 0, edited);
   });
-  await fc.assert(law, { seed: 1, numRuns: 3000 });
+  await fc.assert(law, { numRuns: sample(500, 3000) });
 });
 
 test("a mistake is named with its line and column", () => {

@@ -6,11 +6,13 @@ import * as v from "valibot";
 import { command, connect, defineMachine, MachineError, memoryStorage, query, startReplica } from "../../mod.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { webSocket } from "../../transports/websocket.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 import { Api, keyed } from "./api.ts";
 import { Cluster } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const three = ["a", "b", "c"];

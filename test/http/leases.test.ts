@@ -2,11 +2,13 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connectLocks } from "../../src/entry/locks.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 import { Api, keyed } from "./api.ts";
 import { Cluster } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const LOCK = "POST /v1/locks/jobs/1";

@@ -7,10 +7,12 @@ import { startDriver } from "../../src/replica/start.ts";
 import { httpRoutes } from "../../src/setup/http-routes.ts";
 import { resolveSetup } from "../../src/setup/replica-setup.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 /**

@@ -8,9 +8,11 @@ import type { NodeStatus } from "../../src/protocol/client-messages.ts";
 import { Metrics } from "../../src/replica/metrics.ts";
 import { Readiness } from "../../src/replica/readiness.ts";
 import type { CoreEvent, Effect } from "../../src/rsm/events.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Cluster, fullMetrics, seriesOf } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const turn: CoreEvent = { type: "iterationEnd" };

@@ -4,11 +4,13 @@ import * as assert from "uvu/assert";
 import { newestStatus, ownStatuses } from "../../src/client/admin/newest-status.ts";
 import { edgeClient } from "../../src/entry/edge.ts";
 import type { ReplicaEvent } from "../../src/replica/contract.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Cluster } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const IDS = ["a", "b", "c"];

@@ -5,20 +5,23 @@ import { connect, generateSecret, issueCredential, memoryStorage, startReplica }
 import { connectLocks } from "../../src/entry/locks.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { rejection } from "../harness/rejection.ts";
 import { mockDns } from "../transports/mock-dns.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 import { Cluster, seriesOf } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const three = ["a", "b", "c"];
 const secret = generateSecret();
 const bearer = async (options: object = {}) =>
   `Bearer ${await issueCredential({ secret, subject: "scraper", rights: ["admin"], ...options })}`;
+// Issued before the clock is paced, because that clock falls behind the date.
+const expired = await bearer({ ttlMs: 1 });
 
 test("with a secret, probes are open, and status and metrics need a valid credential and show no user data", async () => {
-  const expired = await bearer({ ttlMs: 1 });
   const cluster = await Cluster.ready(["a"], { secret });
   const credential = await issueCredential({ secret, subject: "private-subject", rights: ["admin"] });
   const client = await connect({ cluster: cluster.urls, machine: kv, credential });

@@ -4,9 +4,11 @@ import { connect as connectTcp } from "node:net";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { issueCredential } from "../../mod.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Cluster } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const secret = "0123456789abcdef0123456789abcdef";

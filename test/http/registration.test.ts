@@ -4,11 +4,13 @@ import * as assert from "uvu/assert";
 import { issueCredential } from "../../mod.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
 import { kv } from "../../src/kv/machine.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 import { Api, keyed } from "./api.ts";
 import { Cluster } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const secret = "0123456789abcdef0123456789abcdef";

@@ -5,12 +5,14 @@ import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { openApi } from "../../src/http/api/openapi.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";
 import { gate } from "../jobs/support.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster, seriesOf } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const CALLS = "/v1/machines/viewstampJobs";
@@ -132,7 +134,7 @@ test("a stream ends with an error when its credential expires", async () => {
   const apiOf = async (mode: string, ttlMs: number) =>
     new Api(api.url, await issueCredential({ secret, subject: "s", rights: [`viewstampJobs:${mode}:q`], ttlMs }));
   await (await apiOf("write", 600_000)).ok("POST /v1/jobs/q", { body: { id: "a" } });
-  const stream = await (await apiOf("read", 4000)).events(WATCH);
+  const stream = await (await apiOf("read", 1000)).events(WATCH);
   assert.is((await stream.next()).event, "job");
   assert.is((await stream.next()).data.code, "Unauthorized");
   assert.is(await stream.next(), undefined);

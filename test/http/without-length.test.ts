@@ -8,10 +8,12 @@ import { command, defineMachine, query } from "../../mod.ts";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const counter = defineMachine({

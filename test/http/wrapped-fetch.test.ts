@@ -7,10 +7,12 @@ import type { ListenOptions, Transport } from "../../src/protocol/transport.ts";
 import { startReplica } from "../../src/setup/replica.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { webSocket } from "../../transports/websocket.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 
 type Fetch = NonNullable<ListenOptions["fetch"]>;
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 /** Resolves to the address of a key on a node whose transport replaces `fetch`. */

@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../mod.ts";
 import { PermanentError, viewstampJobs } from "../../../src/entry/jobs.ts";
 import { kv } from "../../../src/kv/machine.ts";
+import { onPacedClock } from "../../harness/paced-clock.ts";
 import { fc } from "../../harness/properties.ts";
 import { shop } from "../../harness/shop.ts";
 import { until } from "../../harness/until.ts";
@@ -12,6 +13,7 @@ import { jobsVersion } from "../../jobs/versions.ts";
 import { Cluster } from "../cluster.ts";
 import { closeAll, delayLock, failOrders, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
+onPacedClock(test);
 test.after.each(closeAll);
 
 const CALM = { suspectMs: 10_000 };

@@ -7,6 +7,7 @@ import { edgeClient } from "../../src/entry/edge.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { fetchParts } from "../../src/jobs/client/parts.ts";
 import { kv } from "../../src/kv/machine.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { rejection } from "../harness/rejection.ts";
 import type { Loose } from "../jobs/support.ts";
 import { jobsVersion } from "../jobs/versions.ts";
@@ -14,6 +15,7 @@ import { afterwards, cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster } from "./cluster.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const MIB = 2 ** 20;
