@@ -1,13 +1,11 @@
-// `viewstamp call` against a real node with a secret and a custom machine.
-import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { defineMachine, issueCredential, startReplica } from "../../mod.ts";
+import { defineMachine, issueCredential } from "../../mod.ts";
 import { kv as builtInKv } from "../../src/entry/kv.ts";
-import { memoryStorage } from "../../src/storage/memory.ts";
-import { freePorts } from "../harness/ports.ts";
-import { root } from "../runtimes.ts";
-import { cleanUp, fileWith, piped, saysOnly, serve, viewstampWith } from "./support.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
+import notes from "../compat/notes-machine.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
+import { cleanUp, fed, fileWith, oneNode, saysOnly, viewstampWith } from "./support.ts";
 
 const secret = "5e".repeat(32);
 let url = "";
@@ -18,9 +16,10 @@ async function callAs(right: string, ...args: string[]) {
 }
 const call = (...args: string[]) => callAs("admin", ...args);
 
+onPacedClock(test);
+
 test.before(async () => {
-  const machine = join(root, "test/compat/notes-machine.ts");
-  [url] = await serve("--memory", "--secret-file", fileWith("secret", secret), "--machine", machine);
+  [url] = await oneNode({ secret, machines: [...builtInMachines, notes] });
 });
 
 test("runs the commands and queries of a machine that it has never seen", async () => {
@@ -32,7 +31,7 @@ test("runs the commands and queries of a machine that it has never seen", async 
 test("carries values that JSON lacks, and prints nothing for no result", async () => {
   const credential = fileWith("credential", await issueCredential({ secret, subject: "ann", rights: ["admin"] }));
   const input = '{"key": "k", "value": {"$bytes": "/wA="}, "fence": {"$bigint": "7"}}';
-  assert.is(piped(input, "call", "kv.put", "-", "--cluster", url, "--credential-file", credential).code, 0);
+  assert.is((await fed(input, "call", "kv.put", "-", "--cluster", url, "--credential-file", credential)).code, 0);
   assert.equal(JSON.parse((await call("kv.get", '"k"')).out).value, { $bytes: "/wA=" });
   assert.equal(await call("kv.get", '"absent"'), { code: 0, out: "", err: "" });
 });
@@ -40,14 +39,7 @@ test("carries values that JSON lacks, and prints nothing for no result", async (
 test("ttlMs: null and neverEarly work where kv lacks them, as before feature level 6", async () => {
   // An extension keeps the commands that kv has before that level.
   const machines = [defineMachine({ ...builtInKv, version: 3, previous: builtInKv })];
-  const cluster = `ws://127.0.0.1:${(await freePorts(1))[0]}`;
-  await using _node = await startReplica({
-    id: "a",
-    cluster: { a: cluster },
-    machines,
-    storage: memoryStorage(),
-    observer() {},
-  });
+  const [cluster] = await oneNode({ machines });
   const kv = async (name: string, input: unknown) => {
     const { out, err } = await viewstampWith(
       { VIEWSTAMP_CLUSTER: cluster },

@@ -1,12 +1,14 @@
 // Helpers for the tests of the command that `lock` and `elect` run.
-import { existsSync, mkdtempSync, readFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isAnyRunning } from "../../src/cli/child/process-tree.ts";
 import { runChild } from "../../src/cli/child/run.ts";
+import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 
 export const folder = mkdtempSync(join(tmpdir(), "viewstamp-child-"));
+process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
 
 export const sleep = (ms: number): Promise<void> => new Promise((resume) => setTimeout(resume, ms));
 
@@ -14,10 +16,8 @@ export const sleep = (ms: number): Promise<void> => new Promise((resume) => setT
 export const printed: string[] = [];
 export const print = (line: string): void => void printed.push(line);
 
-export async function written(file: string): Promise<string> {
-  while (!existsSync(file) || readFileSync(file, "utf8").trim() === "") await sleep(5);
-  return readFileSync(file, "utf8").trim();
-}
+export const written = (file: string): Promise<string> =>
+  until(`${file} is written`, () => existsSync(file) && readFileSync(file, "utf8").trim());
 
 export function isAlive(pid: number): boolean {
   try {
@@ -34,7 +34,7 @@ export async function run(name: string, script: string, graceMs: number): Promis
   const lost = new AbortController();
   const env = { FILE: file };
   const ended = runChild(["sh", "-c", script], { env, signal: lost.signal, graceMs, print });
-  const pid = Number(await within("the command runs", written(file)));
+  const pid = Number(await written(file));
   lost.abort();
   const { code } = await within("the command ends", ended);
   return { code, pid };

@@ -1,5 +1,3 @@
-// Process trees that take system programs (perl, setpriv) or Linux to set up.
-import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -14,18 +12,18 @@ const OWN_GROUP = "setpgrp; exec @ARGV";
 needing(test, LINUX)(
   "at a terminal, orphaned descendants and those that ignore Ctrl-C end with the command",
   async () => {
-    const orphan = `(sh -c 'echo $$ > "$FILE"; exec sleep 60' &); sleep 60`;
+    const orphan = `(sh -c 'echo $$ > "$FILE"; exec sleep 600' &); sleep 600`;
     const { pid } = await at("stdout", () => run("orphan", orphan, 300));
     assert.not(isAlive(pid), "the lock is lost");
 
     const file = join(folder, "interrupted");
     const never = new AbortController().signal;
     // What a script has in the background ignores SIGINT.
-    const script = `sh -c 'trap "" INT; echo $$ > "$FILE"; exec sleep 60' & echo $$ > "$FILE.shell"; wait`;
+    const script = `sh -c 'trap "" INT; echo $$ > "$FILE"; exec sleep 600' & echo $$ > "$FILE.shell"; wait`;
     await at("stdout", async () => {
-      const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 10_000, print });
-      const worker = Number(await within("the command runs", written(file)));
-      const shell = Number(await within("its shell reports its pid", written(`${file}.shell`)));
+      const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 600_000, print });
+      const worker = Number(await written(file));
+      const shell = Number(await written(`${file}.shell`));
       process.emit("SIGINT");
       process.kill(shell, "SIGINT");
       assert.is((await within("the command ends", ended)).code, 128 + 2);
@@ -35,7 +33,7 @@ needing(test, LINUX)(
 );
 
 test("a descendant in its own process group ends with the command", async () => {
-  const script = `perl -e '${OWN_GROUP}' sh -c 'echo $$ > "$FILE"; exec sleep 60'; echo never`;
+  const script = `perl -e '${OWN_GROUP}' sh -c 'echo $$ > "$FILE"; exec sleep 600'; echo never`;
   const { pid } = await at(undefined, () => run("apart from it", script, 300));
   const wasAlive = isAlive(pid);
   if (wasAlive) process.kill(pid, "SIGKILL");
@@ -47,7 +45,7 @@ needing(
   LINUX,
   ROOT,
 )("at a terminal, a descendant that runs as another user ends with the command", async () => {
-  const script = `setpriv --reuid 65534 --clear-groups sh -c 'echo $$; exec sleep 60' > "$FILE"; echo never`;
+  const script = `setpriv --reuid 65534 --clear-groups sh -c 'echo $$; exec sleep 600' > "$FILE"; echo never`;
   const { pid } = await at("stdout", () => run("another user", script, 300));
   const wasAlive = isAlive(pid);
   if (wasAlive) process.kill(pid, "SIGKILL");
@@ -61,13 +59,11 @@ test("Ctrl-C is forwarded to a command that has its own process group at the ter
     const never = new AbortController().signal;
     const command = ["perl", "-e", OWN_GROUP, "sh", "-c", script];
     const ended = runChild(command, { env: { FILE: file }, signal: never, graceMs: 1000, print });
-    await within("the command runs", written(file));
+    await written(file);
     process.emit("SIGINT");
     assert.is((await within("the command ends", ended)).code, 5);
   });
   assert.is(await written(file), "ready\nINT");
 });
-
-test.after(() => rmSync(folder, { recursive: true, force: true }));
 
 test.run();

@@ -1,6 +1,6 @@
 // The command of `lock` and `elect`: it ends with the lock, and whatever it has started with it.
 import { spawn } from "node:child_process";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -30,7 +30,7 @@ for (const terminal of ["stdout", undefined] as const) {
       ["heeding", ""],
       ["deaf", `trap "" TERM;`],
     ]) {
-      const script = `sh -c '${deaf} echo $$ > "$FILE"; exec sleep 60'; echo never`;
+      const script = `sh -c '${deaf} echo $$ > "$FILE"; exec sleep 600'; echo never`;
       const { pid } = await at(terminal, () => run(`${name} ${where}`, script, 300));
       const wasAlive = isAlive(pid);
       if (wasAlive) process.kill(pid, "SIGKILL");
@@ -40,51 +40,63 @@ for (const terminal of ["stdout", undefined] as const) {
 }
 
 for (const terminal of ["stdout", undefined] as const)
-  test(`a killed holder's command ends with all its descendants, with a terminal on ${terminal}`, async () => {
-    const file = join(folder, `orphans ${terminal}`);
-    // An orphan, a child in a session of its own, and a child without the marker. Only the command heeds SIGTERM.
-    const deaf = (name) => `sh -c 'trap "" TERM; echo $$ > "$0"; exec sleep 60' "$FILE.${name}"`;
-    const script = `trap 'echo told > "$FILE.told"; exit' TERM; (${deaf("orphan")} &); setsid ${deaf("apart")} &
+  for (const [outcome, graceMs] of [
+    ["gets SIGTERM", 600_000],
+    ["ends with all its descendants", 300],
+  ] as const)
+    test(`a killed holder's command ${outcome}, with a terminal on ${terminal}`, async () => {
+      const file = join(folder, `orphans ${terminal} ${graceMs}`);
+      // An orphan, a child in a session of its own, and a child without the marker. Only the command heeds SIGTERM.
+      const deaf = (name) => `sh -c 'trap "" TERM; echo $$ > "$0"; exec sleep 600' "$FILE.${name}"`;
+      const script = `trap 'echo told > "$FILE.told"; exit' TERM; (${deaf("orphan")} &); setsid ${deaf("apart")} &
       env -i PATH="$PATH" ${deaf("bare")} & echo $$ > "$FILE.command"; wait`;
-    const program = `import { runChild } from "./src/cli/child/run.ts"; process.stdout.isTTY = ${terminal !== undefined};
-      void runChild(["sh", "-c", process.env.SCRIPT], { env: {}, graceMs: 300, orphanGraceMs: 300, print: console.error });
+      const program = `import { runChild } from "./src/cli/child/run.ts"; process.stdout.isTTY = ${terminal !== undefined};
+      void runChild(["sh", "-c", process.env.SCRIPT], { env: {}, graceMs: 300, orphanGraceMs: ${graceMs}, print: console.error });
       console.log("watched");`;
-    const env = { ...process.env, FILE: file, SCRIPT: script };
-    const holder = spawn("node", ["--conditions=viewstamp-source", "--input-type=module", "-e", program], {
-      env,
-      cwd: root,
+      const env = { ...process.env, FILE: file, SCRIPT: script };
+      const holder = spawn("node", ["--conditions=viewstamp-source", "--input-type=module", "-e", program], {
+        env,
+        cwd: root,
+      });
+      const names = ["command", "orphan", "apart", "bare"];
+      const pids = (await within("the processes", Promise.all(names.map((name) => written(`${file}.${name}`))))).map(
+        Number,
+      );
+      try {
+        await within("the watchdog", new Promise((resolve) => holder.stdout.once("data", resolve)));
+        holder.kill("SIGKILL");
+        if (graceMs === 300) await until("all of them have ended", () => !pids.some(isAlive));
+        else assert.is(await written(`${file}.told`), "told");
+      } finally {
+        for (const pid of pids.filter(isAlive)) process.kill(pid, "SIGKILL");
+      }
     });
-    const names = ["command", "orphan", "apart", "bare"];
-    const pids = (await within("the processes", Promise.all(names.map((name) => written(`${file}.${name}`))))).map(
-      Number,
-    );
-    try {
-      await within("the watchdog", new Promise((resolve) => holder.stdout.once("data", resolve)));
-      holder.kill("SIGKILL");
-      await until("all of them have ended", () => !pids.some(isAlive));
-      assert.is(await written(`${file}.told`), "told");
-    } finally {
-      for (const pid of pids.filter(isAlive)) process.kill(pid, "SIGKILL");
-    }
-  });
 
 // `timeout` moves itself and its work to a process group of their own.
 const WORK = `trap 'echo told > "$FILE.told"; exit' TERM; echo $$ > "$FILE"; while :; do sleep 0.05; done`;
 const OTHER_GROUPS = {
-  "a shell that dies": `timeout 60 sh -c "$WORK"; echo never`,
-  "a shell whose trap waits for the work": `trap exit TERM; timeout 60 sh -c "$WORK"; echo never`,
-  "a parent that is gone": `(timeout 60 sh -c "$WORK" &); sleep 60`,
+  "a shell that dies": `timeout 600 sh -c "$WORK"; echo never`,
+  "a shell whose trap waits for the work": `trap exit TERM; timeout 600 sh -c "$WORK"; echo never`,
+  "a parent that is gone": `(timeout 600 sh -c "$WORK" &); sleep 600`,
 };
 
 for (const [name, script] of Object.entries(OTHER_GROUPS))
   for (const end of ["is killed", "loses its lock"])
     test(`work in another process group gets SIGTERM when the holder ${end}, under ${name}`, async () => {
       const file = join(folder, `${name}, ${end}`);
-      const program = `import { runChild } from "./src/cli/child/run.ts"; const lost = new AbortController();
-        const options = { env: {}, signal: lost.signal, graceMs: 3000, orphanGraceMs: 3000, print: console.error };
+      // Under a shell that stays, the signal is due halfway through the grace period. The holder's timer and the
+      // watchdog's first `sleep` skip that half, and the second half outlasts the test.
+      const needsHalf = script.startsWith("trap");
+      const tools = mkdtempSync(join(folder, "tools-"));
+      const skipping = `#!/bin/sh\n[ "$1" = 300 ] && mkdir "$0.skipped" || exec /bin/sleep "$@"`;
+      if (needsHalf) writeFileSync(join(tools, "sleep"), skipping, { mode: 0o755 });
+      const program = `import { runChild } from "./src/cli/child/run.ts"; const { setTimeout } = globalThis;
+        if (${needsHalf}) globalThis.setTimeout = (callback, ms) => setTimeout(callback, ms === 300_000 ? 0 : ms);
+        const lost = new AbortController();
+        const options = { env: {}, signal: lost.signal, graceMs: 600_000, orphanGraceMs: 600_000, print: console.error };
         void runChild(["sh", "-c", process.env.SCRIPT], options);
         process.once("message", () => (lost.abort(), process.disconnect())).send("watched");`;
-      const env = { ...process.env, FILE: file, SCRIPT: script, WORK };
+      const env = { ...process.env, FILE: file, SCRIPT: script, WORK, PATH: `${tools}:${process.env.PATH}` };
       const stdio = ["ignore", "ignore", "ignore", "ipc"] as const;
       const holder = spawn("node", ["--conditions=viewstamp-source", "--input-type=module", "-e", program], {
         env,
@@ -92,7 +104,7 @@ for (const [name, script] of Object.entries(OTHER_GROUPS))
         stdio,
       });
       await within("the watchdog", new Promise((resolve) => holder.once("message", resolve)));
-      const pid = Number(await within("the work", written(file)));
+      const pid = Number(await written(file));
       try {
         if (end === "is killed") holder.kill("SIGKILL");
         else holder.send("lost");
@@ -110,8 +122,8 @@ test("a stopped command is over only when its descendants have exited", async ()
   const never = new AbortController().signal;
   await at(undefined, async () => {
     const command = ["sh", "-c", `sh -c "$WORKER"; echo never`];
-    const ended = runChild(command, { env, signal: never, graceMs: 10_000, print });
-    await within("the command runs", written(file));
+    const ended = runChild(command, { env, signal: never, graceMs: 600_000, print });
+    await written(file);
     process.emit("SIGTERM");
     assert.is((await within("the command ends", ended)).code, 128 + 15);
   });
@@ -120,11 +132,11 @@ test("a stopped command is over only when its descendants have exited", async ()
 
 test("a command that survives a signal and later exits normally leaves its descendants running", async () => {
   const file = join(folder, "left behind");
-  const script = `trap : QUIT; (trap "" QUIT; echo ready > "$FILE.2"; exec sleep 60) & echo $! > "$FILE"; while [ ! -e "$FILE.end" ]; do sleep 0.02; done`;
+  const script = `trap : QUIT; (trap "" QUIT; echo ready > "$FILE.2"; exec sleep 600) & echo $! > "$FILE"; while [ ! -e "$FILE.end" ]; do sleep 0.02; done`;
   const never = new AbortController().signal;
   await at(undefined, async () => {
     const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 100, print });
-    await within("it has started another", written(`${file}.2`));
+    await written(`${file}.2`);
     const pid = Number(await written(file));
     process.emit("SIGQUIT");
     await sleep(500);
@@ -139,11 +151,11 @@ test("a command that survives a signal and later exits normally leaves its desce
 
 test("after SIGTERM descendants end with the command, even if it outlasts the grace period", async () => {
   const file = join(folder, "slow to end");
-  const script = `trap "sleep 0.5; exit 0" TERM; (trap "" TERM; echo ready > "$FILE.2"; exec sleep 60) & echo $! > "$FILE"; while :; do sleep 0.02; done`;
+  const script = `trap "sleep 0.5; exit 0" TERM; (trap "" TERM; echo ready > "$FILE.2"; exec sleep 600) & echo $! > "$FILE"; while :; do sleep 0.02; done`;
   const never = new AbortController().signal;
   await at(undefined, async () => {
     const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 100, print });
-    await within("it has started another", written(`${file}.2`));
+    await written(`${file}.2`);
     const pid = Number(await written(file));
     process.emit("SIGTERM");
     await within("the command ends", ended);
@@ -194,7 +206,7 @@ test("a steal stops the command of lock, and says why", async () => {
   const ended = runHolding(
     locks as ClusterLocks,
     held,
-    ["sleep", "60"],
+    ["sleep", "600"],
     { maxHoldMs: undefined, graceMs: 1 },
     terminal,
   );
@@ -211,7 +223,7 @@ test("the client's hold limit releases the lock of a command that still runs, wi
   const ended = runHolding(
     locks,
     held,
-    ["sleep", "60"],
+    ["sleep", "600"],
     { maxHoldMs: undefined, graceMs: 1 },
     recordingTerminal().terminal,
   );
@@ -250,7 +262,7 @@ test("a signal is passed on as often as it comes", async () => {
   void ended.then(() => {
     isOver = true;
   });
-  assert.is(await within("the command runs", written(file)), "ready");
+  assert.is(await written(file), "ready");
   for (let n = 1; n <= 3; n++) {
     process.kill(process.pid, n === 2 ? "SIGQUIT" : "SIGHUP");
     while (!isOver && readFileSync(file, "utf8").trim() !== String(n)) await sleep(5);
@@ -264,7 +276,7 @@ async function interrupted(file: string, terminal: "stdout" | "stdin" | undefine
     const script = `trap 'echo INT >> "$FILE"' INT; trap 'exit 0' TERM; echo ready > "$FILE"; while :; do sleep 0.05; done`;
     const never = new AbortController().signal;
     const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 1, print });
-    await within("the command runs", written(file));
+    await written(file);
     for (const name of ["SIGINT", "SIGTERM"] as const) process.emit(name);
     await within("the command ends", ended);
   });
@@ -287,11 +299,11 @@ test("every signal that can be caught is passed on", async () => {
     const script = `${traps} echo ready > "$FILE"; while :; do sleep 0.01; done`;
     const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: stop.signal, graceMs: 1000, print });
     try {
-      await within("the command runs", written(file));
+      await written(file);
       for (const name of names) {
         writeFileSync(file, "");
         process.kill(process.pid, `SIG${name}`);
-        assert.is(await within(`it receives ${name}`, written(file)), name);
+        assert.is(await written(file), name);
       }
     } finally {
       stop.abort();
@@ -303,11 +315,11 @@ test("every signal that can be caught is passed on", async () => {
 for (const terminal of ["stdout", undefined] as const) {
   test(`a shell that dies of a passed signal leaves no worker behind (terminal: ${terminal})`, async () => {
     const file = join(folder, `orphaned ${terminal}`);
-    const script = `sh -c 'echo $$ > "$FILE"; exec sleep 60'; echo never`;
+    const script = `sh -c 'echo $$ > "$FILE"; exec sleep 600'; echo never`;
     const never = new AbortController().signal;
     await at(terminal, async () => {
       const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 1000, print });
-      const worker = Number(await within("the command runs", written(file)));
+      const worker = Number(await written(file));
       process.emit("SIGALRM");
       assert.is((await within("the command ends", ended)).code, 128 + 14);
       assert.not(isAlive(worker));
@@ -355,7 +367,5 @@ test("on Windows a stopped command is over only when taskkill has ended its tree
   await sleep(0);
   assert.ok(exited.isSettled);
 });
-
-test.after(() => rmSync(folder, { recursive: true, force: true }));
 
 test.run();

@@ -1,20 +1,28 @@
 // The program against real nodes, on the runtime that runs this test. Commands run in this process, nodes in their own.
 import { once } from "node:events";
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import WebSocket from "ws";
 import { connectLocks } from "../../src/entry/locks.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
+import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
+import { written as contentOf, isAlive } from "./child-support.ts";
 import {
   cleanUp,
   type Ended,
   folder,
   freeUrl,
+  LONG_TTL,
+  oneNode,
+  PATIENTLY,
   saysOnly,
   serve,
   start,
+  startNode,
   startUnread,
   unheard,
   viewstamp,
@@ -28,6 +36,8 @@ function pageOutcome(url: string, origin: string): Promise<string> {
     page.on("open", () => resolve("open")).on("error", ({ message }) => resolve(message));
   }).finally(() => page.terminate());
 }
+
+onPacedClock(program);
 
 program("refuses invalid options before it changes anything", async () => {
   const serve = ["serve", "--id", "a", "--cluster", "a=ws://127.0.0.1:7001"];
@@ -120,8 +130,8 @@ program("dev runs a whole cluster in one process, until it is told to stop", asy
     "it takes requests",
     cluster.waitFor(({ event }) => event === "active"),
   );
-  assert.is((await viewstamp("put", "k", "v", "--cluster", url)).code, 0);
-  assert.is((await viewstamp("health", "--cluster", url)).code, 0);
+  assert.is((await viewstamp("put", "k", "v", "--cluster", url, ...PATIENTLY)).code, 0);
+  assert.is((await viewstamp("health", "--cluster", url, ...PATIENTLY)).code, 0);
   assert.ok(readdirSync(join(data, "a")).length > 0);
   for (const origin of ["http://localhost:5173", "http://127.0.0.1:3000", "https://a.example"])
     assert.is(await pageOutcome(url, origin), "open", origin);
@@ -141,7 +151,7 @@ program("as a process, prints one error message and sets the exit code", async (
 program("serves, puts, gets, prints its status, and stops gracefully", async () => {
   const data = join(folder, "data");
   const [url, node] = await serve("--data", data);
-  const cluster = ["--cluster", url];
+  const cluster = ["--cluster", url, ...PATIENTLY];
   const put = await viewstamp("put", "color", "green", ...cluster);
   assert.is(put.code, 0, put.err);
   assert.match(put.out, /^\d+$/);
@@ -152,7 +162,10 @@ program("serves, puts, gets, prints its status, and stops gracefully", async () 
   const status = JSON.parse((await viewstamp("status", "--json", ...cluster)).out);
   assert.ok(status.serving);
   assert.equal(status.members, ["a"]);
-  assert.match((await viewstamp("status", "--cluster", `a=${url}`)).out, /view \d+: members a, primary a, serving/);
+  assert.match(
+    (await viewstamp("status", "--cluster", `a=${url}`, ...PATIENTLY)).out,
+    /view \d+: members a, primary a, serving/,
+  );
 
   const occupied = await viewstamp("serve", "--id", "a", "--cluster", `a=${url}`, "--memory");
   saysOnly(occupied, 1, /in use|taken/);
@@ -169,7 +182,7 @@ program("serves, puts, gets, prints its status, and stops gracefully", async () 
 });
 
 program("runs a command while it holds a lock, and stops it when the lock is lost", async () => {
-  const [url, node] = await serve("--memory");
+  const [url, node] = await oneNode();
   const written = join(folder, "written");
   const door = (...command: string[]) =>
     viewstamp("lock", "door", "--cluster", url, "--ttl-ms", "1000", "--", ...command);
@@ -181,17 +194,19 @@ program("runs a command while it holds a lock, and stops it when the lock is los
   assert.is((await shell("kill -TERM $$")).code, 128 + 15);
   assert.ok(token() > first, "tokens rise");
   saysOnly(await door("no-such-command"), 127, /cannot run no-such-command/);
-  // The command itself ends the node, so it is held when the lock is lost.
-  const lost = await shell(`kill -KILL ${node.pid}; exec sleep 30`);
+  rmSync(written);
+  const lost = shell("exec sleep 600");
+  await contentOf(written);
+  await node.stop();
   saysOnly(
-    lost,
+    await lost,
     4,
     /the lock "door" was lost: the client's session expired, or the cluster did not confirm it in time; the command was stopped/,
   );
 });
 
 program("holds several locks for a command, and passes all their tokens", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const cluster = ["--cluster", url];
   const written = join(folder, "tokens");
   const script = `echo "$VIEWSTAMP_LOCK $VIEWSTAMP_TOKEN $VIEWSTAMP_TOKENS" > ${written}`;
@@ -201,7 +216,7 @@ program("holds several locks for a command, and passes all their tokens", async 
   const refused = await viewstamp("lock", ...names, "--if-available", ...cluster, "--", "sh", "-c", script);
   saysOnly(refused, 8, /one of the locks "door" … \(3\) is held, or others are waiting for it/);
   const waiter = viewstamp("lock", ...names, ...cluster, "--", "sh", "-c", script);
-  while ((await locks.query()).pending.length !== 2);
+  await until("it waits for both", async () => (await locks.query()).pending.length === 2);
   await held.release();
   assert.is((await waiter).code, 0);
   const [name, token, tokens] = readFileSync(written, "utf8")
@@ -216,14 +231,14 @@ program("holds several locks for a command, and passes all their tokens", async 
 });
 
 program("can skip the wait, share a lock, and stop a command that holds it too long", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const door = (...rest: string[]) => viewstamp("lock", "door", "--cluster", url, "--if-available", ...rest);
   const locks = await connectLocks({ cluster: [url] });
   const lock = await locks.acquire("door", { mode: "shared" });
   saysOnly(await door("--", "true"), 8, /the lock "door" is held, or others are waiting for it/);
   assert.is((await door("--shared", "--", "sh", "-c", "exit 7")).code, 7);
   await lock.release();
-  const late = await door("--max-hold-ms", "200", "--", "sh", "-c", "exec sleep 30");
+  const late = await door("--max-hold-ms", "200", "--", "sh", "-c", "exec sleep 600");
   saysOnly(late, 4, /the lock "door" reached --max-hold-ms; the command was stopped/);
   assert.is((await door("--", "sh", "-c", "exit 7")).code, 7);
   await locks.close();
@@ -231,21 +246,22 @@ program("can skip the wait, share a lock, and stop a command that holds it too l
 
 program("releases the lock even if a signal arrives after the command has exited", async () => {
   const [url, node] = await serve("--memory");
-  const how = ["--cluster", url, "--ttl-ms", "60000", "--", "sh", "-c"];
-  const holder = start("lock", "door", ...how, `kill -STOP ${node.pid}; echo '{"event":"done"}'`);
-  const done = holder.waitFor(({ event }) => event === "done");
-  await within("the command is done", done);
-  await new Promise((resume) => setTimeout(resume, 200));
+  const script = `kill -STOP ${node.pid}; echo '{"event":"done","pid":'$$'}'`;
+  const holder = start("lock", "door", "--cluster", url, ...LONG_TTL, "--", "sh", "-c", script);
+  const { pid } = await within(
+    "the command is done",
+    holder.waitFor(({ event }) => event === "done"),
+  );
+  await until("the command has exited", () => !isAlive(Number(pid)));
   holder.signal("SIGTERM");
-  await new Promise((resume) => setTimeout(resume, 100));
   node.signal("SIGCONT");
   assert.is((await within("it ends", holder.exited)).code, 0, holder.complaints);
-  await using locks = await connectLocks({ cluster: [url] });
-  assert.equal((await locks.query()).held, []);
+  await using locks = await connectLocks({ cluster: [url], ...PATIENT_CLIENT });
+  await until("the lock is free", async () => (await locks.query()).held.length === 0);
 });
 
 program("a signal while the lock is held ends the command, not viewstamp", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const { off } = process;
   const before = process.listenerCount("SIGTERM");
   let unheeded = 0;
@@ -263,9 +279,9 @@ program("a signal while the lock is held ends the command, not viewstamp", async
 });
 
 program("grants the next waiter when a signal ends the wait for a lock", async () => {
-  const [url] = await serve("--memory");
-  const door = (...rest: string[]) => ["lock", "door", "--cluster", url, ...rest];
-  const script = 'echo \'{"event":"held"}\'; exec sleep 30';
+  const [url] = await oneNode();
+  const door = (...rest: string[]) => ["lock", "door", "--cluster", url, ...LONG_TTL, ...rest];
+  const script = 'echo \'{"event":"held"}\'; exec sleep 600';
   const holder = start(...door("--", "sh", "-c", script));
   await within(
     "the door is held",
@@ -275,10 +291,10 @@ program("grants the next waiter when a signal ends the wait for a lock", async (
   const waiter = start(...door("--", "true"));
   const locks = await connectLocks({ cluster: [url] });
   const stands = async () => (await locks.query()).pending.some(({ owner }) => owner.endsWith(` ${waiter.pid}`));
-  while (!(await stands()));
+  await until("it waits", stands);
   waiter.signal("SIGTERM");
   assert.is((await within("it gives up", waiter.exited)).code, 128 + 15);
-  assert.equal((await locks.query()).pending, []);
+  await until("it has left the queue", async () => (await locks.query()).pending.length === 0);
   await locks.close();
   holder.signal("SIGTERM");
   assert.is((await within("the command ends", holder.exited)).code, 128 + 15);
@@ -294,11 +310,14 @@ program("a node keeps running when its log is no longer read", async () => {
   const url = await freeUrl();
   const args = ["--id", "a", "--cluster", `a=${url}`, "--memory", "--json", "--with-parent"];
   const node = await startUnread("serve", ...args);
+  const serves = async () =>
+    /members a, primary a, serving/.test((await viewstamp("status", "--cluster", url, ...PATIENTLY)).out);
+  await until("it serves", serves);
   // A peer that sends something other than a hello is worth a log line.
   const stranger = new WebSocket(url);
   stranger.on("open", () => stranger.send("who is there?"));
   await within("it cuts the stranger off", once(stranger, "close"));
-  assert.match((await viewstamp("status", "--cluster", url)).out, "members a, primary a, serving");
+  assert.ok(await serves());
   const ended = once(node, "exit");
   // Not by the child's own `kill`, after which Deno says that it was killed, however it ended.
   process.kill(node.pid!, "SIGTERM");
@@ -306,29 +325,24 @@ program("a node keeps running when its log is no longer read", async () => {
 });
 
 program("changes the membership", async () => {
-  const [alone] = await serve("--memory");
+  const [alone] = await oneNode();
   saysOnly(
     await viewstamp("members", "add", "b", await freeUrl(), "--cluster", alone),
     1,
     /started with only itself in its cluster list; restart it with the full list/,
   );
   const [url, beside, added] = [await freeUrl(), await freeUrl(), await freeUrl()];
-  // The test counts views. With the default of 500 ms, a node that a busy machine starves is suspected, which adds one.
-  const how = ["--cluster", `a=${url},b=${beside}`, "--memory", "--json", "--with-parent", "--suspect-ms", "5000"];
-  const node = start("serve", "--id", "a", ...how);
-  start("serve", "--id", "b", ...how);
+  const listed = { a: url, b: beside };
+  const [node] = await Promise.all(["a", "b"].map((id) => startNode({ id, cluster: listed })));
   const isActive = (wanted: number) =>
-    within(
-      `view ${wanted} is active`,
-      node.waitFor(({ vid, event }) => event === "active" && vid === wanted),
-    );
+    until(`view ${wanted} is active`, () => node!.status().then(({ vid, active }) => active && vid === wanted));
   await isActive(1);
   const cluster = ["--cluster", url];
   saysOnlyBeside(await viewstamp("members", "lift", "z", ...cluster), "view 1", /z was not barred/);
   assert.equal(JSON.parse((await viewstamp("members", "lift", "z", "--json", ...cluster)).out), { vid: 1 });
   saysOnlyBeside(await viewstamp("members", "add", "c", added, ...cluster), "view 2", /^viewstamp: invited c; /);
   assert.match((await viewstamp("members", "list", ...cluster)).out, new RegExp(`^c +invited +${added}$`, "m"));
-  start("serve", "--id", "c", "--listen", added, ...how);
+  await startNode({ id: "c", cluster: listed, listen: added });
   await isActive(3);
   const status = await viewstamp("status", ...cluster);
   assert.match(status.out, /view 3: members a b c, primary a, serving/, status.out);
@@ -348,6 +362,6 @@ program("accepts connections from web pages only if --origins lists them", async
     assert.is(await pageOutcome(url, origin), "Unexpected server response: 403");
 });
 
-program.after(cleanUp);
+program.after.each(cleanUp);
 
 program.run();

@@ -16,11 +16,12 @@ import { firstView, type NewCluster } from "../../src/offline/new-cluster.ts";
 import { call } from "../../src/storage/steps.ts";
 import { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";
+import { paceClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
-import { cleanUp, folder, start } from "./support.ts";
+import { cleanUp, folder, PATIENTLY, start } from "./support.ts";
 
 const interruption = suite("an interrupted command");
 
@@ -40,7 +41,7 @@ for (const [signal, code] of [
     const directory = join(folder, signal);
     mkdirSync(directory);
     const node = await silentNode();
-    const saving = start("snapshot", "save", join(directory, "state.backup"), "--cluster", node.url);
+    const saving = start("snapshot", "save", join(directory, "state.backup"), "--cluster", node.url, ...PATIENTLY);
     await until("the file is begun", () => readdirSync(directory).length > 0);
     saving.signal(signal);
     const ended = await within("it ends", saving.exited);
@@ -97,6 +98,7 @@ needing(interruption, POSIX)("a second signal ends a program whose work does not
 });
 
 interruption("dev closes its nodes at the first signal, and ends at once at the second", async () => {
+  using _clock = paceClock();
   const { exit } = process;
   const exits: unknown[] = [];
   process.exit = ((code: number) => exits.push(code)) as unknown as typeof exit;

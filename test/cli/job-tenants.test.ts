@@ -4,6 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
 import { connectJobs, type JobClient, viewstampJobs } from "../../src/entry/jobs.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";
 import { Cluster } from "../http/cluster.ts";
 import { gate } from "../jobs/support.ts";
@@ -22,6 +23,8 @@ const jobsWith = async (right: string, line: string, ...more: string[]) => {
 const jobs = (line: string, ...more: string[]) => jobsWith("viewstampJobs:write:*", line, ...more);
 const untilState = (queue: string, id: string, state: string) =>
   until(`${id} is ${state}`, async () => (await client.get(queue, id))?.state === state);
+
+onPacedClock(test);
 
 test.before(async () => {
   cluster = await Cluster.ready(["a"], { secret, machines: [viewstampJobs] });

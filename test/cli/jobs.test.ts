@@ -4,14 +4,17 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";
-import { cleanUp, piped, saysOnly, serve, viewstampWith } from "./support.ts";
+import { cleanUp, fed, oneNode, saysOnly, viewstampWith } from "./support.ts";
 
 let url = "";
 const jobs = (...args: string[]) => viewstampWith({ VIEWSTAMP_CLUSTER: url }, "jobs", ...args);
 
+onPacedClock(test);
+
 test.before(async () => {
-  [url] = await serve("--memory");
+  [url] = await oneNode();
 });
 
 test("adds, shows, cancels, retries and removes a job", async () => {
@@ -112,9 +115,9 @@ test("sets, shows and removes limits, and pauses a queue", async () => {
 
 test("reads large data and a large message from standard input, and lists only the size", async () => {
   const text = "é".repeat(500_000);
-  const fed = (...args: string[]) => piped(JSON.stringify(text), "jobs", ...args, "--cluster", url);
-  assert.is(String(fed("add", "large", "-", "--id", "a").out), "a\n");
-  assert.is(fed("send", "large", "a", "more", "-").code, 0);
+  const withText = (...args: string[]) => fed(JSON.stringify(text), "jobs", ...args, "--cluster", url);
+  assert.is((await withText("add", "large", "-", "--id", "a")).out, "a");
+  assert.is((await withText("send", "large", "a", "more", "-")).code, 0);
   assert.ok((await jobs("list", "large")).out.length < 1000);
   const client = await connectJobs({ cluster: url });
   try {
@@ -127,9 +130,9 @@ test("reads large data and a large message from standard input, and lists only t
 
 test("adds many jobs, searches them, and cancels and retries them all", async () => {
   const lines = Array.from({ length: 1500 }, (_, n) => JSON.stringify({ id: `user/${n}`, at: "2001-01-01T00:00Z" }));
-  const addMany = (last: string) => piped([...lines, last].join("\r\n"), "jobs", "add-many", "bulk", "--cluster", url);
-  assert.match(addMany("{").err, "line 1501 is not JSON");
-  assert.match(String(addMany(lines[0]!).out), /user\/1499 +true\nuser\/0 +false\n$/);
+  const addMany = (last: string) => fed([...lines, last].join("\r\n"), "jobs", "add-many", "bulk", "--cluster", url);
+  assert.match((await addMany("{")).err, "line 1501 is not JSON");
+  assert.match((await addMany(lines[0]!)).out, /user\/1499 +true\nuser\/0 +false$/);
   const { out } = await jobs("list", "bulk", "--search", "499", "--newest-first");
   assert.equal(out.match(/^user\S+/gm), ["user/1499", "user/499"]);
   assert.is((await jobs("cancel-all", "bulk", "waiting")).out, "1500");

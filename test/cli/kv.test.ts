@@ -6,14 +6,17 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../src/entry/client.ts";
 import { kv, MAX_VALUE_BYTES } from "../../src/kv/machine.ts";
-import { cleanUp, freeUrl, piped, saysOnly, serve, viewstamp, viewstampWith } from "./support.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
+import { cleanUp, fed, freeUrl, oneNode, PATIENTLY, piped, saysOnly, viewstamp, viewstampWith } from "./support.ts";
 
 let url = "";
 const run = (...args: string[]) => viewstampWith({ VIEWSTAMP_CLUSTER: url }, ...args);
 const stored = async (key: string) => JSON.parse((await run("get", key, "--json")).out).value;
 
+onPacedClock(test);
+
 test.before(async () => {
-  [url] = await serve("--memory");
+  [url] = await oneNode();
 });
 
 test("delete removes a key, and exits with 5 if there is none", async () => {
@@ -57,23 +60,24 @@ test("list prints every key with the prefix, across pages, one per line", async 
 });
 
 test("put stores standard input exactly, and get writes it exactly into a pipe", async () => {
-  const put = (input: string | Uint8Array) => piped(input, "put", "in", "--cluster", url);
+  const put = (input: string | Uint8Array) => piped(input, "put", "in", "--cluster", url, ...PATIENTLY);
+  const get = async () => (await piped("", "get", "in", "--cluster", url, ...PATIENTLY)).out;
   const text = "\uFEFFé\r\n\x1b[2J\n";
-  assert.is(put(text).code, 0);
+  assert.is((await put(text)).code, 0);
   assert.is(await stored("in"), text);
-  assert.is(String(piped("", "get", "in", "--cluster", url).out), text);
+  assert.is(String(await get()), text);
   for (const [input, why] of [
     ["", /VALUE is missing/],
     ["x".repeat(MAX_VALUE_BYTES + 1), /longer than 131072 bytes/],
   ] as const) {
-    const { code, err } = put(input);
+    const { code, err } = await fed(input, "put", "in", "--cluster", url);
     assert.is(code, 2);
     assert.match(err, why);
   }
   assert.is(await stored("in"), text);
   const bytes = Buffer.from([0xff, 0, 0x1b, 10]);
-  assert.is(put(bytes).code, 0);
-  assert.equal(piped("", "get", "in", "--cluster", url).out, bytes);
+  assert.is((await put(bytes)).code, 0);
+  assert.equal(await get(), bytes);
   await run("put", "in", "abc", "--bytes");
   assert.equal(await stored("in"), { base64: "YWJj" });
 });
@@ -88,8 +92,8 @@ test("members list shows each node's role", async () => {
 
 test("health exits with 0 if a listed node is ready, and otherwise with 3", async () => {
   const nobody = await freeUrl();
-  assert.equal(await run("health"), { code: 0, out: `${url}: ready`, err: "" });
-  const mixed = await run("health", "--cluster", `${nobody},${url}`, "--json");
+  assert.equal(await run("health", ...PATIENTLY), { code: 0, out: `${url}: ready`, err: "" });
+  const mixed = await run("health", "--cluster", `${nobody},${url}`, "--json", ...PATIENTLY);
   assert.equal(
     [mixed.code, JSON.parse(mixed.out).nodes.map(({ ready }: { ready: boolean }) => ready)],
     [0, [false, true]],
@@ -102,9 +106,9 @@ test("health exits with 0 if a listed node is ready, and otherwise with 3", asyn
   const address = `ws://127.0.0.1:${(other.address() as AddressInfo).port}`;
   try {
     for (const [why, ...args] of [
-      ["not ready", nobody],
-      ["is not from a viewstamp node", address],
-      ["not ready: no majority", `${address}/down`],
+      ["not ready", nobody, ...PATIENTLY],
+      ["is not from a viewstamp node", address, ...PATIENTLY],
+      ["not ready: no majority", `${address}/down`, ...PATIENTLY],
       ["no answer within 50 ms", `${address}/silent`, "--timeout-ms", "50"],
     ] as const) {
       const { code, out } = await run("health", "--cluster", ...args);

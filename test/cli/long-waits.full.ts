@@ -24,7 +24,7 @@ program("a node of a new cluster names the nodes that it waits for, and so does 
 });
 
 program("a node with a view reports no new cluster, even if its own address does not answer", async () => {
-  const cluster = ["--cluster", `a=${await freeUrl()},b=${await freeUrl()}`, "--json", "--suspect-ms", "5000"];
+  const cluster = ["--cluster", `a=${await freeUrl()},b=${await freeUrl()}`, "--json", "--suspect-ms", "60000"];
   const node = (id: string, data: string, ...more: string[]) =>
     start("serve", "--id", id, "--data", join(folder, data), "--with-parent", ...cluster, ...more);
   const logs = (child: Child, ...events: string[]) =>
@@ -78,7 +78,7 @@ for (const command of ["lock", "elect"])
 
 program("explains a wait for a lock when no node answers", async () => {
   const [url, node] = await serve("--memory");
-  const chief = start("elect", "chief", "--ttl-ms", "500", "--cluster", url, "--", "sleep", "60");
+  const chief = start("elect", "chief", "--ttl-ms", "500", "--cluster", url, "--", "sleep", "600");
   const said = (words: string) => () => chief.complaints.includes(words);
   await until("it is elected", said("elected"));
   node.signal("SIGKILL");

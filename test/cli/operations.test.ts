@@ -1,18 +1,21 @@
 // What scripts around a node rely on: `status --wait`, SIGHUP, and range errors.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { within } from "../harness/within.ts";
-import { cleanUp, freeUrl, saysOnly, serve, start, viewstamp } from "./support.ts";
+import { cleanUp, freeUrl, oneNode, PATIENTLY, saysOnly, serve, startNode, viewstamp } from "./support.ts";
+
+onPacedClock(test);
 
 test("status --wait returns once the last node has caught up, and exits with 3 at its timeout", async () => {
   const cluster = `a=${await freeUrl()},b=${await freeUrl()}`;
-  const node = (id: string) => start("serve", "--id", id, "--cluster", cluster, "--memory", "--with-parent");
-  node("a");
+  const node = (id: string) => startNode({ id, cluster });
+  await node("a");
   const early = await viewstamp("status", "--wait", "--timeout-ms", "300", "--cluster", cluster);
   assert.is(early.code, 3);
   assert.match(early.err, /not healthy after 300 ms: .*b: unreachable/);
   const waiting = viewstamp("status", "--wait", "--json", "--cluster", cluster);
-  node("b");
+  await node("b");
   const { code, out } = await waiting;
   const { problems, nodes } = JSON.parse(out);
   assert.equal([code, problems, nodes.map(({ status }) => status.active)], [0, [], [true, true]]);
@@ -25,11 +28,11 @@ test("a node logs each SIGHUP and keeps serving", async () => {
     node.signal("SIGHUP");
     await within("the node logs the signal", logged);
   }
-  assert.is((await viewstamp("put", "k", "v", "--cluster", url)).code, 0);
+  assert.is((await viewstamp("put", "k", "v", "--cluster", url, ...PATIENTLY)).code, 0);
 });
 
 test("every refused --ttl-ms gets the range that the cluster accepts", async () => {
-  const [url] = await serve("--memory", "--min-session-ttl-ms", "2000", "--max-session-ttl-ms", "90000");
+  const [url] = await oneNode({ minSessionTtlMs: 2000, maxSessionTtlMs: 90_000 });
   const lock = (ttlMs: string, cluster: string) =>
     viewstamp("lock", "x", "--ttl-ms", ttlMs, "--cluster", cluster, "--", "true");
   for (const ttlMs of ["10", "60", "600001", "1e12", "soon"]) saysOnly(await lock(ttlMs, url), 2, /2000 to 90000/);

@@ -1,5 +1,5 @@
 // The S3 store against a server in this process that fails on demand. s3-backups.full.ts uses a real server.
-import { createHash, randomBytes } from "node:crypto";
+import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import { buffer } from "node:stream/consumers";
@@ -9,6 +9,7 @@ import { AwsClient } from "aws4fetch";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { S3Store } from "../../src/cli/backup/s3.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { within } from "../harness/within.ts";
 import { cleanUp, fileWith } from "./support.ts";
 
@@ -22,7 +23,7 @@ const reset: Fault = (response) => response.destroy();
 const cutBody: Fault = (response) =>
   response.writeHead(200, { "Content-Length": 9 }).write("x", () => response.destroy());
 const { signal } = new AbortController();
-const small = fileWith("small", "a backup");
+let small: string;
 
 /**
  * Holds one object and requires checksums, as with Object Lock. The nth fault replaces the answer to the nth request.
@@ -51,6 +52,9 @@ async function bucket(faults: readonly (Fault | undefined)[]) {
   return { store, methods, [Symbol.dispose]: close };
 }
 
+onPacedClock(test, 5);
+test.before(() => void (small = fileWith("small", "a backup")));
+
 test("an upload and its read-back are repeated after each kind of transient fault", async () => {
   const check = async (fault: Fault) => {
     using s3 = await bucket([fault, undefined, fault]);
@@ -64,7 +68,7 @@ test("an upload and its read-back are repeated after each kind of transient faul
 
 test("an upload in parts survives a late error and a lost answer to its completion", async () => {
   using s3 = await bucket([...Array(3), refuse(200, "InternalError"), reset, refuse(404, "NoSuchUpload")]);
-  await s3.store.add("x", fileWith("large", randomBytes(4_200_000).toString("hex")), signal);
+  await s3.store.add("x", fileWith("large", Buffer.alloc(8_400_000, "0123456789a")), signal);
   assert.equal(s3.methods, ["POST", "PUT", "PUT", "POST", "POST", "POST", "GET"]);
 });
 

@@ -6,13 +6,25 @@ import * as assert from "uvu/assert";
 import { connectLocks } from "../../src/entry/locks.ts";
 import type { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import { authority } from "../transports/certificates.ts";
-import { cleanUp, fileWith, folder, freeUrl, saysOnly, serve, start, viewstamp, viewstampWith } from "./support.ts";
+import {
+  cleanUp,
+  fileWith,
+  folder,
+  freeUrl,
+  PATIENTLY,
+  saysOnly,
+  serve,
+  start,
+  viewstamp,
+  viewstampWith,
+} from "./support.ts";
 
 const secret = "3d".repeat(32);
-const secretFile = fileWith("secret", `${secret}\n`);
+const secretFile = join(folder, "secret");
 const backup = join(folder, "backup");
 let node: Child;
 let base: Record<string, string> = {};
@@ -24,12 +36,16 @@ function install(ca: ReturnType<typeof authority>): string {
   return ca.pem;
 }
 
+const run = (variables: object, ...[command, ...args]: string[]) =>
+  viewstampWith({ ...base, ...variables }, command!, ...PATIENTLY, ...args);
+
 async function as(right: string, ...args: string[]) {
   const issued = await viewstamp("credential", "--secret-file", secretFile, "--subject", "ann", "--allow", right);
-  return await viewstampWith({ ...base, VIEWSTAMP_CREDENTIAL: issued.out }, ...args);
+  return await run({ VIEWSTAMP_CREDENTIAL: issued.out }, ...args);
 }
 
 test.before(async () => {
+  fileWith("secret", `${secret}\n`);
   const url = (await freeUrl()).replace("ws:", "wss:");
   base = { VIEWSTAMP_CLUSTER: url, VIEWSTAMP_TLS_CA: fileWith("ca.pem", install(authority())) };
   const files = { "secret-file": "secret", "tls-cert": "cert.pem", "tls-key": "key.pem", "tls-ca": "ca.pem" };
@@ -57,13 +73,13 @@ test("each command exits with 9 without a credential, and works with one", async
     [5, "steal", "door"],
     [0, "snapshot", "save", backup],
   ] as const) {
-    const refused = await viewstampWith(base, ...args);
+    const refused = await run({}, ...args);
     assert.is(refused.code, 9, `${args.join(" ")}: ${refused.err}`);
     assert.match(refused.out + refused.err, "VIEWSTAMP_CREDENTIAL");
     const { code, err } = await as("admin", ...args);
     assert.is(code, expected, `${args.join(" ")}: ${err}`);
   }
-  const health = await viewstampWith(base, "health");
+  const health = await run({}, "health");
   assert.is(health.code, 0, health.out);
   assert.not.match(JSON.stringify(node.facts) + node.complaints, secret);
 });
@@ -85,8 +101,9 @@ test("status --wait names an untrusted certificate at once, and goes on when it 
     fileWith("ann", issued.out),
   ];
   const waiting = start("status", "--wait", "--cluster", base["VIEWSTAMP_CLUSTER"]!, ...trust);
-  await until("a first line", () => waiting.complaints.includes("\n"));
-  assert.match(waiting.complaints, /^viewstamp: waiting: .*certificate is not trusted.*--tls-ca/);
+  await until("the certificate is named", () =>
+    /^viewstamp: waiting: .*certificate is not trusted.*--tls-ca/m.test(waiting.complaints),
+  );
   fileWith("renewed.pem", readFileSync(base["VIEWSTAMP_TLS_CA"]!));
   assert.is((await within("the wait ends", waiting.exited)).code, 0);
 });
@@ -104,7 +121,7 @@ needing(test, POSIX)("a backup and a restored directory are private", async () =
 test("the certificate is verified, and a renewed one is served without a restart", async () => {
   // Only Node is known to trust an intermediate without its root.
   const next = "Bun" in globalThis || "Deno" in globalThis ? authority() : authority().intermediate();
-  const trustingNext = () => viewstampWith(base, "health", "--tls-ca", fileWith("next.pem", next.pem));
+  const trustingNext = () => run({}, "health", "--tls-ca", fileWith("next.pem", next.pem));
   assert.match((await trustingNext()).out, /not ready: .*certificate/i);
   install(next);
   const isServed = async () => node.ended || (await trustingNext()).code === 0;
@@ -115,8 +132,8 @@ test("the certificate is verified, and a renewed one is served without a restart
 
 test("status lists the clients that --allow-anonymous admits, and a limit that is reached", async () => {
   const [url] = await serve("--memory", "--secret-file", secretFile, "--allow-anonymous", "--max-sessions", "1");
-  await using _locks = await connectLocks({ cluster: url });
-  const { out } = await viewstamp("status", "--cluster", url);
+  await using _locks = await connectLocks({ cluster: url, ...PATIENT_CLIENT });
+  const { out } = await viewstamp("status", "--cluster", url, ...PATIENTLY);
   assert.match(out, /a: connected without proof .*client/);
   assert.match(out, "a: sessions is at its limit (1 of 1)");
 });

@@ -1,21 +1,36 @@
-// The program against real nodes, on the runtime that runs the test. Commands run in this process, nodes in their own.
-import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+// The program against real nodes, on the runtime that runs the test. A command or a node gets its own process only if
+// that process is the subject.
+import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { Readable } from "node:stream";
 import * as assert from "uvu/assert";
 import { commands } from "../../src/cli/command-list.ts";
 import { runCli } from "../../src/cli/run.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
+import { type Replica, type ReplicaOptions, startReplica } from "../../src/setup/replica.ts";
+import { memoryStorage } from "../../src/storage/memory.ts";
 import { Child } from "../harness/child.ts";
+import { PATIENT_NODE } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
 import { commandFor } from "../harness/program.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { until } from "../harness/until.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
 
+/** The suites of a process share it, so each fills it only while it runs, and ends with `cleanUp`. */
 export const folder: string = mkdtempSync(join(tmpdir(), "viewstamp-cli-"));
+process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
 const children: Child[] = [];
+const nodes: Replica[] = [];
+
+/** For a command that talks to another process, which the paced clock does not wait for. */
+export const PATIENTLY = ["--timeout-ms", `${HANG_MS}`];
+/** For `lock` and `elect` in their own process. A lock that they fail to release outlasts the test's wait. */
+export const LONG_TTL = ["--ttl-ms", "600000"];
 
 export interface Ended {
   readonly code: number;
@@ -41,14 +56,29 @@ export function start(...args: string[]): Child {
   return child;
 }
 
+/** Runs a command in this process with this standard input. */
+export async function fed(input: string | Uint8Array, ...args: string[]): Promise<Ended> {
+  const stdin = Object.getOwnPropertyDescriptor(process, "stdin")!;
+  Object.defineProperty(process, "stdin", { value: Readable.from([Buffer.from(input)]), configurable: true });
+  try {
+    return await viewstamp(...args);
+  } finally {
+    Object.defineProperty(process, "stdin", stdin);
+  }
+}
+
 /** Runs a command in its own process with this standard input. Its output is returned as bytes. */
 export function piped(
   input: string | Uint8Array,
   ...args: string[]
-): { code: number | null; out: Buffer; err: string } {
+): Promise<{ code: number | null; out: Buffer; err: string }> {
   const [binary = "", ...before] = commandFor(thisRuntime(), join(root, "src/cli/main.ts"));
-  const { status, stdout, stderr } = spawnSync(binary, [...before, ...args], { input, timeout: PROCESS_START_MS });
-  return { code: status, out: stdout, err: String(stderr) };
+  return new Promise((resolve) => {
+    const child = execFile(binary, [...before, ...args], { encoding: "buffer", timeout: HANG_MS }, (_, out, err) =>
+      resolve({ code: child.exitCode, out, err: String(err) }),
+    );
+    child.stdin!.on("error", () => {}).end(input);
+  });
 }
 
 /** Writes a file into the suite's folder and returns its path. */
@@ -83,7 +113,25 @@ export async function freeUrl(): Promise<string> {
   return `ws://127.0.0.1:${port}`;
 }
 
-/** Starts a node of a cluster of its own, and waits until it takes requests. */
+/** Starts a node in this process, with the machines of `serve`. */
+export async function startNode(
+  options: Pick<ReplicaOptions, "id" | "cluster"> & Partial<ReplicaOptions>,
+): Promise<Replica> {
+  const usual = { machines: builtInMachines, storage: memoryStorage(), observer() {}, ...PATIENT_NODE };
+  const node = await startReplica({ ...usual, ...options });
+  nodes.push(node);
+  return node;
+}
+
+/** Starts a cluster of one node in this process, and waits until it takes requests. */
+export async function oneNode(options: Partial<ReplicaOptions> = {}): Promise<[url: string, node: Replica]> {
+  const url = await freeUrl();
+  const node = await startNode({ id: "a", cluster: { a: url }, ...options });
+  await until("a takes requests", async () => (await node.status()).active);
+  return [url, node];
+}
+
+/** Like `oneNode`, with `serve` in its own process. */
 export async function serve(...args: string[]): Promise<[url: string, node: Child]> {
   const url = await freeUrl();
   const node = start("serve", "--id", "a", "--cluster", `a=${url}`, "--json", "--with-parent", ...args);
@@ -101,9 +149,9 @@ export function saysOnly({ code, out, err }: Ended, expected: number, text: RegE
   assert.not.match(err, /\n\s+at /, "no stack");
 }
 
-/** Ends every process and removes every file. */
+/** Ends every process and node, and removes every file. */
 export async function cleanUp(): Promise<void> {
   for (const child of children) child.signal("SIGKILL");
-  await Promise.all(children.map(({ exited }) => exited));
-  rmSync(folder, { recursive: true, force: true });
+  await Promise.all([...children.splice(0).map(({ exited }) => exited), ...nodes.splice(0).map((node) => node.stop())]);
+  for (const name of readdirSync(folder)) rmSync(join(folder, name), { recursive: true, force: true });
 }

@@ -3,6 +3,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
 import { AGREEMENT_MS } from "../../src/rsm/calendar/agreement.ts";
+import { systemClock } from "../../src/setup/clock.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { MARKUP, shop } from "../harness/shop.ts";
 import { Cluster } from "../http/cluster.ts";
 import { closeAll, pageUrl } from "../http/dashboard/rig.ts";
@@ -17,6 +19,8 @@ const cli = async (rights, ...args) =>
   viewstampWith({ VIEWSTAMP_CLUSTER: cluster.urls[0], VIEWSTAMP_CREDENTIAL: await credentialFor(...rights) }, ...args);
 const tables = (...args) => cli(["admin"], "tables", ...args);
 const parsed = ({ out }) => out.split("\n").map((line) => JSON.parse(line));
+
+onPacedClock(test);
 
 test.before(async () => {
   const observer = ({ event, text }) => event === "warning" && warnings.push(text);
@@ -68,11 +72,11 @@ test("only the admin right shows a table, on every route", async () => {
 });
 
 test("a handler reads the date without a warning, and status --wait succeeds", async () => {
-  const before = Date.now();
+  const before = systemClock.wallNow();
   const { out } = await cli(["admin"], "call", "shop.glance");
-  assert.ok(Number(out) >= before - AGREEMENT_MS && Number(out) <= Date.now() + AGREEMENT_MS, out);
+  assert.ok(Number(out) >= before - AGREEMENT_MS && Number(out) <= systemClock.wallNow() + AGREEMENT_MS, out);
   assert.not.match(warnings.join(), "glance");
-  assert.is((await cli(["admin"], "status", "--wait", "--timeout-ms", "10000")).code, 0);
+  assert.is((await cli(["admin"], "status", "--wait")).code, 0);
 });
 
 test.after(closeAll);

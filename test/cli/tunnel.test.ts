@@ -9,9 +9,12 @@ import { verifyStates } from "../../src/cli/verify-states.ts";
 import { kv } from "../../src/entry/kv.ts";
 import type { Transport } from "../../src/protocol/transport.ts";
 import { memory } from "../../transports/memory.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";
 
 const TIMEOUT_MS = 20_000;
+
+onPacedClock(test);
 
 test("a cluster behind a tunnel counts as serving only if its primary says so by relay", async () => {
   const network = memory();

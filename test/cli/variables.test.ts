@@ -10,13 +10,13 @@ import { invalidOption, variableOf } from "../../src/protocol/option-checks.ts";
 import { withVariablesNamed } from "../../src/setup/blame.ts";
 import { CORE_NAMES } from "../../src/setup/core-options.ts";
 import { flagOf } from "../../src/setup/settings.ts";
-import { folder, viewstampWith } from "./support.ts";
+import { cleanUp, folder, viewstampWith } from "./support.ts";
 
 const file = join(folder, "a-file");
-writeFileSync(file, "");
 const serve = ["serve", "--cluster", "a=ws://127.0.0.1:0"];
 
 test("the CLI names the variable of a bad directory or id, but not if a flag overrides it", async () => {
+  writeFileSync(file, "");
   for (const [flag, value, ...args] of [
     ["data", file, ...serve, "--id", "a"],
     ["data", file, "get", "k"],
@@ -56,5 +56,7 @@ test("an error that blames no setting, or names the variable already, is left al
       error,
     );
 });
+
+test.after(cleanUp);
 
 test.run();

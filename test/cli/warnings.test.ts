@@ -10,15 +10,19 @@ import { connectJobs } from "../../src/entry/jobs.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import type { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { commandFor } from "../harness/program.ts";
-import { PROCESS_START_MS } from "../harness/within.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
-import { cleanUp, folder, piped, serve, viewstamp } from "./support.ts";
+import { cleanUp, folder, oneNode, PATIENTLY, piped, serve, viewstamp } from "./support.ts";
 
 const data = join(folder, "data");
 let url: string;
 let node: Child;
+
+onPacedClock(test);
 
 test.before(async () => {
   [url, node] = await serve("--data", relative(".", data));
@@ -52,7 +56,7 @@ test("at the quota, the refusal and status name forgetFences only if fences take
     [2000, true],
     [100, false],
   ] as const) {
-    const [cluster] = await serve("--memory", "--max-state-bytes", "500000");
+    const [cluster] = await oneNode({ maxStateBytes: 500_000 });
     await using app = await open({ cluster });
     const keys = (prefix, length) => Array.from({ length }, (_, index) => `${prefix}/${index}`);
     for (let round = 0; round < fences / 100; round++)
@@ -69,8 +73,20 @@ test("at the quota, the refusal and status name forgetFences only if fences take
 needing(test, POSIX)("a schedule with an hour and no zone warns, unless the host is on UTC all year", () => {
   const [binary, ...program] = commandFor(thisRuntime(), join(root, "src/cli/main.ts"));
   const warningIn = (TZ: string, ...flags: string[]) => {
-    const args = [...program, "jobs", "schedule", "s", "q", "--cluster", url, "--cron", "0 8 1 1 *", ...flags];
-    const ended = spawnSync(binary, args, { env: { ...process.env, TZ }, encoding: "utf8", timeout: PROCESS_START_MS });
+    const args = [
+      ...program,
+      "jobs",
+      "schedule",
+      "s",
+      "q",
+      "--cluster",
+      url,
+      "--cron",
+      "0 8 1 1 *",
+      ...PATIENTLY,
+      ...flags,
+    ];
+    const ended = spawnSync(binary, args, { env: { ...process.env, TZ }, encoding: "utf8", timeout: HANG_MS });
     assert.match(ended.stdout, "-01-01T08:00:00.000Z");
     return ended.stderr;
   };
@@ -80,7 +96,7 @@ needing(test, POSIX)("a schedule with an hour and no zone warns, unless the host
 });
 
 test("retry-all reports skipped jobs on standard error, and succeeds", async () => {
-  await using jobs = await connectJobs({ cluster: url });
+  await using jobs = await connectJobs({ cluster: url, ...PATIENT_CLIENT });
   const handler = async (job) => {
     await job.step("read", () => 1);
     await job.step("charge", () => 1, { undo() {} });
@@ -89,7 +105,7 @@ test("retry-all reports skipped jobs on standard error, and succeeds", async () 
   jobs.work("orders", handler, { onError() {} });
   const { id } = await jobs.add("orders", 1, { attempts: 1 });
   assert.is(await jobs.result("orders", id).catch(({ code }) => code), "JobFailed");
-  const { code, out, err } = piped("", "jobs", "retry-all", "orders", "failed", "--cluster", url);
+  const { code, out, err } = await piped("", "jobs", "retry-all", "orders", "failed", "--cluster", url, ...PATIENTLY);
   assert.equal([code, String(out)], [0, "0\n"]);
   assert.match(err, /^viewstamp: 1 failed job remains .*"retry".*\n$/);
 });

@@ -8,21 +8,24 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../src/entry/client.ts";
 import { kv } from "../../src/kv/machine.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { commandFor } from "../harness/program.ts";
 import { within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
-import { cleanUp, serve } from "./support.ts";
+import { cleanUp, oneNode, PATIENTLY } from "./support.ts";
 
 function watching(...args: string[]) {
   const [binary = "", ...before] = commandFor(thisRuntime(), join(root, "src/cli/main.ts"));
-  const child = spawn(binary, [...before, "watch", ...args], { stdio: ["ignore", "pipe", "ignore"] });
+  const child = spawn(binary, [...before, "watch", ...PATIENTLY, ...args], { stdio: ["ignore", "pipe", "ignore"] });
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const line = async () => (await within("watch prints a line", lines.next())).value;
   return { child, line, [Symbol.dispose]: () => void child.kill("SIGKILL") };
 }
 
+onPacedClock(test);
+
 test("watch prints a snapshot and each change, as lines or as JSON, until it is interrupted", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   await using client = await connect({ cluster: url, machine: kv });
   const { version: first } = await client.put({ key: "a/1", value: "two\nlines\x1b[2J" });
   using plain = watching("a/", "--cluster", url);

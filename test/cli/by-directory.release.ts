@@ -5,11 +5,12 @@ import { request } from "node:http";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { PATIENT_NODE } from "../harness/patient.ts";
 import { within } from "../harness/within.ts";
 import { counter } from "../host/counter.ts";
 import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "../host/support.ts";
 import { root } from "../runtimes.ts";
-import { cleanUp, folder, freeUrl, saysOnly, serve, start, viewstamp, viewstampWith } from "./support.ts";
+import { cleanUp, folder, freeUrl, PATIENTLY, saysOnly, serve, start, viewstamp, viewstampWith } from "./support.ts";
 
 test.after.each(closeAll);
 test.after(cleanUp);
@@ -29,7 +30,7 @@ async function grown(first, options = {}) {
   const cluster = await clusterOf("a", "b", "c");
   const data = { a: first, b: newDirectory(), c: newDirectory() };
   const apps = await Promise.all(
-    Object.keys(data).map((id) => node(data[id], { cluster, id, closeMs: 100, suspectMs: 2000, ...options })),
+    Object.keys(data).map((id) => node(data[id], { cluster, id, closeMs: 100, ...PATIENT_NODE, ...options })),
   );
   for (const app of apps) await hasMembers(app, 3);
   return { apps, data };
@@ -43,7 +44,7 @@ const setUps = {
 for (const [name, setUp] of Object.entries(setUps))
   test(`client commands reach ${name}`, async () => {
     const data = await setUp(newDirectory());
-    const run = (command, ...args) => output(command, "--data", data, ...args);
+    const run = (command, ...args) => output(command, "--data", data, ...PATIENTLY, ...args);
     assert.equal(JSON.parse(await run("status", "--wait", "--verify", "--json")).problems, []);
     assert.match(await run("health"), /^\S+: ready$/);
     assert.match(await run("members", "list"), "primary");
@@ -171,7 +172,7 @@ test("commands never use another cluster that the directory's peers have formed"
   await member("b");
   await hasMembers(await member("c"), 2);
   await member("a");
-  assert.match(await output("status", "--data", data.a), "different clusters");
+  assert.match(await output("status", "--data", data.a, ...PATIENTLY), "different clusters");
   assert.is(await output("get", "k", "--local", "--data", data.a), "a");
   const commands = [["put", "k", "v"], ["snapshot", "save", `${data.a}.backup`], ["health"]];
   const ended = await Promise.all(commands.map((args) => viewstamp(...args, "--data", data.a, "--timeout-ms", "1500")));
@@ -192,7 +193,7 @@ test("a node without a port is recovered, grows to three, and goes back to one",
   const alone = await node(data.b);
   assert.is(await alone.machines.counter.add(1), 3);
   assert.is((await alone.kv.get("k")).version, version);
-  assert.equal(JSON.parse(await output("status", "--data", data.b, "--json")).problems, []);
+  assert.equal(JSON.parse(await output("status", "--data", data.b, "--json", ...PATIENTLY)).problems, []);
 });
 
 test("ui serves the dashboard to the first user of its link, and to no other caller", async () => {

@@ -1,14 +1,17 @@
 // `once` as several real processes. A command starts only while its own claim lasts, and claims never overlap.
-import { existsSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { signalCode } from "../../src/cli/signals.ts";
+import type { Transport } from "../../src/protocol/transport.ts";
+import { webSocket } from "../../transports/websocket.ts";
 import type { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
-import { cleanUp, folder, freeUrl, saysOnly, serve, start, viewstamp } from "./support.ts";
+import { cleanUp, folder, freeUrl, oneNode, PATIENTLY, saysOnly, start, viewstamp } from "./support.ts";
 
 const HOUR = "3600000";
 const posix = needing(test, POSIX);
@@ -16,7 +19,7 @@ const SAY_STARTED = `echo '{"event":"started"}'`;
 let url: string;
 
 const argsOf = (key: string, forMs: string, cluster = url) => ["once", key, "--for-ms", forMs, "--cluster", cluster];
-const shell = (args: string[], script: string): Child => start(...args, "--", "sh", "-c", script);
+const shell = (args: string[], script: string): Child => start(...args, ...PATIENTLY, "--", "sh", "-c", script);
 const codeOf = async (child: Child) => (await within(`${child.name} ends`, child.exited)).code;
 const said = (child: Child, what: string) =>
   within(
@@ -27,8 +30,10 @@ const said = (child: Child, what: string) =>
 const lasting = (file: string): string =>
   `${SAY_STARTED}; while [ ! -e '${file}' ] && kill -0 $PPID; do sleep 0.05; done`;
 
+onPacedClock(test);
+
 test.before(async () => {
-  [url] = await serve("--memory");
+  [url] = await oneNode();
 });
 test.after(cleanUp);
 
@@ -56,12 +61,13 @@ posix("a command that fails or cannot start keeps the claim", async () => {
 
 posix("the next command starts only after --for-ms, beside one that outlasts its claim", async () => {
   const [file, began] = [join(folder, "outlasts"), performance.now()];
-  const first = shell(argsOf("long", "2000"), `${lasting(file)}; exit 7`);
-  await said(first, "started");
-  const isRun = async () => (await viewstamp(...argsOf("long", "2000"), "--", "touch", file)).code === 0;
-  await until("the claim has ended", isRun);
-  assert.ok(performance.now() - began >= 2000);
-  assert.is(await codeOf(first), 7);
+  const script = `touch '${file}.started'; until [ -e '${file}' ]; do sleep 0.05; done; exit 7`;
+  const first = viewstamp(...argsOf("long", "1000"), "--", "sh", "-c", script);
+  await until("the first command runs", () => existsSync(`${file}.started`));
+  const isRun = async () => (await viewstamp(...argsOf("long", "1000"), "--", "touch", file)).code === 0;
+  await until("the claim has ended", isRun).finally(() => writeFileSync(file, ""));
+  assert.ok(performance.now() - began >= 1000);
+  assert.is((await first).code, 7);
 });
 
 posix("signals reach the command, and the claim outlives both processes", async () => {
@@ -87,11 +93,10 @@ posix("SIGTERM leaves no descendant, even one that ignores it", async () => {
 });
 
 posix("a running command outlasts the cluster, and none starts without it", async () => {
-  const [[own, node], file] = [await serve("--memory"), join(folder, "outage")];
+  const [[own, node], file] = [await oneNode(), join(folder, "outage")];
   const child = shell(argsOf("outage", HOUR, own), `${lasting(file)}; exit 7`);
   await said(child, "started");
-  node.signal("SIGKILL");
-  await node.exited;
+  await node.stop();
   saysOnly(await viewstamp(...argsOf("other", HOUR, own), "--timeout-ms", "300", "--", "touch", file), 3, /./);
   assert.not.ok(existsSync(file));
   await viewstamp(...argsOf("release", HOUR), "--", "touch", file);
@@ -110,19 +115,31 @@ posix("a signal during the claim keeps the command from starting", async () => {
 });
 
 posix("a claim without an answer says that the command was not run", async () => {
-  const [[own, node], file] = [await serve("--memory"), join(folder, "unanswered")];
-  const freeze = (name: string | symbol) => name === "SIGHUP" && node.signal("SIGSTOP");
+  let isFrozen = false;
+  const real = webSocket();
+  const listen: Transport["listen"] = (at, accept, options) =>
+    real.listen(
+      at,
+      (...connection) => {
+        const handler = accept(...connection);
+        const received = handler.received.bind(handler);
+        return Object.assign(handler, { received: (frame) => void (isFrozen || received(frame)) });
+      },
+      options,
+    );
+  const [own] = await oneNode({ transport: { dial: (...all) => real.dial(...all), listen } });
+  const file = join(folder, "unanswered");
+  const freeze = (name: string | symbol) => (isFrozen ||= name === "SIGHUP");
   process.on("newListener", freeze);
   const { code, err } = await viewstamp(
     ...argsOf("unanswered", HOUR, own),
     "--timeout-ms",
-    "3000",
+    "1000",
     "--",
     "touch",
     file,
   );
   process.off("newListener", freeze);
-  node.signal("SIGKILL");
   assert.is(code, 3);
   assert.match(err, "the command was not run, but the key may be claimed");
   assert.not.ok(existsSync(file));

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { build } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
@@ -9,6 +10,8 @@ import { parseArguments } from "../../src/cli/arguments.ts";
 import { machineOption, machinesOf } from "../../src/cli/machine-option.ts";
 import { kv } from "../../src/entry/kv.ts";
 import notes from "../compat/notes-machine.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
+import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import { within } from "../harness/within.ts";
 import { root } from "../runtimes.ts";
 import { enlargeState } from "./large-state.ts";
@@ -20,11 +23,10 @@ const USAGE = 2;
 test.after(cleanUp);
 
 async function usesBoth(url: string) {
-  const client = await connect({ cluster: url, machines: [notes, kv] });
+  const client = await connect({ cluster: url, machines: [notes, kv], ...PATIENT_CLIENT });
   try {
     await client.kv.put({ key: "k", value: "v" });
     assert.is(await client.notes.add("first"), 1);
-    // On Node the file is a bundle with its own copy of viewstamp, as it is beside a globally installed CLI.
     assert.equal(await client.notes.add("").catch(({ code, data }) => [code, data]), ["EMPTY", { notes: 1 }]);
   } finally {
     await client.close();
@@ -53,9 +55,12 @@ test("a restart with --machine adds it to existing data, which then needs it", a
   assert.match(out + err, 'put "notes" back');
 });
 
-test("dev runs the machine from the start", async () => {
+test("dev runs the machine from the start, also one with its own copy of viewstamp", async () => {
+  // A machine has such a copy beside a globally installed CLI.
+  const outfile = join(bundleFolder(), "notes.mjs");
+  await build({ ...FOR_NODE, entryPoints: [notesFile], outfile });
   const url = await freeUrl();
-  const node = start("dev", "--nodes", "1", "--port", new URL(url).port, "--json", "--machine", notesFile);
+  const node = start("dev", "--nodes", "1", "--port", new URL(url).port, "--json", "--machine", outfile);
   await within(
     "dev serves",
     node.waitFor(({ event }) => event === "active"),
@@ -79,7 +84,7 @@ test("dev takes the flag that its warning names after a handler was edited", asy
   const first = dev(notesFile);
   await told(first, "active");
   await enlargeState(url);
-  const client = await connect({ cluster: url, machine: notes });
+  const client = await connect({ cluster: url, machine: notes, ...PATIENT_CLIENT });
   await client.add("first");
   // The next record may be older than that reply, but not the one after it.
   for (const records = new Set([record()]); records.size < 3; records.add(record())) await client.add("more");

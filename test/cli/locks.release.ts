@@ -10,11 +10,12 @@ import { runCli } from "../../src/cli/run.ts";
 import { type ClusterLocks, connectLocks } from "../../src/entry/locks.ts";
 import { Child } from "../harness/child.ts";
 import type { Fact } from "../harness/control.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
-import { cleanUp, folder, freeUrl, saysOnly, serve, start, viewstamp } from "./support.ts";
+import { cleanUp, folder, freeUrl, LONG_TTL, oneNode, PATIENTLY, saysOnly, start, viewstamp } from "./support.ts";
 
 interface Listed {
   readonly locks: readonly {
@@ -47,21 +48,25 @@ async function untilPending(locks: ClusterLocks, pending: number): Promise<void>
   await until(`${pending} requests wait`, holds);
 }
 
+onPacedClock(program);
+
 program("names the holder to a waiting lock or elect", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const ann = await connectLocks({ cluster: [url], owner: "ann", cache: false });
   const held = [await ann.acquire("door"), await ann.acquire("chief")];
   const waits = [
-    start("lock", "door", "--cluster", url, "--", "true"),
-    start("elect", "chief", "--cluster", url, "--", "true"),
-  ];
-  for (const [index, name] of ["door", "chief"].entries()) {
-    const said = new RegExp(`viewstamp: waiting for the lock "${name}": held by ann for \\d+\\.\\ds\n`);
-    await until(`the wait for ${name} is reported`, () => said.test(waits[index]!.complaints));
+    ["lock", "door"],
+    ["elect", "chief"],
+  ].map(async ([command, name], index) => {
+    const { terminal, messages } = recordingTerminal();
+    const ended = runCli([command, name, "--cluster", url, "--", "true"], commands, terminal, {});
+    await until(`the wait for ${name} is reported`, () => messages.length);
+    assert.match(messages[0], new RegExp(`^viewstamp: waiting for the lock "${name}": held by ann for \\d+\\.\\ds$`));
     await held[index]!.release();
-    await within("it runs its command", waits[index]!.exited);
-    assert.is(waits[index]!.complaints.match(/waiting for/g)?.length, 1, "once");
-  }
+    assert.is(await within("it runs its command", ended), 0);
+    assert.is(messages.join().match(/waiting for/g)?.length, 1, "once");
+  });
+  await Promise.all(waits);
   await ann.close();
 });
 
@@ -75,7 +80,7 @@ program("a wait asks only about its own locks, and disturbs no cache", async () 
 });
 
 program("lists holders and waiters, and steals", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const cluster = ["--cluster", url];
   assert.equal(JSON.parse((await viewstamp("locks", "--json", ...cluster)).out), { event: "locks", locks: [] });
   saysOnly(await viewstamp("steal", "door", ...cluster), 5, /nobody holds "door"/);
@@ -114,7 +119,7 @@ program("lists holders and waiters, and steals", async () => {
 });
 
 program("steals with --token only from the holder that has it", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const steal = (token) => viewstamp("steal", "door", "--token", `${token}`, "--cluster", url);
   await using ann = await connectLocks({ cluster: [url], owner: "ann" });
   const [first, second] = await Promise.all([1, 2].map(() => ann.acquire("door", { mode: "shared" })));
@@ -128,7 +133,7 @@ program("steals with --token only from the holder that has it", async () => {
 });
 
 program("steals a lock, and does not mistake a semaphore of the same name for it", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const ann = await connectLocks({ cluster: [url], owner: "ann" });
   const permit = await ann.semaphore("door", 2).acquire();
   saysOnly(await viewstamp("steal", "door", "--cluster", url), 5, /nobody holds "door" as a lock; the permits/);
@@ -140,7 +145,7 @@ program("steals a lock, and does not mistake a semaphore of the same name for it
 });
 
 program("explains a lock that has waiters but no holder, and names the holders that a steal preempts", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const run = (command: string, ...args: string[]) => viewstamp(command, "--cluster", url, ...args);
   await using ann = await connectLocks({ cluster: [url], owner: "ann" });
   await using other = await connectLocks({ cluster: [url] });
@@ -166,8 +171,8 @@ program("refuses an unusable --interval-ms", async () => {
 });
 
 program("watches until it is interrupted", async () => {
-  const [url] = await serve("--memory");
-  const watcher = start("locks", "--watch", "--json", "--interval-ms", "3600000", "--cluster", url);
+  const [url] = await oneNode();
+  const watcher = start("locks", "--watch", "--json", "--interval-ms", "3600000", "--cluster", url, ...PATIENTLY);
   const shows = (wanted: string[]): Promise<Fact> =>
     within(
       `the watcher shows ${wanted}`,
@@ -188,7 +193,7 @@ program("watches until it is interrupted", async () => {
 });
 
 program("redraws the ages at a terminal, even if no request changes", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const ann = await connectLocks({ cluster: [url], owner: "ann" });
   await ann.acquire("door");
   const { terminal, data, messages } = recordingTerminal();
@@ -210,7 +215,7 @@ program("redraws the ages at a terminal, even if no request changes", async () =
 });
 
 program("gives up after --timeout-ms, also when a client that caches locks does not answer", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const holder = new Child("holder", thisRuntime(), join(root, "test/cli/caching-holder.ts"), [url]);
   await within(
     "it holds the lock",
@@ -232,7 +237,7 @@ program("gives up after --timeout-ms, also when a client that caches locks does 
 program("elect --timeout-ms limits the first connection, but not the wait to be elected", async () => {
   const elect = (url: string) => ["elect", "chief", "--timeout-ms", "2000", "--cluster", url, "--", "true"];
   saysOnly(await viewstamp(...elect(await freeUrl())), 3, /ws:\/\/127/);
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   await using locks = await connectLocks({ cluster: [url] });
   const held = await locks.acquire("chief");
   const candidate = viewstamp(...elect(url));
@@ -243,9 +248,9 @@ program("elect --timeout-ms limits the first connection, but not the wait to be 
 });
 
 program("runs a command while elected, and again after a loss", async () => {
-  const [url] = await serve("--memory");
-  const script = 'echo "{\\"event\\":\\"$VIEWSTAMP_ELECTION\\",\\"term\\":\\"$VIEWSTAMP_TERM\\"}"; exec sleep 30';
-  const elect = ["elect", "chief", "--cluster", url, "--ttl-ms", "1000"];
+  const [url] = await oneNode();
+  const script = 'echo "{\\"event\\":\\"$VIEWSTAMP_ELECTION\\",\\"term\\":\\"$VIEWSTAMP_TERM\\"}"; exec sleep 600';
+  const elect = ["elect", "chief", "--cluster", url, ...LONG_TTL];
   const candidate = start(...elect, "--owner", "first", "--", "sh", "-c", script);
   const says = sayingsOf(candidate);
   const first = await says("chief", 0);
@@ -257,9 +262,10 @@ program("runs a command while elected, and again after a loss", async () => {
   assert.is((await viewstamp("steal", "chief", "--cluster", url)).code, 0);
   const second = await says("chief", 1);
   assert.ok(BigInt(second["term"] as string) > BigInt(first["term"] as string));
-  assert.match(
-    candidate.complaints,
-    /the leadership of "chief" was lost: it was stolen by another request; the command was stopped/,
+  await until("the reason is reported", () =>
+    /the leadership of "chief" was lost: it was stolen by another request; the command was stopped/.test(
+      candidate.complaints,
+    ),
   );
 
   const waiter = start(...elect, "--", "true");
@@ -277,10 +283,10 @@ program("runs a command while elected, and again after a loss", async () => {
 });
 
 program("leaves the queue when its terminal is gone", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const locks = await connectLocks({ cluster: [url] });
   const held = await locks.acquire("door");
-  const how = ["--cluster", url, "--ttl-ms", "60000", "--", "true"];
+  const how = ["--cluster", url, ...LONG_TTL, "--", "true"];
   const waiters = [start("lock", "door", ...how), start("elect", "door", ...how)];
   await within("both wait", untilPending(locks, 2));
   for (const waiter of waiters) waiter.signal("SIGHUP");
@@ -293,9 +299,9 @@ program("leaves the queue when its terminal is gone", async () => {
 });
 
 program("SIGHUP goes to the leader's command, and does not end the candidacy", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const script = `say() { echo '{"event":"'$1'"}'; }; trap 'say again' HUP; say leads; while :; do sleep 0.05; done`;
-  const candidate = start("elect", "chief", "--cluster", url, "--", "sh", "-c", script);
+  const candidate = start("elect", "chief", "--cluster", url, ...LONG_TTL, "--", "sh", "-c", script);
   const says = sayingsOf(candidate);
   await says("leads", 0);
   candidate.signal("SIGHUP");
@@ -307,26 +313,48 @@ program("SIGHUP goes to the leader's command, and does not end the candidacy", a
 });
 
 program("leads for --max-hold-ms, and is elected again", async () => {
-  const [url] = await serve("--memory");
-  const script = 'echo "{\\"event\\":\\"term\\",\\"term\\":\\"$VIEWSTAMP_TERM\\"}"; exec sleep 30';
-  const candidate = start("elect", "chief", "--cluster", url, "--max-hold-ms", "300", "--", "sh", "-c", script);
+  const [url] = await oneNode();
+  const script = 'echo "{\\"event\\":\\"term\\",\\"term\\":\\"$VIEWSTAMP_TERM\\"}"; exec sleep 600';
+  const candidate = start(
+    "elect",
+    "chief",
+    "--cluster",
+    url,
+    ...LONG_TTL,
+    "--max-hold-ms",
+    "300",
+    "--",
+    "sh",
+    "-c",
+    script,
+  );
   const says = sayingsOf(candidate);
   const first = await says("term", 0);
   const second = await says("term", 1);
   assert.ok(BigInt(second["term"] as string) > BigInt(first["term"] as string));
-  assert.match(candidate.complaints, /the leadership of "chief" reached --max-hold-ms; the command was stopped/);
+  await until("the reason is reported", () =>
+    /the leadership of "chief" reached --max-hold-ms; the command was stopped/.test(candidate.complaints),
+  );
   candidate.signal("SIGTERM");
   await within("it ends", candidate.exited);
 });
 
 program("a command past its time limit holds the lock until it exits", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const done = join(folder, "time is up");
   const stop = `trap 'say asked; until [ -e "${done}" ]; do sleep 0.05; done; exit' TERM`;
   const script = `say() { echo '{"event":"'$1'"}'; }; ${stop}; while :; do sleep 0.05; done`;
-  const limits = ["--max-hold-ms", "300", "--grace-ms", "60000"];
-  const holder = start("lock", "door", "--cluster", url, ...limits, "--", "sh", "-c", script);
-  await sayingsOf(holder)("asked", 0);
+  const limits = ["--max-hold-ms", "300", "--grace-ms", "600000", ...LONG_TTL];
+  // A shell that has not set its trap by the time limit ends at once, and so does not set the scene.
+  const holder = await until("a command outlasts its limit", () => {
+    const child = start("lock", "door", "--cluster", url, ...limits, "--", "sh", "-c", script);
+    return child
+      .waitFor(({ event }) => event === "asked")
+      .then(
+        () => child,
+        () => undefined,
+      );
+  });
   await using locks = await connectLocks({ cluster: [url] });
   assert.is(await locks.acquire("door", { ifAvailable: true }), null);
   writeFileSync(done, "");
@@ -335,11 +363,11 @@ program("a command past its time limit holds the lock until it exits", async () 
 });
 
 program("a leader that is told to exit while its command is stopping does not campaign again", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const done = join(folder, "told to end");
   const stop = `trap 'say asked; until [ -e "${done}" ]; do sleep 0.05; done; exit' TERM`;
   const script = `say() { echo '{"event":"'$1'"}'; }; trap '' HUP; ${stop}; while :; do sleep 0.05; done`;
-  const limits = ["--max-hold-ms", "300", "--grace-ms", "60000"];
+  const limits = ["--max-hold-ms", "300", "--grace-ms", "600000", ...LONG_TTL];
   const leader = start("elect", "chief", "--cluster", url, ...limits, "--", "sh", "-c", script);
   await sayingsOf(leader)("asked", 0);
   leader.signal("SIGHUP");
@@ -348,11 +376,12 @@ program("a leader that is told to exit while its command is stopping does not ca
 });
 
 program("stands for election again only when the command of the last term has ended", async () => {
-  const [url] = await serve("--memory");
+  const [url] = await oneNode();
   const done = join(folder, "may end");
   const stop = `trap 'say asked; until [ -e "${done}" ]; do sleep 0.05; done; exit' TERM`;
   const script = `say() { echo '{"event":"'$1'"}'; }; ${stop}; say leads; while :; do sleep 0.05; done`;
-  const candidate = start("elect", "chief", "--cluster", url, "--", "sh", "-c", script);
+  const limits = ["--grace-ms", "600000", "--lock-delay-ms", "5000", ...LONG_TTL];
+  const candidate = start("elect", "chief", "--cluster", url, ...limits, "--", "sh", "-c", script);
   const says = sayingsOf(candidate);
   await says("leads", 0);
   assert.is((await viewstamp("steal", "chief", "--cluster", url)).code, 0);
@@ -411,6 +440,6 @@ program("shows a semaphore apart from the lock of the same name, and a lock in i
   );
 });
 
-program.after(cleanUp);
+program.after.each(cleanUp);
 
 program.run();

@@ -6,6 +6,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
 import { GATEWAY_CALL } from "../../src/gateway/calls.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { DEFAULT_SKIP, firstView } from "../../src/offline/new-cluster.ts";
@@ -19,14 +20,14 @@ import { ORIGIN } from "../../src/protocol/view.ts";
 import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import { recordGuard } from "../../src/storage/file/secured.ts";
 import { fileStorage } from "../../src/storage/file.ts";
-import { writeSnapshot } from "../bench/prepared.ts";
 import notes from "../compat/notes-machine.ts";
 import { needing, POSIX } from "../harness/needs.ts";
-import { PROCESS_START_MS } from "../harness/within.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { root } from "../runtimes.ts";
 import { entry } from "../simulation/oracle/scene.ts";
-import { close, open, write } from "../storage/drive.ts";
-import { cleanUp, folder, freeUrl, start, viewstamp } from "./support.ts";
+import { close, commit, open, write, writeChunk } from "../storage/drive.ts";
+import { cleanUp, folder, freeUrl, startNode, viewstamp } from "./support.ts";
 
 const SELF = { id: "a", incarnation: "0123456789abcdef", url: "ws://a:1" };
 const KV = [{ name: "kv", version: 1 }];
@@ -49,7 +50,11 @@ async function dataOf(name: string, entries: readonly Entry[], isSaved = false, 
   if (isSaved) {
     const state = new ReplicatedState(replicated([kv]));
     for (const one of entries) state.apply(one);
-    await writeSnapshot(storage, state);
+    const writer = storage.writeSnapshot(state.applied);
+    const chunks = state.snapshot();
+    for (let next = chunks.next(); next.done !== true; next = chunks.next()) await writeChunk(writer, next.value);
+    await commit(writer);
+    await write(storage, { kind: "base", at: state.applied });
   }
   await close(storage);
   return directory;
@@ -79,6 +84,8 @@ function snapshotIn(directory: string): string {
 }
 
 const recover = suite("viewstamp recover");
+
+onPacedClock(recover);
 
 recover("never prefers another cluster's snapshot, even at a higher index", async () => {
   const ours = await dataOf("ours", [OPENED, put(2, "of ours")], true);
@@ -156,22 +163,13 @@ recover("says which machines it has assumed, where the record of them is corrupt
 
 /** What a query answers in the cluster that `recover` makes. */
 async function askRecovered(directory: string, args: string[], machine: string, query: string, input: unknown) {
-  const [url, node] = await serveRecovered(directory, args);
-  try {
-    const machines = args.includes("--machine") ? [kv, notes] : [kv];
-    await using client = await connect({ cluster: url, machines, timeoutMs: PROCESS_START_MS });
-    return await client[machine][query](input);
-  } finally {
-    node.signal("SIGKILL");
-    await node.exited;
-  }
-}
-
-async function serveRecovered(directory: string, args: string[]) {
   const url = await freeUrl();
   await renewed(directory, "--url", url, ...args);
-  const own = args[0] === "--machine" ? args : [];
-  return [url, start("serve", "--id", "a", "--cluster", `a=${url}`, "--data", directory, ...own)] as const;
+  const own = args.includes("--machine") ? [notes] : [];
+  const machines = [...builtInMachines, ...own];
+  await using _node = await startNode({ id: "a", cluster: { a: url }, machines, storage: fileStorage(directory) });
+  await using client = await connect({ cluster: url, machines: [kv, ...own], ...PATIENT_CLIENT });
+  return await client[machine][query](input);
 }
 
 const CURRENT = [
