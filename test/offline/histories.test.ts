@@ -16,11 +16,13 @@ import { Random } from "../../src/simulator/world/random.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
 import { runAsync } from "../../src/storage/steps.ts";
 import { memory } from "../../transports/memory.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { rejection } from "../harness/rejection.ts";
+import { sample } from "../harness/seeds.ts";
 import { CrashDisk } from "../storage/crash-disk.ts";
 import { close, open } from "../storage/drive.ts";
 
-const SEEDS = 10;
+const SEEDS = sample(2, 10);
 const url = "memory://a";
 let ids = 0;
 const randomId = () => `${++ids}`.padStart(16, "0");
@@ -91,6 +93,8 @@ function withFile(files, name, bytes) {
   const others = [...files].filter(([other]) => other !== name);
   return new CrashDisk(new Map(bytes === undefined ? others : [...others, [name, bytes]]));
 }
+
+onPacedClock(test);
 
 for (let seed = 1; seed <= SEEDS; seed++)
   test(`history ${seed} is recovered with each file missing, cut or flipped`, async () => {

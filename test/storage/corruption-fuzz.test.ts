@@ -1,6 +1,7 @@
 // A sample of the corruption fuzzer; `node test/storage/corruption-run.ts` runs all of it.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
+import { sample } from "../harness/seeds.ts";
 import {
   everyByte,
   judge,
@@ -25,14 +26,14 @@ fuzz("at every byte of a small log", async () => {
 fuzz("at random places, with zeros, with bytes from elsewhere, and cut short", async () => {
   for (const subject of [await smallSubject(500), await smallSubject(1 << 20)]) {
     const tally = newTally();
-    await judge(subject, randomPlaces(subject, 800, 7), tally);
-    assert.ok(tally.setAside > 500, JSON.stringify(tally));
+    await judge(subject, randomPlaces(subject, sample(200, 800), 7), tally);
+    assert.ok(tally.setAside > sample(125, 500), JSON.stringify(tally));
   }
   const large = await largeSubject();
   assert.ok(large.files.size >= 8, [...large.files.keys()].join());
   const tally = newTally();
-  await judge(large, randomPlaces(large, 60, 1), tally);
-  assert.ok(tally.setAside > 40, JSON.stringify(tally));
+  await judge(large, randomPlaces(large, sample(15, 60), 1), tally);
+  assert.ok(tally.setAside > sample(10, 40), JSON.stringify(tally));
 });
 
 fuzz("with blocks and files in the place of others, missing, or older than the rest", async () => {

@@ -1,6 +1,7 @@
 // The log on a disk that loses power: what was acknowledged stays.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
+import { sample } from "../harness/seeds.ts";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
 import { close, open, perform } from "./drive.ts";
 import { after, type Happening, textOf, viewNumbered } from "./model.ts";
@@ -33,7 +34,7 @@ for (const [size, segmentBytes, paddingBytes] of [
       assert.ok(operations > 50, `${operations} operations`);
       for (let crashAt = 1; crashAt <= operations; crashAt++) {
         const { disk, acknowledged } = await liveUntil(crashAt, segmentBytes, paddingBytes);
-        for (let seed = 0; seed < 4; seed++) {
+        for (let seed = 0; seed < sample(2, 4); seed++) {
           const left = seed === 0 ? disk.afterKill() : disk.afterCrash(randomOf(crashAt * 10 + seed));
           const storage = storageOn(left);
           const state = await open(storage);
@@ -54,7 +55,7 @@ for (const [size, segmentBytes, paddingBytes] of [
       const newest: Happening = { kind: "view", view: viewNumbered(9) };
       const state = after(await open(storage), newest);
       await perform(storage, [newest]);
-      for (let seed = 0; seed < 3; seed++) {
+      for (let seed = 0; seed < sample(1, 3); seed++) {
         const later = await open(storageOn(restarted.afterCrash(randomOf(crashAt + seed))));
         assert.is(textOf(later), textOf(state), `crash at ${crashAt}, seed ${seed}`);
       }
@@ -65,7 +66,7 @@ for (const [size, segmentBytes, paddingBytes] of [
 crashes("while it recovers recovers again, to the same", async () => {
   const { operations } = (await liveUntil(Number.POSITIVE_INFINITY, SMALL_SEGMENT)).disk;
   const random = randomOf(7);
-  for (let round = 0; round < 100; round++) {
+  for (let round = 0; round < sample(25, 100); round++) {
     const { disk, acknowledged } = await liveUntil(1 + Math.floor(random() * operations), SMALL_SEGMENT);
     let left = disk.afterKill();
     for (let restart = 0; restart < 3; restart++) {
@@ -83,7 +84,7 @@ crashes("and a second one, as a restart marks what it found, is not taken for co
     const { disk, acknowledged } = await liveUntil(crashAt, 1 << 20);
     const whole = disk.afterKill();
     await open(storageOn(whole));
-    for (let seed = 0; seed < 12; seed++) {
+    for (let seed = 0; seed < sample(2, 12); seed++) {
       const restarted = disk.afterKill();
       restarted.crashAt = whole.operations - (seed % 2);
       await Promise.race([restarted.crashed, open(storageOn(restarted))]);

@@ -6,6 +6,7 @@ import { Unreadable } from "../../src/storage/errors.ts";
 import { SCAN_BYTES } from "../../src/storage/scan.ts";
 import { crc32 } from "../../src/util/crc32.ts";
 import { fc } from "../harness/properties.ts";
+import { sample } from "../harness/seeds.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, commit, open, readChunk, write, writeChunk } from "./drive.ts";
 import { entriesFrom } from "./model.ts";
@@ -76,7 +77,7 @@ test("the chunks and the errors are those of plain reads, in any order and with 
       };
       assert.equal(await outcomes(true), await outcomes(false));
     }),
-    { numRuns: 30 },
+    { numRuns: sample(8, 30) },
   );
 });
 

@@ -1,6 +1,7 @@
 // The log storage keeps the contract on a disk in memory, stops at the first error, and stays small.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
+import { sample } from "../harness/seeds.ts";
 import { testStorage } from "./conformance.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, codeOf, commit, open, readChunk, save, write, writeChunk } from "./drive.ts";
@@ -13,7 +14,7 @@ testStorage({
     const disk = new CrashDisk();
     return () => storageOn(disk);
   },
-  runs: 200,
+  runs: sample(40, 200),
 });
 
 testStorage({
@@ -22,7 +23,7 @@ testStorage({
     const disk = new CrashDisk();
     return () => storageOn(disk, 1 << 20);
   },
-  runs: 100,
+  runs: sample(20, 100),
 });
 
 const failures = suite("log storage on a failing disk");

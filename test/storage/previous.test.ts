@@ -11,6 +11,7 @@ import { isCorruptSnapshot } from "../../src/storage/errors.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
 import { runAsync } from "../../src/storage/steps.ts";
+import { sample } from "../harness/seeds.ts";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
 import { close, codeOf, open, readChunk, save, write } from "./drive.ts";
 import { entriesFrom, viewNumbered } from "./model.ts";
@@ -52,7 +53,7 @@ async function history(random, nodes, segmentBytes?) {
 }
 
 test("a salvage rebuilds a corrupt snapshot from the previous one, also after a quarantine", async () => {
-  for (let seed = 1; seed <= 100; seed++) {
+  for (let seed = 1; seed <= sample(20, 100); seed++) {
     const random = randomOf(seed);
     const { disk, end, previous } = await history(random, 1);
     assert.ok(named(disk, "previous-snapshot").length <= 1 && named(disk, "previous-log").length <= 15, `seed ${seed}`);
@@ -103,7 +104,7 @@ test("a salvage finds the previous snapshot that a quarantine of 0.7.0 did not c
 });
 
 test("a power loss at any step of a snapshot leaves a previous one", async () => {
-  for (let seed = 1; seed <= 4; seed++) {
+  for (let seed = 1; seed <= sample(1, 4); seed++) {
     const random = randomOf(seed);
     const before = await history(random, 1);
     const end = { vid: 1, seqno: before.end.seqno + 1 };
@@ -145,7 +146,7 @@ test("a snapshot that cannot even be opened for EIO can be replaced, but other e
 });
 
 test("replacing a corrupt snapshot keeps the previous one, also through a power loss at any step", async () => {
-  for (let seed = 1; seed <= 8; seed++) {
+  for (let seed = 1; seed <= sample(2, 8); seed++) {
     const random = randomOf(seed);
     const { disk: before, end, newest } = await history(random, 1);
     const spares = named(before, "previous-snapshot");

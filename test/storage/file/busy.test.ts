@@ -1,6 +1,7 @@
 // Law: a busy application does not cost its node the lease, and the lock does not block the application.
 
 import childProcess from "node:child_process";
+import crypto from "node:crypto";
 import { once } from "node:events";
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
@@ -19,6 +20,7 @@ import { codeOf } from "../drive.ts";
 
 const onNode = needing(test, LINUX, PATCHABLE_FS);
 const { spawnSync } = childProcess;
+const { pbkdf2 } = crypto;
 let directory: string;
 
 function replaceFlock(flock) {
@@ -26,9 +28,15 @@ function replaceFlock(flock) {
   syncBuiltinESMExports();
 }
 
+function replaceProbe(probe) {
+  crypto.pbkdf2 = probe;
+  syncBuiltinESMExports();
+}
+
 test.before.each(() => (directory = fs.mkdtempSync(join(tmpdir(), "viewstamp-busy-"))));
 test.after.each(() => {
   if (childProcess.spawnSync !== spawnSync) replaceFlock(spawnSync);
+  if (crypto.pbkdf2 !== pbkdf2) replaceProbe(pbkdf2);
   fs.rmSync(directory, { recursive: true });
 });
 
@@ -51,12 +59,14 @@ onNode("with a full thread pool the lease is renewed, and its loss is noticed", 
 });
 
 onNode("a disk that hangs is not called on the event loop", async () => {
+  // The lease probes the thread pool with this call, and a slow machine must not make the pool look full.
+  replaceProbe((...args) => queueMicrotask(args.at(-1)));
   let resume = () => {};
   const hang = new Promise((resolve) => (resume = resolve));
   const call = (...all) => hang.then(() => onThreadPool(...all));
-  const lock = await lockDirectory(directory, { beatMs: 1200, trustMs: 0, watchMs: 9000 }, call);
+  const lock = await lockDirectory(directory, { beatMs: 20, trustMs: 0, watchMs: 9000 }, call);
   const confirmed = callAsync(lock.confirm).then(() => "renewed");
-  assert.is(await Promise.race([confirmed, sleep(2000, "waiting")]), "waiting");
+  assert.is(await Promise.race([confirmed, sleep(200, "waiting")]), "waiting");
   resume();
   await confirmed;
   await callAsync(lock.release);
@@ -84,8 +94,10 @@ onNode("a waiter starts no program while the owner renews, and few while it is p
     assert.is(await refused, "DataInUse");
   }
   assert.is(tries, 1);
+  const began = performance.now();
   assert.is(await codeOf(lockDirectory(directory, { watchMs: 480 })), "DataInUse");
-  assert.ok(tries > 1 && tries <= 7, `${tries} tries`);
+  // The longest pause is 32 times as long as a try, so a wait that is itself paused allows further ones.
+  assert.ok(tries > 1 && tries <= 7 + Math.floor((performance.now() - began) / (32 * 40)), `${tries} tries`);
 });
 
 onNode("the mutex is locked as NFSv4 demands, and a file system's refusal is reported", async () => {

@@ -25,6 +25,7 @@ import { placeOf } from "../../../src/storage/file/owner.ts";
 import { fileStorage } from "../../../src/storage/file.ts";
 import { logStorage } from "../../../src/storage/log-storage.ts";
 import { LINUX, needing, PATCHABLE_FS, POSIX } from "../../harness/needs.ts";
+import { until } from "../../harness/until.ts";
 import { settled } from "../../harness/virtual-clock.ts";
 import { within } from "../../harness/within.ts";
 import { close, codeOf, MUTEX, open, write } from "../drive.ts";
@@ -327,10 +328,7 @@ files("says at once that its lock is lost, though nothing is written", async () 
     storage.open((error) => (error === undefined ? resolve() : reject(error)), tell);
   });
   writeLater(directory);
-  // No lock keeps its process alive.
-  const alive = setInterval(() => {}, 1000);
-  assert.is(((await told) as ViewstampError).code, "DataInUse");
-  clearInterval(alive);
+  assert.is(((await within("the loss is reported", told)) as ViewstampError).code, "DataInUse");
   await close(storage);
 });
 
@@ -353,15 +351,14 @@ files("gives back no lock but its own, and that also when it is lost", async () 
 });
 
 needing(files, LINUX)("takes over from a zombie process", async () => {
-  const parent = spawn("sh", ["-c", "sleep 60 & echo $!; exec sleep 60"], { stdio: ["ignore", "pipe", "ignore"] });
+  const parent = spawn("sh", ["-c", "sleep 600 & echo $!; exec sleep 600"], { stdio: ["ignore", "pipe", "ignore"] });
   try {
     const pid = await new Promise<number>((resolve) => parent.stdout.once("data", (said) => resolve(Number(said))));
     const stat = (): string[] => readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]!.split(" ");
-    const soon = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 10));
     // A shell would bury it.
-    while (!readFileSync(`/proc/${parent.pid}/comm`, "utf8").startsWith("sleep")) await soon();
+    await until("the shell is replaced", () => readFileSync(`/proc/${parent.pid}/comm`, "utf8").startsWith("sleep"));
     process.kill(pid, "SIGKILL");
-    while (stat()[0] !== "Z") await soon();
+    await until("it is a zombie", () => stat()[0] === "Z");
     const directory = leaveLock({ ...(await ownLock()), pid, began: stat()[19] });
     const storage = fileStorage(directory);
     await open(storage);
@@ -396,12 +393,14 @@ files("the holder of a lock looks at it by itself, too", async () => {
   const storage = quickStorage(directory, { trustMs: 1e9 });
   await open(storage);
   writeLater(directory);
-  let refused: unknown = "none";
-  for (let tries = 0; tries < 200 && refused === "none"; tries++) {
-    refused = await codeOf(write(storage, { kind: "identity", incarnation: `i${tries}`, clusterId: undefined }));
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-  assert.is(refused, "DataInUse");
+  let tries = 0;
+  const refusal = await until("a write is refused", () =>
+    write(storage, { kind: "identity", incarnation: `i${tries++}`, clusterId: undefined }).then(
+      () => undefined,
+      (error) => error,
+    ),
+  );
+  assert.is(refusal.code, "DataInUse");
   await close(storage);
 });
 

@@ -5,6 +5,7 @@ import fs, { chownSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSyn
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { fileDisk } from "../../../src/storage/file/disk.ts";
@@ -204,8 +205,9 @@ test("a start succeeds while another program has the watermark open", async () =
   await close(storage);
   // Windows takes this flag to refuse every other use of the file, as some scanners do.
   const scanner = fs.openSync(join(directory, "log-00000001"), process.platform === "win32" ? 0x1000_0000 : "r");
-  setTimeout(() => fs.closeSync(scanner), 300);
+  const scanned = sleep(300).then(() => fs.closeSync(scanner));
   assert.is((await open(storage)).view.vid, 1);
+  await scanned;
   await close(storage);
 });
 

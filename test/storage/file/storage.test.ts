@@ -8,17 +8,18 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { ViewstampError } from "../../src/protocol/errors.ts";
-import type { Disk, DiskFile } from "../../src/storage/disk.ts";
-import { fileDisk } from "../../src/storage/file/disk.ts";
-import { fileStorage } from "../../src/storage/file.ts";
-import { logStorage } from "../../src/storage/log-storage.ts";
-import { equipment, LINUX, NODE, needing, POSIX } from "../harness/needs.ts";
-import { getRuntime, presentRuntimes, type RuntimeName } from "../runtimes.ts";
-import { testStorage } from "./conformance.ts";
-import { close, codeOf, MUTEX, open, write } from "./drive.ts";
-import { entriesFrom } from "./model.ts";
-import { at } from "./process-run.ts";
+import { ViewstampError } from "../../../src/protocol/errors.ts";
+import type { Disk, DiskFile } from "../../../src/storage/disk.ts";
+import { fileDisk } from "../../../src/storage/file/disk.ts";
+import { fileStorage } from "../../../src/storage/file.ts";
+import { logStorage } from "../../../src/storage/log-storage.ts";
+import { equipment, LINUX, NODE, needing, POSIX } from "../../harness/needs.ts";
+import { until } from "../../harness/until.ts";
+import { getRuntime, presentRuntimes, type RuntimeName } from "../../runtimes.ts";
+import { testStorage } from "../conformance.ts";
+import { close, codeOf, MUTEX, open, write } from "../drive.ts";
+import { entriesFrom } from "../model.ts";
+import { at } from "../process-run.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-storage-"));
 let made = 0;
@@ -89,6 +90,7 @@ files("while one sync runs, whatever is written meanwhile shares the next", asyn
   for (let seqno = 1; seqno <= 50; seqno++) {
     const written = write(storage, { kind: "append", entries: entriesFrom(at(1, seqno - 1), 1, 1) });
     writes.push(written.then(() => void acknowledged.push(seqno)));
+    if (seqno === 1) await until("the first sync has begun", () => syncs() > before);
     // Each comes in a turn of its own.
     await new Promise((resolve) => setImmediate(resolve));
   }

@@ -1,8 +1,8 @@
 // Holds a data directory and writes to it until it is killed. Prints the last acknowledged log index on each line.
 import process from "node:process";
-import { fileStorage } from "../../src/storage/file.ts";
-import { open, write } from "./drive.ts";
-import { endOf, entriesFrom } from "./model.ts";
+import { fileStorage } from "../../../src/storage/file.ts";
+import { open, write } from "../drive.ts";
+import { endOf, entriesFrom } from "../model.ts";
 
 const storage = fileStorage(process.argv[2]!);
 // Deno prints no `code` for an uncaught error.

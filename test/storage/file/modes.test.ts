@@ -5,11 +5,11 @@ import { join } from "node:path";
 import process from "node:process";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { BackupWriter } from "../../src/offline/backup.ts";
-import { fileDisk } from "../../src/storage/file/disk.ts";
-import { fileStorage } from "../../src/storage/file.ts";
-import { close, MUTEX, open, perform } from "./drive.ts";
-import { life } from "./process-run.ts";
+import { BackupWriter } from "../../../src/offline/backup.ts";
+import { fileDisk } from "../../../src/storage/file/disk.ts";
+import { fileStorage } from "../../../src/storage/file.ts";
+import { close, MUTEX, open, perform } from "../drive.ts";
+import { life } from "../process-run.ts";
 
 const modes = suite("file modes");
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-modes-"));
