@@ -35,7 +35,7 @@ interface Results {
 }
 
 async function main(): Promise<void> {
-  const cluster = await Cluster.make({ nodes: 3, runtimes, viewMs: 30_000 });
+  const cluster = await Cluster.make({ nodes: 3, runtimes });
   const visitors = new Visitors(cluster.urls);
   try {
     await cluster.start();
@@ -64,7 +64,7 @@ async function measure(cluster: Cluster, visitors: Visitors): Promise<Pick<Resul
   rates.push(...(await measureLocks(() => visitors.locks(), seconds)));
   const gaps: Gap[] = [];
   const ask = () => client.kv.put({ key: "gap", value });
-  const after = () => visitors.caughtUp(...cluster.ids);
+  const after = () => visitors.agree(...cluster.ids);
   const kills: readonly Kill[] = [
     { what: "the primary", role: "primary", after },
     // A node is a member once it holds the log, and serves as primary once it has executed it.

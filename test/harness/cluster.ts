@@ -1,16 +1,14 @@
 // A cluster of real processes, told as a story: `await cluster.kill("p2"); await cluster.view("p0", "p1");`.
 // p0 has the smallest id, so it creates the cluster and is its first primary.
-import { mkdtempSync, rmSync, statfsSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { CoreOptions } from "../../src/protocol/options.ts";
 import { getRuntime, type RuntimeName } from "../runtimes.ts";
 import type { NodeOptions, Trap } from "./control.ts";
 import { NodeProcess, type Standing } from "./node-process.ts";
-import { PATIENT_NODE } from "./patient.ts";
 import { freePorts } from "./ports.ts";
-import { assertViews } from "./view-sequence.ts";
-import { STEP_MS, within } from "./within.ts";
+import { within } from "./within.ts";
 
 export interface ClusterOptions {
   readonly nodes: number;
@@ -19,43 +17,22 @@ export interface ClusterOptions {
   /** `memory`: a node that is restarted comes back empty. Default `file`. */
   readonly storage?: "file" | "memory";
   readonly core?: Partial<CoreOptions>;
-  /** How long a view may take to become active. Default 2 s. */
-  readonly viewMs?: number;
 }
-
-/** In bytes. */
-const LEAST_MEMORY = 512 * 1024 * 1024;
 
 /** All three by default, so that every scenario is one of a mixed cluster; `VIEWSTAMP_RUNTIMES=node` chooses others. */
 const usualRuntimes = (process.env["VIEWSTAMP_RUNTIMES"] ?? "node,bun,deno").split(",") as RuntimeName[];
-
-/**
- * For clusters whose views have the usual 2 s: not every machine's disk writes within a few milliseconds, and a killed
- * process leaves as much behind in memory.
- */
-function quickFolder(): string {
-  try {
-    const { bavail, bsize } = statfsSync("/dev/shm");
-    return bavail * bsize > LEAST_MEMORY ? "/dev/shm" : tmpdir();
-  } catch {
-    return tmpdir();
-  }
-}
 
 export class Cluster {
   /** Node id to address. */
   readonly addresses: Readonly<Record<string, string>>;
   readonly folder: string;
   readonly #nodes: ReadonlyMap<string, NodeProcess>;
-  readonly #viewMs: number;
   readonly #programs: Map<string, number> = new Map();
 
   private constructor(addresses: Readonly<Record<string, string>>, options: ClusterOptions) {
     this.addresses = addresses;
-    const { runtimes = usualRuntimes, storage = "file", viewMs = STEP_MS } = options;
-    const core = { ...PATIENT_NODE, ...options.core };
-    this.folder = mkdtempSync(join(options.viewMs === undefined ? quickFolder() : tmpdir(), "viewstamp-cluster-"));
-    this.#viewMs = viewMs;
+    const { runtimes = usualRuntimes, storage = "file", core = {} } = options;
+    this.folder = mkdtempSync(join(tmpdir(), "viewstamp-cluster-"));
     this.#nodes = new Map(
       Object.entries(addresses).map(([id, listen], index) => {
         const runtime = getRuntime(runtimes[index % runtimes.length]!);
@@ -91,7 +68,7 @@ export class Cluster {
     return node;
   }
 
-  /** Starts all nodes; they have the usual 2 s to found the group. */
+  /** Starts all nodes, and waits until they have created the cluster. */
   async start(): Promise<Standing> {
     await this.warmUp(...this.ids);
     await this.#each(this.ids, (node) => node.start());
@@ -124,31 +101,13 @@ export class Cluster {
     rmSync(this.dataOf(id), { recursive: true, force: true });
   }
 
-  /** Cuts the link between two nodes, both ways, without either noticing. */
-  async cut(a: string, b: string): Promise<void> {
-    await Promise.all([this.#cutAt(a, b), this.#cutAt(b, a)]);
-  }
-
-  async heal(a: string, b: string): Promise<void> {
-    await Promise.all([this.#healAt(a, b), this.#healAt(b, a)]);
-  }
-
-  /** Cuts a node off from all other nodes; clients still reach it. */
-  async isolate(id: string): Promise<void> {
-    await Promise.all(this.#others(id).map((other) => this.cut(id, other)));
-  }
-
-  async rejoin(id: string): Promise<void> {
-    await Promise.all(this.#others(id).map((other) => this.heal(id, other)));
-  }
-
   trap(id: string, trap: Trap): Promise<void> {
     return this.node(id).trap(trap);
   }
 
   /** Waits until a trap with `kill` has ended its node. */
-  async died(id: string, trap: string, limitMs?: number): Promise<void> {
-    await this.node(id).trapped(trap, limitMs);
+  async died(id: string, trap: string): Promise<void> {
+    await this.node(id).trapped(trap);
     await this.node(id).ended();
   }
 
@@ -179,22 +138,20 @@ export class Cluster {
     return [...this.#nodes.values()].flatMap((node) => node.views);
   }
 
-  /** The whole sequence of views, as reported by all nodes in all their runs. A star marks the primary. */
+  /**
+   * The whole sequence of views, as reported by all nodes in all their runs. A star marks the primary.
+   * @throws if two reports of one view differ
+   */
   viewSequence(): string[] {
     const reported = [...this.#nodes.values()].flatMap((node) => node.everyView).sort((a, b) => a.vid - b.vid);
-    const distinct = new Map<string, string>();
+    const byVid = new Map<number, string>();
     for (const { vid, members, primary } of reported) {
       const text = members.map((id) => (id === primary ? `${id}*` : id)).join(" ");
-      distinct.set(`${vid} ${text}`, text);
+      const first = byVid.get(vid) ?? text;
+      if (text !== first) throw new Error(`view ${vid} was reported as {${first}} and as {${text}}`);
+      byVid.set(vid, text);
     }
-    return [...distinct.values()];
-  }
-
-  /**
-   * As in `cluster.hadViews("p0* p1 p2", "p1* p2")`. A superfluous view, or two nodes that disagree on one, fails it.
-   */
-  hadViews(...expected: string[]): void {
-    assertViews(this.viewSequence(), expected);
+    return [...byVid.values()];
   }
 
   /** Everything the nodes said. */
@@ -211,17 +168,5 @@ export class Cluster {
 
   async #each(ids: readonly string[], act: (node: NodeProcess) => Promise<void>): Promise<void> {
     await Promise.all(ids.map((id) => act(this.node(id))));
-  }
-
-  #others(id: string): string[] {
-    return this.ids.filter((other) => other !== id);
-  }
-
-  #cutAt(id: string, peer: string): Promise<void> | undefined {
-    return this.node(id).isUp ? this.node(id).cut(peer) : undefined;
-  }
-
-  #healAt(id: string, peer: string): Promise<void> | undefined {
-    return this.node(id).isUp ? this.node(id).heal(peer) : undefined;
   }
 }

@@ -71,7 +71,8 @@ export type Order =
   | { readonly do: "cut"; readonly peer: NodeId | "all"; readonly direction: Direction }
   | { readonly do: "heal"; readonly peer: NodeId | "all" }
   | { readonly do: "disk"; readonly fault: DiskFault | undefined }
-  | { readonly do: "trap"; readonly trap: Trap };
+  | { readonly do: "trap"; readonly trap: Trap }
+  | { readonly do: "disarm" };
 
 /** `order` numbers the orders of one process from 1; each is answered by `obeyed`. */
 export type NumberedOrder = Order & { readonly order: number };

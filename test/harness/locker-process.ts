@@ -13,7 +13,7 @@ export type LockerOrder =
       readonly cache: CacheOptions | false;
       readonly sessionTtlMs: number;
     }
-  /** From then on it works under the lock, and says so. */
+  /** From then on it keeps checking that it holds the lock. */
   | { readonly do: "acquire"; readonly name: string }
   | { readonly do: "release" };
 
@@ -60,15 +60,10 @@ export class LockerProcess {
     this.#child.signal("SIGCONT");
   }
 
-  /** The first thing that happens in it after the last pause. */
+  /** The first thing that happens in it after a pause that outlasted its session. */
   woke(): Promise<Fact> {
     const woke = this.#child.waitFor(({ event }) => event === "woke", this.#factsBeforePause);
     return within(`${this.#child.name} wakes`, woke);
-  }
-
-  /** How often it has worked under its lock. */
-  get works(): number {
-    return this.#child.facts.filter(({ event }) => event === "works").length;
   }
 
   async #order(order: LockerOrder): Promise<Fact> {

@@ -7,22 +7,24 @@ import type { Transport } from "../../src/protocol/transport.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import type { Fact } from "./control.ts";
 import type { LockerOrder, NumberedLockerOrder } from "./locker-process.ts";
+import { HANG_MS } from "./within.ts";
 
 /** This often it works under its lock. */
 const WORK_MS = 20;
-/** A process that has not been here for so long has stood still. */
-const STOOD_STILL_MS = 1_000;
 
 class Locker {
   #locks: ClusterLocks | undefined;
   #lock: AcquiredLock | undefined;
   #signal: AbortSignal | undefined;
   #wasHereAt = 0;
+  #sessionTtlMs = 0;
 
   async obey(order: LockerOrder): Promise<Partial<Fact>> {
     if (order.do === "connect") {
       const { cluster, cache, sessionTtlMs } = order;
-      this.#locks = await connectLocks({ cluster, cache, sessionTtlMs, transport: this.#watched(webSocket()) });
+      const transport = this.#watched(webSocket());
+      this.#sessionTtlMs = sessionTtlMs;
+      this.#locks = await connectLocks({ cluster, cache, sessionTtlMs, timeoutMs: HANG_MS, transport });
       return {};
     }
     if (order.do === "release") {
@@ -46,7 +48,6 @@ class Locker {
       isHeld = false;
     }
     if (stoodStill) tell({ event: "woke", first: "its own work", isHeld, isAborted: lock.signal.aborted });
-    else if (isHeld) tell({ event: "works", token: String(lock.token) });
   }
 
   /** What the library says first after a pause, and whether the holder was told by then. */
@@ -66,9 +67,10 @@ class Locker {
     };
   }
 
+  /** Whether this process has just stood still for longer than its session lives. */
   #comes(): boolean {
     const now = performance.now();
-    const stoodStill = now - this.#wasHereAt > STOOD_STILL_MS;
+    const stoodStill = now - this.#wasHereAt > this.#sessionTtlMs;
     this.#wasHereAt = now;
     return stoodStill;
   }

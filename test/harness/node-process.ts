@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { type Runtime, root } from "../runtimes.ts";
 import { Child } from "./child.ts";
 import type { DiskFault, Fact, NodeOptions, Order, Trap } from "./control.ts";
-import { HANG_MS, STEP_MS, within } from "./within.ts";
+import { within } from "./within.ts";
 
 const program = join(root, "test/harness/node.ts");
 
@@ -70,7 +70,7 @@ export class NodeProcess {
   }
 
   /** Resolves when the process is gone, whatever killed it. */
-  async ended(limitMs: number = HANG_MS): Promise<void> {
+  async ended(): Promise<void> {
     if (this.#life === undefined) throw new Error(`${this.id} was never started`);
     await within(`${this.id} ends`, this.#life.exited);
   }
@@ -107,14 +107,19 @@ export class NodeProcess {
     return this.#order({ do: "trap", trap });
   }
 
+  /** Removes the traps that have not sprung. */
+  disarm(): Promise<void> {
+    return this.#order({ do: "disarm" });
+  }
+
   /** Waits until the trap has sprung. */
-  async trapped(name: string, limitMs: number = STEP_MS): Promise<void> {
+  async trapped(name: string): Promise<void> {
     const sprung = this.#started().waitFor((fact) => fact.event === "trapped" && fact["name"] === name);
     await within(`${this.id} is trapped: ${name}`, sprung);
   }
 
   /** Waits until something has happened to it in this life. */
-  happened(event: string, matches: (fact: Fact) => boolean = () => true, limitMs: number = STEP_MS): Promise<Fact> {
+  happened(event: string, matches: (fact: Fact) => boolean = () => true): Promise<Fact> {
     const fact = this.#started().waitFor((one) => one.event === event && matches(one));
     return within(`${this.id} tells of "${event}"`, fact);
   }

@@ -18,7 +18,6 @@ import { basket1, basket2 } from "./basket.ts";
 import type { Fact, NodeOptions, NumberedOrder, TrapAction } from "./control.ts";
 import { FaultyDisk } from "./faulty-disk.ts";
 import { FaultyTransport } from "./faulty-transport.ts";
-import { scaled } from "./patient.ts";
 import { PauseProbe } from "./pause-probe.ts";
 import { tally } from "./tally.ts";
 import { Traps } from "./traps.ts";
@@ -46,6 +45,8 @@ class Node {
         return this.#disk?.set(order.fault);
       case "trap":
         return this.#traps.lay(order.trap);
+      case "disarm":
+        return this.#traps.clear();
     }
   }
 
@@ -64,7 +65,7 @@ class Node {
   }
 
   #transportFor(cluster: NodeOptions["cluster"]): Transport {
-    this.#network = new FaultyTransport(webSocket({ dialTimeoutMs: scaled(2_000) }), cluster, this.#traps);
+    this.#network = new FaultyTransport(webSocket(), cluster, this.#traps);
     return this.#network;
   }
 

@@ -35,6 +35,10 @@ export class Traps {
     this.#laid.push({ trap, mark, left: trap.count ?? 1 });
   }
 
+  clear(): void {
+    this.#laid = [];
+  }
+
   see(sighting: Sighting): void {
     for (const laid of [...this.#laid]) {
       if (!matches(laid, sighting)) continue;

@@ -1,6 +1,7 @@
 // Clients of a cluster under test, all gone at the end. They live in the test's process; one that must die without a
 // word gets a transport that can.
 import { clusterStatus } from "../../src/client/admin/admin.ts";
+import type { ClientTuning } from "../../src/client/options.ts";
 import { connect, type MachinesClient } from "../../src/entry/client.ts";
 import { type ClusterLocks, type ConnectLocksOptions, connectLocks } from "../../src/entry/locks.ts";
 import { kv } from "../../src/kv/machine.ts";
@@ -10,7 +11,8 @@ import { systemEnvironment } from "../../src/setup/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { MortalTransport } from "./mortal-transport.ts";
 import { tally } from "./tally.ts";
-import { STEP_MS, within } from "./within.ts";
+import { until } from "./until.ts";
+import { HANG_MS, within } from "./within.ts";
 
 export type TestClient = MachinesClient<readonly [typeof kv, typeof tally]>;
 
@@ -21,18 +23,18 @@ interface Closable {
 export class Visitors {
   /** Of lock clients. */
   readonly cache: CacheOptions | false;
-  readonly #cluster: readonly string[];
+  readonly #options: ClientTuning & { readonly cluster: readonly string[] };
   readonly #present: Closable[] = [];
   readonly #mortals: MortalTransport[] = [];
 
-  constructor(cluster: readonly string[], cache: CacheOptions | false = {}) {
-    this.#cluster = cluster;
+  constructor(cluster: readonly string[], cache: CacheOptions | false = {}, tuning: ClientTuning = {}) {
+    this.#options = { cluster, ...tuning };
     this.cache = cache;
   }
 
   /** A client of `kv` and `tally`. */
   async client(): Promise<TestClient> {
-    return this.#welcome(await connect({ cluster: this.#cluster, machines: [kv, tally], transport: webSocket() }));
+    return this.#welcome(await connect({ ...this.#options, machines: [kv, tally], transport: webSocket() }));
   }
 
   async locks(options: Partial<ConnectLocksOptions> = {}): Promise<ClusterLocks> {
@@ -41,14 +43,14 @@ export class Visitors {
 
   /** The caller closes it. */
   unmanagedLocks(options: Partial<ConnectLocksOptions> = {}): Promise<ClusterLocks> {
-    return connectLocks({ cluster: this.#cluster, cache: this.cache, ...options });
+    return connectLocks({ ...this.#options, cache: this.cache, ...options });
   }
 
   /** A client that can die: call the second of the pair. */
   async mortal(): Promise<readonly [client: TestClient, die: () => void]> {
     const transport = new MortalTransport(webSocket());
     this.#mortals.push(transport);
-    const client = this.#welcome(await connect({ cluster: this.#cluster, machines: [kv, tally], transport }));
+    const client = this.#welcome(await connect({ ...this.#options, machines: [kv, tally], transport }));
     return [client, () => transport.die()];
   }
 
@@ -61,30 +63,21 @@ export class Visitors {
     return [await this.locks({ ...options, transport }), () => transport.die()];
   }
 
-  /** What the nodes say of themselves, by id; those that are silent are left out. */
+  /** What the nodes say of themselves, by id; those that are down are left out. */
   async statuses(): Promise<ReadonlyMap<string, NodeStatus>> {
-    const answers = await clusterStatus(this.#cluster, systemEnvironment, webSocket(), STEP_MS);
+    const answers = await clusterStatus(this.#options.cluster, systemEnvironment, webSocket(), HANG_MS);
     return new Map(answers.flatMap(({ status }) => (status === undefined ? [] : [[status.id, status]])));
   }
 
-  /** Waits until these nodes have applied the same requests, and says how many entries that were. */
-  agree(...ids: string[]): Promise<number> {
-    return within(`${ids.join(", ")} have equal state`, this.#agreement(ids));
-  }
-
-  /** The same, with time for a node that has just started to execute its log. */
-  caughtUp(...ids: string[]): Promise<number> {
-    return within(`${ids.join(", ")} have executed their logs`, this.#agreement(ids));
-  }
-
-  async #agreement(ids: readonly string[]): Promise<number> {
-    for (;;) {
+  /** Waits until these nodes have executed their whole logs, and have equal state. */
+  async agree(...ids: string[]): Promise<void> {
+    await until(`${ids.join(", ")} have equal state`, async () => {
       const statuses = await this.statuses();
       const states = new Set(ids.map((id) => `${statuses.get(id)?.applied} ${statuses.get(id)?.hash}`));
       const log = new Set(ids.map((id) => statuses.get(id)?.viewstamp.seqno));
       const applied = statuses.get(ids[0]!)?.applied;
-      if (applied !== undefined && states.size === 1 && log.size === 1 && log.has(applied)) return applied;
-    }
+      return applied !== undefined && states.size === 1 && log.size === 1 && log.has(applied);
+    });
   }
 
   /** Closes all clients. */

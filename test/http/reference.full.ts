@@ -49,27 +49,22 @@ for (const [killedAfter, runtimes] of [
   );
 }
 
-scenario(
-  "the OpenAPI document is valid",
-  { nodes: 1 },
-  async (cluster) => {
-    const folder = mkdtempSync(join(tmpdir(), "viewstamp-openapi-"));
-    try {
-      writeFileSync(join(folder, "package.json"), "{}");
-      execFileSync("npm", ["install", "--ignore-scripts", "@apidevtools/swagger-parser@13"], {
-        cwd: folder,
-        stdio: "pipe",
-      });
-      const parser = createRequire(join(folder, "package.json"))("@apidevtools/swagger-parser");
-      const document = await new Api(cluster.urls[0]!).ok("GET /v1/openapi.json");
-      await parser.validate(structuredClone(document));
-      delete document.paths["/v1/kv"].get.responses[200].description;
-      assert.match(await parser.validate(document).catch(String), /description/);
-    } finally {
-      rmSync(folder, { recursive: true, force: true });
-    }
-  },
-  180_000,
-);
+scenario("the OpenAPI document is valid", { nodes: 1 }, async (cluster) => {
+  const folder = mkdtempSync(join(tmpdir(), "viewstamp-openapi-"));
+  try {
+    writeFileSync(join(folder, "package.json"), "{}");
+    execFileSync("npm", ["install", "--ignore-scripts", "@apidevtools/swagger-parser@13"], {
+      cwd: folder,
+      stdio: "pipe",
+    });
+    const parser = createRequire(join(folder, "package.json"))("@apidevtools/swagger-parser");
+    const document = await new Api(cluster.urls[0]!).ok("GET /v1/openapi.json");
+    await parser.validate(structuredClone(document));
+    delete document.paths["/v1/kv"].get.responses[200].description;
+    assert.match(await parser.validate(document).catch(String), /description/);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+});
 
 test.run();

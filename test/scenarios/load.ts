@@ -1,9 +1,9 @@
 // The lock tester as a load: it runs from before the story begins until after it has ended, all its parts at least
 // once.
 import { runLockTester, TESTER_PARTS, type TesterProgress } from "../../examples/lock-cluster/lock-tester.ts";
-import { PATIENT_CLIENT, scaled } from "../harness/patient.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import type { Visitors } from "../harness/visitors.ts";
-import { STEP_MS, within } from "../harness/within.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 
 const grantsThatShowService = 10;
 
@@ -11,7 +11,7 @@ export interface Load {
   /** Returns after an unknown number of further locks have been granted. */
   randomMoment(): Promise<void>;
   /** Returns when the load has been served for a while from now on. */
-  goesOn(limitMs?: number): Promise<void>;
+  goesOn(): Promise<void>;
 }
 
 class Watcher implements Load {
@@ -29,9 +29,8 @@ class Watcher implements Load {
     return this.#grantsMore(1 + Math.floor(Math.random() * 60));
   }
 
-  async goesOn(limitMs = STEP_MS): Promise<void> {
-    await within("the load is served", this.#grantsMore(1));
-    await this.#grantsMore(grantsThatShowService);
+  goesOn(): Promise<void> {
+    return within("the load is served", this.#grantsMore(grantsThatShowService));
   }
 
   /** Resolves when the last part has begun: aborted now, the tester ends with it. */
@@ -66,7 +65,7 @@ export async function underLoad(
   const over = new AbortController();
   const tester = runLockTester({
     connect: () => visitors.unmanagedLocks(PATIENT_CLIENT),
-    maxWaitMs: scaled(20_000),
+    maxWaitMs: HANG_MS,
     holdMs: 5,
     until: over.signal,
     onProgress: (progress) => watcher.see(progress),

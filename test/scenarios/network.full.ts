@@ -17,13 +17,12 @@ import { systemEnvironment } from "../../src/setup/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { equipment, LINUX, needing } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";
-import { patience } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
 const IDS = ["a", "b", "c"];
 const HUB = process.env["VIEWSTAMP_NAMESPACE"] ?? `viewstamp${process.pid}`;
 /** Only a hang takes longer: a node that was removed repeatedly has a probation of up to 320 s. */
-const WAIT_MS = 400_000 * patience;
+const WAIT_MS = 400_000;
 const space = (id: string) => `${HUB}-${id}`;
 const host = (id: string) => `10.78.0.${IDS.indexOf(id) + 1}`;
 const cluster = IDS.map((id) => `${id}=ws://${host(id)}:7001`).join(",");

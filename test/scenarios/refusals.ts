@@ -5,7 +5,9 @@ import { encodeHello } from "../../src/protocol/codec/hello-codec.ts";
 import { decodeServerFrame, encodeClientFrame } from "../../src/protocol/codec/wire.ts";
 import { PROTOCOL_NEWEST, PROTOCOL_OLDEST } from "../../src/protocol/hello.ts";
 import { webSocket } from "../../transports/websocket.ts";
-import { within } from "../harness/within.ts";
+import type { NodeProcess } from "../harness/node-process.ts";
+import { until } from "../harness/until.ts";
+import { HANG_MS } from "../harness/within.ts";
 
 const hello = encodeHello({
   protocol: { least: PROTOCOL_OLDEST, newest: PROTOCOL_NEWEST },
@@ -18,17 +20,19 @@ const hello = encodeHello({
 });
 const open = encodeClientFrame([{ type: "open", xid: 1, ttlMs: 10_000 }]);
 
-/** A write (the opening of a session is one) is answered BUSY, within the time after which a node must know that. */
-export async function refusesWrites(url: string): Promise<void> {
-  const answer = await within(`${url} answers a write`, askToWrite(url));
-  assert.is(answer.type, "declined");
-  assert.is(answer.type === "declined" && answer.code, "BUSY");
+/** A write (the opening of a session is one) is declined. A primary says BUSY, once it knows that it is alone. */
+export async function refusesWrites(node: NodeProcess): Promise<void> {
+  await until(`${node.id} says BUSY`, async () => {
+    const answer = await askToWrite(node.url);
+    assert.is(answer.type, "declined");
+    return ("code" in answer && answer.code === "BUSY") || node.views.at(-1)!.primary !== node.id;
+  });
 }
 
 function askToWrite(url: string): Promise<ServerMessage> {
   return new Promise((resolve, reject) => {
     let welcomed = false;
-    const connection = webSocket().dial(url, {
+    const connection = webSocket({ dialTimeoutMs: HANG_MS }).dial(url, {
       opened: () => connection.send(hello),
       received: (frame) => {
         if (!welcomed) connection.send(open);

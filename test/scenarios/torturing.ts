@@ -1,21 +1,21 @@
 // Rounds of SIGKILL of one, two or all replicas at random moments under load; after each every acknowledged write is
 // there.
+import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
 import type { Cluster, ClusterOptions } from "../harness/cluster.ts";
 import type { TestClient, Visitors } from "../harness/visitors.ts";
 import { within } from "../harness/within.ts";
 import { Acknowledged } from "./acknowledged.ts";
 
 const LANES = 6;
-/**
- * The time within which all three must be members again. A node that keeps dying waits up to 32 s, twice if its first
- * admission fails.
- */
-const VIEW_MS = 70_000;
 
 /**
  * Snapshots come every few rounds: so some deaths strike while one is written, and some nodes come back by a transfer.
+ * A node that keeps dying waits up to 64 times `suspectMs` for its admission, so that must be short.
  */
-export const TORTURED: ClusterOptions = { nodes: 3, viewMs: VIEW_MS, core: { snapshotEveryBytes: 64 * 1024 } };
+export const TORTURED: ClusterOptions = {
+  nodes: 3,
+  core: { suspectMs: CORE_DEFAULTS.suspectMs, snapshotEveryBytes: 64 * 1024 },
+};
 
 /**
  * Between two writes of a lane while nodes come back. At full speed each round would leave the more to be loaded and

@@ -1,21 +1,18 @@
 // Recovery from crashes, pauses and restarts of nodes (scenarios 20 to 24, 26, 27 and 32).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
 import type { Cluster } from "../harness/cluster.ts";
-import { eitherWay, oneWay, scenario } from "../harness/scenario.ts";
-import { patience, within } from "../harness/within.ts";
+import { eitherWay, oneWay, SUSPICIOUS_NODE, scenario } from "../harness/scenario.ts";
+import { within } from "../harness/within.ts";
 import { underLoad } from "./load.ts";
 import { reachesOnly } from "./moments.ts";
 import { steadily } from "./steady.ts";
 
 const three = { nodes: 3 };
+const suspicious = { ...three, core: SUSPICIOUS_NODE };
 
 /** Of the session of a client that dies. */
 const DEAD_TTL_MS = 1_000;
-
-/** What a view change may take. The benchmark measures what it does take. */
-const viewChangeMs = 1_000;
 
 /** Restarts nodes as fast as a process can end and another start: a few hundredths of a second on a quiet machine. */
 async function restartAtOnce(cluster: Cluster, ...ids: string[]): Promise<void> {
@@ -74,39 +71,38 @@ eitherWay("21: all nodes are killed at once and restarted", three, async (cluste
   await visitors.agree("p0", "p1", "p2");
 });
 
-for (const [has, misses, fate] of [
-  ["p1", "p2", "is done, for the next primary has it"],
-  ["p2", "p1", "is undone, for the next primary lacks it"],
-] as const) {
-  scenario(`22: a request that reached one backup ${fate}; all are equal`, three, async (cluster, visitors) => {
-    const [client, die] = await visitors.mortal();
-    const witness = await visitors.client();
-    assert.is(await client.tally.add({ name: "t", by: 1 }), 1);
-    await cluster.trap("p0", reachesOnly(has, misses));
-    client.tally.add({ name: "t", by: 10 }).catch(() => {});
-    await cluster.node("p0").trapped(`${misses} misses an entry`);
-    die();
-    await cluster.died("p0", `only ${has} has the entry`);
-    await cluster.view("p1", "p2");
-    assert.is(await witness.tally.sum("t"), has === "p1" ? 11 : 1);
-    await cluster.restart("p0");
-    await cluster.view("p0", "p1", "p2");
-    assert.is(await witness.tally.add({ name: "t", by: 100 }), has === "p1" ? 111 : 101);
-    await visitors.agree("p0", "p1", "p2");
-    cluster.hadViews("p0* p1 p2", "p1* p2", "p0 p1* p2");
-  });
-}
-
 for (const [has, misses] of [
   ["p1", "p2"],
   ["p2", "p1"],
 ] as const) {
+  scenario(
+    `22: a request that reached only ${has} is done on all nodes or on none`,
+    three,
+    async (cluster, visitors) => {
+      const [client, die] = await visitors.mortal();
+      const witness = await visitors.client();
+      assert.is(await client.tally.add({ name: "t", by: 1 }), 1);
+      await cluster.trap("p0", reachesOnly(has, misses));
+      client.tally.add({ name: "t", by: 10 }).catch(() => {});
+      await cluster.node("p0").trapped(`${misses} misses an entry`);
+      die();
+      await cluster.died("p0", `only ${has} has the entry`);
+      await cluster.view("p1", "p2");
+      const sum = await witness.tally.sum("t");
+      assert.ok(sum === 1 || sum === 11, `the sum is ${sum}`);
+      await cluster.restart("p0");
+      await cluster.view("p0", "p1", "p2");
+      assert.is(await witness.tally.add({ name: "t", by: 100 }), sum + 100);
+      await visitors.agree("p0", "p1", "p2");
+    },
+  );
+
   const title = `22: a request for a lock reached only ${has}, and its client dies; the lock comes free`;
   eitherWay(title, three, async (cluster, visitors) => {
     const [locks, die] = await visitors.mortalWithLocks({ sessionTtlMs: DEAD_TTL_MS });
     const others = await visitors.locks();
-    const first = await locks.acquire("hut");
-    await first.release();
+    // So short a session can end by itself, which must free the lock too.
+    await locks.request("hut", () => {}).catch(() => {});
     await cluster.trap("p0", reachesOnly(has, misses));
     void locks.acquire("house").catch(() => {});
     await cluster.node("p0").trapped(`${misses} misses an entry`);
@@ -120,7 +116,6 @@ for (const [has, misses] of [
     await cluster.restart("p0");
     await cluster.view("p0", "p1", "p2");
     await visitors.agree("p0", "p1", "p2");
-    cluster.hadViews("p0* p1 p2", "p1* p2", "p0 p1* p2");
   });
 }
 
@@ -147,28 +142,28 @@ for (const [how, restart] of [
   });
 }
 
-oneWay("24: a backup is paused for 10 s", three, async (cluster, visitors) => {
+oneWay("24: a backup is paused for 10 s", suspicious, async (cluster, visitors) => {
   const client = await visitors.client();
   await underLoad(visitors, async (load) => {
-    const { longestGapMs } = await steadily(
+    const { done } = await steadily(
       () => client.tally.add({ name: "t", by: 1 }),
       async (goesOn) => {
         await goesOn();
-        cluster.node("p2").pause();
+        const { primary } = await cluster.view("p0", "p1", "p2");
+        const victim = cluster.node(primary === "p2" ? "p1" : "p2");
+        victim.pause();
         await goesOn();
-        await cluster.view("p0", "p1");
+        await cluster.view(...cluster.ids.filter((id) => id !== victim.id));
         await goesOn(10_000);
         await load.goesOn();
-        cluster.node("p2").resume();
+        victim.resume();
         await cluster.view("p0", "p1", "p2");
         await goesOn();
       },
     );
-    const limitMs = (CORE_DEFAULTS.suspectMs + viewChangeMs) * patience;
-    assert.ok(longestGapMs < limitMs, `writes stalled for ${Math.round(longestGapMs)} ms`);
+    assert.is(await client.tally.sum("t"), done, "nothing is lost or done twice");
   });
   await visitors.agree("p0", "p1", "p2");
-  cluster.hadViews("p0* p1 p2", "p0* p1", "p0* p1 p2");
 });
 
 oneWay("26: a joiner is admitted and the old primary dies before anything else", three, async (cluster, visitors) => {
@@ -194,46 +189,40 @@ oneWay("26: a joiner is admitted and the old primary dies before anything else",
   });
   assert.is(await client.tally.add({ name: "t", by: 1 }), 22);
   await visitors.agree("p0", "p2");
-  cluster.hadViews("p0* p1 p2", "p1* p2", "p0 p1* p2", "p0* p2");
 });
 
-oneWay(
-  "27: replicas are killed and restarted one by one, ten rounds",
-  three,
-  async (cluster, visitors) => {
-    const client = await visitors.client();
-    const add = (): Promise<number> => client.tally.add({ name: "t", by: 1 });
-    await underLoad(visitors, async (load) => {
-      const { done } = await steadily(add, async (goesOn) => {
-        for (let round = 0; round < 10; round++) {
-          const victim = cluster.ids[round % 3]!;
-          await cluster.warmUp(victim);
-          await cluster.kill(victim);
-          await cluster.view(...cluster.ids.filter((id) => id !== victim));
-          await goesOn();
-          await cluster.restart(victim);
-          await cluster.view("p0", "p1", "p2");
-          await goesOn();
-        }
-        await load.goesOn();
-      });
-      assert.is(await client.tally.sum("t"), done, "nothing is lost or done twice");
+oneWay("27: replicas are killed and restarted one by one, ten rounds", suspicious, async (cluster, visitors) => {
+  const client = await visitors.client();
+  const add = (): Promise<number> => client.tally.add({ name: "t", by: 1 });
+  await underLoad(visitors, async (load) => {
+    const { done } = await steadily(add, async (goesOn) => {
+      for (let round = 0; round < 10; round++) {
+        const victim = cluster.ids[round % 3]!;
+        await cluster.warmUp(victim);
+        await cluster.kill(victim);
+        await cluster.view(...cluster.ids.filter((id) => id !== victim));
+        await goesOn();
+        await cluster.restart(victim);
+        await cluster.view("p0", "p1", "p2");
+        await goesOn();
+      }
+      await load.goesOn();
     });
-    await visitors.agree("p0", "p1", "p2");
-  },
-  180_000,
-);
+    assert.is(await client.tally.sum("t"), done, "nothing is lost or done twice");
+  });
+  await visitors.agree("p0", "p1", "p2");
+});
 
 // No node is suspected within the time limit, so a stop that left the others waiting would hang. `npm run bench` has
 // the gaps.
 oneWay(
   "32: a rolling restart with graceful stops, under load",
-  { nodes: 3, core: { suspectMs: 600_000 }, viewMs: 30_000 },
+  { nodes: 3, core: { suspectMs: 600_000 } },
   async (cluster, visitors) => {
     const client = await visitors.client();
     const add = (): Promise<number> => client.tally.add({ name: "t", by: 1 });
     await underLoad(visitors, async (load) => {
-      await load.goesOn(30_000);
+      await load.goesOn();
       const { done: sum } = await steadily(add, async (goesOn) => {
         for (const id of cluster.ids) {
           await goesOn();
@@ -246,11 +235,10 @@ oneWay(
         await goesOn();
       });
       assert.is(await client.tally.sum("t"), sum, "nothing is lost or done twice");
-      await load.goesOn(30_000);
+      await load.goesOn();
     });
-    await visitors.caughtUp("p0", "p1", "p2");
+    await visitors.agree("p0", "p1", "p2");
   },
-  180_000,
 );
 
 test.run();

@@ -5,11 +5,8 @@ import { TORTURED, torture } from "./torturing.ts";
 
 const ROUNDS = 8;
 
-scenario(
-  `replicas are killed at random moments, ${ROUNDS} rounds, on real files`,
-  TORTURED,
-  (cluster, visitors) => torture(cluster, visitors, ROUNDS, (text) => console.log(text)),
-  600_000,
+scenario(`replicas are killed at random moments, ${ROUNDS} rounds, on real files`, TORTURED, (cluster, visitors) =>
+  torture(cluster, visitors, ROUNDS, (text) => console.log(text)),
 );
 
 test.run();

@@ -7,12 +7,14 @@ import * as assert from "uvu/assert";
 import { connect, type MachineClient } from "../../src/entry/client.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
 import { kv } from "../../src/kv/machine.ts";
-import { webSocket } from "../../transports/websocket.ts";
 import type { Child } from "../harness/child.ts";
-import { within } from "../harness/within.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
+import { until } from "../harness/until.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { Nodes, viewstamp } from "./program-nodes.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-backup-"));
+const PATIENTLY = ["--timeout-ms", String(HANG_MS)];
 const clusters: Nodes[] = [];
 
 async function clusterIn(name: string, ids: readonly string[] = ["a", "b", "c"]): Promise<Nodes> {
@@ -37,13 +39,13 @@ async function asking<Result>(
   nodes: Nodes,
   work: (client: MachineClient<typeof kv>) => Promise<Result>,
 ): Promise<Result> {
-  await using client = await connect({ cluster: Object.values(nodes.urls), machine: kv, transport: webSocket() });
+  await using client = await connect({ cluster: Object.values(nodes.urls), machine: kv, ...PATIENT_CLIENT });
   return await work(client);
 }
 
 async function tokenFrom(nodes: Nodes): Promise<bigint> {
-  const locks = await connectLocks({ cluster: Object.values(nodes.urls) });
-  const lock = await locks.acquire("door", { timeoutMs: 10_000 });
+  const locks = await connectLocks({ cluster: Object.values(nodes.urls), ...PATIENT_CLIENT });
+  const lock = await locks.acquire("door");
   const { token } = lock;
   await lock.release();
   await locks.close();
@@ -72,7 +74,7 @@ backup("saves a consistent state of a working cluster, and restores it as a new 
   await some;
   const acknowledged = next - 1;
   const file = join(folder, "state.backup");
-  const saved = await viewstamp("snapshot", "save", file, "--cluster", old.list);
+  const saved = await viewstamp("snapshot", "save", file, "--cluster", old.list, ...PATIENTLY);
   isSaving = false;
   await writing;
   assert.is(saved.code, 0, saved.err);
@@ -107,8 +109,10 @@ backup("saves a consistent state of a working cluster, and restores it as a new 
   assert.ok(count >= acknowledged, `${count} of at least ${acknowledged}`);
   assert.is(kept.lastIndexOf(true), count - 1, "nothing from behind a gap");
   assert.ok((await tokenFrom(renewed)) > issued, "no token is given twice");
-  const status = JSON.parse((await viewstamp("status", "--json", "--cluster", renewed.list)).out);
-  assert.equal(status.members, ["a", "b", "c"]);
+  await until("all are members", async () => {
+    const { out } = await viewstamp("status", "--json", "--cluster", renewed.list, ...PATIENTLY);
+    return JSON.parse(out).members?.join() === "a,b,c";
+  });
   await renewed.stopAll();
 
   const oldCluster = new Nodes(renewed.urls, join(folder, "old"));
@@ -179,7 +183,7 @@ recovery(
         "the cluster does not start empty",
       );
     }
-    const status = await viewstamp("status", "--cluster", nodes.list);
+    const status = await viewstamp("status", "--cluster", nodes.list, ...PATIENTLY);
     assert.match(status.out, "no node that answers has healthy data");
     assert.match(status.out, /a: its data was quarantined.*is corrupt/);
     const busy = await viewstamp("recover", nodes.directoryOf("a"), "--force");

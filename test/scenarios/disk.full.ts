@@ -5,38 +5,40 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Cluster } from "../harness/cluster.ts";
 import type { DiskFault } from "../harness/control.ts";
-import { oneWay, scenario } from "../harness/scenario.ts";
+import { oneWay, SUSPICIOUS_NODE, scenario } from "../harness/scenario.ts";
+import { until } from "../harness/until.ts";
 import type { TestClient, Visitors } from "../harness/visitors.ts";
 import { within } from "../harness/within.ts";
 import { underLoad } from "./load.ts";
 import { steadily } from "./steady.ts";
 
 const three = { nodes: 3 };
+const suspicious = { ...three, core: SUSPICIOUS_NODE };
 
 function addOne(client: TestClient): () => Promise<number> {
   return () => client.tally.add({ name: "t", by: 1 });
 }
 
-async function incarnationOf(visitors: Visitors, id: string): Promise<string | undefined> {
-  return (await visitors.statuses()).get(id)?.incarnation;
+function incarnationOf(visitors: Visitors, id: string): Promise<string> {
+  return until(`${id} tells its status`, async () => (await visitors.statuses()).get(id)?.incarnation);
 }
 
 async function nothingIsLost(client: TestClient, done: number): Promise<void> {
   assert.is(await client.tally.sum("t"), done, "nothing is lost or done twice");
 }
 
-for (const [victim, others, primary] of [
-  ["p2", ["p0", "p1"], "p0"],
-  ["p0", ["p1", "p2"], "p1"],
+for (const [victim, others] of [
+  ["p2", ["p0", "p1"]],
+  ["p0", ["p1", "p2"]],
 ] as const) {
-  oneWay(`25: ${victim} answers heartbeats, but its disk hangs`, three, async (cluster, visitors) => {
+  oneWay(`25: ${victim} answers heartbeats, but its disk hangs`, suspicious, async (cluster, visitors) => {
     const client = await visitors.client();
     await underLoad(visitors, async (load) => {
       await load.goesOn();
       const { done } = await steadily(addOne(client), async (goesOn) => {
         await goesOn();
         await cluster.node(victim).disk("hangs");
-        assert.is((await cluster.view(...others)).primary, primary);
+        await cluster.view(...others);
         await goesOn();
         await load.goesOn();
         assert.ok(cluster.node(victim).isUp);

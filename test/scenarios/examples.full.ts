@@ -8,8 +8,6 @@ import { within } from "../harness/within.ts";
 import { CHECK_WARNING } from "../house/samples.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
-const LIMIT_MS = 120_000;
-
 for (const name of ["fencing", "reservations", "simulate-your-machine", "tcp-transport", "web-service", "webhooks"]) {
   test(`examples/${name}`, async () => {
     const [binary = "", ...flags] = getRuntime("node").command;

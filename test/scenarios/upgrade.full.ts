@@ -6,7 +6,8 @@ import { ViewstampError } from "../../src/protocol/errors.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { basket1, basket2 } from "../harness/basket.ts";
 import type { Cluster } from "../harness/cluster.ts";
-import { scenario } from "../harness/scenario.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
+import { SUSPICIOUS_NODE, scenario } from "../harness/scenario.ts";
 import { steadily } from "./steady.ts";
 
 const IDS = ["p0", "p1", "p2"];
@@ -31,16 +32,16 @@ async function codeOf(call: Promise<unknown>): Promise<string> {
 
 for (const how of ["stop", "kill"] as const) {
   scenario(`a rolling restart (${how}) upgrades the cluster under load`, { nodes: 3 }, async (cluster, visitors) => {
-    const transport = webSocket();
-    const old = await connect({ cluster: cluster.urls, machine: basket1, transport });
-    const young = await connect({ cluster: cluster.urls, machine: basket2, transport });
+    const options = { cluster: cluster.urls, transport: webSocket(), ...PATIENT_CLIENT };
+    const old = await connect({ ...options, machine: basket1 });
+    const young = await connect({ ...options, machine: basket2 });
     try {
       let puts = 0;
       const put = async (): Promise<void> => {
         const { total } = await old.put({ name: "apples", by: 1 });
         assert.is(total, ++puts);
       };
-      const { longestGapMs } = await steadily(put, async (goesOn) => {
+      await steadily(put, async (goesOn) => {
         await goesOn();
         assert.is(await codeOf(young.put({ name: "pears", by: 1 })), "WrongMachine");
         for (const id of ["p2", "p1", "p0"]) {
@@ -58,8 +59,6 @@ for (const how of ["stop", "kill"] as const) {
       });
       assert.is(await old.total("apples"), puts);
       await visitors.agree(...IDS);
-      if (process.env["VIEWSTAMP_VERBOSE"] !== undefined)
-        console.log(`  ${puts} puts, the longest pause ${Math.round(longestGapMs)} ms`);
     } finally {
       await Promise.all([old.close(), young.close()]);
     }
@@ -68,7 +67,7 @@ for (const how of ["stop", "kill"] as const) {
 
 scenario(
   "an old program does not start on newer data, and is not admitted with none",
-  { nodes: 3 },
+  { nodes: 3, core: SUSPICIOUS_NODE },
   async (cluster) => {
     for (const id of ["p2", "p1", "p0"]) {
       await cluster.kill(id);
