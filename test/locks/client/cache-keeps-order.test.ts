@@ -6,7 +6,7 @@ import type { LockClientOptions } from "../../../src/locks/client/options.ts";
 import type { AcquiredLock, LockMode } from "../../../src/locks/client/types.ts";
 import { fc, WITH_ERROR } from "../../harness/properties.ts";
 import { FakeLockService } from "../fake-lock-service.ts";
-import { codeOf, inTime } from "../support.ts";
+import { codeOf, held as holders, inTime, watch } from "../support.ts";
 
 interface Ask {
   readonly client: number;
@@ -148,12 +148,17 @@ const generators: Readonly<Record<string, Generators>> = {
   "one client that may have the locks itself": { asking: [0], having: [0, KEEPER], hows, lasts: [true] },
   "two clients in the same moment": { asking: [0, 1], having: [KEEPER], hows, lasts: [true] },
   "one client that uses them for no time": { asking: [0], having: [0], hows, lasts: [true, false] },
-  // Where a steal waits for an answer, a use that ends meanwhile is not preempted.
+  "the same beside a caching client": { asking: [0], having: [0, KEEPER], hows, lasts: [true, false] },
   "the same without steals": { asking: [0], having: [0, KEEPER], hows: hows.slice(0, 2), lasts: [true, false] },
 };
 for (const [title, how] of Object.entries(generators))
   test(`requests of one event-loop iteration have the same outcome with the cache on and off: ${title}`, () =>
     fc.assert(fc.property(scenes(how), compare), { numRuns: runs, ...WITH_ERROR }));
+
+test("the scenes of a seed that found a release passing a steal have the same outcome", () => {
+  const property = fc.property(scenes(generators["one client that uses them for no time"]!), compare);
+  return fc.assert(property, { seed: -1713556764, numRuns: 85, ...WITH_ERROR });
+});
 
 const wait = { client: 0, names: ["a"], mode: "exclusive", how: "wait", lasts: true, patience: undefined } as const;
 const tryIt = { ...wait, how: "ifAvailable" } as const;
@@ -162,6 +167,74 @@ const kept = (name: string): Past => ({ client: KEEPER, name, mode: "exclusive",
 test("a steal preempts its own client's earlier group, whichever client caches one of its locks", async () => {
   for (const pasts of [[kept("a")], [kept("b")], [kept("a"), kept("b")]])
     await compare({ pasts, asks: [{ ...wait, names }, { ...wait, how: "steal" }, wait] });
+});
+
+const shared = { ...wait, mode: "shared" } as const;
+const steal = { ...wait, how: "steal" } as const;
+
+test("a steal that waits for a cached lock preempts its own client's earlier use, however short", async () => {
+  const short = { ...shared, lasts: false };
+  await compare({
+    pasts: [{ ...kept("a"), client: 0 }],
+    asks: [short, { ...shared, names }, { ...shared, names: three }, steal],
+  });
+  await compare({ pasts: [kept("b")], asks: [short, { ...shared, names }, steal] });
+});
+
+test("a use that ends while its client's steal waits does not let in a request that the steal would pass", () =>
+  compare({
+    pasts: [{ ...kept("b"), now: "exclusive" }],
+    asks: [{ ...shared, lasts: false }, { ...tryIt, names, mode: "shared" }, wait, steal],
+  }));
+
+for (const [how, outcome] of [
+  ["is granted", undefined],
+  ["times out", "Timeout"],
+  ["loses its session", undefined],
+  ["is closed", "Closed"],
+] as const)
+  test(`a release that waits for its client's steal is confirmed when the steal ${how}`, async () => {
+    const world = new FakeLockService({ cache: {} });
+    const [keeper, { locks, core }] = [world.client(), world.client()];
+    await inTime(
+      world,
+      keeper.locks.request("b", () => {}),
+    );
+    const lock = await inTime(world, locks.acquire("a", { mode: "shared" }));
+    keeper.core.isCutOff = true;
+    watch(locks.requestAll(names, { mode: "shared" }, () => {}));
+    const stolen = watch(locks.request("a", { steal: true, timeoutMs: how === "times out" ? 100 : 9000 }, () => {}));
+    const released = watch(lock.release());
+    await world.clock.advance(50);
+    assert.not(released.isSettled);
+    if (how === "loses its session") core.lose("silent for too long");
+    if (how === "is closed") void locks.close();
+    await world.clock.advance(how === "is granted" ? 1000 : 100);
+    assert.equal(released, { value: undefined, isSettled: true });
+    keeper.core.isCutOff = false;
+    keeper.core.tellAgain();
+    await world.clock.advance(100);
+    assert.equal([stolen.isSettled, stolen.error && codeOf(stolen.error)], [true, outcome]);
+    assert.equal(await holders(world), []);
+  });
+
+test("a preempted request that has ended rejects after the steal's callback, and before the steal resolves", async () => {
+  for (const cache of [false, {}] as const) {
+    const world = new FakeLockService({ cache });
+    const { locks } = world.client();
+    const events: string[] = [];
+    let stealing: Promise<unknown> | undefined;
+    const preempted = locks.request("a", { mode: "shared" }, () => {
+      world.delays = { request: 20, reply: 0, notice: 0 };
+      stealing = locks.request("a", { steal: true }, () => events.push("called")).then(() => events.push("resolved"));
+    });
+    await inTime(
+      world,
+      preempted.catch((error) => events.push(codeOf(error))),
+    );
+    await inTime(world, stealing!);
+    assert.equal(events, ["called", "AbortError", "resolved"]);
+  }
 });
 
 test("a steal does not preempt a request that waits behind its own client's use, however short", () =>
@@ -179,7 +252,6 @@ test("a steal preempts all shared holders, even with an exclusive ifAvailable re
   }));
 
 test("ifAvailable succeeds behind compatible requests that wait only for the caching client's answer", async () => {
-  const shared = { ...wait, mode: "shared" } as const;
   const pasts = [kept("a")];
   await compare({ pasts, asks: [shared, { ...tryIt, mode: "shared" }] });
   await compare({ pasts, asks: [{ ...tryIt, names, mode: "shared" }, tryIt, shared, { ...tryIt, mode: "shared" }] });
