@@ -67,7 +67,7 @@ const RAREST_FAULTS: readonly string[] = [
   "restarted in an upgrade",
   "time forgotten",
 ];
-/** Pinned seeds keep their plans, which lack these. gate.ts requires them of later seeds. */
+/** Pinned seeds keep their plans, which lack these. seeds.test.ts requires them of later seeds. */
 const OF_LATER_SEEDS: readonly string[] = ["path savedEarly", "rot before a transfer", "path corruptSnapshotFound"];
 const LATE_FAULTS: ReadonlySet<string> = new Set([
   ...OF_LATER_SEEDS,
@@ -125,8 +125,8 @@ export const KNOWN_PATHS: readonly string[] = [...OF_LATER_SEEDS, ...REQUIRED, .
   .filter((kind) => kind.startsWith("path "))
   .map((kind) => kind.slice("path ".length));
 
-/** As many seeds as the full gate runs. */
-const MIN_SEEDS = 400;
+/** Fewer seeds may miss a kind of fault by chance. */
+export const MIN_SEEDS = 400;
 
 /** With this many seeds of the default mix, about one campaign in ten thousand misses an event by chance. */
 const DEMANDS: readonly { readonly seeds: number; readonly kinds: readonly string[] }[] = [

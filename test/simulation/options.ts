@@ -23,7 +23,7 @@ Options:
   --faults A,B   inject only these faults, apart from lasting ones; "none" injects none, "list" prints the names
   --lasting KIND keep this fault after the others end, if the cluster can spare a node: "stays down", "stays deaf", …
   --workers N    use N worker processes (default 2)
-  --runtime R    run the workers on node, bun, deno or newer (a later Node; default: the fastest installed)
+  --runtime R    run the workers on node, bun or deno (default: the fastest installed)
   --trace        print every event of each run; runs in this process, without workers
   --hash         print the hash of each run; runs in this process, without workers
   --keep-going   continue after a failure

@@ -55,6 +55,8 @@ const SCALING_CHANCE = 0.3;
 /** Likewise. The seeds before this one have this fault only on request. */
 const FIRST_ROT_SEED = 1_799_000_000_000_000;
 const ROT = "rot before a transfer";
+/** From this seed on, a plan can have every trait. */
+export const FIRST_COMPLETE_SEED: number = FIRST_ROT_SEED;
 const JOBS_CHANCE = 0.15;
 const ADDED_MACHINE_CHANCE = 0.4;
 /** Large values make a snapshot longer than the window of chunks that is sent to a learner at once. */

@@ -9,7 +9,6 @@ const V8_FLAG = "--max-semi-space-size=64";
 
 const FLAGS: Readonly<Record<RuntimeName, readonly string[]>> = {
   node: [V8_FLAG],
-  newer: [V8_FLAG],
   bun: [],
   deno: ["run", "--no-check", "--allow-all", `--v8-flags=${V8_FLAG}`],
 };

@@ -4,11 +4,7 @@
  */
 
 import type { CampaignOverrides } from "../plan.ts";
-import { allRules } from "../rules/all.ts";
 import type { Patch } from "./patch.ts";
-
-/** The numbers of the rules in docs/internals/invariants.md. */
-export const RULE_NUMBERS: readonly number[] = allRules().map(({ number }) => number);
 
 export interface Mutant {
   /** A phrase that says what is wrong in the mutated code. */

@@ -4,12 +4,12 @@
  * @module
  */
 
-import { patience } from "../../harness/within.ts";
+import { readFileSync, writeFileSync } from "node:fs";
+import { HANG_MS } from "../../harness/within.ts";
 import type { RuntimeName } from "../../runtimes.ts";
 import type { Failure } from "../campaign.ts";
 import { type Run, runsFrom, WorkerHangs, WorkerProgram } from "../workers.ts";
-import { type Mutant, RULE_NUMBERS } from "./mutant.ts";
-import { readSeeds, recordSeed } from "./seeds.ts";
+import type { Mutant } from "./mutant.ts";
 import { MUTANTS } from "./table.ts";
 
 export interface MutantsOptions {
@@ -60,24 +60,23 @@ export interface MutantsResult {
 const DEFAULT_SEEDS = 2000;
 /** Ends the search of a mutant that spins on every seed. */
 const MAX_TIMEOUTS = 10;
-/** A seed takes seconds at most, unless the code spins. */
-const MAX_MS_PER_SEED = 60_000 * patience;
+/** The seed that last caught each mutant. It is only tried first, so a stale one costs a search and no verdict. */
 const SEEDS = new URL("seeds.json", import.meta.url);
 
+const readSeeds = (): Record<string, number> => JSON.parse(readFileSync(SEEDS, "utf8"));
+
+/** Writes at once, so that an interrupted search keeps its finds. Drops the seeds of mutants that are gone. */
+function recordSeed(name: string, seed: number): void {
+  const names = MUTANTS.map((mutant) => mutant.name).sort();
+  writeFileSync(SEEDS, `${JSON.stringify({ ...readSeeds(), [name]: seed }, names, 2)}\n`);
+}
+
 export async function runMutants(options: MutantsOptions = {}): Promise<MutantsResult> {
-  const {
-    mutants = MUTANTS,
-    only,
-    workers = 1,
-    runtime,
-    recorded = readSeeds(SEEDS),
-    record,
-    print = () => {},
-  } = options;
+  const { mutants = MUTANTS, only, workers = 1, runtime, recorded = readSeeds(), record, print = () => {} } = options;
   const waiting = mutants.filter(({ name }) => only === undefined || only.some((part) => name.includes(part)));
   if (waiting.length === 0) throw new TypeError(`--mutants: no mutant has ${only?.join(" or ")} in its name`);
   if (record) waiting.sort((a, b) => Number(a.name in recorded) - Number(b.name in recorded));
-  const real = await WorkerProgram.build({ limitMs: MAX_MS_PER_SEED, runtime });
+  const real = await WorkerProgram.build({ limitMs: HANG_MS, runtime });
   // Many mutants are caught by the same seed.
   const controls = new Map<string, Promise<boolean>>();
   const realPasses: Control = (run) => {
@@ -94,8 +93,7 @@ export async function runMutants(options: MutantsOptions = {}): Promise<MutantsR
     const work = async (): Promise<void> => {
       for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
         const trial = await tried(next, realPasses, { ...options, recorded });
-        if (record && trial.verdict.kind === "caught")
-          recordSeed(SEEDS, MUTANTS, next.name, trial.verdict.failure.seed);
+        if (record && trial.verdict.kind === "caught") recordSeed(next.name, trial.verdict.failure.seed);
         trials.push(trial);
         print(lineOf(trial));
       }
@@ -116,7 +114,7 @@ type Control = (run: Run) => Promise<boolean>;
 async function tried(mutant: Mutant, realPasses: Control, options: MutantsOptions): Promise<Trial> {
   const program = await WorkerProgram.build({
     patches: mutant.patches,
-    limitMs: options.limitMs ?? MAX_MS_PER_SEED,
+    limitMs: options.limitMs ?? HANG_MS,
     runtime: options.runtime,
   });
   try {
@@ -204,8 +202,5 @@ function verdictOf(trial: Trial, expected: string): string {
 function summaryOf({ trials, survivors, byAnother, broken }: MutantsResult): string {
   const caught = trials.length - survivors.length - broken.length;
   const others = byAnother.length === 0 ? "" : `, ${byAnother.length} of them by another rule than expected`;
-  const rules = new Set(trials.map(({ verdict }) => (verdict.kind === "caught" ? verdict.failure.rule : 0)));
-  const silent = RULE_NUMBERS.filter((rule) => !rules.has(rule));
-  const idle = trials.length < MUTANTS.length || silent.length === 0 ? "" : `; nothing by rule ${silent.join(", ")}`;
-  return `${caught} of ${trials.length} mutants caught${others}; ${survivors.length} survived, ${broken.length} broke${idle}`;
+  return `${caught} of ${trials.length} mutants caught${others}; ${survivors.length} survived, ${broken.length} broke`;
 }

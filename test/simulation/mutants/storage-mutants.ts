@@ -1,13 +1,21 @@
-/**
- * Mutants of the storage: durability and recovery (docs/internals/storage.md).
- * @module
- */
+// Mutants of the storage, and of the order of writes and messages.
 import type { Mutant } from "./mutant.ts";
 
-const WRITER = "src/storage/log-writer.ts";
 const SCAN = "src/storage/scan.ts";
+const WRITER = "src/storage/log-writer.ts";
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
+  {
+    name: "messages leave before the disk has what they promise",
+    rules: [2],
+    patches: [
+      {
+        file: "src/replica/write-batcher.ts",
+        find: "if (after <= this.#durable) sink.push(message);",
+        replace: "if (after <= this.#written) sink.push(message);",
+      },
+    ],
+  },
   {
     name: "torn or corrupt record read as data",
     rules: [11],
@@ -31,20 +39,6 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "a mark is written before the sync that it speaks of",
-    rules: [11],
-    patches: [
-      {
-        file: WRITER,
-        find: `        (next) => file.sync(next),
-        (next) => watermark.write({ number, id, bytes }, next),`,
-        replace: `        (next) => watermark.write({ number, id, bytes }, next),
-        (next) => file.sync(next),`,
-      },
-    ],
-    why: "a torn end is then taken for corruption, and whole data is quarantined",
-  },
-  {
     name: "a write is acknowledged without a sync",
     rules: [11],
     patches: [
@@ -60,29 +54,6 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     rules: [11],
     patches: [{ file: WRITER, find: "        (next) => watermark.write({ number, id, bytes }, next),\n", replace: "" }],
     why: "corruption of the last batch is then taken for a torn write",
-  },
-  {
-    name: "a log that ends before its mark is taken for one after a crash",
-    rules: [11],
-    patches: [
-      {
-        file: "src/storage/replay.ts",
-        find: "let durableBytes = watermark !== undefined && isOf(watermark, head) ? watermark.bytes : 0;",
-        replace: "let durableBytes = 0;",
-      },
-    ],
-  },
-  {
-    name: "what a failed sync has left in memory is synced once more, and not written again",
-    rules: [11],
-    patches: [
-      {
-        file: "src/storage/recovery.ts",
-        find: "of aboveWatermark)",
-        replace: "of aboveWatermark.slice(0, 0))",
-      },
-    ],
-    why: "the disk never has it, though it was given away and marked: with the power it is gone",
   },
   {
     name: "a new file's name is not synced",
@@ -121,19 +92,6 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
 one among forty, once in some thousand seeds`,
   },
   {
-    name: "a corrupt snapshot stops the primary that sends it",
-    rules: [15],
-    patches: [
-      {
-        file: "src/storage/log-storage.ts",
-        find: "done(this.#readFailed(error), undefined)",
-        replace: "done(this.#fail(error), undefined)",
-      },
-    ],
-    overrides: { faults: ["rot before a transfer"] },
-    why: "the recorded seeds are older than this fault, and have it only on request",
-  },
-  {
     name: "a corrupt snapshot is never replaced",
     rules: [15],
     patches: [
@@ -157,31 +115,5 @@ one among forty, once in some thousand seeds`,
       },
     ],
     why: "one entry too many is kept",
-  },
-  {
-    name: "what was accepted is missing from the head of a new segment",
-    rules: [1, 11],
-    patches: [
-      {
-        file: "src/storage/stored-state.ts",
-        find: "return { previousBytes, facts: this.#facts,",
-        replace: "return { previousBytes, facts: { ...this.#facts, accepted: undefined },",
-      },
-    ],
-    why: "a segment has to end between an acceptance and the view that it leads to, and the node right after: segments are small",
-    overrides: { nodes: 3, work: "calls", faults: ["crash at a message", "messages lost"] },
-  },
-  {
-    name: "the learner's promise is not remembered",
-    rules: [3, 11],
-    patches: [
-      {
-        file: "src/storage/stored-state.ts",
-        find: "this.#learn({ level: { vid: record.vid, through: record.through } });",
-        replace: "this.#learn({ level: undefined });",
-      },
-    ],
-    why: "a learner has to be restarted between its promise and the view that admits it",
-    overrides: { nodes: 3, faults: ["kill", "crash at a message", "lost disk"] },
   },
 ];

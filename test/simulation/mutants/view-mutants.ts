@@ -1,142 +1,199 @@
-/**
- * Mutants of ballots, instances, the choice of the next view, and membership changes.
- * @module
- */
+// Mutants of Paxos and of the choice of views.
 import type { Mutant } from "./mutant.ts";
+
+const ACCEPTOR = "src/paxos/acceptor.ts";
+const PROPOSER = "src/paxos/proposer.ts";
+const NEWEST = "src/config/newest-view.ts";
+const CAMPAIGNS = "src/config/campaigns.ts";
+const VOTING = "src/config/voting.ts";
+const CONFIG = "src/config/config.ts";
+const CORE = "src/rsm/core.ts";
+const ADMISSION = "src/rsm/primary/admission.ts";
+const NEXT = "src/config/next-view.ts";
+const GENESIS = "src/config/genesis.ts";
 
 export const VIEW_MUTANTS: readonly Mutant[] = [
   {
-    name: "an accept makes no promise",
+    name: "accept below the promise",
     rules: [1],
     patches: [
       {
-        file: "src/paxos/acceptor.ts",
-        within: "accept",
-        find: "this.#promised = ballot;",
-        replace: "",
+        file: ACCEPTOR,
+        find: "accept(ballot: Ballot, value: View): boolean {\n    if (this.#isBelowPromise(ballot)) return false;",
+        replace: "accept(ballot: Ballot, value: View): boolean {",
       },
     ],
   },
   {
-    name: "a promise is compared by its round alone",
+    name: "promise below an earlier promise",
     rules: [1],
     patches: [
       {
-        file: "src/paxos/acceptor.ts",
-        find: "compareBallots(ballot, this.#promised) < 0",
-        replace: "ballot.round < this.#promised.round",
+        file: ACCEPTOR,
+        find: "prepare(ballot: Ballot): boolean {\n    if (this.#isBelowPromise(ballot)) return false;",
+        replace: "prepare(ballot: Ballot): boolean {",
       },
     ],
   },
   {
-    name: "an accept of an earlier instance is taken for one of this",
+    name: "highest accepted value ignored",
     rules: [1],
+    patches: [{ file: PROPOSER, find: "return this.#highest?.value;", replace: "return undefined;" }],
+  },
+  {
+    name: "one short of a majority accepts",
+    rules: [1, 3],
     patches: [
       {
-        file: "src/config/config.ts",
-        find: "else if (message.instance < next) this.sendView(from.id, now);\n    else if (this.#voting",
-        replace: "else if (this.#voting",
+        file: PROPOSER,
+        find: "this.accepted.size >= quorumOf(this.base);",
+        replace: "this.accepted.size >= quorumOf(this.base) - 1;",
       },
     ],
   },
   {
-    name: "the smallest id is primary after every shrink",
+    name: "accepted value forgotten at restart",
+    rules: [1, 2],
+    patches: [
+      {
+        file: NEWEST,
+        find: "(durable.view?.vid ?? 0) + 1, durable.promised, durable.accepted",
+        replace: "(durable.view?.vid ?? 0) + 1, durable.promised, undefined",
+      },
+    ],
+  },
+  {
+    name: "ballot used again after restart",
+    rules: [1],
+    patches: [
+      {
+        file: CAMPAIGNS,
+        find: "const ballot = { round: Math.max(acceptor.round, this.#seenRound) + 1, node: self.id };",
+        replace: `const own = this.#newest.isFromDisk && this.#failures === 0 && acceptor.promised?.node === self.id;
+    const ballot = { round: Math.max(acceptor.round, this.#seenRound) + (own ? 0 : 1), node: self.id };`,
+      },
+    ],
+    why: "a proposer goes on with the ballot that it had promised itself, and may propose another value under it",
+  },
+  {
+    name: "promise leaves before it is durable",
+    rules: [2],
+    patches: [
+      {
+        file: VOTING,
+        find: "this.#output.send(from.id, promise, after);",
+        replace: "this.#output.send(from.id, promise, Math.min(after, this.#newest.write));",
+      },
+    ],
+  },
+  {
+    name: "a wiped acceptor votes as its old self",
+    rules: [1, 3, 6],
+    patches: [
+      {
+        file: PROPOSER,
+        find: "if (!includesIdentity(this.base.acceptors, from)) return;",
+        replace: "if (!this.base.acceptors.some(({ id }) => id === from.id)) return;",
+      },
+      {
+        file: PROPOSER,
+        find: "if (this.#value === undefined || !includesIdentity(this.base.acceptors, from)) return false;",
+        replace:
+          "if (this.#value === undefined || !this.base.acceptors.some(({ id }) => id === from.id)) return false;",
+      },
+      {
+        file: NEWEST,
+        find: "return this.#view !== undefined && includesIdentity(this.#view.acceptors, node);",
+        replace: "return this.#view !== undefined && this.#view.acceptors.some(({ id }) => id === node.id);",
+      },
+    ],
+    why: "acceptors are told by their id alone, the incarnation does not count",
+  },
+  {
+    name: "view spoken of before it is durable",
+    rules: [2],
+    patches: [
+      {
+        file: CONFIG,
+        find: `this.#newest.adopt(view, this.#output.persist({ kind: "view", view }));`,
+        replace: `this.#newest.adopt(view, this.#output.persist({ kind: "view", view }) - 1);`,
+      },
+    ],
+  },
+  {
+    name: "restarted primary leads its old view again",
+    rules: [4],
+    patches: [
+      { file: NEWEST, find: "this.#isFromDisk = durable.view !== undefined;", replace: "this.#isFromDisk = false;" },
+      {
+        file: CORE,
+        find: 'if (view === undefined || config.isPrimary()) this.#become({ kind: "idle" });',
+        replace:
+          'if (view === undefined) this.#become({ kind: "idle" });\nelse if (config.isPrimary()) this.#become(new Primary(node, view, this.#exports, now));',
+      },
+    ],
+  },
+  {
+    name: "learner admitted before it is level",
     rules: [3],
     patches: [
       {
-        file: "src/config/next-view.ts",
-        find: "findById(members, view.primary)?.id ?? smallestId(members)",
-        replace: "smallestId(members)",
+        file: ADMISSION,
+        find: "now); this.#askForPromise(attempt);",
+        replace: "now); this.#node.config.admit({ ...learner.peer, url: learner.url }, now);",
       },
     ],
+    why: "being sent everything is taken for holding it",
   },
   {
-    name: "shrink without a roll call",
-    rules: [3],
+    name: "the primary stamps on while it waits for the learner's promise",
+    rules: [0, 3],
     patches: [
       {
-        file: "src/config/next-view.ts",
-        find: "    responders.has(member.id) &&\n",
-        replace: "",
+        file: ADMISSION,
+        find: "return this.#attempt !== undefined || this.#node.config.isAdmissionSent;",
+        replace: "return this.#node.config.isAdmissionSent;",
       },
     ],
   },
   {
-    name: "too many silent acceptors are forgotten",
+    name: "shrink below a majority",
+    rules: [15],
+    patches: [{ file: NEXT, find: "keepsMajority === true", replace: "keepsMajority === false" }],
+    why: "five nodes can end up with two members, and stop when those two fail",
+  },
+  {
+    name: "a silent backup is never removed",
     rules: [15],
     patches: [
       {
-        file: "src/config/next-view.ts",
-        find: "if (left < 3 || left % 2 === 0) continue;",
-        replace: "if (left < 2) continue;",
-      },
-    ],
-  },
-  {
-    name: "silent members are forgotten as acceptors",
-    rules: [0, 3, 15],
-    patches: [
-      {
-        file: "src/config/next-view.ts",
-        find: "silent.includes(id) && findById(members, id) === undefined",
-        replace: "silent.includes(id)",
-      },
-      {
-        file: "src/config/suspicions.ts",
-        find: "if (this.#newest.isMember(acceptor)) return [];",
+        file: CAMPAIGNS,
+        find: `if (suspicions.isAny && suspicions.canShrink(now)) return { kind: "shrink" };`,
         replace: "",
       },
     ],
   },
   {
-    name: "a barred node may join",
-    rules: [3],
+    name: "the first view does not wait for everybody",
+    rules: [0, 1, 6, 15],
     patches: [
       {
-        file: "src/config/address-book.ts",
-        find: 'if (view.barred.includes(id)) return "barred";',
-        replace: "",
-      },
-      {
-        file: "src/config/next-view.ts",
-        find: " || view.barred.includes(learner.id)) return undefined;",
-        replace: ") return undefined;",
+        file: GENESIS,
+        find: "if (incarnation === undefined) return undefined;",
+        replace: "if (incarnation === undefined) continue;",
       },
     ],
+    why: "a later node was never fresh for the bootstrapper, which creates the cluster again if its disk is replaced",
   },
   {
-    name: "a barred node is forgotten by the next view",
-    rules: [3],
+    name: "a slow learner is admitted again",
+    rules: [30],
     patches: [
       {
-        file: "src/config/next-view.ts",
-        find: "barred: [...next.barred].sort(compareIds),",
-        replace: "barred: next.barred.length > situation.view.barred.length ? [...next.barred] : [],",
+        file: "src/rsm/primary/leadership.ts",
+        find: "!isNeeded && this.#verdicts.of(progress, now) !== undefined",
+        replace: "false",
       },
     ],
-  },
-  {
-    name: "a removed node stays an acceptor",
-    rules: [3],
-    patches: [
-      {
-        file: "src/config/next-view.ts",
-        find: '(acceptor) => change?.action !== "remove" || acceptor.id !== change.id,',
-        replace: '(acceptor) => change?.action !== "remove" || acceptor.id === change.id || true,',
-      },
-    ],
-  },
-  {
-    name: "a primary that cannot be told anything is no suspect",
-    rules: [15],
-    patches: [
-      {
-        file: "src/config/config.ts",
-        find: 'message.type !== "fetch" && this.liveness.isReached(from.id, now)',
-        replace: 'message.type !== "fetch"',
-      },
-    ],
-    why: "after a restart of all it asks for promises for ever, if no peer can reach it",
-    overrides: { nodes: 3, lasting: "stays undialed" },
   },
 ];

@@ -5,12 +5,12 @@ import * as assert from "uvu/assert";
 import { runCommand } from "../gate/process.ts";
 import { NODE, needing } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";
-import { patience } from "../harness/within.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { getRuntime, type Runtime } from "../runtimes.ts";
 
 const PROGRAM = "test/simulation/trace-hash.ts";
 const SEEDS = 10;
-const LIMIT_MS = 60_000 * patience;
+const LIMIT_MS = 5 * HANG_MS;
 
 async function hashesOn(runtime: Runtime, ...args: string[]): Promise<string[]> {
   const command = [...commandFor(runtime, PROGRAM), ...args];
@@ -23,7 +23,6 @@ async function hashesOn(runtime: Runtime, ...args: string[]): Promise<string[]> 
     .filter((line) => !line.startsWith("viewstamp: "));
 }
 
-/** Why there is nothing to compare here, if so. (The others are compared once: where Node is the one that asks.) */
 needing(test, NODE)("a seed gives the same trace on Node, Bun and Deno, in a campaign and replayed", async () => {
   const [node, ...others] = (["node", "bun", "deno"] as const).map(getRuntime);
   const expected = await hashesOn(node!);

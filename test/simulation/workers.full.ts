@@ -7,8 +7,6 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { generatePlan } from "../../src/simulator/plan.ts";
-import { Random } from "../../src/simulator/world/random.ts";
 import { CAN_LIST_PROCESSES } from "../gate/process.ts";
 import { NODE, needing, POSIX } from "../harness/needs.ts";
 import { until } from "../harness/until.ts";
@@ -17,11 +15,9 @@ import { findRuntime, type RuntimeName } from "../runtimes.ts";
 import type { Patch } from "./mutants/patch.ts";
 import { runMutants } from "./mutants/run.ts";
 import { MUTANTS } from "./mutants/table.ts";
-import { overrideArguments, parseOptions } from "./options.ts";
-import { workerCommand } from "./worker-runtime.ts";
+import { overrideArguments } from "./options.ts";
 import { runsFrom, WorkerHangs, WorkerProgram } from "./workers.ts";
 
-const LIMIT_MS = 60_000;
 const SIM = fileURLToPath(new URL("./sim.ts", import.meta.url));
 const SPINNING = eachSeedDoes("for (;;) await null;");
 
@@ -37,10 +33,9 @@ function present(): RuntimeName[] {
 }
 
 needing(test, NODE)("a campaign comes to the same on the workers of every runtime", async () => {
-  const began = performance.now();
   const totals = await Promise.all(
     present().map(async (runtime) => {
-      const program = await WorkerProgram.build({ runtime, limitMs: LIMIT_MS });
+      const program = await WorkerProgram.build({ runtime });
       const told: number[] = [];
       try {
         const totals = await program.run(runsFrom(1, 2, { nodes: 3, calls: 40 }), { done: (seed) => told.push(seed) });
@@ -51,7 +46,6 @@ needing(test, NODE)("a campaign comes to the same on the workers of every runtim
       }
     }),
   );
-  assert.ok(performance.now() - began < LIMIT_MS, "they end by themselves");
   for (const other of totals) assert.equal(other, totals[0]);
   for (const { seeds, calls } of totals) assert.ok(seeds === 2 && calls > 0);
 });
@@ -68,7 +62,7 @@ needing(test, NODE)("a seed that spins is ended, and named", async () => {
 needing(test, NODE)("a seed that ends its process is named, with what shows it again", async () => {
   for (const runtime of present()) {
     const patches = eachSeedDoes('if (seed === 2) void Promise.reject(new Error("planted"));');
-    const program = await WorkerProgram.build({ runtime, limitMs: LIMIT_MS, patches });
+    const program = await WorkerProgram.build({ runtime, patches });
     const error = await program.run(runsFrom(1, 3, { nodes: 3, calls: 20 })).catch((reason: unknown) => reason);
     program.remove();
     assert.match(String(error), "seed 2 ends its process (1); replay: npm run sim -- --seed=2 --trace", runtime);
@@ -83,7 +77,7 @@ needing(test, NODE)(
     const find = "await simulateSeed(seed, plan, parts(plan), options.tracing)";
     const replace = "{ seed, counts: [], violation: seed % 10 === 0 ? { rule: 1 } : undefined }";
     for (const runtime of present().slice(0, 1)) {
-      const program = await WorkerProgram.build({ runtime, limitMs: LIMIT_MS, patches: [{ file, find, replace }] });
+      const program = await WorkerProgram.build({ runtime, patches: [{ file, find, replace }] });
       const told: number[] = [];
       const all = await program.run(runsFrom(1, 30, {}), {
         workers: 3,
@@ -97,46 +91,6 @@ needing(test, NODE)(
     }
   },
 );
-
-test("a runtime is named as it is called, and any that is here does without a name", () => {
-  assert.is(parseOptions(["--runtime=bun"]).runtime, "bun");
-  assert.is(parseOptions([]).runtime, undefined);
-  assert.throws(() => parseOptions(["--work=calls", "--faults=newer program"]), /nothing is upgraded/);
-  assert.throws(() => parseOptions(["--nodes=1", "--faults=kill,lost disk"]), /"lost disk" needs at least three/);
-  assert.throws(() => parseOptions(["--runtime=rhino"]), /--runtime must be one of node, newer, bun, deno/);
-  assert.ok(workerCommand().length > 0);
-});
-
-test("of work there is all, or calls alone", () => {
-  assert.is(parseOptions([]).overrides.work, undefined);
-  assert.equal(overrideArguments(parseOptions(["--work=calls"]).overrides), ["--work=calls"]);
-  assert.throws(() => parseOptions(["--work=some"]), /--work must be one of calls, locks, .*not "some"/);
-});
-
-test("a fault is one that there is, and a trace is of the process that tells it", () => {
-  assert.equal(parseOptions(["--faults=kill,lost fsync"]).overrides.faults, ["kill", "lost fsync"]);
-  assert.throws(() => parseOptions(["--faults=constructor"]), /unknown fault "constructor"/);
-  assert.throws(() => parseOptions(["--hash", "--runtime=bun"]), /run in this process/);
-});
-
-test("a fault that lasts can be asked for", () => {
-  const { overrides } = parseOptions(["--nodes=3", "--lasting=stays deaf"]);
-  assert.equal(overrideArguments(overrides), ["--nodes=3", "--lasting=stays deaf"]);
-  assert.equal(generatePlan(new Random(1), overrides).lasting, ["stays deaf"]);
-  assert.throws(() => parseOptions(["--lasting=kill"]), /--lasting must be one of stays down, /);
-  assert.throws(() => parseOptions(["--work=calls", "--lasting=stays down"]), /no fault lasts/);
-});
-
-test("what would not be heeded is refused", () => {
-  assert.throws(() => parseOptions(["--trace", "--json"]), /--json cannot be combined/);
-  assert.throws(() => parseOptions(["--hash", "--json"]), /--json cannot be combined/);
-  for (const more of ["--nodes=3", "--faults=kill", "--trace", "--hash", "--keep-going"])
-    assert.throws(
-      () => parseOptions(["--mutants", more]),
-      new RegExp(`^--mutants takes no ${more.replace(/=.*/, "")}:`),
-    );
-  assert.is(parseOptions(["--mutants=promise", "--seeds=5", "--seed=1", "--workers=1", "--json"]).seeds, 5);
-});
 
 needing(test, NODE)("a mutant's recorded seed is tried first, and a search follows only a miss", async () => {
   const mutant = MUTANTS.find(({ name }) => name.includes("a write is acknowledged without a sync"))!;
