@@ -52,7 +52,6 @@ interface Product extends AsyncDisposable {
 }
 
 async function viewstamp(): Promise<Product> {
-  // The TypeScript loader makes closures slower than those of the built package.
   const { connectJobs } = await import(bundle("src/entry/jobs.ts"));
   const nodes = await startNodes(["node"]);
   const [producer, consumer] = [await connectJobs({ cluster: nodes.urls }), await connectJobs({ cluster: nodes.urls })];

@@ -8,10 +8,6 @@ export function cpuMs(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) * MS_PER_CLOCK_TICK;
 }
 
-export function residentMiB(pid: number): number {
-  return Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))![1]) / 1024;
-}
-
 /** Unlike `cpuMs`, it is not rounded to clock ticks, but it leaves out threads that have ended. */
 export function exactCpuMs(pid: number): number {
   return sumOverThreads(pid, "schedstat", /^(\d+)/) / 1e6;

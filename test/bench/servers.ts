@@ -1,4 +1,4 @@
-// Server processes for the benchmarks that run viewstamp as users do: bundled, without a TypeScript loader. Linux only.
+// Server processes for the benchmarks that run viewstamp as users do: from a bundle. Linux only.
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, symlinkSync } from "node:fs";

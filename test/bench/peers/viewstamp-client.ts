@@ -1,5 +1,4 @@
-// Our own client. It is bundled before use, because the TypeScript loader makes closures slower than those of the built
-// package.
+// Our own client. It is bundled before use, as the package is.
 import { open } from "../../../src/entry/app.ts";
 import { edgeClient } from "../../../src/entry/edge.ts";
 import type { Client } from "./products.ts";

@@ -2,9 +2,11 @@
 // once.
 import { open } from "../../../src/entry/app.ts";
 import { PermanentError } from "../../../src/entry/jobs.ts";
+import { retried } from "./retried.ts";
 
 process.stdin.resume().on("end", () => process.exit());
-const app = await open({ cluster: process.argv[2]!, sessionTtlMs: 5000 });
+console.log(JSON.stringify({ event: "started" }));
+const app = await retried(() => open({ cluster: process.argv[2]!, sessionTtlMs: 5000 }));
 
 async function order(job): Promise<void> {
   const receipt = await job.step("charge", () => `receipt of ${job.id}`);
@@ -27,5 +29,5 @@ app.jobs.work("mail", ({ data }) => data, { concurrency: 32, onError: () => {} }
 app.jobs.work("parcels", ({ data }) => data, { concurrency: 32, onError: () => {} });
 const replace = ({ data, commit }) => commit({ jobs: [{ queue: "backlog", data, attempts: 100 }] });
 app.jobs.work("backlog", replace, { concurrency: 32, onError: () => {} });
-await app.jobs.schedule("digest", { queue: "mail", everyMs: 1000 });
+await retried(() => app.jobs.schedule("digest", { queue: "mail", everyMs: 1000 }));
 for await (const _ of app.kv.watch({ prefix: "counter/", timeoutMs: Infinity }));

@@ -37,13 +37,6 @@ export const bank = defineMachine({
   ...calls,
 });
 
-export const mapBank = defineMachine({
-  name: "mapBank",
-  version: 1,
-  init: () => ({ accounts: new Map(), payments: 0 }),
-  ...calls,
-});
-
 export const upgradedBank = () =>
   defineMachine({
     name: "bank",

@@ -17,7 +17,6 @@ import { BATCH, bank, idOf } from "./bank.ts";
 
 const ROWS = 1_000_000;
 const IDS = ["a", "b", "c"];
-const WAIT_MS = 300_000;
 const runtime = getRuntime(process.argv[2] ?? "node");
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-tables-"));
 const cluster = Object.fromEntries((await freePorts(3)).map((port, at) => [IDS[at], `ws://127.0.0.1:${port}`]));
