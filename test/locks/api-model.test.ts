@@ -1,6 +1,6 @@
 // The whole lock API, with several clients, against a plain model of it: generated programs, with the cache on and off.
 //
-//   VIEWSTAMP_MODEL_RUNS=1000 (fresh ones of each kind), VIEWSTAMP_MODEL_SEED=7 (of the fresh ones)
+//   VIEWSTAMP_SEED=7 VIEWSTAMP_MODEL_RUNS=1000 runs that many further programs of each kind.
 
 import { test } from "uvu";
 import type { LockClientOptions } from "../../src/locks/client/options.ts";
@@ -13,8 +13,7 @@ import type { Rig, RigOptions } from "./model/rig.ts";
 import { CLIENTS, CROWDED, PLAIN, type Step, StepCommand, step } from "./model/steps.ts";
 
 const FIXED_SEED = 20_261_123;
-const freshRuns = process.env["VIEWSTAMP_MODEL_RUNS"];
-const freshSeed = Number(process.env["VIEWSTAMP_MODEL_SEED"] ?? Date.now() % 2 ** 31);
+const furtherRuns = process.env["VIEWSTAMP_MODEL_RUNS"];
 
 const caches: Readonly<Record<string, fc.Arbitrary<LockClientOptions["cache"]>>> = {
   off: fc.constant(false),
@@ -61,12 +60,8 @@ for (const { what, make, runs, steps } of rigs) {
     test(`generated programs match the model: ${what}, cache ${how}`, async () => {
       await fc.assert(property, { seed: FIXED_SEED, numRuns: runs, ...WITH_ERROR });
     });
-    test(`programs from a fresh seed match the model (seed ${freshSeed}): ${what}, cache ${how}`, async () => {
-      await fc.assert(property, {
-        seed: freshSeed,
-        numRuns: Number(freshRuns ?? Math.ceil(runs / 2)),
-        ...WITH_ERROR,
-      });
+    test(`further programs match the model: ${what}, cache ${how}`, async () => {
+      await fc.assert(property, { numRuns: Number(furtherRuns ?? Math.ceil(runs / 2)), ...WITH_ERROR });
     });
   }
 }

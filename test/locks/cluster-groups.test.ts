@@ -1,88 +1,49 @@
 // Groups, semaphores and lock delays on real replicas, in one process: they survive the primary, and a silent client.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { startCluster } from "../../src/entry/cluster.ts";
-import { connectLocks, locks } from "../../src/entry/locks.ts";
-import type { Transport } from "../../src/protocol/transport.ts";
+import { Stage } from "../simulation/scenarios/stage.ts";
+import { TTL_MS } from "../simulation/scenarios/visitor.ts";
+import { startLocks } from "./local-cluster.ts";
 import { eitherWay, watch } from "./support.ts";
 
-/** A client's way to the cluster, on which nothing gets through once it is cut. */
-function cuttable(transport: Transport): { readonly transport: Transport; cut(): void } {
-  let isCut = false;
-  return {
-    cut: () => {
-      isCut = true;
-    },
-    transport: {
-      listen: (url, accept) => transport.listen(url, accept),
-      dial: (url, handler) => {
-        const connection = transport.dial(url, {
-          opened: () => handler.opened(),
-          received: (frame) => !isCut && handler.received(frame),
-          closed: (closed) => handler.closed(closed),
-        });
-        return {
-          get queuedBytes() {
-            return connection.queuedBytes;
-          },
-          send: (frame) => !isCut && connection.send(frame),
-          close: (reason, abrupt) => connection.close(reason, abrupt),
-        };
-      },
-    },
-  };
-}
-
 eitherWay("a waiting group and a waiting semaphore request survive a failover", async (cache) => {
-  const cluster = await startCluster({ nodes: 3, machine: locks });
-  try {
-    const connect = () => connectLocks({ cluster: cluster.urls, transport: cluster.transport, cache });
-    const [a, b] = [await connect(), await connect()];
-    const held = await a.acquireAll(["x", "y"]);
-    const permit = await a.semaphore("s", 1).acquire();
-    const group = watch(b.acquireAll(["y", "z"]));
-    const next = watch(b.semaphore("s", 1).acquire());
-    while ((await a.query()).pending.length < 3);
-    await cluster.kill((await cluster.status("a")).primary);
-    const { held: holders } = await b.query();
-    assert.equal(holders.map(({ name }) => name).sort(), ["s", "x", "y"]);
-    held.assertHeld();
-    await Promise.all([held.release(), permit.release()]);
-    while (!(group.isSettled && next.isSettled)) await b.query();
-    group.value?.assertHeld();
-    assert.ok((group.value?.get("y")?.token ?? 0n) > (held.get("y")?.token ?? 0n));
-    assert.ok((next.value?.token ?? 0n) > permit.token);
-    await Promise.all([a.close(), b.close()]);
-  } finally {
-    await cluster.close();
-  }
+  await using cluster = await startLocks(3);
+  const connect = () => cluster.connect({ cache });
+  const [a, b] = [await connect(), await connect()];
+  const held = await a.acquireAll(["x", "y"]);
+  const permit = await a.semaphore("s", 1).acquire();
+  const group = watch(b.acquireAll(["y", "z"]));
+  const next = watch(b.semaphore("s", 1).acquire());
+  while ((await a.query()).pending.length < 3);
+  await cluster.killPrimary();
+  const { held: holders } = await b.query();
+  assert.equal(holders.map(({ name }) => name).sort(), ["s", "x", "y"]);
+  held.assertHeld();
+  await Promise.all([held.release(), permit.release()]);
+  while (!(group.isSettled && next.isSettled)) await b.query();
+  group.value?.assertHeld();
+  assert.ok((group.value?.get("y")?.token ?? 0n) > (held.get("y")?.token ?? 0n));
+  assert.ok((next.value?.token ?? 0n) > permit.token);
 });
 
 test("the lock delay applies after a client falls silent, and not after it closes", async () => {
-  const cluster = await startCluster({ nodes: 3, machine: locks });
-  try {
-    const way = cuttable(cluster.transport);
-    const cautious = { mode: "exclusive", lockDelayMs: 2000 } as const;
-    const silent = await connectLocks({ cluster: cluster.urls, transport: way.transport, sessionTtlMs: 500 });
-    const closed = await connectLocks({ cluster: cluster.urls, transport: cluster.transport, sessionTtlMs: 2000 });
-    const other = await connectLocks({ cluster: cluster.urls, transport: cluster.transport });
-    const lost = await silent.acquire("x", cautious);
-    await closed.acquire("y", cautious);
-    const next = watch(other.acquire("x"));
-    way.cut();
-    await closed.close();
-    const free = await other.acquire("y", { ifAvailable: true });
-    assert.ok(free !== null);
-    const barred = async (): Promise<number | undefined> => (await other.query()).held[0]?.availableInMs;
-    while ((await barred()) === undefined) assert.not(next.isSettled);
-    assert.ok(lost.signal.aborted);
-    const since = performance.now();
-    while (!next.isSettled) await other.query();
-    assert.ok(performance.now() - since > 1000, "the delay was seen when it had begun");
-    await Promise.all([other.close(), silent.close()]);
-  } finally {
-    await cluster.close();
-  }
+  const stage = new Stage(1, { nodes: 3, cache: false }, false);
+  await stage.begin();
+  const [silent, closed, { locks: other }] = [stage.visitor(), stage.visitor(), stage.visitor()];
+  const cautious = { mode: "exclusive", lockDelayMs: 2000 } as const;
+  const lost = await stage.within("x", silent.locks.acquire("x", cautious));
+  await stage.within("y", closed.locks.acquire("y", cautious));
+  const next = watch(other.acquire("x"));
+  silent.host.pause();
+  await stage.within("the close", closed.locks.close());
+  assert.ok(await stage.within("y again", other.acquire("y", { ifAvailable: true })));
+  const barred = async () => (await stage.within("a query", other.query())).held[0]?.availableInMs;
+  for (const end = stage.world.now + 2 * TTL_MS; (await barred()) === undefined; await stage.passes(200))
+    assert.ok(!next.isSettled && stage.world.now < end);
+  assert.ok(lost.signal.aborted);
+  await stage.passes(1500);
+  assert.not(next.isSettled);
+  await stage.until("the end of the delay", () => next.value !== undefined, 1000);
 });
 
 test.run();

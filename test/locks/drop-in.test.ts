@@ -3,8 +3,8 @@
 // waiter).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { startCluster } from "../../src/entry/cluster.ts";
-import { type CacheOptions, connectLocks, locks } from "../../src/entry/locks.ts";
+import type { CacheOptions } from "../../src/entry/locks.ts";
+import { startLocks } from "./local-cluster.ts";
 
 interface Held {
   readonly granted: Promise<void>;
@@ -104,13 +104,9 @@ const kinds: readonly [string, CacheOptions | false][] = [
 ];
 for (const [kind, cache] of kinds) {
   test(`a program for navigator.locks runs unchanged with a client ${kind}`, async () => {
-    const cluster = await startCluster({ nodes: 3, machine: locks });
-    try {
-      await using manager = await connectLocks({ cluster: cluster.urls, transport: cluster.transport, cache });
-      assert.equal(await program(manager), expected);
-    } finally {
-      await cluster.close();
-    }
+    await using cluster = await startLocks(3);
+    const manager = await cluster.connect({ cache });
+    assert.equal(await program(manager), expected);
   });
 }
 

@@ -1,12 +1,11 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { startCluster } from "../../src/entry/cluster.ts";
-import { connectLocks, locks } from "../../src/entry/locks.ts";
+import { startLocks } from "./local-cluster.ts";
 
 test("lock requests, singleFlight and query accept timeoutMs: Infinity", async () => {
-  await using cluster = await startCluster({ nodes: 1, machine: locks });
-  await using client = await connectLocks({ cluster: cluster.urls, transport: cluster.transport });
+  await using cluster = await startLocks(1);
+  const client = await cluster.connect();
   const options = { timeoutMs: Number.POSITIVE_INFINITY };
   // A timer that is set to Infinity would fire after 1 ms.
   const work = () => delay(10, "done");

@@ -1,22 +1,12 @@
 // Law: `steal` ends the grants whose tokens it names, and no other.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { startCluster } from "../../src/entry/cluster.ts";
-import { connectLocks, locks } from "../../src/entry/locks.ts";
+import { startLocks } from "./local-cluster.ts";
 import { codeOf, eitherWay } from "./support.ts";
 
 async function withClients(count, cache, run) {
-  const cluster = await startCluster({ nodes: 1, machine: locks });
-  const { urls, transport } = cluster;
-  const clients = await Promise.all(
-    Array.from({ length: count }, () => connectLocks({ cluster: urls, transport, cache })),
-  );
-  try {
-    await run(...clients);
-  } finally {
-    await Promise.all(clients.map((client) => client.close()));
-    await cluster.close();
-  }
+  await using cluster = await startLocks(1);
+  await run(...(await Promise.all(Array.from({ length: count }, () => cluster.connect({ cache })))));
 }
 
 eitherWay("while a lock is passed around, only the holders whose tokens were named lose it", (cache) =>
@@ -27,7 +17,7 @@ eitherWay("while a lock is passed around, only the holders whose tokens were nam
     const work = async (client) => {
       while (!isOver) {
         const lock = await client.acquire("a");
-        // Some holders stay until they are robbed, and the others leave while the steal is on its way.
+        // Some holders stay until they are preempted, and the others leave while the steal is on its way.
         const stays = ++holds % 3 === 0;
         do await client.query({ names: ["b"] });
         while (stays && !isOver && !lock.signal.aborted);
@@ -38,9 +28,9 @@ eitherWay("while a lock is passed around, only the holders whose tokens were nam
     const working = Promise.all(workers.map(work));
     while (ended.length < 20) {
       const tokens = (await operator.query({ names: ["a"] })).held.map(({ token }) => token);
-      const robbed = await operator.steal("a", tokens);
-      assert.ok(robbed.every((token) => tokens.includes(token)));
-      ended.push(...robbed);
+      const stolen = await operator.steal("a", tokens);
+      assert.ok(stolen.every((token) => tokens.includes(token)));
+      ended.push(...stolen);
     }
     isOver = true;
     await working;
@@ -53,7 +43,7 @@ eitherWay("while a lock is passed around, only the holders whose tokens were nam
 );
 
 test("the token of an earlier use of a cached lock steals nothing", () =>
-  withClients(2, { minReuses: 0 }, async (operator, client) => {
+  withClients(2, { minReuses: 0, idleMs: 3_600_000 }, async (operator, client) => {
     const earlier = await client.request("a", ({ token }) => token);
     const held = await client.acquire("a");
     assert.equal(

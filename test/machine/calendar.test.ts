@@ -4,6 +4,7 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, dateOf, defineMachine, query, startCluster } from "../../mod.ts";
 import { simulate } from "../../src/simulator/simulate.ts";
+import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
 
 const alarms = defineMachine({
   name: "alarms",
@@ -31,17 +32,13 @@ const alarms = defineMachine({
 });
 
 test("the first command has the real date, both deadlines tick, and a live query follows the date", async () => {
-  const cluster = await startCluster({ nodes: 3, machine: alarms });
-  try {
-    const client = await cluster.connect();
-    const before = Date.now();
-    const date = await client.set(50);
-    assert.ok(date > before - 2000 && date < Date.now() + 2000, `${date - before}`);
-    for await (const rang of client.rang.live()) if (rang === 2) break;
-    for await (const isPast of client.isPast.live(Date.now() + 300)) if (isPast) break;
-  } finally {
-    await cluster.close();
-  }
+  await using cluster = await startCluster({ nodes: 3, machine: alarms, ...PATIENT_NODE });
+  const client = await cluster.connect(PATIENT_CLIENT);
+  const before = Date.now();
+  const date = await client.set(50);
+  assert.ok(date > before - 2000 && date < Date.now() + 2000, `${date - before}`);
+  for await (const rang of client.rang.live()) if (rang === 2) break;
+  for await (const isPast of client.isPast.live(Date.now() + 100)) if (isPast) break;
 });
 
 test("simulate runs it through faults of nodes and clocks", async () => {

@@ -5,16 +5,15 @@ import { kv } from "../../src/kv/machine.ts";
 import { combine } from "../../src/machine/combine.ts";
 import { defineMachine } from "../../src/machine/define.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
+import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
 
 const other = defineMachine({ name: "other", version: 1, init: () => ({}), commands: {}, queries: {} });
 
 test("combined machines run side by side, each under its own name", async () => {
-  const cluster = await startCluster({ nodes: 1, machines: combine(other, kv) });
-  const client = await cluster.connect();
+  await using cluster = await startCluster({ nodes: 1, machines: combine(other, kv), ...PATIENT_NODE });
+  const client = await cluster.connect(PATIENT_CLIENT);
   await client.kv.put({ key: "greeting", value: "hello" });
   const found = await client.kv.get("greeting");
-  await client.close();
-  await cluster.close();
   assert.is(found?.value, "hello");
 });
 

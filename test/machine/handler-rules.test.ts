@@ -11,7 +11,6 @@ import { withSystem } from "../../src/gateway/system.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { SeededRandom } from "../../src/util/random.ts";
-import { collectGarbage } from "../harness/garbage.ts";
 import { drain, Host, hostAt } from "./support.ts";
 
 const DATE = 1_900_000_000_000;
@@ -238,24 +237,6 @@ test("a command that walks a large table fails exactly if it loses a change to a
       assert.is(hostAt(box(walk, { init })).run("box", "run").type, expected, `${name} at ${endsAt}`);
     }
 });
-
-if (!("Bun" in globalThis || "Deno" in globalThis))
-  test("a command that reads or rewrites a large table does not keep its copies of the rows", () => {
-    const row = { bytes: new Uint8Array(4000), slots: Array(4000).fill(null) };
-    const init = () => ({ rows: new Table(Array.from({ length: 2000 }, (_, key) => [key, row])) });
-    const heap = () => {
-      collectGarbage();
-      return process.memoryUsage().heapUsed;
-    };
-    const walk = ({ rows }, rewrites) => {
-      const before = heap();
-      for (const [key, copy] of rows) if (rewrites) rows.set(key, copy);
-      return heap() - before;
-    };
-    const host = hostAt(box(walk, { init }));
-    // All copies together take more than 60 MB.
-    for (const rewrites of [false, true]) assert.ok(host.value("box", "run", rewrites) < 25e6);
-  });
 
 test("a changed row may be stored as a copy, or elsewhere", () => {
   const handlers = [

@@ -11,6 +11,7 @@ import { checkInput } from "../../src/machine/input.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { memory } from "../../transports/memory.ts";
+import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
 import { throwsCode } from "./support.ts";
 
 type Same<A, B> = [A, B] extends [B, A] ? true : false;
@@ -63,14 +64,10 @@ test("clients get their types from zod and arktype", async () => {
   });
   true satisfies Same<InputOf<typeof shop.commands.order>, { items: string[] }>;
   true satisfies Same<InputOf<typeof shop.queries.quote>, { items: string[] }>;
-  const cluster = await startCluster({ nodes: 3, machine: shop });
-  try {
-    const client = await cluster.connect();
-    assert.is((await client.order({ items: ["2"] })) satisfies number, 2);
-    assert.is((await client.quote({ items: ["5"] })) satisfies number, 7);
-  } finally {
-    await cluster.close();
-  }
+  await using cluster = await startCluster({ nodes: 3, machine: shop, ...PATIENT_NODE });
+  const client = await cluster.connect(PATIENT_CLIENT);
+  assert.is((await client.order({ items: ["2"] })) satisfies number, 2);
+  assert.is((await client.quote({ items: ["5"] })) satisfies number, 7);
 });
 
 // The compiler refuses these; JavaScript does not.
@@ -107,8 +104,8 @@ test("the primary refuses it from a client that does not check, and the session 
     });
   const machine = listOf(v.union([v.number(), v.pipe(v.string(), v.check(never))]));
   const options = { cluster: { a: "memory://a" }, transport: memory() };
-  const replica = await startReplica({ ...options, id: "a", machine, storage: memoryStorage() });
-  const client = await connect({ ...options, machine: listOf(v.any()) });
+  const replica = await startReplica({ ...options, ...PATIENT_NODE, id: "a", machine, storage: memoryStorage() });
+  const client = await connect({ ...options, ...PATIENT_CLIENT, machine: listOf(v.any()) });
   try {
     const { code, message } = await client.add("x").catch((error) => error);
     assert.is(code, "InvalidInput");

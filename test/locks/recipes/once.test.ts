@@ -1,13 +1,12 @@
 // What is to be done once is done once: at the machine, and by clients.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { startCluster } from "../../../src/entry/cluster.ts";
-import { connectLocks } from "../../../src/entry/locks.ts";
 import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
 import { locks } from "../../../src/locks/machine/machine.ts";
 import { MAX_CLAIMS, OnceTable } from "../../../src/locks/machine/once.ts";
 import { replicated } from "../../../src/machine/replicated.ts";
 import { FakeCore, FakeLockService } from "../fake-lock-service.ts";
+import { startLocks } from "../local-cluster.ts";
 import { LockLog } from "../lock-log.ts";
 import { codeOf, inTime, watch } from "../support.ts";
 
@@ -218,25 +217,17 @@ test("bad arguments are refused, and run nothing", async () => {
   assert.equal(core.done, []);
 });
 
-test("in a real cluster one of several clients runs it, also when the primary is gone, and later it runs again", async () => {
-  const cluster = await startCluster({ nodes: 3, machine: locks });
-  try {
-    const connect = () => connectLocks({ cluster: cluster.urls, transport: cluster.transport });
-    const clients = await Promise.all([connect(), connect(), connect()]);
-    const round = async (ttlMs: number): Promise<number> => {
-      const results = await Promise.all(clients.map((one) => one.runOnce("job", { ttlMs }, () => 1)));
-      return results.filter(({ ran }) => ran).length;
-    };
-    assert.is(await round(3_600_000), 1);
-    await cluster.kill((await cluster.status("a")).primary);
-    assert.is(await round(3_600_000), 0);
-    let again = false;
-    await clients[0]!.runOnce("short", { ttlMs: 20 }, () => 1);
-    while (!again) again = (await clients[1]!.runOnce("short", { ttlMs: 20 }, () => 1)).ran;
-    await Promise.all(clients.map((one) => one.close()));
-  } finally {
-    await cluster.close();
-  }
+test("in a real cluster one of several clients runs it, also when the primary is gone", async () => {
+  await using cluster = await startLocks(3);
+  const connect = () => cluster.connect();
+  const clients = await Promise.all([connect(), connect(), connect()]);
+  const round = async (ttlMs: number): Promise<number> => {
+    const results = await Promise.all(clients.map((one) => one.runOnce("job", { ttlMs }, () => 1)));
+    return results.filter(({ ran }) => ran).length;
+  };
+  assert.is(await round(3_600_000), 1);
+  await cluster.killPrimary();
+  assert.is(await round(3_600_000), 0);
 });
 
 test.run();

@@ -9,9 +9,9 @@ import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import process from "node:process";
 import { equipment } from "../../harness/needs.ts";
+import { HANG_MS } from "../../harness/within.ts";
 
 const NOBODY = 65_534;
-const TIMEOUT_MS = 20_000;
 
 const folders = [process.env["VIEWSTAMP_POSTGRES"] ?? [], process.env["PATH"] ?? []].flat();
 const env = { ...process.env, PATH: folders.join(delimiter) };
@@ -58,7 +58,7 @@ export async function startPostgres(port?: number): Promise<Postgres> {
     await ended;
     rmSync(home, { recursive: true, force: true });
   };
-  for (const end = performance.now() + TIMEOUT_MS; ; await new Promise((resume) => setTimeout(resume, 50))) {
+  for (const end = performance.now() + HANG_MS; ; await new Promise((resume) => setTimeout(resume, 50))) {
     try {
       run("SELECT 1");
       return { run, stop, socketFolder: home };

@@ -1,11 +1,10 @@
 // singleFlight through lock clients, with the real machine behind them and a manual clock.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { startCluster } from "../../../src/entry/cluster.ts";
-import { connectLocks } from "../../../src/entry/locks.ts";
 import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
 import { locks } from "../../../src/locks/machine/machine.ts";
 import { FakeCore, FakeLockService } from "../fake-lock-service.ts";
+import { startLocks } from "../local-cluster.ts";
 import { codeOf, counted, gate, inTime, watch } from "../support.ts";
 
 const TTL = { ttlMs: 1000 };
@@ -206,22 +205,21 @@ test("bad arguments and results are refused, and store nothing", async () => {
 });
 
 test("a thousand callers in three real clients get one result across a failover", async () => {
-  await using cluster = await startCluster({ nodes: 3, machine: locks });
-  const connect = () => connectLocks({ cluster: cluster.urls, transport: cluster.transport });
+  await using cluster = await startLocks(3);
+  const connect = () => cluster.connect();
   const clients = await Promise.all([connect(), connect(), connect()]);
   let runs = 0;
   const run = async () => {
-    await cluster.kill((await cluster.status("a")).primary);
+    await cluster.killPrimary();
     return ++runs;
   };
-  const calls = Array.from({ length: 1000 }, (_, n) => clients[n % 3].singleFlight("k", { ttlMs: 60_000 }, run));
+  const calls = Array.from({ length: 1000 }, (_, n) => clients[n % 3].singleFlight("k", { ttlMs: 3_600_000 }, run));
   assert.equal([...new Set(await Promise.all(calls))], [1]);
-  await Promise.all(clients.map((one) => one.close()));
 });
 
 test("a cluster at version 1 serves locks and refuses singleFlight", async () => {
-  await using cluster = await startCluster({ nodes: 1, machine: locks.previous });
-  await using client = await connectLocks({ cluster: cluster.urls, transport: cluster.transport });
+  await using cluster = await startLocks(1, locks.previous);
+  const client = await cluster.connect();
   assert.is(await client.request("x", () => "held"), "held");
   assert.is(await client.singleFlight("k", TTL, notRun).catch(codeOf), "WrongMachine");
 });
