@@ -10,6 +10,7 @@ import { HEAD_BYTES } from "../../src/storage/blocks.ts";
 import { numberAbove, takeInventory } from "../../src/storage/names.ts";
 import { readChunk } from "../../src/storage/snapshot-reader.ts";
 import { runAsync } from "../../src/storage/steps.ts";
+import { sample } from "../harness/seeds.ts";
 import { differenceOf } from "../protocol/arbitraries.ts";
 import { hexOf } from "../protocol/hex.ts";
 import { CrashDisk } from "../storage/crash-disk.ts";
@@ -62,7 +63,7 @@ test("gives a state that was once, wherever a byte is changed, also after the da
   const files = await filesOf(happenings, 400);
   let given = 0;
   for (const [name, bytes] of files) {
-    for (let place = 0; place < bytes.length; place += 5) {
+    for (let place = 0; place < bytes.length; place += sample(23, 5)) {
       const corrupt = new Map([...files].map(([one, content]) => [one, content.slice()]));
       corrupt.get(name)![place]! ^= 1 << (place % 8);
       const disk = new CrashDisk(new Map([...corrupt].map(([one, content]) => [one, content.slice()])));

@@ -14,6 +14,7 @@ import { fileDisk } from "../../../src/storage/file/disk.ts";
 import { fileStorage } from "../../../src/storage/file.ts";
 import { logStorage } from "../../../src/storage/log-storage.ts";
 import { equipment, LINUX, NODE, needing, POSIX } from "../../harness/needs.ts";
+import { sample } from "../../harness/seeds.ts";
 import { until } from "../../harness/until.ts";
 import { getRuntime, presentRuntimes, type RuntimeName } from "../../runtimes.ts";
 import { testStorage } from "../conformance.ts";
@@ -34,7 +35,7 @@ testStorage({
     const directory = newDirectory();
     return () => fileStorage(directory);
   },
-  runs: 8,
+  runs: sample(2, 8),
 });
 
 const files = suite("file storage");
