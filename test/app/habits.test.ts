@@ -7,6 +7,7 @@ import { command, connect, defineMachine, memoryStorage, startReplica } from "..
 import { edgeClient } from "../../src/entry/edge.ts";
 import { Redlock } from "../../src/entry/redlock.ts";
 import { openTest } from "../../src/entry/testing.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 
 const WORKS = /^$/;
 const AWAIT = /is an await missing\?/;
@@ -38,8 +39,11 @@ const CALLS = {
     [({ locks }) => locks.acquire("a", { retryCount: 0 }), "ifAvailable"],
     [({ locks }) => locks.request("a", { duration: 5000 }, work), "maxHoldMs"],
     [({ locks }) => new Redlock([locks]), "new Redlock(await connectLocks("],
-    [async ({ locks }) => (await (await new Redlock(locks).acquire(["a", "b"], 5000)).extend(5000)).release(), WORKS],
-    [({ locks }) => new Redlock(locks).using(["a"], 5000, work), WORKS],
+    [
+      async ({ locks }) => (await (await new Redlock(locks).acquire(["a", "b"], 600_000)).extend(600_000)).release(),
+      WORKS,
+    ],
+    [({ locks }) => new Redlock(locks).using(["a"], 600_000, work), WORKS],
   ],
   "async-lock": [
     [({ locks }) => locks.acquire("a", work), "request(name, callback)"],
@@ -148,7 +152,7 @@ test("a value out of range, and a user's machine that is named kv, get no exampl
     commands: { put: command(v.number(), () => 1) },
   });
   await using node = await startReplica({ id: "a", cluster: "a=ws://127.0.0.1:0", machine, storage: memoryStorage() });
-  await using client = await connect({ cluster: node.url, machine });
+  await using client = await connect({ cluster: node.url, machine, ...PATIENT_CLIENT });
   assert.match(await saidBy(() => client.put("k")), /received "k"$/);
 });
 

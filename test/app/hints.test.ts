@@ -6,12 +6,13 @@ import { openTest } from "../../src/entry/testing.ts";
 import { cannotRun } from "../../src/protocol/machine-versions.ts";
 import { VERSION } from "../../src/protocol/release.ts";
 import { until } from "../harness/until.ts";
+import { HANG_MS } from "../harness/within.ts";
 
 const messageOf = (promise) => promise.then(assert.unreachable, ({ message }) => message);
 
 function scenario(title, run) {
   test(title, async () => {
-    const [app, warnings, { warn }] = [await openTest(), [], console];
+    const [app, warnings, { warn }] = [await openTest({ timeoutMs: HANG_MS }), [], console];
     console.warn = (text) => warnings.push(text);
     await run(app, warnings).finally(() => {
       console.warn = warn;

@@ -2,13 +2,14 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { openTest } from "../../src/entry/testing.ts";
+import { sample } from "../harness/seeds.ts";
 import { checkScript } from "./pauses/law.ts";
 import { HOLDERS, USERS } from "./pauses/users.ts";
 import { aborted } from "./stage.ts";
 
 for (const name of Object.keys(USERS))
   test(`${name} keep the law of pauses`, async () => {
-    const { pauses, takeovers } = await checkScript([name], { seed: 1, steps: 4, every: 7 });
+    const { pauses, takeovers } = await checkScript([name], { seed: 1, steps: 4, every: sample(21, 7) });
     assert.ok(pauses > 0);
     if (HOLDERS.includes(name)) assert.ok(takeovers > 0, "a lock moves on during a pause");
   });

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine } from "../../mod.ts";
 import { openTest } from "../../src/entry/testing.ts";
+import { HANG_MS } from "../harness/within.ts";
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -17,7 +18,7 @@ const forEver = () => new Promise(() => {});
 
 function scenario(title, run, options = {}) {
   test(title, async () => {
-    const app = await openTest({ now: START, ...options });
+    const app = await openTest({ now: START, timeoutMs: HANG_MS, ...options });
     await run(app).finally(() => app.close());
   });
 }

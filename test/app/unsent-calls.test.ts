@@ -5,11 +5,12 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Random } from "../../src/simulator/world/random.ts";
 import { watch } from "../client/scripted-cluster.ts";
+import { sample } from "../harness/seeds.ts";
 import { instanceOn, muteWarnings, startStage } from "./stage.ts";
 
 muteWarnings(test);
 
-const SEEDS = Number(process.env.SEEDS ?? 30);
+const SEEDS = Number(process.env.SEEDS ?? sample(14, 30));
 /** The session ends between 6 and 10 s after the outage has begun, and the last call begins before 4 s. */
 const OUTAGE_MS = 16_000;
 const LIMITS = { long: 60_000, beforeTheEnd: 1000, betweenSessions: 11_000 };

@@ -13,6 +13,8 @@ import {
   ViewstampError,
 } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
+import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
+import { until } from "../harness/until.ts";
 
 const stock = defineMachine({
   name: "stock",
@@ -42,63 +44,46 @@ async function codeOf(work: Promise<unknown>): Promise<string> {
 
 test("a cluster serves, survives the loss of its primary, and takes it back", async () => {
   const active: string[] = [];
-  const followed: string[] = [];
-  let rejoined: () => void = () => {};
-  const observer = (id: string, event: ReplicaEvent): void => {
-    if (event.event === "active") active.push(id);
-    if (event.event !== "following") return;
-    followed.push(id);
-    if (id === "a") rejoined();
-  };
-  const cluster = await startCluster({ nodes: 3, machine: stock, observer });
-  const client = await cluster.connect();
+  const observer = (id: string, { event }: ReplicaEvent) => void (event === "active" && active.push(id));
+  await using cluster = await startCluster({ nodes: 3, machine: stock, observer });
+  const client = await cluster.connect(PATIENT_CLIENT);
   assert.is(await client.add({ sku: "bolt", by: 3 }), 3);
   assert.is(await codeOf(client.add({ sku: "bolt", by: -4 })), "OUT_OF_STOCK");
-  const first = active[0] as string;
-  assert.is(first, "a");
+  assert.is(active[0], "a");
   await cluster.kill("a");
   assert.is(await client.add({ sku: "bolt", by: 1 }), 4);
   assert.is(await codeOf(cluster.status("a")), "Closed");
-  const back = new Promise<void>((resolve) => {
-    rejoined = resolve;
-  });
   await cluster.restart("a");
-  await back;
+  await until("a is a member again", async () => {
+    const { active, members } = await cluster.status("a");
+    return active && members.map(({ id }) => id).join() === "a,b,c";
+  });
   assert.is(await client.count("bolt"), 4);
-  const status = await cluster.status("a");
-  assert.equal(
-    status.members.map(({ id }) => id),
-    ["a", "b", "c"],
-  );
-  await cluster.close();
 });
 
 test("a primary that is stopped hands over first", async () => {
-  const cluster = await startCluster({ machines: [stock, kv] });
-  const client = await cluster.connect();
+  await using cluster = await startCluster({ machines: [stock, kv], ...PATIENT_NODE });
+  const client = await cluster.connect(PATIENT_CLIENT);
   await client.kv.put({ key: "k", value: "v" });
   await cluster.stop("a");
   await client.stock.add({ sku: "nut", by: 1 });
   assert.is((await client.kv.get("k"))?.value, "v");
   assert.is((await cluster.status("b")).primary, "b");
-  await cluster.close();
 });
 
 test("all nodes may be killed and come back with what was acknowledged", async () => {
-  const cluster = await startCluster({ machine: stock });
-  const client = await cluster.connect();
+  await using cluster = await startCluster({ machine: stock });
+  const client = await cluster.connect(PATIENT_CLIENT);
   await client.add({ sku: "bolt", by: 7 });
   await Promise.all(cluster.ids.map((id) => cluster.kill(id)));
   await Promise.all(cluster.ids.map((id) => cluster.restart(id)));
   assert.is(await client.count("bolt"), 7);
-  await cluster.close();
 });
 
 test("one node is a cluster too", async () => {
-  const cluster = await startCluster({ nodes: 1, machine: stock });
-  const client = await cluster.connect();
+  await using cluster = await startCluster({ nodes: 1, machine: stock });
+  const client = await cluster.connect(PATIENT_CLIENT);
   assert.is(await client.add({ sku: "bolt", by: 1 }), 1);
-  await cluster.close();
 });
 
 test("what cannot be is refused", async () => {
@@ -108,7 +93,7 @@ test("what cannot be is refused", async () => {
   assert.is(await codeOf(startCluster({ nodes: 3, machine: stock, suspectMs: 100 })), "InvalidOptions");
   const unknown = { nodes: 3, machine: stock, size: 3 };
   assert.is(await codeOf(startCluster(unknown)), "InvalidOptions");
-  const cluster = await startCluster({ nodes: 1, machine: stock });
+  await using cluster = await startCluster({ nodes: 1, machine: stock });
   assert.is(await codeOf(cluster.kill("z")), "InvalidOptions");
   assert.is(await codeOf(cluster.restart("a")), "InvalidOptions");
   await cluster.close();
@@ -116,7 +101,7 @@ test("what cannot be is refused", async () => {
 });
 
 test("a node that is killed while it starts does not run", async () => {
-  const cluster = await startCluster({ nodes: 3, machine: stock });
+  await using cluster = await startCluster({ nodes: 3, machine: stock });
   await cluster.kill("c");
   const restarted = cluster.restart("c");
   assert.is(await codeOf(cluster.restart("c")), "InvalidOptions", "it is being started");
@@ -124,12 +109,11 @@ test("a node that is killed while it starts does not run", async () => {
   await restarted;
   assert.is(await codeOf(cluster.status("c")), "Closed");
   await cluster.restart("c");
-  await cluster.close();
 });
 
 test("a client that connects while its cluster closes is closed, too", async () => {
-  const cluster = await startCluster({ nodes: 1, machine: stock });
-  const client = await cluster.connect();
+  await using cluster = await startCluster({ nodes: 1, machine: stock });
+  const client = await cluster.connect(PATIENT_CLIENT);
   await client.add({ sku: "bolt", by: 1 });
   const late = codeOf(cluster.connect());
   await cluster.close();
@@ -140,17 +124,17 @@ test("an async observer that fails ends nothing", async () => {
   let unheard = 0;
   const count = (): void => void unheard++;
   process.on("unhandledRejection", count);
+  using _ = { [Symbol.dispose]: () => process.off("unhandledRejection", count) };
   const observer = (): Promise<never> => Promise.reject(new Error("its disk is full"));
-  const cluster = await startCluster({ nodes: 1, machine: stock, observer });
-  const client = await cluster.connect();
+  await using cluster = await startCluster({ nodes: 1, machine: stock, observer });
+  const client = await cluster.connect(PATIENT_CLIENT);
   assert.is(await client.add({ sku: "bolt", by: 1 }), 1);
   await cluster.close();
-  process.off("unhandledRejection", count);
   assert.is(unheard, 0);
 });
 
 test("a closed cluster stays closed, also for a node that was about to start", async () => {
-  const cluster = await startCluster({ nodes: 1, machine: stock });
+  await using cluster = await startCluster({ nodes: 1, machine: stock });
   await cluster.kill("a");
   const underWay = codeOf(cluster.restart("a"));
   await cluster.close();
@@ -162,16 +146,12 @@ test("a closed cluster stays closed, also for a node that was about to start", a
 
 test("options of a replica apply to every node, and options of a client go to connect", async () => {
   const secret = "s".repeat(43);
-  const cluster = await startCluster({ nodes: 3, machine: kv, secret, maxClients: 10 });
-  try {
-    assert.is(await codeOf(cluster.connect()), "Unauthorized");
-    const credential = await issueCredential({ secret, subject: "test", rights: ["kv:write:a/*"], ttlMs: 60_000 });
-    const client = await cluster.connect({ credential });
-    await client.put({ key: "a/1", value: "v" });
-    assert.is(await codeOf(client.put({ key: "b/1", value: "v" })), "Forbidden");
-  } finally {
-    await cluster.close();
-  }
+  await using cluster = await startCluster({ nodes: 3, machine: kv, secret, maxClients: 10 });
+  assert.is(await codeOf(cluster.connect()), "Unauthorized");
+  const credential = await issueCredential({ secret, subject: "test", rights: ["kv:write:a/*"], ttlMs: 3_600_000 });
+  const client = await cluster.connect({ credential, ...PATIENT_CLIENT });
+  await client.put({ key: "a/1", value: "v" });
+  assert.is(await codeOf(client.put({ key: "b/1", value: "v" })), "Forbidden");
   for (const misplaced of [{ credential: "c" }, { id: "a" }, { listen: "memory://a" }, { secret: "short" }])
     assert.is(await codeOf(startCluster({ machine: kv, ...misplaced })), "InvalidOptions");
 });

@@ -1,15 +1,19 @@
 // The environment of a real process.
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { systemEnvironment } from "../../src/setup/environment.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { thisRuntime } from "../runtimes.ts";
 
 test("a turn ends after the promises of this turn, and before a timer", async () => {
   const order: string[] = [];
+  // After I/O, the event loop ends the turn before it looks at its timers, however late it is.
+  await stat(".");
   await new Promise<void>((resolve) => {
     systemEnvironment.setTimer(250, () => {
       order.push("timer");
@@ -49,7 +53,10 @@ function printedBy(setUp: string, use: string): string[] {
   const load = `const { systemEnvironment: { afterIteration, setTimer } } = await import(${JSON.stringify(url.href)});`;
   writeFileSync(file, [setUp, load, use].join("\n"));
   const { command } = thisRuntime();
-  const { stdout, status } = spawnSync(command[0]!, [...command.slice(1), file], { encoding: "utf8", timeout: 60_000 });
+  const { stdout, status } = spawnSync(command[0]!, [...command.slice(1), file], {
+    encoding: "utf8",
+    timeout: HANG_MS,
+  });
   rmSync(dirname(file), { recursive: true });
   assert.is(status, 0, "the process ends by itself");
   return stdout.trim().split("\n");

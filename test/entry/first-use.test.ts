@@ -11,16 +11,19 @@ import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 
-const data = mkdtempSync(join(tmpdir(), "viewstamp-first-use-"));
-const [port] = await freePorts(1);
-const start = () => open({ data, listen: port, ...PATIENT_NODE, ...PATIENT_CLIENT });
+let data: string;
+let port: number;
 let app: App;
+const start = (thread: boolean) => open({ data, listen: port, thread, ...PATIENT_NODE, ...PATIENT_CLIENT });
 
 test.before(async () => {
-  app = await start();
+  data = mkdtempSync(join(tmpdir(), "viewstamp-first-use-"));
+  [port] = await freePorts(1);
+  // Each thread loads the sources again, so only the restart has one.
+  app = await start(false);
 });
 test.after(async () => {
-  await app?.close();
+  await app?.close({ graceMs: 0 });
   rmSync(data, { recursive: true, force: true });
 });
 
@@ -28,7 +31,7 @@ test("a key and a job that were committed under a lock survive a restart", async
   const order = { writes: [{ key: "order/7", value: "paid" }], jobs: [{ queue: "mail", data: "ada" }] };
   const { jobs } = await app.locks.request("order/7", (lock) => app.commit({ holding: [lock], ...order }));
   await app.close();
-  app = await start();
+  app = await start(true);
   app.jobs.work("mail", (job) => `mailed ${job.data}`);
   assert.is(await app.jobs.result("mail", jobs[0].id), "mailed ada");
   assert.is((await app.kv.get("order/7")).value, "paid");

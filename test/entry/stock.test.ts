@@ -1,15 +1,14 @@
 // The first machine of the documentation as its reader would run it: three replicas with files and WebSockets, and the
 // package under its public names.
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { suite } from "uvu";
+import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, connect, defineMachine, query, type Replica, startReplica } from "viewstamp";
 import { fileStorage } from "viewstamp/storage/file";
 import { webSocket } from "viewstamp/transports/websocket";
-import { freePorts } from "../harness/ports.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
+import { clusterOf, newDirectory } from "../host/support.ts";
 
 const stock = defineMachine({
   name: "stock",
@@ -27,35 +26,30 @@ const stock = defineMachine({
   },
 });
 
-const documentation = suite("the stock of the documentation");
-const data = mkdtempSync(join(tmpdir(), "viewstamp-stock-"));
-documentation.after(() => rmSync(data, { recursive: true, force: true }));
+const replicas: Replica[] = [];
+const stopAll = () => Promise.all(replicas.splice(0).map((replica) => replica.stop()));
 
-async function startAll(cluster: Readonly<Record<string, string>>): Promise<Replica[]> {
+test.after.each(stopAll);
+
+test("the stock counts bolts on three replicas, also after all of them have been stopped", async () => {
+  const [cluster, data] = [await clusterOf("a", "b", "c"), newDirectory()];
   const start = (id: string): Promise<Replica> =>
     startReplica({ id, cluster, machine: stock, storage: fileStorage(join(data, id)), transport: webSocket() });
-  return Promise.all(Object.keys(cluster).map(start));
-}
+  const startAndConnect = async () => {
+    replicas.push(...(await Promise.all(Object.keys(cluster).map(start))));
+    return connect({ cluster: Object.values(cluster), machine: stock, transport: webSocket(), ...PATIENT_CLIENT });
+  };
 
-documentation("counts bolts on three replicas, also after all of them have been stopped", async () => {
-  const [a, b, c] = await freePorts(3);
-  const cluster = { a: `ws://127.0.0.1:${a}`, b: `ws://127.0.0.1:${b}`, c: `ws://127.0.0.1:${c}` };
-  const urls = Object.values(cluster);
-
-  const replicas = await startAll(cluster);
-  const client = await connect({ cluster: urls, machine: stock, transport: webSocket() });
+  await using client = await startAndConnect();
   const added: number = await client.add({ sku: "bolt", by: 3 });
   const counted: number = await client.count("bolt");
   assert.equal([added, counted], [3, 3]);
   await client.close();
-  await Promise.all(replicas.map((replica) => replica.stop()));
+  await stopAll();
 
-  const again = await startAll(cluster);
-  const later = await connect({ cluster: urls, machine: stock, transport: webSocket() });
+  await using later = await startAndConnect();
   assert.is(await later.count("bolt"), 3);
   assert.is(await later.add({ sku: "bolt", by: 4 }), 7);
-  await later.close();
-  await Promise.all(again.map((replica) => replica.stop()));
 });
 
-documentation.run();
+test.run();

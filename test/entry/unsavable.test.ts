@@ -15,7 +15,9 @@ import {
 import { downloadState } from "../../src/client/admin/backup.ts";
 import { systemEnvironment } from "../../src/setup/environment.ts";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
+import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";
+import { HANG_MS } from "../harness/within.ts";
 
 type Nested = { inner?: Nested };
 type State = { tree: Nested; count: number };
@@ -59,8 +61,13 @@ function work(ms: number): void {
 const TEXT = "x".repeat(1000);
 
 test("a plain state of any depth is saved", async () => {
-  await using cluster = await startCluster({ nodes: 1, machine: plainTrees, snapshotEveryBytes: 4096 });
-  const client = await cluster.connect();
+  await using cluster = await startCluster({
+    ...PATIENT_NODE,
+    nodes: 1,
+    machine: plainTrees,
+    snapshotEveryBytes: 4096,
+  });
+  const client = await cluster.connect(PATIENT_CLIENT);
   await client.grow(200);
   for (let i = 0; i < 20; i++) await client.count(TEXT);
   assert.is((await cluster.status("a")).trouble, "");
@@ -75,14 +82,17 @@ test("a state that cannot be encoded stops no replica: the log is kept, status s
     if (event.event === "warning") told.push(`${id}: ${event.text}`);
   };
   await using cluster = await startCluster({ machine: trees, snapshotEveryBytes: 4096, observer });
-  const client = await cluster.connect();
+  const client = await cluster.connect(PATIENT_CLIENT);
   const write = async (): Promise<void> => {
     for (let i = 0; i < 20; i++) await client.count(TEXT);
   };
+  const problemOf = async (id: string) => (await cluster.status(id)).trouble;
   await client.grow(200);
   await write();
   for (const id of cluster.ids) {
-    assert.match((await cluster.status(id)).trouble, /cannot take a snapshot.*log keeps growing/, id);
+    await until(`the problem of ${id}`, async () =>
+      /cannot take a snapshot.*log keeps growing/.test(await problemOf(id)),
+    );
     assert.ok(told.some((text) => text.startsWith(`${id}: machine "trees" failed in snapshot: value.tree`)));
   }
   await Promise.all(cluster.ids.map((id) => cluster.kill(id)));
@@ -91,7 +101,7 @@ test("a state that cannot be encoded stops no replica: the log is kept, status s
 
   await client.fell();
   await write();
-  for (const id of cluster.ids) assert.is((await cluster.status(id)).trouble, "", id);
+  for (const id of cluster.ids) await until(`${id} has no problem`, async () => (await problemOf(id)) === "");
 });
 
 test("a failed save at a pause is only a warning, and does not postpone the snapshot that the log needs", async () => {
@@ -99,8 +109,14 @@ test("a failed save at a pause is only a warning, and does not postpone the snap
   const observer = (_id: string, event: ReplicaEvent): void => {
     if (event.event === "warning" && event.text.includes("failed in snapshot")) warnings++;
   };
-  await using cluster = await startCluster({ nodes: 1, machine: trees, snapshotEveryBytes: 8192, observer });
-  const client = await cluster.connect();
+  await using cluster = await startCluster({
+    ...PATIENT_NODE,
+    nodes: 1,
+    machine: trees,
+    snapshotEveryBytes: 8192,
+    observer,
+  });
+  const client = await cluster.connect(PATIENT_CLIENT);
   await client.grow(200);
   await client.count(TEXT.repeat(5));
   await until("the save at the pause", () => warnings > 0);
@@ -121,13 +137,13 @@ test("what a copy of a state in one piece has cost is in the status", async () =
     },
     restore: () => ({ chunk: () => {}, finish: () => ({}) }),
   });
-  await using cluster = await startCluster({ nodes: 1, machine: slow });
+  await using cluster = await startCluster({ ...PATIENT_NODE, nodes: 1, machine: slow });
   const { urls, transport } = cluster;
   await downloadState({
     cluster: urls,
     transport,
     environment: systemEnvironment,
-    timeoutMs: 5000,
+    timeoutMs: HANG_MS,
     take: async () => {},
   });
   const { snapshotPauseMs } = await cluster.status("a");
@@ -151,7 +167,12 @@ test("what it costs to try a migration of a state in one piece is in the status,
   const cluster = { a: "memory://a" };
   const common = { id: "a", cluster, storage: memoryStorage(), transport: memory(memoryNetwork()) };
   const before = await startReplica({ ...common, machine: first });
-  const client = await connect({ cluster: [before.url], machine: first, transport: common.transport });
+  const client = await connect({
+    cluster: [before.url],
+    machine: first,
+    transport: common.transport,
+    ...PATIENT_CLIENT,
+  });
   await client.count();
   await Promise.all([client.close(), before.stop()]);
   let upgraded = (): void => {};
@@ -159,11 +180,10 @@ test("what it costs to try a migration of a state in one piece is in the status,
   const observer = ({ event }: ReplicaEvent): void => {
     if (event === "upgraded") upgraded();
   };
-  const after = await startReplica({ ...common, machine: second, observer });
+  await using after = await startReplica({ ...common, machine: second, observer });
   await isUpgraded;
   const { restorePauseMs } = await after.status();
   assert.ok(restorePauseMs >= 30, `${restorePauseMs} ms`);
-  await after.stop();
 });
 
 test("a bug in a machine is told with its place in the code", async () => {
@@ -181,8 +201,8 @@ test("a bug in a machine is told with its place in the code", async () => {
   const observer = (_id: string, event: ReplicaEvent): void => {
     if (event.event === "warning") told.push(event.text);
   };
-  await using cluster = await startCluster({ nodes: 1, machine: buggy, observer });
-  const client = await cluster.connect();
+  await using cluster = await startCluster({ ...PATIENT_NODE, nodes: 1, machine: buggy, observer });
+  const client = await cluster.connect(PATIENT_CLIENT);
   const failure = await client.fail().catch((error) => error);
   assert.is(failure.code, "MachineFailed");
   assert.match(told.join(), /^machine "buggy" failed in fail at 1\.\d+: a bug \(at .*unsavable\.test\.ts/);
@@ -204,8 +224,8 @@ test("a node whose machine cannot restore its own snapshot says so, not that it 
       return { chunk: () => {}, finish: () => ({ count: 0 }) };
     },
   });
-  await using cluster = await startCluster({ nodes: 1, machine: fussy, snapshotEveryBytes: 1024 });
-  const client = await cluster.connect();
+  await using cluster = await startCluster({ ...PATIENT_NODE, nodes: 1, machine: fussy, snapshotEveryBytes: 1024 });
+  const client = await cluster.connect(PATIENT_CLIENT);
   while ((await cluster.status("a")).snapshotPauseMs === 0) await client.count(TEXT);
   await cluster.kill("a");
   isBroken = true;

@@ -4,17 +4,16 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { announceMainThread, BUNDLED, watchReloads } from "../../src/host/advice.ts";
 import { flagsIn } from "../../src/host/thread-flags.ts";
-import { VERSION } from "../../src/protocol/release.ts";
 import { fc } from "../harness/properties.ts";
 import { counter } from "./counter.ts";
-import { closeAll, newDirectory, opened } from "./support.ts";
+import { closeAll, forgetAdvice, newDirectory, openedHere } from "./support.ts";
 
 const said = [];
 const observer = ({ event, text }) => event === "warning" && said.push(text);
 
 function newProcess() {
   said.length = 0;
-  delete globalThis[Symbol.for(`viewstamp ${VERSION} advice`)];
+  forgetAdvice();
 }
 
 function watched(opening) {
@@ -25,18 +24,19 @@ function watched(opening) {
 
 test.before.each(newProcess);
 test.after.each(closeAll);
+test.after(forgetAdvice);
 
 test("reloads that leave their handles open are told once of old workers, and once of old machines", async () => {
   const data = newDirectory();
   for (let load = 0; load < 3; load++)
-    (await opened({ data, machines: [Object.freeze({ ...counter })], observer })).jobs.work("mail", () => load);
+    (await openedHere({ data, machines: [Object.freeze({ ...counter })], observer })).jobs.work("mail", () => load);
   assert.is(said.length, 2);
   assert.match(said[0], "ignores edits");
   assert.match(said[1], 'still takes jobs of "mail"');
 });
 
 test("one handle with two handlers for a queue is told that each job goes to one, and of no reload", async () => {
-  const { jobs } = await opened({ data: newDirectory(), observer });
+  const { jobs } = await openedHere({ data: newDirectory(), observer });
   jobs.work("signup", () => "mailed");
   jobs.work("signup", () => "counted");
   assert.is(said.length, 1);
@@ -47,7 +47,7 @@ test("one handle with two handlers for a queue is told that each job goes to one
 test("a reload that closes the old handle gets no warning", async () => {
   const data = newDirectory();
   for (const close of ["close", Symbol.asyncDispose, "close"]) {
-    const app = await opened({ data, machines: [Object.freeze({ ...counter })], observer });
+    const app = await openedHere({ data, machines: [Object.freeze({ ...counter })], observer });
     await app.jobs.work("mail", () => "replaced")[close]();
     app.jobs.work("mail", () => {});
     await app[close]();

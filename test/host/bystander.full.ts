@@ -8,6 +8,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createMutex, tryKernelLock } from "../../src/storage/file/kernel-lock.ts";
 import { LOCK_TIMES } from "../../src/storage/file/lease.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { Project } from "../package/project.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
@@ -33,7 +34,7 @@ renew();
 async function run(runtime, thread, load) {
   const [binary, ...flags] = runtime === "node" ? [process.execPath] : getRuntime(runtime).command;
   const plan = JSON.stringify({ data: newDirectory(), occupied, load, thread, rounds: ROUNDS });
-  const options = { cwd: project.folder, env: project.env, timeout: 180_000, killSignal: "SIGKILL" };
+  const options = { cwd: project.folder, env: project.env, timeout: HANG_MS, killSignal: "SIGKILL" };
   const { stdout } = await promisify(execFile)(binary, [...flags, "bystander.mjs", plan], options);
   return { load, ...JSON.parse(stdout) };
 }

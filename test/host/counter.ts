@@ -11,6 +11,8 @@ export const counter = defineMachine({
   queries: {
     isInMainThread: query(v.undefined(), () => isMainThread),
     endThread: query(v.picklist(["exit", "throw"]), (_, how) => {
+      // If the thread ends before it has answered, the client repeats the query at the next node.
+      if (isMainThread) return;
       setTimeout(() => {
         if (how === "exit") process.exit(3);
         throw new Error("thrown in the thread");

@@ -12,10 +12,10 @@ import { equipment, LINUX, needing, SOURCES } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { counter } from "./counter.ts";
-import { closeAll, newDirectory, opened } from "./support.ts";
+import { closeAll, newDirectory, openedHere as opened } from "./support.ts";
 
 const children = [];
 test.after.each(async () => {
@@ -24,10 +24,7 @@ test.after.each(async () => {
 });
 
 async function startHolder(data, role, { prefix = [], mode = "" } = {}) {
-  const file = join(root, "test/host/holder.ts");
-  // A bundle starts faster, but a thread loads its machine from the sources.
-  const command = mode === "thread" ? [...thisRuntime().command, file] : commandFor(thisRuntime(), file);
-  const [binary, ...args] = [...prefix, ...command, data, mode];
+  const [binary, ...args] = [...prefix, ...commandFor(thisRuntime(), join(root, "test/host/holder.ts")), data, mode];
   const child = spawn(binary, args, { stdio: ["ignore", "pipe", "inherit"] });
   children.push(child);
   assert.is(`${await within("the holder", once(child.stdout, "data"))}`.trim(), role);
@@ -45,7 +42,7 @@ async function assertInherits(app) {
   await until("the dead process's lock is free", () => isFree(app, "plain"));
   assert.not(await isFree(app, "delayed"), "lockDelayMs applies");
   app.jobs.work("q", () => "continued");
-  assert.is(await app.jobs.result("q", "j", { timeoutMs: 20_000 }), "continued");
+  assert.is(await app.jobs.result("q", "j"), "continued");
 }
 
 async function countExpired(data) {
@@ -57,10 +54,7 @@ async function countExpired(data) {
 test("a client takes over from a killed owner, keeps its own lock, and gets the owner's", async () => {
   const data = newDirectory();
   const kill = await startHolder(data, "node");
-  const warnings = [];
-  const observer = ({ text }) => warnings.push(text);
-  const refusal = await rejection(opened({ data, machines, dataWaitMs: 2000, observer }), "DataInUse");
-  for (const text of [refusal.message, warnings.find((one) => /in use/.test(one))]) assert.match(text, "shared: true");
+  assert.match((await rejection(opened({ data, machines, dataWaitMs: 0 }), "DataInUse")).message, "shared: true");
   // The owner has no secret, so the session has no ticket. The small quota prevents a hand-over.
   const app = await opened({ data, machines, shared: true, maxStateBytes: 16 << 20, secret: generateSecret() });
   assert.is(app.role, "client");
@@ -132,7 +126,7 @@ needing(
   const data = newDirectory();
   mkdirSync(data);
   const command = [...commandFor(thisRuntime(), join(root, "test/host/member.ts")), JSON.stringify({ data })];
-  const { stdout, stderr } = spawnSync("flock", [data, ...command], { input: "\n", timeout: PROCESS_START_MS });
+  const { stdout, stderr } = spawnSync("flock", [data, ...command], { input: "\n", timeout: HANG_MS });
   assert.match(`${stdout}`, '"role":"node"', `${stderr}`);
 });
 

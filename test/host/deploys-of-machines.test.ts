@@ -1,11 +1,10 @@
 // What an application sees when it holds, removes or retires a machine.
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, open, Table } from "../../mod.ts";
+import { command, defineMachine, Table } from "../../mod.ts";
 import { parseArguments, sourceOf } from "../../src/cli/arguments.ts";
 import { commands } from "../../src/cli/command-list.ts";
 import { serve } from "../../src/cli/commands/serve.ts";
@@ -14,6 +13,7 @@ import { readSettings } from "../../src/setup/settings.ts";
 import { recordingTerminal } from "../cli/recording-terminal.ts";
 import { until } from "../harness/until.ts";
 import { root } from "../runtimes.ts";
+import { closeAll, newDirectory, openedHere, withVariables } from "./support.ts";
 
 const counter = defineMachine({
   name: "counter",
@@ -34,12 +34,13 @@ const [retired, empty] = recipe
 
 let data: string;
 test.before.each(() => {
-  data = mkdtempSync(join(tmpdir(), "viewstamp-deploys-"));
+  data = newDirectory();
+  mkdirSync(data);
 });
-test.after.each(() => rmSync(data, { recursive: true, force: true }));
+test.after.each(closeAll);
 
 async function run(machines, work, options = {}) {
-  await using app = await open({ data, machines, observer() {}, ...options });
+  await using app = await openedHere({ data, machines, ...options });
   return await work(app);
 }
 
@@ -65,12 +66,7 @@ test("the start of a wait is stored in the directory, and the old build still op
   await run([retired], endOfWait, { upgradeAfterMs: 3_600_000 });
   const stoppedAt = Date.now();
   assert.ok((await run([retired], endOfWait, { upgradeAfterMs: 7_200_000 })) < stoppedAt + 7_200_000);
-  process.env.VIEWSTAMP_UPGRADE_AFTER = "Infinity";
-  try {
-    assert.is(await run([retired], endOfWait), undefined);
-  } finally {
-    delete process.env.VIEWSTAMP_UPGRADE_AFTER;
-  }
+  assert.is(await withVariables({ VIEWSTAMP_UPGRADE_AFTER: "Infinity" }, () => run([retired], endOfWait)), undefined);
   assert.is(await run([counter], (app) => app.machines.counter.add("y")), 2);
 });
 

@@ -1,56 +1,22 @@
+// `exitOnStop` in a service with a running job. exit-on-stop.release.ts has the programs that hold locks.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
-import ts from "typescript";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { open as openClient } from "../../src/entry/app.ts";
-import { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";
 import { rejection } from "../harness/rejection.ts";
-import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
-import { samplesIn } from "../house/samples.ts";
-import { root, thisRuntime } from "../runtimes.ts";
-import { closeAll, newDirectory, opened } from "./support.ts";
+import { thisRuntime } from "../runtimes.ts";
+import { children, endAll, PROGRAM, started } from "./service.ts";
+import { newDirectory, openedHere as opened } from "./support.ts";
 
-const PROGRAM = join(root, "test/host/exiting.ts");
 const withSignals = needing(test, POSIX);
-const children = [];
 
-test.after.each(async () => {
-  for (const child of children.splice(0)) child.signal("SIGKILL");
-  await closeAll();
-});
-
-async function started(mode) {
-  const data = newDirectory();
-  const child = new Child("the service", thisRuntime(), PROGRAM, [data, mode]);
-  children.push(child);
-  const wait = (what, promise) => within(() => `${what}\n${child.complaints}`, promise);
-  const told = (event) =>
-    wait(
-      event,
-      child.waitFor((fact) => fact.event === event),
-    );
-  await told("working");
-  const lockFiles = () => readdirSync(data).filter((name) => name.startsWith("lock-"));
-  return {
-    child,
-    told,
-    events: () => child.facts.map(({ event }) => event),
-    exitCode: async () => (await wait("the exit", child.exited)).code,
-    failNode: () => lockFiles().map((name) => rmSync(join(data, name))),
-    async assertClosedWithJobDone(code = 0) {
-      assert.is(await this.exitCode(), code, child.complaints);
-      assert.equal(lockFiles(), []);
-      assert.is((await (await opened({ data })).jobs.get("q", "j")).state, "done");
-    },
-  };
-}
+test.after.each(endAll);
 
 for (const signal of ["SIGTERM", "SIGINT"])
   withSignals(`${signal} lets the running job finish, closes the handle and exits with 0`, async () => {
@@ -93,16 +59,6 @@ withSignals("closing ends although the reader of the log has gone, as after Ctrl
   assert.is((await (await opened({ data })).jobs.get("q", "j")).state, "done");
 });
 
-withSignals("a function that hangs is left behind, and further signals do not call it again", async () => {
-  const service = await started("hangs");
-  service.child.signal("SIGTERM");
-  await service.told("stopping");
-  for (const signal of ["SIGTERM", "SIGINT"]) service.child.signal(signal);
-  await service.assertClosedWithJobDone();
-  assert.equal(service.events(), ["working", "stopping"]);
-  assert.match(service.child.complaints, "still runs after 4000 ms");
-});
-
 withSignals("no handle closes before the function has ended, and the exit waits for all handles", async () => {
   const service = await started("two handles");
   service.child.signal("SIGTERM");
@@ -126,122 +82,17 @@ withSignals("a shared node that fails starts again, and the process goes on", as
   assert.is(await service.exitCode(), 0);
 });
 
-/** Sends SIGTERM once the program is ready, and returns how it ended. */
-async function stopped(mode, data = newDirectory()) {
-  const child = new Child("the service", thisRuntime(), join(root, "test/host/exiting-otherwise.ts"), [data, mode]);
-  children.push(child);
-  const wait = (what, promise) => within(() => `${what}\n${child.complaints}`, promise);
-  await wait(
-    "the start",
-    child.waitFor(({ event }) => event === "ready"),
-  );
-  child.signal("SIGTERM");
-  const exit = await wait("the exit", child.exited);
-  return { ...exit, complaints: child.complaints, events: child.facts.map(({ event }) => event) };
-}
-
-withSignals("a request that is awaited at the top level gives exit code 0, and logs no error", async () => {
-  const { code, complaints } = await stopped("awaits a request");
-  assert.is(code, 0);
-  assert.not.match(complaints, "LockLost");
-});
-
-withSignals(
-  "after work was cut off, a single node's next start begins the delay without waiting for the TTL",
-  async () => {
-    const data = newDirectory();
-    assert.is((await stopped("is cut off", data)).code, 0);
-    const app = await opened({ data });
-    await until("the lock's delay", async () => (await app.locks.query()).held[0]?.availableInMs > 0);
-  },
-);
-
-withSignals("an uncaught AbortError that the closing has caused gives exit code 0", async () => {
-  assert.is((await stopped("passes a term's signal to a timer")).code, 0);
-});
-
-withSignals("a plain close in the program's own listener drains the locks too", async () => {
-  const { code, events } = await stopped("closes the handle itself");
-  assert.equal([code, events], [0, ["ready", "ended"]]);
-});
-
-withSignals("an election that the program's own listener closes keeps the lead until its body ends", async () => {
-  const { code, events } = await stopped("closes its election itself");
-  assert.equal([code, events], [0, ["ready", "ended"]]);
-});
-
-withSignals("a callback cannot store as done what the abort of its signal has failed", async () => {
-  const data = newDirectory();
-  const { code, events } = await stopped("skips what fails", data);
-  assert.equal([code, events], [0, ["ready", "Closed", "Closed", "Closed", "Closed"]]);
-  assert.is((await (await opened({ data })).kv.get("cursor")).value, "0");
-});
-
-withSignals("loops that retry a refused call at once let the callbacks end", async () => {
-  const { code, events } = await stopped("retries without a pause");
-  assert.equal([code, events], [0, ["ready", "ended"]]);
-});
-
-withSignals("with drainLocks in the program's own close, a callback still writes after the abort", async () => {
-  const data = newDirectory();
-  assert.is((await stopped("asks for the drain", data)).code, 0);
-  assert.is((await (await opened({ data })).kv.get("k"))?.value, "under the lock");
-});
-
-withSignals("drainLocks: false in the function releases a lock under its callback, without its delay", async () => {
-  const data = newDirectory();
-  const { code, complaints } = await stopped("opts out of the drain", data);
-  assert.is(code, 0);
-  assert.not.match(complaints, "callbacks still run");
-  assert.equal((await (await opened({ data })).locks.query()).held, []);
-});
-
-for (const [title, edit, sent] of [
-  ["the guide's batch repeats only the mail that was being sent", (code) => code, "a b c ready"],
-  [
-    "without assertHeld, the guide's batch repeats all later mails",
-    (code) => code.replace("lock.assertHeld();", ""),
-    "a b c ready d e f",
-  ],
-])
-  withSignals(title, async () => {
-    const page = join(root, "docs/guides/shutdown.md");
-    const sample = samplesIn(page, readFileSync(page, "utf8")).find(({ name }) => name === "outbox.ts");
-    const data = join(newDirectory(), "data");
-    mkdirSync(data, { recursive: true });
-    writeFileSync(`${data}.mjs`, ts.transpile(edit(sample.code), { target: "es2022", module: "es2022" }));
-    const { code, events } = await stopped("sends the guide's batch", data);
-    assert.equal([code, events.join(" ")], [0, sent]);
-    const { entries } = await (await opened({ data })).kv.list({ prefix: "outbox/" });
-    assert.is(entries.map(({ value }) => value).join(" "), "c d e f");
-  });
-
-withSignals("a signal during open ends a process that has another listener for it", async () => {
-  const data = newDirectory();
-  await opened({ data });
-  assert.is((await stopped("opens beside a listener", data)).code, 0);
-});
-
-withSignals("a signal without another listener kills a process that is busy during open", async () => {
-  const data = newDirectory();
-  await opened({ data });
-  assert.is((await stopped("opens while busy", data)).signal, "SIGTERM");
-});
-
-withSignals("a handle that opens after the signal lets its job finish too", async () => {
-  const data = newDirectory();
-  assert.is((await stopped("opens after the signal", data)).code, 0);
-  assert.is((await (await opened({ data })).jobs.get("q", "j")).state, "done");
-});
-
 test("an open that fails leaves no signal listener", async () => {
   const data = join(PROGRAM, "is no directory");
   const other = () => {};
   process.on("SIGTERM", other);
   const before = process.listenerCount("SIGTERM");
-  await rejection(opened({ data, exitOnStop: true }));
-  assert.is(process.listenerCount("SIGTERM"), before);
-  process.off("SIGTERM", other);
+  try {
+    await rejection(opened({ data, exitOnStop: true }));
+    assert.is(process.listenerCount("SIGTERM"), before);
+  } finally {
+    process.off("SIGTERM", other);
+  }
 });
 
 withSignals("a worker thread is refused the option", async () => {

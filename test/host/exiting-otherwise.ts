@@ -2,7 +2,7 @@
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
-import { open } from "./open.ts";
+import { openPatiently as open } from "./open.ts";
 
 const [data, mode] = process.argv.slice(2);
 const tell = (event) => console.log(JSON.stringify({ event }));
@@ -100,7 +100,7 @@ const PROGRAMS = {
     });
   },
   async "sends the guide's batch"() {
-    const { sendBatch } = await import(pathToFileURL(`${data}.mjs`).href);
+    const { sendBatch } = await import(pathToFileURL(`${data}.mts`).href);
     const app = await open({ data, exitOnStop: true });
     const draining = aborted(await app.locks.acquire("other"));
     await Promise.all([..."abcdef"].map((value) => app.kv.put({ key: `outbox/${value}`, value })));
@@ -120,7 +120,7 @@ const PROGRAMS = {
   },
   async "opens beside a listener"() {
     process.on("SIGTERM", () => {});
-    await open({ data, exitOnStop: true, dataWaitMs: 600_000, observer: () => tell("ready") });
+    await open({ data, exitOnStop: true, observer: () => tell("ready") });
   },
   async "opens while busy"() {
     process.on("SIGINT", () => {});

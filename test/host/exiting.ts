@@ -3,7 +3,7 @@ import process from "node:process";
 import { isMainThread, parentPort, workerData } from "node:worker_threads";
 import { DRAINING_LOCK } from "../../src/client/shutdown.ts";
 import { until } from "../harness/until.ts";
-import { open } from "./open.ts";
+import { openPatiently as open } from "./open.ts";
 
 const [data, mode] = isMainThread ? process.argv.slice(2) : [workerData];
 const tell = (event, more = {}) => console.log(JSON.stringify({ event, ...more }));

@@ -4,8 +4,10 @@ import * as assert from "uvu/assert";
 import { clusterStatus } from "../../src/client/admin/admin.ts";
 import { systemEnvironment } from "../../src/setup/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
+import { PATIENT_NODE } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";
-import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support.ts";
+import { HANG_MS } from "../harness/within.ts";
+import { closeAll, clusterOf, hasMembers, newDirectory, openedHere } from "./support.ts";
 
 const MAX_CLIENTS = 6;
 /** More than all slots, the operators' included. */
@@ -13,21 +15,28 @@ const LEAKED = 30;
 
 test.after.each(closeAll);
 
-/** In the main thread, which starts faster from the sources. */
-const nodeOptions = (more) => ({ data: newDirectory(), transport: webSocket(), maxClients: MAX_CLIENTS, ...more });
+/** A client that left a silent node would lose its slot to one that waits. */
+const opened = (options) => openedHere({ silenceMs: HANG_MS, ...options });
+const nodeOptions = (more) => ({ data: newDirectory(), maxClients: MAX_CLIENTS, ...more });
 const clientsOf = async ({ node }) => (await node.status()).gauges.find(({ name }) => name === "clients").value;
+
+/** A refusal shows only in the message of a call that has timed out. */
+const isRefused = ({ kv }) =>
+  kv.get("k", { timeoutMs: 10 }).then(
+    () => false,
+    ({ message }) => message.includes(`limit of ${MAX_CLIENTS} clients`),
+  );
 
 /** Opens handles one by one, each once the one before is served or refused. Resolves to the number that are served. */
 async function leak(options, count = LEAKED) {
   let served = 0;
   for (let n = 0; n < count; n++) {
-    const { kv } = await opened(options);
-    const isAnswered = () =>
-      kv.get("k", { timeoutMs: 50 }).then(
-        () => ++served,
-        ({ message }) => message.includes(`limit of ${MAX_CLIENTS} clients`),
-      );
-    await until("the handle is served or refused", isAnswered);
+    const [app, before] = [await opened(options), served];
+    app.kv.get("k").then(
+      () => served++,
+      () => {},
+    );
+    await until("the handle is served or refused", () => served > before || isRefused(app));
   }
   return served;
 }
@@ -39,7 +48,7 @@ for (const kind of ["cluster", "data"])
     await app.kv.get("k");
     assert.is(await leak(kind === "data" ? options : { cluster: app.node.url }), MAX_CLIENTS - 1);
     assert.is(await clientsOf(app), MAX_CLIENTS);
-    const [{ status }] = await clusterStatus([app.node.url], systemEnvironment, webSocket(), 20_000);
+    const [{ status }] = await clusterStatus([app.node.url], systemEnvironment, webSocket(), HANG_MS);
     assert.ok(status.active);
     await app.kv.put({ key: "k", value: "still served" });
   });
@@ -50,15 +59,14 @@ test("four handles of a process reach its full node, and a fifth once one of the
   await leak({ cluster: app.node.url }, MAX_CLIENTS);
   assert.is(await leak(options, 3), 3);
   const fifth = await opened(options);
-  const isRefused = () => fifth.kv.get("k", { timeoutMs: 50 }).catch(({ message }) => /limit of/.test(message));
-  await until("the fifth is refused", isRefused);
+  await until("the fifth is refused", () => isRefused(fifth));
   await app.close();
   await fifth.kv.put({ key: "k", value: "v" });
 });
 
 test("an instance reaches a full primary by way of its own node", async () => {
   const cluster = await clusterOf("a", "b");
-  const [a, b] = ["a", "b"].map((id) => nodeOptions({ cluster, id, suspectMs: 10_000 }));
+  const [a, b] = ["a", "b"].map((id) => nodeOptions({ cluster, id, ...PATIENT_NODE }));
   const apps = await Promise.all([a, b].map(opened));
   for (const app of apps) await hasMembers(app, 2);
   const { primary } = await apps[0].node.status();
@@ -68,7 +76,7 @@ test("an instance reaches a full primary by way of its own node", async () => {
 
 test("an instance reaches a full primary whichever node it asks first", async () => {
   const cluster = await clusterOf("a", "b", "c");
-  const options = ["a", "b", "c"].map((id) => nodeOptions({ cluster, id, suspectMs: 10_000 }));
+  const options = ["a", "b", "c"].map((id) => nodeOptions({ cluster, id, ...PATIENT_NODE }));
   const apps = await Promise.all(options.map(opened));
   for (const app of apps) await hasMembers(app, 3);
   const { primary } = await apps[0].node.status();

@@ -1,15 +1,12 @@
 import { cpSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { webSocket } from "../../transports/websocket.ts";
 import { rejection } from "../harness/rejection.ts";
+import { sample } from "../harness/seeds.ts";
 import { until } from "../harness/until.ts";
-import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support.ts";
+import { closeAll, clusterOf, hasMembers, newDirectory, openedHere as node } from "./support.ts";
 
 test.after.each(closeAll);
-
-/** In the main thread, which starts faster from the sources. */
-const node = (options) => opened({ transport: webSocket(), ...options });
 
 async function usedDirectory() {
   const data = newDirectory();
@@ -22,7 +19,7 @@ async function usedDirectory() {
 
 // The smallest id bootstraps a new cluster, so it matters whether that node has the data.
 for (const holder of ["a", "c"]) {
-  for (const order of ["abc", "acb", "bac", "bca", "cab", "cba"]) {
+  for (const order of ["abc", "cba", "acb", "bac", "bca", "cab"].slice(0, sample(2, 6))) {
     test(`the data of ${holder} is kept when the nodes start in the order ${order}`, async () => {
       const { data, clusterId } = await usedDirectory();
       const cluster = await clusterOf("a", "b", "c");

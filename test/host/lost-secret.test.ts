@@ -5,7 +5,7 @@ import { startReplica } from "../../mod.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { rejection } from "../harness/rejection.ts";
-import { closeAll, clusterOf, newDirectory, opened } from "./support.ts";
+import { closeAll, clusterOf, newDirectory, opened, openedHere } from "./support.ts";
 
 const secret = "5c".repeat(32);
 const [none, secured, anyone] = [{}, { secret }, { allowAnonymous: true }];
@@ -14,6 +14,8 @@ const byOpen = (options) =>
   opened({ ...options, thread: false, cluster: undefined, listen: options.cluster.a }).then(closeAll);
 const byReplica = async ({ data, ...options }) =>
   (await startReplica({ ...options, machines: builtInMachines, storage: fileStorage(data) })).stop();
+
+test.after.each(closeAll);
 
 for (const [what, ...starts] of [
   ["never had a secret", none, none],
@@ -49,10 +51,9 @@ test("a former member that is now a client needs no secret", async () => {
   const { a, b } = await clusterOf("a", "b");
   const data = newDirectory();
   // The member is secured, but stores no view before its peer has started.
-  await opened({ data, secret, id: "b", cluster: { a, b } });
+  await openedHere({ data, secret, id: "b", cluster: { a, b } });
   await closeAll();
-  assert.is((await opened({ data, id: "b", cluster: { a } })).role, "client");
-  await closeAll();
+  assert.is((await openedHere({ data, id: "b", cluster: { a } })).role, "client");
 });
 
 test.run();

@@ -25,7 +25,7 @@ const toCents = ({ count }) => ({ count: 100 * count });
 const inCents = defineMachine({ ...v1, version: 2, previous: v1, migrate: toCents });
 
 async function run(data, machine, by = 0, options = {}) {
-  const app = await opened({ data, machines: [machine], suspectMs: 10_000, ...options });
+  const app = await opened({ data, machines: [machine], ...options });
   const count = await app.machines.counter.add(by).catch(({ code }) => code);
   const warnings = app.events.flatMap(({ event, text }) => (event === "warning" ? text : []));
   const { notes } = reportOf([nodeAnswer({ url: "", status: await app.node.status() }, undefined)]);

@@ -3,6 +3,7 @@ import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { hostname } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, startReplica } from "../../mod.ts";
@@ -13,8 +14,9 @@ import { makeApp } from "../../src/setup/app-client.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { counter } from "./counter.ts";
-import { closeAll, clusterOf, newDirectory, opened } from "./support.ts";
+import { closeAll, clusterOf, newDirectory, opened, openedHere, withVariables } from "./support.ts";
 
 test.after.each(closeAll);
 
@@ -25,11 +27,11 @@ test("a single node has no port, and keeps its data", async () => {
   await first.locks.request("a", () => first.kv.put({ key: "k", value: "v" }));
   await first.close();
   assert.is(await first.node.stopped, undefined);
-  assert.is((await (await opened({ data })).kv.get("k")).value, "v");
+  assert.is((await (await openedHere({ data })).kv.get("k")).value, "v");
 });
 
 test("role and node are plain properties, which a program's tests can replace", async () => {
-  const app = await opened({ data: newDirectory() });
+  const app = await openedHere({ data: newDirectory() });
   const node = { id: "stub" };
   Object.assign(app, { role: "client", node });
   assert.equal([app.role, app.node], ["client", node]);
@@ -65,28 +67,26 @@ test("invalid options are named, and leave the directory free", async () => {
     const error = await rejection(opened({ data, [name]: value }));
     assert.equal([error.code, error.data.option], ["InvalidOptions", name]);
   }
-  await opened({ data, dataWaitMs: 0 });
+  await openedHere({ data, dataWaitMs: 0 });
 });
 
 test("variables fill in the options that are not given", async () => {
   const { a, b, c } = await clusterOf("a", "b", "c");
   const variables = { DATA: newDirectory(), CLUSTER: `a=${a},b=${b},c=${c}`, ID: "b", MAX_CLIENTS: "77", SECRET: "" };
-  for (const [name, value] of Object.entries(variables)) process.env[`VIEWSTAMP_${name}`] = value;
-  try {
+  const prefixed = Object.fromEntries(Object.entries(variables).map(([name, value]) => [`VIEWSTAMP_${name}`, value]));
+  await withVariables(prefixed, async () => {
     assert.match((await rejection(opened({}))).message, "VIEWSTAMP_SECRET");
     delete process.env.VIEWSTAMP_SECRET;
     const { node } = await opened({ id: undefined });
     assert.equal([node.id, node.url], ["b", b]);
     assert.ok((await node.status()).gauges.some(({ limit }) => limit === 77));
-    assert.is((await opened({ id: "c", data: newDirectory() })).node.id, "c");
-  } finally {
-    for (const name of Object.keys(variables)) delete process.env[`VIEWSTAMP_${name}`];
-  }
+    assert.is((await openedHere({ id: "c", data: newDirectory() })).node.id, "c");
+  });
 });
 
 test("the host's name is the default id, and an unlisted instance says that it is a client", async () => {
   const cluster = await clusterOf(hostname(), "b", "c");
-  assert.is((await opened({ cluster, data: newDirectory() })).node.id, hostname());
+  assert.is((await openedHere({ cluster, data: newDirectory() })).node.id, hostname());
   const data = newDirectory();
   const fourth = await opened({ cluster, data, id: "d" });
   assert.equal([fourth.role, existsSync(data)], ["client", false]);
@@ -103,7 +103,7 @@ test("a directory in use is waited for, up to dataWaitMs", async () => {
   });
   try {
     assert.is((await rejection(opened({ data, dataWaitMs: 100 }))).code, "DataInUse");
-    const app = await opened({ data, observer: ({ text }) => /is in use/.test(text) && other.stop() });
+    const app = await opened({ data, observer: ({ text }) => /is in use.*shared: true/.test(text) && other.stop() });
     assert.is(app.node.id, "a");
   } finally {
     await other.stop();
@@ -131,11 +131,12 @@ test("machines without a module, and a shared server, run in the main thread, an
   const shared = await opened({ data: newDirectory(), server, listen, allowAnonymous: true });
   await (await opened({ cluster: listen })).kv.put({ key: "k", value: "v" });
   assert.match((await shared.node.status()).thread, /^main thread: .*server/);
+  server.close();
 });
 
 test("a single node with corrupt data refuses to open, each time", async () => {
   const data = newDirectory();
-  const app = await opened({ data });
+  const app = await openedHere({ data });
   await app.kv.put({ key: "k", value: "v" });
   await app.close();
   writeFileSync(
@@ -151,22 +152,26 @@ test("a single node with corrupt data refuses to open, each time", async () => {
 test("when all instances close at once, the nodes stay until the last job is recorded", async () => {
   const cluster = await clusterOf("a", "b", "c");
   const copies = ["a", "b", "c", "d"].map((id) => ({ cluster, id, data: newDirectory() }));
-  const apps = await Promise.all(copies.map(opened));
-  let runs = 0;
-  apps[3].jobs.work("slow", async () => {
-    runs++;
-    // Longer than nodes wait for a copy that has not said that it drains.
-    await new Promise((resolve) => setTimeout(resolve, 1200));
-  });
+  // The client waits for its job's outcome to be recorded.
+  const apps = await Promise.all(
+    copies.map((copy) => openedHere({ ...copy, ...(copy.id === "d" && { closeMs: 30_000 }) })),
+  );
   await apps[0].jobs.add("slow", undefined, { id: "1" });
-  await until("the job runs", () => runs === 1);
-  await Promise.all(apps.map((app) => app.close()));
-  const [again] = await Promise.all(copies.map(opened));
+  const finish = await new Promise((begun) => apps[3].jobs.work("slow", () => new Promise(begun)));
+  const close = (app) => app.close({ graceMs: HANG_MS });
+  const closing = close(apps[3]);
+  await until("the client drains", async () => (await apps[0].locks.query({ names: [DRAINING_LOCK] })).held.length > 0);
+  const closed = Promise.all([closing, ...apps.slice(0, 3).map(close)]);
+  // Longer than nodes wait for an instance that has not said that it drains.
+  await sleep(1200);
+  finish();
+  await closed;
+  const [again] = await Promise.all(copies.map(openedHere));
   assert.is((await again.jobs.get("slow", "1")).state, "done");
 });
 
 test("a stopping node stays for an instance whose session and request for the lock it has not executed yet", async () => {
-  const { node, locks } = await opened({ data: newDirectory(), listen: 0, cache: false });
+  const { node, locks } = await openedHere({ data: newDirectory(), listen: 0, cache: false });
   await locks.acquire("opens a session");
   let polls = 0;
   let lock: { release(): Promise<unknown> };
@@ -180,14 +185,14 @@ test("a stopping node stays for an instance whose session and request for the lo
   await waitForDrainingInstances(
     { ...node, status },
     () => makeApp({ cluster: node.url }),
-    { graceMs: 30_000 },
-    10_000,
+    { graceMs: HANG_MS },
+    HANG_MS,
   );
   assert.ok(polls >= 18, `it left after ${polls} polls`);
 });
 
 test("after a signal, the owner of a shared directory stays for its other processes, if it has any", async () => {
-  const { node, locks } = await opened({ data: newDirectory(), shared: true, cache: false });
+  const { node, locks } = await openedHere({ data: newDirectory(), shared: true, cache: false });
   const pollsOf = async (stop: object, own = node): Promise<number> => {
     let polls = 0;
     const lock = await locks.acquire(DRAINING_LOCK, { mode: "shared" });
@@ -196,7 +201,7 @@ test("after a signal, the owner of a shared directory stays for its other proces
       return locks.query(options);
     };
     const connect = () => ({ locks: { query }, close: async () => {} });
-    await waitForDrainingInstances(own, connect, { graceMs: 30_000, isShared: true, ...stop }, 10_000);
+    await waitForDrainingInstances(own, connect, { graceMs: HANG_MS, isShared: true, ...stop }, HANG_MS);
     await lock.release();
     return polls;
   };

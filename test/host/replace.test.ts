@@ -1,3 +1,4 @@
+// Needs its own process: only the first calls of `open` wait for modules to load.
 // The law of `replace`: of the handles that were opened with it on one directory or cluster, only the last stays open,
 // and no other handle closes. The process has one listener for each signal exactly while a handle with `exitOnStop` is
 // open.
@@ -10,8 +11,9 @@ import { locks } from "../../src/entry/locks.ts";
 import { processWide } from "../../src/host/process-wide.ts";
 import { fc } from "../harness/properties.ts";
 import { rejection } from "../harness/rejection.ts";
+import { sample } from "../harness/seeds.ts";
 import { counter } from "./counter.ts";
-import { closeAll, newDirectory, opened } from "./support.ts";
+import { closeAll, newDirectory, openedHere as opened } from "./support.ts";
 
 test.after.each(closeAll);
 
@@ -22,7 +24,7 @@ const isOpen = (app) =>
     ({ code }) => code !== "Closed" && code,
   );
 
-// This test comes first, because only the first calls of a process wait for modules to load.
+// This test must come first.
 test("of opens that begin together, the last stays open", async () => {
   await using cluster = await startCluster({ nodes: 1, machines: [kv, locks] });
   const options = { cluster: cluster.urls, transport: cluster.transport, replace: true };
@@ -56,7 +58,7 @@ test("generated opens and closes leave the handles and listeners of a plain refe
     await closeAll();
     assert.is(listeners(), before);
   };
-  await fc.assert(fc.property(fc.array(step, { maxLength: 5 }), law), { numRuns: 40 });
+  await fc.assert(fc.property(fc.array(step, { maxLength: 5 }), law), { numRuns: sample(15, 40) });
   assert.is(calls, 0);
   await new Promise((resolve) => setImmediate(resolve));
   assert.is(processWide("replaceable handles", () => undefined).size, 0);

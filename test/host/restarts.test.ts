@@ -40,7 +40,7 @@ test("after a clean close, an edited handler applies only to later commands", as
   let expected = 0;
   for (let factor = 1; factor <= 12; factor++) {
     const snapshotEveryEntries = 16 + Math.floor(8 * random.next());
-    const app = await opened({ data, machines: [tally(factor)], snapshotEveryEntries, closeMs: 5000 });
+    const app = await opened({ data, machines: [tally(factor)], snapshotEveryEntries });
     assert.is(await app.machines.tally.sum(), expected);
     const count = Math.floor(30 * random.next());
     await Promise.all(Array.from({ length: count }, () => app.machines.tally.add(1)));
@@ -52,7 +52,7 @@ test("after a clean close, an edited handler applies only to later commands", as
 
 test("a close leaves nothing to replay while another client keeps writing", async () => {
   const data = newDirectory();
-  const app = await opened({ data, machines: [tally(1)], listen: 0, suspectMs: 5000 });
+  const app = await opened({ data, machines: [tally(1)], listen: 0 });
   const other = await opened({ cluster: app.node.url, machines: [tally(1)] });
   await other.machines.tally.add(1);
   const write = () => other.machines.tally.add(1).then(write, () => {});
@@ -71,7 +71,7 @@ test("a state that cannot be saved is reported and replayed, and a state that ha
       return { chunk: (saved) => void Object.assign(state, saved), finish: () => state };
     },
   };
-  const options = { data: newDirectory(), machines: [tally(1, { ...saving, commands })], closeMs: 5000 };
+  const options = { data: newDirectory(), machines: [tally(1, { ...saving, commands })] };
   const app = await opened(options);
   await app.machines.tally.add(7);
   await closeAll();

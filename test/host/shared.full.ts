@@ -18,8 +18,6 @@ import { closeAll, opened } from "./support.ts";
 
 const FAULTS = Number(process.env.VIEWSTAMP_FAULTS ?? 50);
 const LOADS = ["counted", "added", "locked"];
-/** Below the sessions' TTL, so a dead process's lock must have been freed early. */
-const LIMIT_MS = 40_000;
 const project = new Project();
 project.installPackage();
 copyFileSync(join(root, "test/host/sharer.mjs"), join(project.folder, "sharer.mjs"));

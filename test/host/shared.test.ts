@@ -27,10 +27,8 @@ import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { settled } from "../harness/virtual-clock.ts";
 import { within } from "../harness/within.ts";
-import { closeAll, clusterOf, newDirectory, opened as openedAnywhere } from "./support.ts";
+import { closeAll, clusterOf, newDirectory, openedHere as opened } from "./support.ts";
 
-/** A transport keeps the node in this thread, which starts faster. */
-const opened = (options) => openedAnywhere({ transport: webSocket(), ...options });
 const listeners = [];
 const { error: printError } = console;
 test.after.each(async () => {

@@ -6,7 +6,8 @@ import { open } from "viewstamp";
 
 const [data, name] = process.argv.slice(2);
 const say = (...words) => writeSync(1, `${words.join(" ")}\n`);
-const ms = 60_000 * Number(process.env.VIEWSTAMP_PATIENCE ?? 1);
+// No test waits for as long as this TTL, so a dead process's lock must be freed early.
+const ms = 600_000;
 const app = await open({ data, shared: true, sessionTtlMs: ms, dataWaitMs: ms, timeoutMs: ms, onTrouble() {} });
 const lifelong = await app.locks.acquire(`life/${name}`);
 const reporter = setInterval(() => say("role", app.role, app.node !== undefined), 20);

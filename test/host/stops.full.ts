@@ -8,7 +8,7 @@ import { DEFAULT_GRACE_MS } from "../../src/client/last-writes.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { assertLaw, generateStop, KINDS } from "../locks/stops.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { clusterOf, newDirectory } from "./support.ts";
@@ -17,7 +17,7 @@ const PROGRAM = join(root, "test/host/stopping-copy.ts");
 const FIRST_SEED = Number(process.env["VIEWSTAMP_SEED"] ?? 1);
 const STOPS = 2;
 /** A successor starts early, and waits for its directory. */
-const dataWaitMs = 20 * PROCESS_START_MS;
+const dataWaitMs = 600_000;
 
 const told = (copy, event) =>
   within(

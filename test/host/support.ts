@@ -1,9 +1,11 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { VERSION } from "../../src/protocol/release.ts";
+import { webSocket } from "../../transports/websocket.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
-import { open } from "./open.ts";
+import { openPatiently } from "./open.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-host-"));
 process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
@@ -15,9 +17,30 @@ export const newDirectory = () => join(folder, `data-${++directories}`);
 /** Opens a handle that `closeAll` closes, and collects its node's events. */
 export async function opened(options) {
   const events = [];
-  const app = await open({ observer: (event) => events.push(event), onTrouble: () => {}, closeMs: 100, ...options });
+  const mayOutliveNode = options.cluster !== undefined || options.shared;
+  const app = await openPatiently({
+    observer: (event) => events.push(event),
+    onTrouble: () => {},
+    ...(mayOutliveNode && { closeMs: 100 }),
+    ...options,
+  });
   handles.push(app);
   return Object.assign(app, { events });
+}
+
+/** A transport keeps the node in this thread. A thread of its own would load all the sources again. */
+export const openedHere = (options) => opened({ transport: webSocket(), ...options });
+
+/** Each advice is given only once in a process. */
+export const forgetAdvice = () => delete globalThis[Symbol.for(`viewstamp ${VERSION} advice`)];
+
+export async function withVariables(variables, run) {
+  Object.assign(process.env, variables);
+  try {
+    return await run();
+  } finally {
+    for (const name of Object.keys(variables)) delete process.env[name];
+  }
 }
 
 export async function closeAll() {

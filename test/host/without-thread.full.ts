@@ -3,12 +3,13 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { patience } from "../harness/within.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 
 const SUITES = [
   "test/host/open.test.ts",
   "test/host/exit-on-stop.test.ts",
+  "test/host/exit-on-stop.release.ts",
   "test/host/replace.test.ts",
   "test/host/restarts.test.ts",
   "test/host/shared.test.ts",
@@ -19,7 +20,7 @@ for (const suite of SUITES.filter((path) => path.includes(process.argv[2] ?? "")
   test(`${suite} passes without a thread`, () => {
     const [binary, ...args] = [...thisRuntime().command, join(root, suite)];
     const env = { ...process.env, NO_COLOR: "1", TEST_WITHOUT_THREAD: "1" };
-    const options = { env, encoding: "utf8", timeout: 200_000 * patience } as const;
+    const options = { env, encoding: "utf8", timeout: 2 * HANG_MS } as const;
     const { status, stdout, stderr } = spawnSync(binary, args, options);
     assert.is(status, 0, stdout + stderr);
     assert.match(stdout, /Total: +([1-9]\d*)\s+Passed: +\1\b/);

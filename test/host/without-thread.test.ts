@@ -6,9 +6,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { needing, PATCHABLE_FS } from "../harness/needs.ts";
 import { rejection } from "../harness/rejection.ts";
-import { within } from "../harness/within.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { counter } from "./counter.ts";
-import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support.ts";
+import { closeAll, clusterOf, hasMembers, newDirectory, opened, withVariables } from "./support.ts";
 
 const CHOSEN = "main thread: it was opened with thread: false";
 const threadOf = async (app) => (await app.node.status()).thread;
@@ -63,20 +63,15 @@ needing(test, PATCHABLE_FS)("only a node that was asked to syncs in the applicat
   assert.ok((await blockingSyncs({ thread: false })) >= 5);
   assert.ok((await blockingSyncs({ thread: false, machines: [counter] })) >= 5);
   assert.is(await blockingSyncs({ machines: [counter] }), 0);
-  process.env.VIEWSTAMP_NO_INLINE_SYNC = "1";
-  try {
-    assert.is(await blockingSyncs({ thread: false }), 0);
-  } finally {
-    delete process.env.VIEWSTAMP_NO_INLINE_SYNC;
-  }
+  assert.is(await withVariables({ VIEWSTAMP_NO_INLINE_SYNC: "1" }, () => blockingSyncs({ thread: false })), 0);
 });
 
 test("a loop that polls status lets a write finish", async () => {
   const app = await opened({ data: newDirectory(), thread: false });
   let isWritten = false;
   const written = app.kv.put({ key: "k", value: "v" }).finally(() => (isWritten = true));
-  // A million polls without a turn of the event loop take seconds, and with turns the write ends long before.
-  for (let polls = 0; !isWritten && polls < 1_000_000; polls++) await app.node.status();
+  // Polls without a turn of the event loop would starve the timer of `within`.
+  for (const end = performance.now() + HANG_MS; !isWritten && performance.now() < end;) await app.node.status();
   assert.ok(isWritten);
   await written;
 });

@@ -9,6 +9,7 @@ import { fileDisk } from "../../src/storage/file/disk.ts";
 import { readResult, readRows } from "../../src/storage/result-file.ts";
 import { runAsync } from "../../src/storage/steps.ts";
 import { cleanUp, viewstamp } from "../cli/support.ts";
+import { PATIENT_NODE } from "../harness/patient.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { root } from "../runtimes.ts";
@@ -16,7 +17,7 @@ import original, { priced } from "./priced.ts";
 import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support.ts";
 
 const edited = priced(() => 30);
-const shop = (data, machine, more = {}) => opened({ data, machines: [machine], ...more });
+const shop = (data, machine, more = {}) => opened({ data, machines: [machine], ...PATIENT_NODE, ...more });
 const reportsOf = (app) => app.events.map(({ text = "" }) => text).filter((text) => text.includes("different rows"));
 const verified = (data) => runAsync(verify(fileDisk(data), () => {}));
 const previousIn = (data) => readdirSync(data).filter((name) => name.startsWith("previous-"));
