@@ -17,6 +17,7 @@ import {
   outcome,
   resultOf,
   SECRET,
+  SESSION_TTL_MS,
   TestNode,
   textOf,
   WireClient,
@@ -130,7 +131,7 @@ function subscribe(client: WireClient, query: string, input: unknown) {
 }
 
 const messages: readonly Row[] = [
-  { what: "open", act: (client) => client.ask({ type: "open", ttlMs: 60_000 }) },
+  { what: "open", act: (client) => client.ask({ type: "open", ttlMs: SESSION_TTL_MS }) },
   { what: "askStatus", act: (client) => client.ask({ type: "askStatus" }) },
   { what: "ping", act: (client) => client.ask({ type: "ping" }) },
   { what: "subscribe to a key", act: (client) => subscribe(client, "get", KEY), lacks: `kv:read:${KEY}` },

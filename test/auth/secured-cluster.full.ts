@@ -11,7 +11,7 @@ import type { View } from "../../src/protocol/view.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
-import { within } from "../harness/within.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { underLoad } from "../scenarios/load.ts";
 import { authority } from "../transports/certificates.ts";
@@ -24,8 +24,8 @@ interface Settings {
   readonly allowAnonymous?: boolean;
 }
 
-/** A node that restarts repeatedly is readmitted with a back-off of up to 32 s. */
-const REJOIN_MS = 70_000;
+/** Shorter than the test, so that a client whose keep-alives are refused loses its lock. */
+const SESSION = { sessionTtlMs: 30_000, timeoutMs: HANG_MS };
 
 function viewsOf({ facts }: Child): View[] {
   return facts.flatMap((fact) => (fact.event === "view" ? [fact["view"] as View] : []));
@@ -92,7 +92,7 @@ test("no lock is lost from open to secured, through a failover and through a rot
   let signing = first;
   const connect = async (credential: (() => Promise<string>) | string | undefined): Promise<ClusterLocks> => {
     const transport = webSocket({ tls: { ca: cluster.authority.pem } });
-    clients.push(await connectLocks({ cluster: cluster.urls, transport, credential, timeoutMs: 30_000 }));
+    clients.push(await connectLocks({ cluster: cluster.urls, transport, credential, ...SESSION }));
     return clients.at(-1)!;
   };
   const renewing = (subject: string, ttlMs: number) => (): Promise<string> =>

@@ -5,6 +5,7 @@ import { connect } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { fingerprintOf } from "../../src/protocol/fingerprint.ts";
 import { memory } from "../../transports/memory.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { within } from "../harness/within.ts";
 import { bodyOf, credential, HOUR_MS, outcome, TestNode, URL_OF_NODE } from "./kit.ts";
 
@@ -21,7 +22,13 @@ async function start() {
   const node = await TestNode.start();
   const as = async (rights, ttlMs = HOUR_MS) => {
     const presented = await credential("reader", rights, undefined, ttlMs);
-    return connect({ cluster: URL_OF_NODE, machine: kv, transport: memory(node.network), credential: presented });
+    return connect({
+      cluster: URL_OF_NODE,
+      machine: kv,
+      transport: memory(node.network),
+      credential: presented,
+      ...PATIENT_CLIENT,
+    });
   };
   const admin = await as(["admin"]);
   return { node, as, admin, [Symbol.asyncDispose]: () => admin.close().then(() => node.replica.kill()) };
@@ -62,9 +69,9 @@ test("callers with different rights do not share a result", async () => {
 
 test("a subscription gets nothing after its credential has expired", async () => {
   await using setup = await start();
-  const client = await setup.node.login("reader", ["kv:read:a"], 60_000);
+  const client = await setup.node.login("reader", ["kv:read:a"], HOUR_MS / 4);
   await hold(client);
-  setup.node.skewMs = 90_000;
+  setup.node.skewMs = HOUR_MS / 2;
   await setup.admin.put({ key: "a", value: "secret" });
   await client.until(() => answersTo7(client).length > 0);
   assert.equal(answersTo7(client), ["BUSY"]);
@@ -72,12 +79,12 @@ test("a subscription gets nothing after its credential has expired", async () =>
 
 test("an idle watch ends with Unauthorized when its credential expires", async () => {
   await using setup = await start();
-  await using client = await setup.as(["kv:read:*"], 60_000);
+  await using client = await setup.as(["kv:read:*"], HOUR_MS / 4);
   const watcher = client.watch();
   await watcher.next();
   const ended = codeOf(watcher.next());
   await client.get("a read after the pull");
-  setup.node.skewMs = 90_000;
+  setup.node.skewMs = HOUR_MS / 2;
   assert.is(await ended, "Unauthorized");
 });
 

@@ -1,10 +1,10 @@
 // A balancer terminates TLS in front of nodes that advertise ws:// addresses. The credential must stay on TLS.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, generateSecret, issueCredential, memoryStorage, startReplica } from "../../mod.ts";
 import { askCluster } from "../../src/cli/ask-cluster.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { memory } from "../../transports/memory.ts";
+import { test } from "../harness/virtual-time.ts";
 
 const BALANCER = "wss://balancer";
 const cluster = { a: "ws://a:1", b: "ws://b:1", c: "ws://c:1" };

@@ -2,6 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { SeededRandom } from "../../src/util/random.ts";
+import { sample } from "../harness/seeds.ts";
 import { allowedClusters, generatedList, type Site } from "./address-lists.ts";
 import { ScriptedCluster, watch } from "./scripted-cluster.ts";
 
@@ -29,7 +30,7 @@ const site = (cluster: string, lists: number[], state: Site["state"] = "up"): Si
 
 test("on generated lists, a call goes to the cluster that the reference names, or to none", async () => {
   const outcomes = new Set<string>();
-  for (let seed = 1; seed <= 400; seed++) {
+  for (let seed = 1; seed <= sample(100, 400); seed++) {
     const random = new SeededRandom(seed);
     const sites = generatedList(random);
     const { world, client, reached } = setUp(sites, Math.floor(random.next() * sites.length));

@@ -7,6 +7,8 @@ import { startCluster } from "../../src/entry/cluster.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks, locks } from "../../src/entry/locks.ts";
 import { webSocket } from "../../transports/websocket.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
+import { test as onVirtualTime } from "../harness/virtual-time.ts";
 import { authority } from "../transports/certificates.ts";
 import { cluster, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
@@ -106,7 +108,7 @@ test("a client that has been connected waits out an untrusted certificate", asyn
 test("connectLocks names an untrusted certificate, and how to trust it", async () => {
   const server = webSocket({ tls: authority().issue() });
   const listener = await server.listen("wss://127.0.0.1:0", () => assert.unreachable("no client gets this far"));
-  const error = await connectLocks({ cluster: listener.url }).catch((error) => error);
+  const error = await connectLocks({ cluster: listener.url, ...PATIENT_CLIENT }).catch((error) => error);
   await listener.close();
   assert.is(error.code, "InvalidOptions");
   assert.match(error.message, /certificate is not trusted.*--tls-ca/);
@@ -120,7 +122,7 @@ test("lazy and onTrouble are checked", async () => {
   }
 });
 
-test("connect and connectLocks start before their cluster, and work once it runs", async () => {
+onVirtualTime("connect and connectLocks start before their cluster, and work once it runs", async () => {
   const cluster = await startCluster({ nodes: 1, machines: [locks, kv] });
   await cluster.kill("a");
   const options = { cluster: cluster.urls, transport: cluster.transport, lazy: true };

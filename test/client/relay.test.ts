@@ -1,5 +1,4 @@
 // One address is enough: real nodes behind a load balancer, and the relay by itself.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, issueCredential, memoryStorage, startReplica } from "../../mod.ts";
 import { clusterStatus } from "../../src/client/admin/admin.ts";
@@ -12,6 +11,7 @@ import { UnreadBudget } from "../../src/replica/net/unread-budget.ts";
 import { Relay } from "../../src/replica/relay.ts";
 import { systemEnvironment as environment } from "../../src/setup/environment.ts";
 import { memory } from "../../transports/memory.ts";
+import { test } from "../harness/virtual-time.ts";
 import { cluster, obey, onlySessions, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
 const BALANCER = "memory://balancer";

@@ -4,11 +4,11 @@ import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { MAX_FRAME_BYTES } from "../../src/protocol/transport.ts";
-import { webSocket } from "../../transports/websocket.ts";
 import { until } from "../harness/until.ts";
 import { getRuntime, type RuntimeName } from "../runtimes.ts";
 import { converse } from "./peer.ts";
-import { cleanUp, dial, echo, listen, within } from "./recorder.ts";
+import { cleanUp, dial, echo, listen } from "./recorder.ts";
+import { webSocket } from "./timeouts.ts";
 
 test.after.each(cleanUp);
 
@@ -21,7 +21,7 @@ interface Peer {
   /** Deno's `ChildProcess.kill` works once only. */
   kill(signal: NodeJS.Signals): void;
   line(start: string): Promise<string>;
-  ended(): Promise<void>;
+  ended(): Promise<unknown>;
 }
 
 function start(runtime: RuntimeName, ...args: string[]): Peer {
@@ -41,11 +41,7 @@ function start(runtime: RuntimeName, ...args: string[]): Peer {
     await until(`${runtime} says "${beginning}"`, () => lines.some((one) => one.startsWith(beginning)));
     return lines.find((one) => one.startsWith(beginning))!;
   };
-  const ended = (): Promise<void> =>
-    within(`${runtime} ends`, (done) => {
-      if (hasEnded(child)) done();
-      else child.once("exit", () => done());
-    });
+  const ended = () => until(`${runtime} ends`, () => hasEnded(child));
   return { process: child, kill: (signal) => process.kill(child.pid!, signal), line, ended };
 }
 

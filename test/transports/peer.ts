@@ -4,8 +4,8 @@
 //   peer.ts dial URL      sends frames, compares their echoes, closes; prints "echoed N" and the reason
 //   peer.ts leave         talks to itself, closes everything and must then end by itself
 import { pathToFileURL } from "node:url";
-import { webSocket } from "../../transports/websocket.ts";
 import { assertSameBytes, bareEcho, dial, echo, listen, pair, pattern, type Recorder } from "./recorder.ts";
+import { webSocket } from "./timeouts.ts";
 
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 

@@ -5,20 +5,23 @@ import type { AddressInfo } from "node:net";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { WebSocket, WebSocketServer } from "ws";
-import { connect, memoryStorage, startReplica } from "../../mod.ts";
+import { connect as connectTo, memoryStorage, startReplica } from "../../mod.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
-import { webSocket } from "../../transports/websocket.ts";
+import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { Api } from "../http/api.ts";
 import { afterwards, cleanUp } from "./recorder.ts";
+import { HOUR_MS, holdLongTimers, webSocket } from "./timeouts.ts";
 
 test.after.each(cleanUp);
 
+const connect = (cluster: string) => connectTo({ cluster, machine: kv, ...PATIENT_CLIENT });
+
 async function app() {
   const seen: string[] = [];
-  const server = createServer(async (incoming, response) => {
+  const server = createServer({ keepAliveTimeout: 0 }, async (incoming, response) => {
     let body = "";
     for await (const chunk of incoming) body += chunk;
     seen.push(incoming.url!);
@@ -31,7 +34,14 @@ async function app() {
   });
   const start = async (path: string, options = {}) => {
     const own = { cluster: `a=ws://127.0.0.1:0${path}`, transport: webSocket({ server }), storage: memoryStorage() };
-    const replica = await startReplica({ id: "a", machine: kv, allowAnonymous: true, ...own, ...options });
+    const replica = await startReplica({
+      id: "a",
+      machine: kv,
+      allowAnonymous: true,
+      ...PATIENT_NODE,
+      ...own,
+      ...options,
+    });
     afterwards(() => replica.stop());
     return replica;
   };
@@ -55,7 +65,7 @@ test("the replica takes what is under its path, and gives it back when it stops"
   const { server, seen, start, api } = await app();
   const replica = await start("/vs");
   assert.is(replica.url, `${api.url.replace("http", "ws")}/vs`);
-  const client = await connect({ cluster: replica.url, machine: kv });
+  const client = await connect(replica.url);
   await client.put({ key: "k", value: "v" });
   await client.close();
   assert.is(await api.ok("GET /vs/v1/kv/k"), "v");
@@ -71,7 +81,7 @@ test("the replica takes what is under its path, and gives it back when it stops"
 
 test("without a path, it takes only WebSockets at the root", async () => {
   const { start, api } = await app();
-  const client = await connect({ cluster: (await start("")).url, machine: kv });
+  const client = await connect((await start("")).url);
   afterwards(() => client.close());
   assert.is(await client.get("k"), undefined);
   assert.equal([await api.ok("GET /"), await api.ok("GET /status")], ["app", "app"]);
@@ -93,7 +103,7 @@ test("without a path, it warns once when it turns away a WebSocket that the app 
       });
     if (origin !== undefined) await chat(url);
     new WebSocketServer({ server }).on("connection", (socket) => socket.close());
-    await (await connect({ cluster: url, machine: kv })).close();
+    await (await connect(url)).close();
     await chat(`${url}/chat`);
     assert.equal(warnings, []);
     await Promise.all([chat(url), chat(url)]);
@@ -116,7 +126,7 @@ test("other upgrades reach the app as they did before, with or without a listene
   });
   assert.is(await offer(`${api.url}/chat`, "websocket"), "chat");
   assert.match(await offer(`${api.url}/vs/v1/kv/k`, "h2c", "v"), /^\{"version":\d+\}$/);
-  const client = await connect({ cluster: replica.url, machine: kv });
+  const client = await connect(replica.url);
   afterwards(() => client.close());
   assert.equal([(await client.get("k"))?.value, paths], ["v", ["/chat"]]);
 });
@@ -144,15 +154,18 @@ test("without a path, an abandoned or refused dial of viewstamp draws no warning
   server.on("upgrade", () => {});
   const warnings: string[] = [];
   const observer = ({ event, text }) => event === "warning" && /at the root/.test(text) && warnings.push(text);
-  const { url } = await start("", { observer, secret: "ab".repeat(32), allowAnonymous: false });
+  const advance = holdLongTimers();
+  // A handshake may take four times `suspectMs`.
+  const { url } = await start("", { observer, secret: "ab".repeat(32), allowAnonymous: false, suspectMs: 600_000 });
   const abandoned = new WebSocket(url);
   await once(abandoned, "open");
   abandoned.close();
   await once(abandoned, "close");
-  assert.is((await rejection(connect({ cluster: url, machine: kv }))).code, "Unauthorized");
+  assert.is((await rejection(connect(url))).code, "Unauthorized");
   const silent = new WebSocket(url);
   await once(silent, "open");
   assert.equal(warnings, []);
+  advance(HOUR_MS);
   await once(silent, "close");
   await until("a warning", () => warnings.length > 0);
 });

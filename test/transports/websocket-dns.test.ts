@@ -2,11 +2,11 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ViewstampError } from "../../src/protocol/errors.ts";
-import { webSocket } from "../../transports/websocket.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { mockDns } from "./mock-dns.ts";
 import { cleanUp, dial, echo, listen, pair } from "./recorder.ts";
+import { HOUR_MS, holdLongTimers, webSocket } from "./timeouts.ts";
 
 test.after.each(cleanUp);
 
@@ -17,11 +17,15 @@ async function namedListener(): Promise<string> {
 
 test("a look-up may take longer than the dial timeout, and dials share it", async () => {
   const url = await namedListener();
-  const asked = mockDns(() => new Promise((resolve) => setTimeout(resolve, 2_200, "127.0.0.1")));
-  const transport = webSocket();
+  const answer = Promise.withResolvers<string>();
+  const asked = mockDns(() => answer.promise);
+  const advance = holdLongTimers();
+  const transport = webSocket({ dialTimeoutMs: HOUR_MS });
   const dialers = [dial(transport, url), dial(transport, url)];
   await until("the look-up", () => asked.length > 0);
+  advance(HOUR_MS);
   assert.is(dialers[0]!.connection.dialing, 'the DNS look-up of "a.test"');
+  answer.resolve("127.0.0.1");
   for (const dialer of dialers) await dialer.isOpen();
   assert.is(dialers[0]!.connection.dialing, undefined);
   assert.equal(asked, ["a.test"]);

@@ -9,21 +9,21 @@ import * as assert from "uvu/assert";
 import { memoryStorage, startReplica } from "../../mod.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
-import { webSocket } from "../../transports/websocket.ts";
+import { PATIENT_NODE } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";
 import { Api } from "../http/api.ts";
 import { afterwards, cleanUp } from "./recorder.ts";
+import { HOUR_MS, holdLongTimers, webSocket } from "./timeouts.ts";
 
 test.after.each(cleanUp);
 
-const STALL_MS = 2000;
-
 async function start(transport = webSocket()) {
   const own = { cluster: "a=ws://127.0.0.1:0/vs", machines: [kv, locks], storage: memoryStorage(), transport };
-  const replica = await startReplica({ id: "a", allowAnonymous: true, ...own });
+  const replica = await startReplica({ id: "a", allowAnonymous: true, ...own, ...PATIENT_NODE });
   afterwards(() => replica.stop());
-  const untilClients = (count: number) =>
+  const untilClients = (count: number, meanwhile = () => {}) =>
     until(`the node has ${count} clients`, async () => {
+      meanwhile();
       const { gauges } = await replica.status();
       return gauges?.find(({ name }) => name === "clients")?.value === count;
     });
@@ -31,18 +31,19 @@ async function start(transport = webSocket()) {
 }
 
 async function attached() {
-  const server = createServer();
+  const server = createServer({ keepAliveTimeout: 0 });
   await once(server.listen(0, "127.0.0.1"), "listening");
-  const started = await start(webSocket({ server, idleTimeoutMs: STALL_MS }));
+  const started = await start(webSocket({ server, idleTimeoutMs: HOUR_MS }));
   afterwards(() => server.close().closeAllConnections?.());
   return started;
 }
 
 for (const [where, started] of [
-  ["its own port", () => start(webSocket({ idleTimeoutMs: STALL_MS }))],
+  ["its own port", () => start(webSocket({ idleTimeoutMs: HOUR_MS }))],
   ["the user's server", attached],
 ] as const) {
   test(`on ${where}, a watcher that stops reading is disconnected instead of buffered for`, async () => {
+    const advance = holdLongTimers();
     const { replica, untilClients } = await started();
     const api = new Api(replica.url);
     const socket = connect(Number(new URL(replica.url).port), "127.0.0.1").on("error", () => {});
@@ -51,7 +52,7 @@ for (const [where, started] of [
     await untilClients(2);
     // Each character takes six in JSON. Together that is more than the kernel buffers.
     for (let key = 0; key < 60; key++) await api.ok(`PUT /v1/kv/${key}`, { body: "\0".repeat(60_000) });
-    await untilClients(1);
+    await untilClients(1, () => advance(HOUR_MS));
   });
 }
 
@@ -72,9 +73,9 @@ test("mounted in hono and the runtime's own server, watches stream and a waiter 
   await api.ok("PUT /v1/kv/a%2Fb%25", { body: "v" });
   assert.is((await stream.next())?.data.changes[0].key, "a/b%");
   stream.close();
-  await api.ok("POST /v1/locks/x", { body: { owner: "holder", ttlMs: 60_000 } });
+  await api.ok("POST /v1/locks/x", { body: { owner: "holder", ttlMs: 600_000 } });
   const leaving = new AbortController();
-  const waiting = api.send("POST /v1/locks/x", { body: { owner: "waiter", waitMs: 60_000 }, signal: leaving.signal });
+  const waiting = api.send("POST /v1/locks/x", { body: { owner: "waiter", waitMs: HOUR_MS }, signal: leaving.signal });
   await api.untilOwners("holder waiter");
   leaving.abort();
   await waiting.catch(() => {});

@@ -4,11 +4,12 @@ import { type AddressInfo, connect as connectTcp, createServer, type Socket } fr
 import { connect as connectTls } from "node:tls";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { type HandshakeLimits, type ListenOptions, webSocket } from "../../transports/websocket.ts";
+import type { HandshakeLimits, ListenOptions } from "../../transports/websocket.ts";
 import { collectGarbage } from "../harness/garbage.ts";
 import { until } from "../harness/until.ts";
 import { authority } from "./certificates.ts";
 import { afterwards, cleanUp, echo, listen, type Place, pair, pattern } from "./recorder.ts";
+import { HOUR_MS, holdLongTimers, webSocket } from "./timeouts.ts";
 
 test.after.each(cleanUp);
 
@@ -40,8 +41,12 @@ class Raw {
     return until(`the answer ${text}`, () => this.text.includes(text));
   }
 
-  closes(what = "the socket") {
-    return until(`the end of ${what}`, () => this.isClosed);
+  /** The listener may not have started its timer yet, so `advance` is called until the socket closes. */
+  closes(advance?: (ms: number) => void) {
+    return until("the end of the socket", () => {
+      advance?.(HOUR_MS);
+      return this.isClosed;
+    });
   }
 }
 
@@ -58,23 +63,30 @@ async function raw({ listener: { url } }: Place, bytes?: string): Promise<Raw> {
 const mirror = async (request: Request) => new Response(`<${request.method} ${request.url} ${await request.text()}>`);
 
 for (const scheme of ["ws", "wss"]) {
-  type Limits = Partial<HandshakeLimits> & ListenOptions & { idleTimeoutMs?: number };
-  const start = ({ idleTimeoutMs, ...limits }: Limits, fetch: ListenOptions["fetch"] = mirror) => {
-    const handshake = { maxBytes: 1024, timeoutMs: 60_000, maxPending: 100, ...limits };
+  type Limits = Partial<HandshakeLimits> & ListenOptions & { idleTimeoutMs?: number | undefined };
+  const start = (given: Limits, fetch: ListenOptions["fetch"] = mirror) => {
+    const { idleTimeoutMs, ...limits } = { idleTimeoutMs: HOUR_MS, ...given };
+    const handshake = { maxBytes: 1024, timeoutMs: HOUR_MS, maxPending: 100, ...limits };
     const server = webSocket({ ...(scheme === "wss" && { tls }), idleTimeoutMs });
     return listen(server, `${scheme}://127.0.0.1:0`, echo, { ...limits, handshake, fetch });
   };
   const origin = `${scheme.replace("ws", "http")}://node`;
 
   test(`${scheme}: the deadline ends a socket that stalls at any stage, but not one that finished its handshake`, async () => {
-    const place = await start({ timeoutMs: 1_500 });
+    const advance = holdLongTimers();
+    let requests = 0;
+    const place = await start({ idleTimeoutMs: undefined }, (request) => {
+      requests++;
+      return mirror(request);
+    });
     const [dialer, taker] = await pair(transport, place);
     taker.connection.handshakeDone!();
     assert.is(taker.connection.remoteAddress, "127.0.0.1");
-    const stages = [undefined, "", "GET / HT", upgrade];
+    const stalled = await Promise.all([undefined, "", "GET / HT", upgrade].map((bytes) => raw(place, bytes)));
     const served = await raw(place, get("/first"));
     const uploading = await raw(place, `${post(8)}half`);
-    await Promise.all(stages.map(async (bytes) => (await raw(place, bytes)).closes(JSON.stringify(bytes))));
+    await Promise.all([stalled.at(-1)!.says("101"), served.says("/first >"), until("both", () => requests === 2)]);
+    for (const client of stalled) await client.closes(advance);
     await place.taken[1]!.isClosed();
     dialer.connection.send(pattern(100_000, 1));
     await dialer.has(1);
@@ -86,15 +98,22 @@ for (const scheme of ["ws", "wss"]) {
   });
 
   test(`${scheme}: the idle limit ends a served socket and a stalled body, but not a slow one`, async () => {
-    const place = await start({ idleTimeoutMs: 1_000 });
+    const advance = holdLongTimers();
+    let bytes = 0;
+    const place = await start({}, async ({ body }) => {
+      for await (const chunk of body ?? []) bytes += chunk.length;
+      return new Response("<read>");
+    });
     const [served, stalled, slow] = await Promise.all(
       [get("/"), `${post(10)}half`, post(15)].map((one) => raw(place, one)),
     );
-    for (let sent = 0; sent < 15; sent++) {
-      await new Promise((resolve) => setTimeout(resolve, 100));
+    await served!.says("<read>");
+    for (let sent = 1; sent <= 15; sent++) {
       slow!.socket.write("x");
+      await until("the byte is read", () => bytes === "half".length + sent);
+      advance(HOUR_MS / 10);
     }
-    await slow!.says(`${"x".repeat(15)}>`);
+    await slow!.says("<read>");
     await stalled!.says("HTTP/1.1 408");
     await Promise.all([served!.closes(), stalled!.closes()]);
   });
@@ -204,7 +223,8 @@ for (const scheme of ["ws", "wss"]) {
   test(`${scheme}: a streamed response outlives the deadline, and is cancelled when the client leaves`, async () => {
     const seen: string[] = [];
     let send = (_text: string): void => {};
-    const place = await start({ timeoutMs: 1_000, idleTimeoutMs: 500 }, (request) => {
+    const advance = holdLongTimers();
+    const place = await start({}, (request) => {
       request.signal.addEventListener("abort", () => seen.push("aborted"));
       const begin = (stream: ReadableStreamDefaultController) => {
         send = (text) => stream.enqueue(new TextEncoder().encode(text));
@@ -214,7 +234,7 @@ for (const scheme of ["ws", "wss"]) {
     });
     const client = await raw(place, get("/"));
     await client.says("first");
-    await (await raw(place)).closes();
+    await (await raw(place)).closes(advance);
     send("second");
     await client.says("second");
     // The handler has dropped its request, and keeps only a listener on the signal.

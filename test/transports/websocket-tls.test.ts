@@ -6,12 +6,13 @@ import { connect as connectTls, createServer } from "node:tls";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ViewstampError } from "../../src/protocol/errors.ts";
-import { type TlsOptions, type WebSocketOptions, webSocket } from "../../transports/websocket.ts";
+import type { TlsOptions, WebSocketOptions } from "../../transports/websocket.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { authority } from "./certificates.ts";
 import { testTransport } from "./conformance.ts";
 import { afterwards, cleanUp, dial, echo, listen, pair, pattern } from "./recorder.ts";
+import { webSocket } from "./timeouts.ts";
 
 test.after.each(cleanUp);
 

@@ -7,12 +7,13 @@ import * as assert from "uvu/assert";
 import WebSocket, { WebSocketServer } from "ws";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { MAX_FRAME_BYTES } from "../../src/protocol/transport.ts";
-import { type WebSocketOptions, webSocket } from "../../transports/websocket.ts";
+import { type WebSocketOptions, webSocket as withUsualTimeouts } from "../../transports/websocket.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { testTransport } from "./conformance.ts";
 import { mockDns } from "./mock-dns.ts";
 import { afterwards, cleanUp, dial, echo, listen, pair, pattern, type Recorder } from "./recorder.ts";
+import { HOUR_MS, holdLongTimers, webSocket } from "./timeouts.ts";
 
 test.after.each(cleanUp);
 
@@ -209,16 +210,19 @@ test("an unanswered dial ends in time", async () => {
 
   const url = `ws://127.0.0.1:${(silent.address() as AddressInfo).port}`;
   const reasonWith = (options) =>
-    new Promise((end) => webSocket(options).dial(url, { dialTimeoutMs: 70, closed: ({ reason }) => end(reason) }));
+    new Promise((end) =>
+      withUsualTimeouts(options).dial(url, { dialTimeoutMs: 70, closed: ({ reason }) => end(reason) }),
+    );
   assert.is(await reasonWith({}), "no answer within 70 ms", "the caller's limit replaces the default");
   assert.is(await reasonWith({ dialTimeoutMs: 50 }), "no answer within 50 ms", "but not the user's");
 });
 
 test("the time limits of dialing and closing don't touch an open connection", async () => {
   const place = await listen(webSocket(), anyPort, echo);
-  const dialer = dial(webSocket({ dialTimeoutMs: 2_000, closeTimeoutMs: 1 }), place.listener.url);
+  const advance = holdLongTimers();
+  const dialer = dial(webSocket({ dialTimeoutMs: HOUR_MS, closeTimeoutMs: HOUR_MS }), place.listener.url);
   await dialer.isOpen();
-  await new Promise((resolve) => setTimeout(resolve, 2_100));
+  advance(HOUR_MS);
   dialer.connection.send(pattern(10, 1));
   await dialer.has(1);
 });
@@ -250,14 +254,19 @@ test("a close in good order that the peer doesn't answer ends in time", async ()
 });
 
 test("a listener ends the connection of a machine that is gone without a word, and of no other", async () => {
-  const place = await listen(webSocket({ probeMs: 50 }), anyPort, echo);
+  const advance = holdLongTimers();
+  const place = await listen(webSocket({ probeMs: HOUR_MS }), anyPort, echo);
   const [dialer, taker] = await pair(webSocket(), place);
   const gone = await openSocket(place.listener.url);
   gone.pause();
-  assert.match((await place.taken[1]!.isClosed()).reason, "50 ms");
+  for (let step = 1; step <= 20; step++) {
+    advance(HOUR_MS / 2);
+    // This frame follows the ping, so the dialer has answered that when it arrives.
+    taker.connection.send(pattern(10, step));
+    await dialer.has(step);
+  }
+  assert.match((await place.taken[1]!.isClosed()).reason, `${HOUR_MS} ms`);
   assert.equal(taker.events, ["opened"]);
-  dialer.connection.send(pattern(10, 1));
-  await dialer.has(1);
 });
 
 test("a long reason is cut between characters", async () => {
