@@ -5,6 +5,7 @@
 import { test } from "uvu";
 import type { LockClientOptions } from "../../src/locks/client/options.ts";
 import { fc, WITH_ERROR } from "../harness/properties.ts";
+import { sample } from "../harness/seeds.ts";
 import { ClientProgram } from "./model/client-program.ts";
 import { ClusterRig } from "./model/cluster-rig.ts";
 import { FakeServiceRig } from "./model/fake-service-rig.ts";
@@ -27,10 +28,15 @@ const rigs: readonly { what: string; make: MakeRig; runs: number; steps: number 
   {
     what: "real clients and the real machine",
     make: (options) => new FakeServiceRig(options, [3, 100, Number.POSITIVE_INFINITY][options.seed % 3]!),
-    runs: 40,
+    runs: sample(4, 40),
     steps: 60,
   },
-  { what: "a simulated cluster of three nodes", make: (options) => ClusterRig.make(options), runs: 5, steps: 60 },
+  {
+    what: "a simulated cluster of three nodes",
+    make: (options) => ClusterRig.make(options),
+    runs: sample(1, 5),
+    steps: 60,
+  },
 ];
 
 async function play(

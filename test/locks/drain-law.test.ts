@@ -3,9 +3,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { instanceOn, muteWarnings, startStage } from "../app/stage.ts";
+import { sample } from "../harness/seeds.ts";
 import { assertLaw, contend, generateStop, hold, KINDS } from "./stops.ts";
 
-const SEEDS = Number(process.env["VIEWSTAMP_STOPS"] ?? 8);
+const SEEDS = Number(process.env["VIEWSTAMP_STOPS"] ?? sample(1, 8));
 const GRACE_MS = 4000;
 
 async function stop(

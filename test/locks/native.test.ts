@@ -6,6 +6,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { LockClientOptions } from "../../src/locks/client/options.ts";
 import { fc } from "../harness/properties.ts";
+import { sample } from "../harness/seeds.ts";
 import { FakeLockService } from "./fake-lock-service.ts";
 import { inTime } from "./support.ts";
 
@@ -141,7 +142,7 @@ for (const cache of isComparable ? [{}, { size: 1 }, false as const] : [{}, { si
         const seen = await oursWith(cache).play(program);
         assert.is(seen.join("\n"), (await reference().play(program)).join("\n"));
       }),
-      { numRuns: 150 },
+      { numRuns: sample(30, 150) },
     );
   });
 }

@@ -5,6 +5,7 @@ import * as v from "valibot";
 import { command, dateOf, defineMachine, query, startCluster } from "../../mod.ts";
 import { simulate } from "../../src/simulator/simulate.ts";
 import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
+import { sample } from "../harness/seeds.ts";
 
 const alarms = defineMachine({
   name: "alarms",
@@ -46,7 +47,7 @@ test("simulate runs it through faults of nodes and clocks", async () => {
     machine: alarms,
     faults: ["wall clock set", "kill"],
     firstSeed: 1,
-    seeds: 2,
+    seeds: sample(1, 2),
     workload: async ({ client }) => void (await client.isPast(await client.set(100))),
   });
   assert.ok(ok, text);

@@ -11,6 +11,7 @@ import { withSystem } from "../../src/gateway/system.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { SeededRandom } from "../../src/util/random.ts";
+import { sample } from "../harness/seeds.ts";
 import { drain, Host, hostAt } from "./support.ts";
 
 const DATE = 1_900_000_000_000;
@@ -177,7 +178,8 @@ test("a generated command fails exactly if a table would lose a change that a Ma
   const pick = (items) => items[Math.floor(random.next() * items.length)];
   const actions = ["read", "change", "change", "change", "set", "set", "set", "delete", "clear"];
   let losses = 0;
-  for (let round = 0; round < 400; round++) {
+  const rounds = sample(54, 400);
+  for (let round = 0; round < rounds; round++) {
     const steps = Array.from({ length: 1 + (round % 9) }, () => [pick(actions), pick([0, 1, 2, 3])]);
     const copied = hostAt(box(perform), 5).value("box", "run", steps);
     assert.equal(hostAt(box(perform, { checks: { rows: false } })).value("box", "run", steps), copied);
@@ -187,7 +189,7 @@ test("a generated command fails exactly if a table would lose a change that a Ma
     if (isLost) assert.match(host.faults[0].error.message, "call rows.set(key, row)");
     losses += Number(isLost);
   }
-  assert.ok(losses > 50 && losses < 350);
+  assert.ok(losses > rounds / 8 && losses < (rounds * 7) / 8);
 });
 
 test("a change to the last of many rows is found, also in a tick, a session's end and a migration", () => {
@@ -225,7 +227,7 @@ test("a command that walks a large table fails exactly if it loses a change to a
     "set another": ({ rows }) => rows.set(2, {}),
   };
   for (const [name, end] of Object.entries(endings))
-    for (const endsAt of [1, 15, 30, 45, 79]) {
+    for (const endsAt of [1, 79, 15, 30, 45].slice(0, sample(2, 5))) {
       const walk = (state) => {
         let changed: object | undefined;
         for (const [key, row] of state.rows) {

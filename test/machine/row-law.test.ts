@@ -5,9 +5,10 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, Table } from "../../mod.ts";
 import { SeededRandom } from "../../src/util/random.ts";
+import { sample } from "../harness/seeds.ts";
 import { hostAt } from "./support.ts";
 
-const ROUNDS = Number(process.env["ROUNDS"] ?? 200);
+const ROUNDS = Number(process.env["ROUNDS"] ?? sample(18, 200));
 const SET_TIME = Date.prototype.setTime;
 
 const newRow = () => ({
@@ -115,7 +116,8 @@ test("a generated command fails exactly if a table would lose a change that a Ma
 });
 
 test("a late change to any part fails from level 7, and replays as dropped at level 6", () => {
-  for (const [name, take] of Object.entries({ ...CHANGES, deleted: (row) => () => delete row.n }))
+  const changes = Object.entries({ deleted: (row) => () => delete row.n, ...CHANGES });
+  for (const [name, take] of changes.slice(0, sample(4, changes.length)))
     for (const isTrapped of [false, true]) {
       const late = (state) => {
         if (isTrapped) readMuch(state);

@@ -9,6 +9,7 @@ import { command, defineMachine, query } from "../../src/machine/define.ts";
 import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
 import { MAX_CHUNK_BYTES } from "../../src/protocol/machine.ts";
 import { fc } from "../harness/properties.ts";
+import { sample } from "../harness/seeds.ts";
 import { drain, Host, sameBytes, throwsCode } from "./support.ts";
 
 /** Plain data of every kind, changed in place, with an order that later replies show. */
@@ -111,7 +112,7 @@ test("a snapshot taken at any moment is the state of that moment, and the restor
       sameBytes(encodeValue(everything(restored)), encodeValue(everything(host)));
       sameBytes(snapshotBytes(restored), snapshotBytes(host));
     }),
-    { numRuns: 150 },
+    { numRuns: sample(30, 150) },
   );
 });
 

@@ -10,6 +10,7 @@ import { encodeValue, MAX_HOLES, readValue, STATE_DEPTH } from "../../src/protoc
 import { MachineChecks } from "../../src/replica/checks/machine-checks.ts";
 import { flawsOf, MAX_EXAMINED_VALUES } from "../../src/replica/checks/state-flaws.ts";
 import { Random } from "../../src/simulator/world/random.ts";
+import { sample } from "../harness/seeds.ts";
 import { drain, Host } from "./support.ts";
 
 const withGetter = (object = {}, get = () => 3) => Object.defineProperty(object, "free", { get, enumerable: true });
@@ -75,7 +76,7 @@ test("a generated state has a flaw exactly if it does not survive the codec", ()
     ],
   ];
   const outcomes = new Set();
-  for (let seed = 1; seed <= 2000; seed++) {
+  for (let seed = 1; seed <= sample(300, 2000); seed++) {
     const random = new Random(seed);
     const value = (depth) => {
       if (depth === 0 || random.chance(0.3)) return random.pick(random.chance(0.15) ? odd : plain);

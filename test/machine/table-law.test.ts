@@ -9,9 +9,10 @@ import { Table } from "../../src/machine/table.ts";
 import { MAX_FIELD_BYTES } from "../../src/machine/table-state.ts";
 import { MachineError } from "../../src/protocol/errors.ts";
 import { SeededRandom } from "../../src/util/random.ts";
+import { sample } from "../harness/seeds.ts";
 import { drain, Host, SESSION, sameBytes } from "./support.ts";
 
-const SEEDS = Number(process.env["VIEWSTAMP_SEEDS"] ?? 6);
+const SEEDS = Number(process.env["VIEWSTAMP_SEEDS"] ?? sample(1, 6));
 const KEYS = 1500;
 const MAX_REPLY_BYTES = 1 << 20;
 

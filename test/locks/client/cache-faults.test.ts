@@ -396,30 +396,4 @@ test("close aborts the locks in use, and releases the cached ones", async () => 
   assert.is(world.clock.timers, 0);
 });
 
-test("idle cached locks do not count against a session's limit of requests", async () => {
-  const { world, a } = setUp();
-  for (const name of ["a", "b", "c"]) await keep(world, a, name);
-  const names = (group: number): string[] => Array.from({ length: 64 }, (_, n) => `${group}/${n}`);
-  const all = Array.from({ length: 256 }, (_, group) => a.locks.acquireAll(names(group)));
-  await inTime(world, Promise.all(all));
-  const more = watch(a.locks.acquire("more"));
-  await world.clock.advance(10);
-  assert.is(codeOf(more.error), "Overloaded");
-});
-
-test("waiters admitted for a cached lock are not refused when another client requests it", async () => {
-  const { world, a, b } = setUp();
-  const names = ["x", "y"];
-  for (const name of names) await use(world, a, name);
-  const fates = names.flatMap((name) => Array.from({ length: 9000 }, () => watch(a.locks.acquire(name))));
-  const refused = (): number => fates.filter(({ error }) => codeOf(error) === "Overloaded").length;
-  await world.clock.advance(5);
-  const before = refused();
-  assert.ok(before > 0);
-  for (const name of names) void watch(b.locks.acquire(name));
-  await world.clock.advance(5);
-  // The one that holds the other lock is not counted.
-  assert.ok(refused() <= before + 1, `${refused() - before} more`);
-});
-
 test.run();

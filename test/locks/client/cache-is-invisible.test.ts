@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import type { LockClientOptions } from "../../../src/locks/client/options.ts";
 import type { AcquiredLock, LockInfo } from "../../../src/locks/client/types.ts";
 import { fc } from "../../harness/properties.ts";
+import { sample } from "../../harness/seeds.ts";
 import { FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, eitherWay, type Fate, gate, inTime, seen, watch } from "../support.ts";
 
@@ -132,7 +133,7 @@ test("a program sees the same with the cache on and off", async () => {
       for (const cache of [{}, { size: 1 }, { idleMs: 50 }])
         assert.equal(await new Program(cache).run(sequence), off, JSON.stringify(cache));
     }),
-    { numRuns: 40 },
+    { numRuns: sample(10, 40) },
   );
 });
 

@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import type { LockClientOptions } from "../../../src/locks/client/options.ts";
 import type { AcquiredLock, LockMode } from "../../../src/locks/client/types.ts";
 import { fc, WITH_ERROR } from "../../harness/properties.ts";
+import { sample } from "../../harness/seeds.ts";
 import { FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, held as holders, inTime, watch } from "../support.ts";
 
@@ -142,7 +143,7 @@ function scenes({ asking, having, hows, lasts }: Generators): fc.Arbitrary<Scene
   });
 }
 
-const runs = Number(process.env["VIEWSTAMP_MODEL_RUNS"] ?? 150);
+const runs = Number(process.env["VIEWSTAMP_MODEL_RUNS"] ?? sample(20, 150));
 const hows = ["wait", "ifAvailable", "steal"] as const;
 const generators: Readonly<Record<string, Generators>> = {
   "one client that may have the locks itself": { asking: [0], having: [0, KEEPER], hows, lasts: [true] },

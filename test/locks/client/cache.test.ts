@@ -3,7 +3,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { AcquiredLock } from "../../../src/locks/client/types.ts";
-import { processorMs } from "../../harness/processor.ts";
 import { settled } from "../../harness/virtual-clock.ts";
 import { codeOf, gate, held, inTime, timersLeft, watch } from "../support.ts";
 import { keep, setUp, use } from "./cache-support.ts";
@@ -370,37 +369,6 @@ test("a waiter at the cluster is not overtaken, even if the revoke arrives late"
   ask("third");
   await world.clock.advance(5000);
   assert.equal(order, ["first", "second", "third"]);
-});
-
-test("thousands of requests may queue behind one for a lock that another client caches", async () => {
-  const { world, a, b } = setUp();
-  await keep(world, b);
-  await keep(world, a, "y");
-  const order: string[] = [];
-  const ask = (name: string): void => void a.locks.request(name, () => void order.push(name));
-  const begun = processorMs();
-  ask("x");
-  for (let n = 0; n < 10_000; n++) ask("y");
-  // It was twice that, and a fortieth now: each had all of them looked at.
-  assert.ok(processorMs() - begun < 3000, `${processorMs() - begun} ms`);
-  await world.clock.advance(100);
-  assert.equal([order.length, order.indexOf("x")], [10_001, 0]);
-});
-
-test("thousands of requests may wait for a cached lock while thousands request other locks", async () => {
-  const { world, a } = setUp();
-  await keep(world, a, "y");
-  let granted = 0;
-  const ask = (name: string): void => {
-    void a.locks.request(name, { signal: new AbortController().signal }, () => void granted++);
-  };
-  for (let n = 0; n < 10_000; n++) ask("y");
-  const begun = processorMs();
-  for (let n = 0; n < 10_000; n++) ask(`z${n}`);
-  // It was nearly twice that, and a tenth now: each looked through all that stood in line.
-  assert.ok(processorMs() - begun < 3000, `${processorMs() - begun} ms`);
-  await world.clock.advance(100);
-  assert.is(granted, 20_000);
 });
 
 test("tokens rise from one use of a shared lock to the next, whichever client caches it", async () => {

@@ -6,6 +6,7 @@ import type { LockClientOptions } from "../../../src/locks/client/options.ts";
 import type { Lock, LockMode, LockOptions } from "../../../src/locks/client/types.ts";
 import type { ErrorCode } from "../../../src/protocol/errors.ts";
 import { fc } from "../../harness/properties.ts";
+import { sample } from "../../harness/seeds.ts";
 import { type FakeCore, FakeLockService } from "../fake-lock-service.ts";
 import { withoutRevision } from "../lock-log.ts";
 import { codeOf, type Fate, held, timersLeft, watch } from "../support.ts";
@@ -129,14 +130,14 @@ for (const [how, cache] of Object.entries(caches)) {
   test(`locks exclude, requests end and none leaks under lost sessions, failed calls, aborts and repeated notices, ${how}`, async () => {
     await fc.assert(
       fc.property(fc.nat(), (seed) => check(seed, false, cache)),
-      { numRuns: 20 },
+      { numRuns: sample(2, 20) },
     );
   });
 
   test(`requests end and none leaks when steals are among the faults, ${how}`, async () => {
     await fc.assert(
       fc.property(fc.nat(), (seed) => check(seed, true, cache)),
-      { numRuns: 20 },
+      { numRuns: sample(2, 20) },
     );
   });
 }

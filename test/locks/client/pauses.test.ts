@@ -3,6 +3,7 @@
 // semaphores.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { sample } from "../../harness/seeds.ts";
 import { runScript } from "../scripts/run.ts";
 import { scriptOf } from "../scripts/script.ts";
 
@@ -19,18 +20,19 @@ async function check(seed: number, length: number, pauseAt?: number) {
 
 test("short scripts keep the invariants with a pause at each reading of the clock", async () => {
   let checksAfterLoss = 0;
-  for (const seed of [1, 2, 3, 4, 5, 17]) {
+  for (const seed of [2, 4, 5, 1, 3, 17].slice(0, sample(3, 6))) {
     const { readings } = await check(seed, 8);
     for (let pauseAt = 1; pauseAt <= readings; pauseAt++)
       checksAfterLoss += (await check(seed, 8, pauseAt)).checksAfterLoss;
   }
-  assert.ok(checksAfterLoss > 10, `only ${checksAfterLoss} checks came after a loss`);
+  assert.ok(checksAfterLoss > sample(5, 10), `only ${checksAfterLoss} checks came after a loss`);
 });
 
 test("long scripts keep the invariants with a pause at one reading of the clock", async () => {
   let grants = 0;
-  for (let seed = 1; seed <= 100; seed++) grants += (await check(seed, 30, 7 * seed)).grants;
-  assert.ok(grants > 1000, `only ${grants} grants`);
+  const seeds = sample(10, 100);
+  for (let seed = 1; seed <= seeds; seed++) grants += (await check(seed, 30, 7 * seed)).grants;
+  assert.ok(grants > 10 * seeds, `only ${grants} grants`);
 });
 
 test.run();

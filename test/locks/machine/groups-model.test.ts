@@ -4,6 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { AcquireAllReply, AcquireReply, ListPage } from "../../../src/locks/machine/messages.ts";
 import { fc } from "../../harness/properties.ts";
+import { sample } from "../../harness/seeds.ts";
 import { LockLog } from "../lock-log.ts";
 
 const locks = ["a", "b", "c"];
@@ -497,7 +498,7 @@ test("groups, permits and lock delays match a model with one list of requests, o
       for (const step of sequence) run.take(step);
     }),
     {
-      numRuns: Number(process.env["VIEWSTAMP_MODEL_RUNS"] ?? 60),
+      numRuns: Number(process.env["VIEWSTAMP_MODEL_RUNS"] ?? sample(10, 60)),
       examples: [[declinedElsewhere], [stealsInOrder]],
     },
   );

@@ -4,6 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { AcquireReply, ListPage, TokenBlock } from "../../../src/locks/machine/messages.ts";
 import { fc } from "../../harness/properties.ts";
+import { sample } from "../../harness/seeds.ts";
 import { LockLog } from "../lock-log.ts";
 
 const names = ["", "a", "\ud800"];
@@ -467,7 +468,7 @@ for (const level of [0, 5, 6])
         for (const step of sequence) run.take(step);
       }),
       {
-        numRuns: Number(process.env["VIEWSTAMP_MODEL_RUNS"] ?? 50),
+        numRuns: Number(process.env["VIEWSTAMP_MODEL_RUNS"] ?? sample(6, 50)),
         examples: [[preemptedFromItsOwn], [preemptsItself]],
       },
     );
