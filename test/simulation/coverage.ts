@@ -67,7 +67,7 @@ const RAREST_FAULTS: readonly string[] = [
   "restarted in an upgrade",
   "time forgotten",
 ];
-/** Pinned seeds keep their plans, which lack these. seeds.test.ts requires them of later seeds. */
+/** Pinned seeds keep their plans, which lack these. regression-seeds.test.ts requires them of later seeds. */
 const OF_LATER_SEEDS: readonly string[] = ["path savedEarly", "rot before a transfer", "path corruptSnapshotFound"];
 const LATE_FAULTS: ReadonlySet<string> = new Set([
   ...OF_LATER_SEEDS,

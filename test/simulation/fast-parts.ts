@@ -1,5 +1,5 @@
 /**
- * The real parts, with a faster way to wait for promises to settle. The run is the same (`trace-hash.release.ts`).
+ * The real parts, with a faster way to wait for promises to settle. The run is the same (`trace-hash.full.ts`).
  * @module
  */
 

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { addTotals, noTotals } from "./campaign.ts";
 import { FAULT_KINDS, MIN_SEEDS } from "./coverage.ts";
-import { passInWorker } from "./seeds.ts";
+import { passSeeds } from "./seeds.ts";
 
 const SEEDS = 100;
 
@@ -13,7 +13,7 @@ test(`${SEEDS} fixed seeds find nothing, every kind of fault has happened, and c
   function* runs() {
     for (let seed = 1; seed <= (absent().length > 0 ? MIN_SEEDS : SEEDS); seed++) yield { seed, overrides: {} };
   }
-  await passInWorker(runs(), { done: (_seed, totals) => addTotals(all, totals) });
+  await passSeeds(runs(), { done: (_seed, totals) => addTotals(all, totals) });
   console.log(`${all.seeds} seeds ran`);
   assert.equal(absent(), []);
   // Only the total counts: in a single seed the clients may give up before the cluster has bootstrapped.

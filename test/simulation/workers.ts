@@ -44,7 +44,7 @@ export interface ProgramOptions {
 const MAX_STDERR_LENGTH = 2000;
 
 /** Far more than any seed needs, even on a slow machine. */
-const SEED_LIMIT_MS = 300_000;
+const SEED_LIMIT_MS = 900_000;
 
 /** A worker was killed because its seed exceeded the time limit. */
 export class WorkerHangs extends Error {

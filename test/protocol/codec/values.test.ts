@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import { decodeValue, encodeValue } from "../../../src/protocol/codec/values.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import { fc } from "../../harness/properties.ts";
+import { sample } from "../../harness/seeds.ts";
 import { anyString, carriedValue, corrupted, differenceOf, onlyBadMessage } from "../arbitraries.ts";
 import { hexOf } from "../hex.ts";
 
@@ -201,7 +202,7 @@ test("a getter may encode in turn", () => {
 });
 
 test("anything carried comes back", async () => {
-  await fc.assert(fc.property(carriedValue, sameValue), { numRuns: 500 });
+  await fc.assert(fc.property(carriedValue, sameValue), { numRuns: sample(125, 500) });
   await fc.assert(fc.property(anyString, (text) => roundTrip(text) === text));
 });
 
@@ -210,13 +211,13 @@ test("no bytes do anything else than give a value or BadMessage", async () => {
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       onlyBadMessage(() => decodeValue(bytes));
     }),
-    { numRuns: 2000 },
+    { numRuns: sample(500, 2000) },
   );
   await fc.assert(
     fc.property(corrupted(carriedValue.map((value) => encodeValue(value))), (bytes) => {
       onlyBadMessage(() => decodeValue(bytes));
     }),
-    { numRuns: 1000 },
+    { numRuns: sample(250, 1000) },
   );
 });
 

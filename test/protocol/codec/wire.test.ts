@@ -29,6 +29,7 @@ import {
 import type { Invoke, PeerMessage } from "../../../src/protocol/messages.ts";
 import type { Member, View } from "../../../src/protocol/view.ts";
 import { fc } from "../../harness/properties.ts";
+import { sample } from "../../harness/seeds.ts";
 import { badMessageOf, corrupted, differenceOf, onlyBadMessage } from "../arbitraries.ts";
 import {
   anyClientMessage,
@@ -66,14 +67,14 @@ function direction<M>(one: Direction<M>): void {
   frames("come back as they were", async () => {
     await fc.assert(
       fc.property(frame, (messages) => assert.equal(one.decode(one.encode(messages)), messages)),
-      { numRuns: 400 },
+      { numRuns: sample(100, 400) },
     );
   });
 
   frames("that were corrupted are taken whole or refused as BadMessage", async () => {
     await fc.assert(
       fc.property(corrupted(frame.map(one.encode)), (bytes) => onlyBadMessage(() => one.decode(bytes))),
-      { numRuns: 2000 },
+      { numRuns: sample(500, 2000) },
     );
   });
 
@@ -85,7 +86,7 @@ function direction<M>(one: Direction<M>): void {
         onlyBadMessage(() => one.decode(Uint8Array.from([1, type, 0, 0, 0, bytes.length, ...bytes])));
         onlyBadMessage(() => one.decode(bytes));
       }),
-      { numRuns: 2000 },
+      { numRuns: sample(500, 2000) },
     );
   });
 
@@ -346,7 +347,7 @@ entries("that are corrupt are refused as BadMessage", async () => {
   const bytes = corrupted(anyEntry.map((one) => one.bytes));
   await fc.assert(
     fc.property(bytes, (some) => onlyBadMessage(() => readEntry(some))),
-    { numRuns: 1000 },
+    { numRuns: sample(250, 1000) },
   );
 });
 
@@ -385,7 +386,7 @@ hellos("that are corrupt are refused as BadMessage", async () => {
       onlyBadMessage(() => decodeHello(some));
       onlyBadMessage(() => decodeHelloReply(some));
     }),
-    { numRuns: 1000 },
+    { numRuns: sample(250, 1000) },
   );
   assert.match(
     badMessageOf(() => decodeHello(new TextEncoder().encode("GET / HTTP/1.1"))),

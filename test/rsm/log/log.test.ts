@@ -6,6 +6,7 @@ import { ORIGIN, type Viewstamp } from "../../../src/protocol/view.ts";
 import { Log } from "../../../src/rsm/log/log.ts";
 import { PACK_ENTRIES } from "../../../src/rsm/log/packed-entries.ts";
 import { fc } from "../../harness/properties.ts";
+import { sample } from "../../harness/seeds.ts";
 import { entriesOf, entryAt } from "../entries.ts";
 
 function logOf(vids: string, base: Viewstamp = ORIGIN): Log {
@@ -239,7 +240,7 @@ test("a log behaves like a plain list under any operations", async () => {
         }
       }
     }),
-    { numRuns: 300 },
+    { numRuns: sample(75, 300) },
   );
 });
 
@@ -291,7 +292,7 @@ test("the last common position of two logs matches a linear search", async () =>
       const { base, runs } = realLog(two);
       assert.equal(realLog(one).lastCommon(base, runs), naiveCommon(one, two));
     }),
-    { numRuns: 3000 },
+    { numRuns: sample(750, 3000) },
   );
 });
 

@@ -2,6 +2,7 @@
 // stops or quarantines its data. The primary stops only if it cannot put an intact snapshot in its place.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { sample } from "../../harness/seeds.ts";
 import { start } from "./replay-stage.ts";
 
 const snapshotsOf = ({ disk }) => [...disk.files].filter(([name]) => name.startsWith("snapshot-"));
@@ -31,7 +32,7 @@ async function idleCluster(seed) {
 }
 
 test("a primary replaces its corrupt snapshot, whether or not it has executed anything since", async () => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= sample(2, 12); seed++) {
     const { stage, put, count, primary, textsOf, corrupt, replaceDisk } = await idleCluster(seed);
     const [[corruptName]] = snapshotsOf(primary);
     const { seqno } = primary.core.snapshot.at;

@@ -9,11 +9,12 @@ import { kv } from "../../../src/kv/machine.ts";
 import { locks } from "../../../src/locks/machine/machine.ts";
 import { defineMachine, query } from "../../../src/machine/define.ts";
 import { replicated } from "../../../src/machine/replicated.ts";
+import { sample } from "../../harness/seeds.ts";
 import { tally } from "../../harness/tally.ts";
 import { Stage } from "./stage.ts";
 import { PARTS } from "./visitor.ts";
 
-const SEEDS = Number(process.env["VIEWSTAMP_SCENARIO_SEEDS"] ?? 4);
+const SEEDS = Number(process.env["VIEWSTAMP_SCENARIO_SEEDS"] ?? sample(1, 4));
 /** The errors of two readings. */
 const LOST_PER_START_MS = 62;
 /** The dates' margin, and the error of their readings. */

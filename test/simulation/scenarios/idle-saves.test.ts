@@ -5,6 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { watch } from "../../../src/kv/client/watch.ts";
 import { coreOptionsOf } from "../../../src/setup/core-options.ts";
+import { sample } from "../../harness/seeds.ts";
 import { FLOOR, INTERVAL, restartAll, start } from "./replay-stage.ts";
 
 const ENTRY_BYTES = 1024;
@@ -17,7 +18,7 @@ const repeat = async (times, act) => {
 };
 
 test("after generated histories and five idle seconds, every node has little to replay, and saves no more", async () => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= sample(2, 12); seed++) {
     const { stage, costs, client, call, put, count } = await start(seed, {
       nodes: [3, 2, 5][seed % 3],
       hasHook: false,
@@ -123,7 +124,7 @@ for (const [fault, nodes] of [
   ["crashes of a single node", 1],
 ])
   test(`quiet and busy watchers get no snapshot through ${fault}`, async () => {
-    for (let seed = 1; seed <= 6; seed++) {
+    for (let seed = 1; seed <= sample(1, 6); seed++) {
       const { stage, client, call, put } = await start(seed, { nodes, hasHook: false });
       const { random } = stage;
       const seen = { quiet: [], busy: [], slow: [] };

@@ -5,15 +5,10 @@
 import { test } from "uvu";
 import { Stage, type StageOptions } from "./stage.ts";
 
-// Errors are made all the time in a simulation, and their stacks cost more than all else about them.
-Error.stackTraceLimit = 3;
-
 const { env } = process;
 const chosen = env["VIEWSTAMP_SCENARIO"] ?? "";
 const firstSeed = Number(env["VIEWSTAMP_SCENARIO_SEED"] ?? 1);
-/**
- * A seed's story is the same on every runtime (trace.test.ts): all of them on the fastest, and the first on the others.
- */
+/** A seed's story is the same on every runtime, so only the fastest runs several. */
 const seeds = Number(env["VIEWSTAMP_SCENARIO_SEEDS"] ?? ("deno" in process.versions ? 5 : 1));
 const isVerbose = env["VIEWSTAMP_VERBOSE"] !== undefined;
 
@@ -39,6 +34,9 @@ async function play(
   script: (stage: Stage) => Promise<void>,
 ): Promise<void> {
   const stage = new Stage(1_000_000 * number + seed, options, isVerbose);
+  // Errors are made all the time in a simulation, and their stacks cost more than all else about them.
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 3;
   try {
     await stage.begin();
     await script(stage);
@@ -47,6 +45,7 @@ async function play(
     const replay = `VIEWSTAMP_SCENARIO=${number}: VIEWSTAMP_SCENARIO_SEED=${seed} VIEWSTAMP_SCENARIO_SEEDS=1 VIEWSTAMP_VERBOSE=1`;
     throw new Error(`${name}, seed ${seed} (replay: ${replay}): ${String(error)}`, { cause: error });
   } finally {
+    Error.stackTraceLimit = stackTraceLimit;
     if (isVerbose)
       console.log(`${name}, seed ${seed}, ${stage.world.steps} steps\n${stage.world.trace.lines.join("\n")}`);
   }

@@ -6,9 +6,10 @@ import { nodeAnswer, reportOf } from "../../../src/client/admin/cluster-report.t
 import { ClientLink } from "../../../src/client/connection/link.ts";
 import { liveQuery } from "../../../src/client/live.ts";
 import { parseSessionId } from "../../../src/protocol/session.ts";
+import { sample } from "../../harness/seeds.ts";
 import { slowStage } from "./slow-stage.ts";
 
-const SEEDS = Number(process.env["VIEWSTAMP_SCENARIO_SEEDS"] ?? 3);
+const SEEDS = Number(process.env["VIEWSTAMP_SCENARIO_SEEDS"] ?? sample(1, 3));
 const REFUSAL = /^MachineFailed: shop\.report: the query is too slow: it took \d+ ms/;
 const outcomeOf = (call: Promise<unknown>) => call.then(String, (error) => `${error.code}: ${error.message}`);
 

@@ -1,7 +1,7 @@
-// The first fixed seeds, and those that once found a bug.
+// Seeds that once found a bug, or that reach what the fixed seeds cannot.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { passHere } from "./seeds.ts";
+import { passSeeds } from "./seeds.ts";
 
 /** Seeds that found a bug. A fresh seed that fails is added here once its fault is fixed. */
 const REGRESSIONS = {
@@ -21,19 +21,19 @@ const REGRESSIONS = {
   "a result of singleFlight that ends in an outage that the date shows breaks no rule": 1799417556344241,
 };
 
-test("20 fixed seeds find nothing", () => passHere(1, 20));
+const SAVES_EARLY = 1798870000000001;
+const CORRUPTS_A_SNAPSHOT = 1799000000004981;
 
-for (const [title, seed] of Object.entries(REGRESSIONS)) test(title, () => passHere(seed));
-
-test("a seed whose plan scales the interval saves early, and finds nothing", async () => {
-  const { counts } = await passHere(1798870000000001);
-  assert.ok(counts["path savedEarly"] > 0);
-});
-
-test("a seed whose plan corrupts the primary's snapshot has it replaced, and finds nothing", async () => {
-  const { counts } = await passHere(1799000000004981);
-  assert.ok(counts["rot before a transfer"] > 0);
-  assert.ok(counts["path corruptSnapshotFound"] > 0);
+// They share a worker, because a cold one is several times slower.
+test("the seeds of earlier bugs find nothing, nor do an early save and a corrupt snapshot", async () => {
+  const seeds = [...Object.values(REGRESSIONS), SAVES_EARLY, CORRUPTS_A_SNAPSHOT];
+  const runs = seeds.map((seed) => ({ seed, overrides: {} }));
+  const counts = new Map<number, Record<string, number>>();
+  await passSeeds(runs, { done: (seed, totals) => counts.set(seed, totals.counts) });
+  assert.is(counts.size, runs.length);
+  assert.ok(counts.get(SAVES_EARLY)["path savedEarly"] > 0);
+  assert.ok(counts.get(CORRUPTS_A_SNAPSHOT)["rot before a transfer"] > 0);
+  assert.ok(counts.get(CORRUPTS_A_SNAPSHOT)["path corruptSnapshotFound"] > 0);
 });
 
 test.run();
