@@ -6,7 +6,7 @@ import { rateLimit } from "express-rate-limit";
 import Keyv6 from "keyv";
 import Keyv5 from "keyv-5";
 import cron from "node-cron";
-import { test } from "uvu";
+import { test as testOnRealTime } from "uvu";
 import * as assert from "uvu/assert";
 import { rateLimitStore } from "../../src/adapters/express-rate-limit.ts";
 import { keyvStore } from "../../src/adapters/keyv.ts";
@@ -15,13 +15,15 @@ import { verrouStore } from "../../src/adapters/verrou.ts";
 import { startCluster } from "../../src/entry/cluster.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks, locks, ViewstampError } from "../../src/entry/locks.ts";
+import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
 import { rejection } from "../harness/rejection.ts";
-import { until } from "../harness/until.ts";
+import { test, testWithSockets, until } from "../harness/virtual-time.ts";
+import { within } from "../harness/within.ts";
 
-test("node-cron: of three instances one runs a scheduled time and two skip it", async () => {
-  await using cluster = await startCluster({ nodes: 1, machine: locks });
+testOnRealTime("node-cron: of three instances one runs a scheduled time and two skip it", async () => {
+  await using cluster = await startCluster({ ...PATIENT_NODE, nodes: 1, machine: locks });
   const clients = await Promise.all(
-    [1, 2, 3].map(() => connectLocks({ cluster: cluster.urls, transport: cluster.transport })),
+    [1, 2, 3].map(() => connectLocks({ ...PATIENT_CLIENT, cluster: cluster.urls, transport: cluster.transport })),
   );
   const slots = new Map<number, string[]>();
   const tasks = clients.map((client) =>
@@ -32,7 +34,7 @@ test("node-cron: of three instances one runs a scheduled time and two skip it", 
       suppressMissedWarning: true,
     }),
   );
-  const outcomes = await new Promise<string[]>((resolve) => {
+  const outcomes = new Promise<string[]>((resolve) => {
     const note = ({ date, reason = "ran" }) => {
       const seen = [...(slots.get(+date) ?? []), reason];
       slots.set(+date, seen);
@@ -44,9 +46,12 @@ test("node-cron: of three instances one runs a scheduled time and two skip it", 
       task.start();
     }
   });
-  for (const task of tasks) await task.destroy();
-  await Promise.all(clients.map((client) => client.close()));
-  assert.equal(outcomes.sort(), ["not-elected", "not-elected", "ran"]);
+  try {
+    assert.equal((await within("a scheduled time", outcomes)).sort(), ["not-elected", "not-elected", "ran"]);
+  } finally {
+    for (const task of tasks) await task.destroy();
+    await Promise.all(clients.map((client) => client.close()));
+  }
 });
 
 test("node-cron: of the runs that come due in an outage, only the last of each task starts", async () => {
@@ -82,7 +87,7 @@ test("express-rate-limit: a decrement that is made or arrives after its window l
   }
 });
 
-test("express-rate-limit: the limiters of two instances share one count", async () => {
+testWithSockets("express-rate-limit: the limiters of two instances share one count", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: kv });
   const stores = [await cluster.connect(), await cluster.connect()].map((one) =>
     rateLimitStore(one, { prefix: "all/" }),
@@ -151,7 +156,7 @@ for (const [version, Keyv] of Object.entries({ 5: Keyv5, 6: Keyv6 })) {
     assert.ok((await client.getWithTtl("keyv/a%2Fb/k")).expiresInMs <= 600_001);
   });
 
-  test(`keyv ${version}: batches and concurrent calls beyond the client's limit lose nothing`, async () => {
+  testWithSockets(`keyv ${version}: batches and concurrent calls beyond the client's limit lose nothing`, async () => {
     await using cluster = await startCluster({ nodes: 1, machine: kv });
     for (const options of [{}, { maxOutstanding: 100 }]) {
       const cache = new Keyv({ store: keyvStore(await cluster.connect(options)) });

@@ -3,14 +3,15 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { Server } from "socket.io";
 import { io as dial } from "socket.io-client";
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster } from "../../mod.ts";
 import { MAX_HELD_BYTES } from "../../src/adapters/socket.io/held-events.ts";
 import { createAdapter } from "../../src/adapters/socket.io.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { Random } from "../../src/simulator/world/random.ts";
-import { until } from "../harness/until.ts";
+import { testWithSockets as test, until } from "../harness/virtual-time.ts";
+import { HANG_MS } from "../harness/within.ts";
+import { seedsOf } from "../jobs/runs.ts";
 
 /** One server, whose requests wait for the cluster until `resume`. */
 async function start() {
@@ -57,12 +58,12 @@ const WAITS = [
   (socket) => socket.nsp.fetchSockets(),
   (socket) => socket.nsp.server.in("room").fetchSockets(),
   (socket) => socket.nsp.serverSideEmitWithAck("opened"),
-  (socket) => socket.nsp.to("an empty room").timeout(60_000).emitWithAck("anyone"),
+  (socket) => socket.nsp.to("an empty room").timeout(HANG_MS).emitWithAck("anyone"),
 ];
 
 test("every event and the disconnect arrive once and in order, wherever the listeners stand among the waits", async () => {
   await using server = await start();
-  for (let seed = 1; seed <= 40; seed++) {
+  for (const seed of seedsOf(15, 40)) {
     const random = new Random(seed);
     const waits = Array.from({ length: random.pick([1, 2, 3]) }, () => random.pick(WAITS.slice(0, 3)));
     if (random.pick([true, false])) waits.push(WAITS[3]);

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { Server } from "socket.io";
 import { io as dial } from "socket.io-client";
-import { test } from "uvu";
+import { test as testOnRealTime } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster, ViewstampError } from "../../mod.ts";
 import { assembler, partsOf } from "../../src/adapters/socket.io/parts.ts";
@@ -13,20 +13,31 @@ import { kv } from "../../src/entry/kv.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { systemClock } from "../../src/setup/clock.ts";
 import { rejection } from "../harness/rejection.ts";
-import { until } from "../harness/until.ts";
-import { within } from "../harness/within.ts";
+import { block, skipTo, testWithSockets, until } from "../harness/virtual-time.ts";
+import { HANG_MS, within } from "../harness/within.ts";
+
+/** Socket.IO gives other servers so much real time to respond, and has no option for that. `test` extends it. */
+const RESPONSE_MS = 5000;
+
+const test = (name: string, body: () => unknown) =>
+  testWithSockets(name, async () => {
+    const { setTimeout: set } = globalThis;
+    globalThis.setTimeout = (run, ms, ...rest) => set(run, ms === RESPONSE_MS ? HANG_MS : ms, ...rest);
+    await Promise.try(body).finally(() => (globalThis.setTimeout = set));
+  });
 
 const counted = (nsp, count) => until(`${count} servers`, async () => (await nsp.adapter.serverCount()) === count);
 
 async function start({ name = "/", isDynamic = false, wrap = (store) => store, ...options } = {}) {
   const cluster = await startCluster({ nodes: 1, machine: kv });
   const errors = [];
+  const common = { onError: (error) => errors.push(error), heartbeatInterval: 600_000 };
   const startOne = async () => {
     const http = createServer().listen(0, "127.0.0.1");
     await once(http, "listening");
     const store = await cluster.connect();
     const io = new Server(http, {
-      adapter: createAdapter(wrap(store), { onError: (error) => errors.push(error), ...options }),
+      adapter: createAdapter(wrap(store), { ...common, ...options }),
       cleanupEmptyChildNamespaces: true,
     });
     const heard = [];
@@ -34,6 +45,7 @@ async function start({ name = "/", isDynamic = false, wrap = (store) => store, .
     const client = dial(`http://127.0.0.1:${http.address().port}`, {
       transports: ["websocket"],
       reconnection: false,
+      timeout: HANG_MS,
     }).io.socket(name);
     client.on("say", (value) => heard.push(value));
     const [socket] = await connected;
@@ -51,7 +63,7 @@ async function start({ name = "/", isDynamic = false, wrap = (store) => store, .
   const scripts = [];
   /** A new server without a port. */
   const script = async (wrapOwn = (store) => store) => {
-    const adapter = createAdapter(wrapOwn(await cluster.connect()), { onError: (error) => errors.push(error) });
+    const adapter = createAdapter(wrapOwn(await cluster.connect()), common);
     scripts.push(new Server({ adapter }).of("/"));
     return scripts.at(-1);
   };
@@ -86,7 +98,7 @@ test("broadcasts, joins, leaves and disconnects reach the right sockets in order
 });
 
 test("a broadcast after the adapter's close arrives, and the others do not wait for its server", async () => {
-  await using all = await start({ heartbeatInterval: 600_000 });
+  await using all = await start();
   await all.a.nsp.adapter.close();
   all.a.nsp.emit("say", "left");
   assert.equal(await all.heard(), [["left"], ["left"], ["left"]]);
@@ -99,7 +111,7 @@ test("io.close() ends although the cluster does not answer", async () => {
   const wrap = (store) => ({ ...store, transact: (input) => (isDown ? new Promise(() => {}) : store.transact(input)) });
   await using all = await start({ wrap });
   isDown = true;
-  await within("the close", all.a.io.close());
+  await skipTo(Promise.all(all.servers.map(({ io }) => io.close())));
 });
 
 test("remote sockets get what local ones do: toJSON, bytes and large messages", async () => {
@@ -124,7 +136,7 @@ test("acknowledgements, fetchSockets and serverSideEmit gather every server's an
     socket.data = { index, large: "x".repeat(100_000) };
   }
   const { nsp } = all.a;
-  assert.equal((await nsp.timeout(3000).emitWithAck("ask")).map(([byte]) => byte).sort(), [0, 1, 2]);
+  assert.equal((await nsp.timeout(HANG_MS).emitWithAck("ask")).map(([byte]) => byte).sort(), [0, 1, 2]);
   assert.equal((await nsp.fetchSockets()).map(({ data }) => data.index).sort(), [0, 1, 2]);
   assert.equal((await nsp.serverSideEmitWithAck("ask", 10)).sort(), [11, 12]);
 });
@@ -225,9 +237,7 @@ test("a connection handler that blocks the event loop causes no gap", async () =
   const gaps = [];
   await using all = await start({ onGap: (name) => gaps.push(name) });
   const connected = once(all.a.io.of(/busy/), "connection");
-  all.a.io.on("new_namespace", () =>
-    process.nextTick(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1200)),
-  );
+  all.a.io.on("new_namespace", () => process.nextTick(() => block(1200)));
   all.a.client.io.socket("/busy");
   const [{ nsp }] = await connected;
   all.b.io.of("/busy");
@@ -310,7 +320,7 @@ test("an open adapter's own timers do not keep the process alive", async () => {
   for (const name of ["cleanupTimer", "heartbeatTimer"]) assert.is(all.a.nsp.adapter[name].hasRef(), false, name);
 });
 
-test("a closed adapter leaves no timer", async () => {
+testOnRealTime("a closed adapter leaves no timer", async () => {
   await using app = await openTest();
   const { setTimeout: set, clearTimeout: clear } = globalThis;
   const timers = new Set();
@@ -338,7 +348,7 @@ test("a closed adapter leaves no timer", async () => {
   assert.is(timers.size, 0);
 });
 
-test("an emit with acknowledgements and a close with an open request end under fake timers", async () => {
+testOnRealTime("an emit with acknowledgements and a close with an open request end under fake timers", async () => {
   await using app = await openTest();
   const nsp = new Server({ adapter: createAdapter(app.kv) }).of("/");
   const { setTimeout: set } = globalThis;
@@ -365,7 +375,7 @@ test("a new namespace waits for a server that is slow to answer its greeting", a
   const found = [
     script.fetchSockets(),
     script.serverSideEmitWithAck("ask", 1),
-    script.timeout(30_000).emitWithAck("ask"),
+    script.timeout(HANG_MS).emitWithAck("ask"),
   ];
   await until("each request has found the servers silent again", () => listings >= 6);
   release();
@@ -373,7 +383,7 @@ test("a new namespace waits for a server that is slow to answer its greeting", a
 });
 
 test("fetchSockets finds the servers that Socket.IO has forgotten, and skips one whose session has ended", async () => {
-  await using all = await start({ heartbeatInterval: 600_000 });
+  await using all = await start();
   await all.c.store.close();
   all.a.nsp.adapter.nodesMap.clear();
   const found = await all.a.nsp.fetchSockets();
@@ -429,7 +439,7 @@ test("a burst of requests shares its reads, and leaves the handle's calls to oth
   });
   await using all = await start({ wrap });
   all.b.client.on("ask", (ack) => ack(1));
-  const room = all.a.nsp.to(all.b.socket.id).timeout(30_000);
+  const room = all.a.nsp.to(all.b.socket.id).timeout(HANG_MS);
   const answers = await Promise.all(
     Array.from({ length: 100 }, () => [room.emitWithAck("ask"), room.fetchSockets()]).flat(),
   );
@@ -482,14 +492,14 @@ test("a new server's emit with acknowledgements fails in an outage, and works af
   }));
   // Heartbeats would introduce the others.
   script.adapter.onMessage = () => {};
-  await rejection(script.serverSideEmitWithAck("ask", 1), "Timeout");
+  await skipTo(rejection(script.serverSideEmitWithAck("ask", 1), "Timeout"));
   delete script.adapter.onMessage;
   endOutage();
   assert.equal([(await script.serverSideEmitWithAck("ask", 2)).length, heard], [3, [2]]);
 });
 
 test("an emit fails with the error of a refused greeting, and the next one greets again", async () => {
-  await using all = await start({ heartbeatInterval: 600_000 });
+  await using all = await start();
   answer(all);
   let isRefused = true;
   const refuse = () => Promise.reject(new ViewstampError("Forbidden", "no right"));
@@ -604,7 +614,7 @@ test("a server that listens again after io.close() accepts clients", async () =>
   const { io } = all.a;
   await io.close();
   await once(io.httpServer.listen(0, "127.0.0.1"), "listening");
-  await within("the connection", once(visitor(io.httpServer.address().port, "websocket"), "connect"));
+  await once(visitor(io.httpServer.address().port, "websocket"), "connect");
 });
 
 test("a namespace that its last socket has left keeps the connection open", async () => {
@@ -649,15 +659,15 @@ test("a namespace that its last socket has left hears responses, also to later r
   await open(10);
   assert.is((await a.nsp.fetchSockets()).length, 2);
   await open(10);
-  assert.equal(await a.nsp.timeout(3000).emitWithAck("ask"), [1, 1]);
-  await open(10);
+  assert.equal(await a.nsp.timeout(RESPONSE_MS).emitWithAck("ask"), [1, 1]);
+  await skipTo(open(10));
   assert.equal(all.errors, []);
 });
 
 test("a client's acknowledgement after its server's adapter has closed causes no error", async () => {
   await using all = await start();
   const asked = once(all.b.client, "ask");
-  const answers = all.a.nsp.to(all.b.socket.id).timeout(5000).emitWithAck("ask");
+  const answers = all.a.nsp.to(all.b.socket.id).timeout(HANG_MS).emitWithAck("ask");
   const [ack] = await asked;
   await all.b.nsp.adapter.close();
   ack(7);
@@ -698,4 +708,4 @@ test("bad options and connection state recovery are refused", async () => {
   );
 });
 
-test.run();
+testOnRealTime.run();

@@ -11,6 +11,7 @@ import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { HANG_MS } from "../harness/within.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const given = process.env["VIEWSTAMP_ADAPTER_SUITES"];
@@ -50,7 +51,7 @@ const JAPA = `
 import { assert } from "@japa/assert";
 import { configure, processCLIArgs, run } from "@japa/runner";
 processCLIArgs([]);
-configure({ files: ["verrou.japa.mjs"], plugins: [assert()], timeout: 30_000 });
+configure({ files: ["verrou.japa.mjs"], plugins: [assert()], timeout: ${HANG_MS} });
 await run();`;
 
 test.before(async () => {
@@ -86,7 +87,7 @@ function outputOf(...args: string[]): string {
     cwd: folder,
     env,
     encoding: "utf8",
-    timeout: 120_000,
+    timeout: HANG_MS,
   });
   assert.is(status, 0, stdout + stderr);
   return stdout;
@@ -95,7 +96,14 @@ function outputOf(...args: string[]): string {
 test("@keyv/test-suite, with its iterator tests", () => {
   // That case gives one store to two instances, which the adapter refuses.
   const pattern = "^(?!.*yield values from other namespaces)";
-  const output = outputOf("node_modules/vitest/vitest.mjs", "run", "keyv.test.mjs", "-t", pattern);
+  const output = outputOf(
+    "node_modules/vitest/vitest.mjs",
+    "run",
+    "keyv.test.mjs",
+    "-t",
+    pattern,
+    `--testTimeout=${HANG_MS}`,
+  );
   assert.match(output, /Tests +\d+ passed \| 1 skipped/);
 });
 

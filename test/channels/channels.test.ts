@@ -1,4 +1,3 @@
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential, startCluster, ViewstampError } from "../../mod.ts";
 import { createChannels } from "../../src/entry/channels.ts";
@@ -6,7 +5,7 @@ import { edgeClient } from "../../src/entry/edge.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { rejection } from "../harness/rejection.ts";
-import { until } from "../harness/until.ts";
+import { test, until } from "../harness/virtual-time.ts";
 import { VirtualCluster } from "./virtual-cluster.ts";
 
 /** Subscribes, and returns the list that receives the messages, gaps and errors. */

@@ -8,6 +8,7 @@ import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { clientOf, loseAnswer } from "../edge/support.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { rejection } from "../harness/rejection.ts";
 import { Api } from "../http/api.ts";
 import { Cluster } from "../http/cluster.ts";
@@ -17,11 +18,14 @@ import { afterwards, cleanUp } from "../transports/recorder.ts";
 test.after.each(cleanUp);
 
 const writes = [{ key: "k", value: "v" }];
+const LASTING = { ttlMs: 600_000 };
 const failing = [{ key: "k", version: 1 }];
 
 async function started(options = {}, credential?: string) {
   const cluster = await Cluster.ready(["a"], { machines: [locks, kv, viewstampJobs], ...options });
-  const [app, other] = await Promise.all([1, 2].map(() => open({ cluster: cluster.urls, credential })));
+  const [app, other] = await Promise.all(
+    [1, 2].map(() => open({ ...PATIENT_CLIENT, cluster: cluster.urls, credential })),
+  );
   afterwards(() => Promise.all([app.close(), other.close()]));
   const isFree = (name: string) => other.locks.request(name, { ifAvailable: true }, (lock) => lock !== null);
   return { cluster, app, other, isFree, api: new Api(cluster.urls[0]!, credential) };
@@ -122,7 +126,7 @@ test("a cluster without jobs refuses only commits with jobs", async () => {
 test("an edge commit whose answer is lost applies once, and ends its lease without a further request", async () => {
   const { cluster, app, isFree } = await started();
   const edge = clientOf(cluster, (request, index) => (index === 2 ? loseAnswer(request) : request.pass()));
-  const { done } = await edge.locks.request("l", { ttlMs: 60_000 }, async (lock) => {
+  const { done } = await edge.locks.request("l", LASTING, async (lock) => {
     const commit = { holding: [lock], writes, jobs: [{ queue: "q", data: 1n, at: new Date(1e12) }], release: true };
     assert.is((await edge.commit({ ...commit, checks: failing })).done, false);
     return edge.commit(commit);
@@ -130,7 +134,7 @@ test("an edge commit whose answer is lost applies once, and ends its lease witho
   assert.ok(done && (await isFree("l")));
   assert.is((await app.jobs.counts("q")).waiting, 1);
   assert.not(edge.sent.some(({ method }) => method === "DELETE"));
-  const preempted = edge.locks.request("l", { ttlMs: 60_000 }, async (lock) => {
+  const preempted = edge.locks.request("l", LASTING, async (lock) => {
     await app.locks.acquire("l", { steal: true });
     await edge.commit({ holding: [lock], writes });
   });
@@ -147,7 +151,7 @@ test("a renewal that crosses the holder's own releasing commit is no loss", asyn
     committed.open();
     return refused.then(() => response);
   });
-  const { done } = await edge.locks.request("l", (lock) => {
+  const { done } = await edge.locks.request("l", LASTING, (lock) => {
     committed.then(() => lock.renew()).catch(() => {});
     return edge.commit({ holding: [lock], release: true });
   });
@@ -217,7 +221,7 @@ test("a commit that is aborted while it waits for a large value holds up its oth
   const abort = new AbortController();
   const large = app.jobs.add("a", "x".repeat(8_000_000)).then(() => ended.push("large"));
   const commit = app.commit({ jobs: ["a", "b"].map((queue) => ({ queue, data: 0 })) }, { signal: abort.signal });
-  const small = app.jobs.add("b", 1, { timeoutMs: 30_000 }).then(() => ended.push("small"));
+  const small = app.jobs.add("b", 1).then(() => ended.push("small"));
   abort.abort();
   await Promise.all([large, small, commit.catch(({ name }) => ended.push(name))]);
   assert.equal(ended, ["AbortError", "small", "large"]);

@@ -1,18 +1,18 @@
 // The law of `job.call`: a command's effect exists if and only if its step's record does, through lost workers, failed
-// attempts, cancels, retries and restores. Arguments: the number of runs, and the first seed.
-import { test } from "uvu";
+// attempts, cancels, retries and restores.
 import * as assert from "uvu/assert";
 import { PermanentError } from "../../src/entry/jobs.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { Random } from "../../src/simulator/world/random.ts";
+import { test } from "../harness/virtual-time.ts";
+import { seedsOf } from "../jobs/runs.ts";
 import type { Loose } from "../jobs/support.ts";
 import { ledger } from "./ledger.ts";
 import { SteppedMachines } from "./support.ts";
 
-const [RUNS = 15, FIRST = 1] = process.argv.slice(2).map(Number);
-const SEEDS = Array.from({ length: RUNS }, (_, index) => FIRST + index);
+const SEEDS = seedsOf(5, 15);
 const JOBS = "viewstampJobs";
 
 const recordedIn = ({ id, timeline = [] }: Loose): string[] =>

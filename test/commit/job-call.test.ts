@@ -19,6 +19,7 @@ import { connectJobs, PermanentError, viewstampJobs } from "../../src/entry/jobs
 import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { Cluster } from "../http/cluster.ts";
 import { fail, rule } from "../jobs/journal-support.ts";
 import type { Loose } from "../jobs/support.ts";
@@ -234,7 +235,8 @@ test("a worker needs the rights of the queue and of the command, and a missing o
   const secret = generateSecret();
   const cluster = await Cluster.ready(["a"], { machines: MACHINES, secret });
   const rights = ["viewstampJobs:write:q", "ledger:write:ada"];
-  const options = { cluster: cluster.urls, credential: await issueCredential({ secret, subject: "worker", rights }) };
+  const credential = await issueCredential({ secret, subject: "worker", rights });
+  const options = { ...PATIENT_CLIENT, cluster: cluster.urls, credential };
   await using jobs = await connectJobs(options);
   await using client = await connect({ ...options, machine: ledger });
   jobs.work("q", async (job) => [
@@ -249,7 +251,7 @@ test("a worker needs the rights of the queue and of the command, and a missing o
 
 test("a command of another cluster's client is refused", async () => {
   const openNew = async (id: string) =>
-    open({ cluster: (await Cluster.ready([id], { machines: MACHINES })).urls, machines: [ledger] });
+    open({ ...PATIENT_CLIENT, cluster: (await Cluster.ready([id], { machines: MACHINES })).urls, machines: [ledger] });
   await using own = await openNew("a");
   await using other = await openNew("b");
   own.jobs.work("q", (job) => codeOf(job.call("a", other.machines.ledger.charge, { note: "a" })));
@@ -259,7 +261,7 @@ test("a command of another cluster's client is refused", async () => {
 
 test("at the quota a call that stores is refused as the step's error, and one that deletes goes on", async () => {
   const cluster = await Cluster.ready(["a"], { machines: MACHINES, maxStateBytes: 2_000_000 });
-  await using app = await open({ cluster: cluster.urls });
+  await using app = await open({ ...PATIENT_CLIENT, cluster: cluster.urls });
   const { id } = await app.jobs.add("q", 0);
   const value = "x".repeat(50_000);
   for (let n = 0; (await codeOf(app.kv.put({ key: `k${n}`, value }))) !== "QuotaExceeded"; n++);
@@ -273,7 +275,7 @@ test("at the quota a call that stores is refused as the step's error, and one th
 
 test("before the switch a call is refused as the step's error", async () => {
   const cluster = await Cluster.ready(["a"], { machines: [locks, kv, jobsVersion(6)] });
-  await using app = await open({ cluster: cluster.urls });
+  await using app = await open({ ...PATIENT_CLIENT, cluster: cluster.urls });
   app.jobs.work("q", (job) => job.call("a", app.kv.increment, { key: "n" }).catch(String));
   assert.match(await app.jobs.result("q", (await app.jobs.add("q", 0)).id), "job.call needs");
   assert.is(await app.kv.get("n"), undefined);

@@ -5,12 +5,11 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError } from "../../src/entry/jobs.ts";
-import { until } from "../harness/until.ts";
+import { testWithSockets as test, until } from "../harness/virtual-time.ts";
 import { readFile } from "../house/source.ts";
-import { start, story } from "./cluster.ts";
+import { start } from "./cluster.ts";
 import type { Loose } from "./support.ts";
 
 const page = readFile("docs/guides/agents.md");
@@ -83,7 +82,7 @@ test("the guide names the latest major version", () => {
   assert.match(page, `version ${manifest.version.split(".")[0]} of the [AI SDK]`);
 });
 
-story("readers end with the job's message, through a model's error and a worker that is cut off", async () => {
+test("readers end with the job's message, through a model's error and a worker that is cut off", async () => {
   await using cluster = await start();
   const [jobs, first, second] = [await cluster.connect(), await cluster.connect(), await cluster.connect()];
   const aborted = (signal: AbortSignal) => new Promise((resolve) => signal.addEventListener("abort", resolve));
@@ -120,7 +119,7 @@ story("readers end with the job's message, through a model's error and a worker 
   assert.not.match(JSON.stringify(prompt), /false start|hot/);
 });
 
-story("the model hears of its invalid call, and a job that fails ends the response with an error", async () => {
+test("the model hears of its invalid call, and a job that fails ends the response with an error", async () => {
   await using cluster = await start();
   const jobs = await cluster.connect();
   const model = modelOf(
@@ -145,7 +144,7 @@ for (const { asks, needsApproval, toolApproval, answer, runs } of [
   { asks: "nobody", toolApproval: { weather: "approved" }, runs: 1 },
   { asks: "nobody", toolApproval: { weather: "denied" }, runs: 0 },
 ])
-  story(`a call that is ${runs ? "approved runs" : "denied does not run"}, where ${asks} asks a person`, async () => {
+  test(`a call that is ${runs ? "approved runs" : "denied does not run"}, where ${asks} asks a person`, async () => {
     await using cluster = await start();
     const jobs = await cluster.connect();
     const model = oneCall();
@@ -166,7 +165,7 @@ for (const { asks, needsApproval, toolApproval, answer, runs } of [
     assert.is(model.doStreamCalls[1].prompt.at(-1).content[0].type, "tool-result");
   });
 
-story("a call does not run on the approval of an earlier call with the same id", async () => {
+test("a call does not run on the approval of an earlier call with the same id", async () => {
   await using cluster = await start();
   const jobs = await cluster.connect();
   const model = modelOf([call("c", { city: "Oslo" }), call("c", { city: "Rome" }), finish("tool-calls")]);
@@ -189,7 +188,7 @@ for (const [what, execute, output] of [
   ["an instance of a class", () => ({ source: new URL("https://yr.example/") }), { source: "https://yr.example/" }],
   ["several values", progress, 4],
 ] as const)
-  story(`a tool that gives ${what} has the output that the SDK would send`, async () => {
+  test(`a tool that gives ${what} has the output that the SDK would send`, async () => {
     await using cluster = await start();
     const jobs = await cluster.connect();
     const model = oneCall();

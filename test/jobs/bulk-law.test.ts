@@ -6,10 +6,10 @@ import { changeSelected } from "../../src/jobs/client/bulk.ts";
 import { lowestVersion } from "../../src/jobs/machine/lowest-version.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { Random } from "../../src/simulator/world/random.ts";
+import { seedsOf } from "./runs.ts";
 import { done, failed, type Loose, Replica } from "./support.ts";
 import { jobsVersion } from "./versions.ts";
 
-const RUNS = Number(process.env.VIEWSTAMP_RUNS ?? 36);
 const WORKER = { host: "h", level: 4 };
 const CALLS = [
   ...["waiting", "delayed", "blocked", "running"].map((state) => ["cancelAll", state]),
@@ -75,7 +75,7 @@ async function check(seed: number): Promise<void> {
 }
 
 test("cancelAll and retryAll change exactly the jobs that have matched throughout", async () => {
-  for (let seed = 0; seed < RUNS; seed++)
+  for (const seed of seedsOf(12, 36))
     await check(seed).catch((error) => Promise.reject(Object.assign(error, { message: `${seed}: ${error.message}` })));
 });
 

@@ -1,8 +1,8 @@
 // Changes to job.data and to results while steps run. law/changes.ts has the same in generated handlers.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError, RetryAfter } from "../../src/entry/jobs.ts";
 import { openTest } from "../../src/entry/testing.ts";
+import { test } from "../harness/virtual-time.ts";
 import { DAY, fail, flaky, hang, rule } from "./journal-support.ts";
 import { gate, type Loose } from "./support.ts";
 

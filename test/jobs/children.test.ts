@@ -1,7 +1,7 @@
 // `job.child`, on `openTest`.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { rejection } from "../harness/rejection.ts";
+import { test } from "../harness/virtual-time.ts";
 import { fail, flaky, rule } from "./journal-support.ts";
 import type { Loose } from "./support.ts";
 

@@ -1,12 +1,12 @@
 // The jobs client against a cluster in this process.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
 import { rejection } from "../harness/rejection.ts";
-import { hold, start, story } from "./cluster.ts";
+import { block, test } from "../harness/virtual-time.ts";
+import { hold, start } from "./cluster.ts";
 import { gate, type Loose } from "./support.ts";
 
-story("workers run each job, at most `concurrency` at once, and callers get the results", async () => {
+test("workers run each job, at most `concurrency` at once, and callers get the results", async () => {
   await using world = await start();
   const [jobs, other] = [await world.connect(), await world.connect()];
   let [running, most] = [0, 0];
@@ -23,7 +23,7 @@ story("workers run each job, at most `concurrency` at once, and callers get the 
   assert.equal([most, (await jobs.counts("square")).done], [8, 100]);
 });
 
-story("`result` rejects with JobFailed after the last attempt, and `retry` runs the job again", async () => {
+test("`result` rejects with JobFailed after the last attempt, and `retry` runs the job again", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const errors: unknown[] = [];
@@ -37,7 +37,7 @@ story("`result` rejects with JobFailed after the last attempt, and `retry` runs 
   await rejection(jobs.result("mail", "other"), "JobNotFound");
 });
 
-story("a result that cannot be stored does not make the job run again", async () => {
+test("a result that cannot be stored does not make the job run again", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const results = [new Response(), "x".repeat(11 * 2 ** 20)];
@@ -50,14 +50,14 @@ story("a result that cannot be stored does not make the job run again", async ()
   }
 });
 
-story("a stalled worker is stopped by its signal before another runs the job, and its outcome is dropped", async () => {
+test("a stalled worker is stopped by its signal before another runs the job, and its outcome is dropped", async () => {
   await using world = await start();
   const [stalling, jobs] = [await world.connect({ sessionTtlMs: 300 }), await world.connect()];
   const seen = gate<unknown[]>();
   const worker = stalling.work("q", ({ signal }) => {
     const before = signal.aborted;
     void worker.close();
-    for (const end = performance.now() + 320; performance.now() < end;);
+    block(320);
     seen.open([before, signal.aborted, signal.reason.code]);
     return "stale";
   });
@@ -67,7 +67,7 @@ story("a stalled worker is stopped by its signal before another runs the job, an
   assert.is(await jobs.result("q", id), 2);
 });
 
-story("cancelling a running job aborts its signal", async () => {
+test("cancelling a running job aborts its signal", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const started = gate<AbortSignal>();
@@ -80,7 +80,7 @@ story("cancelling a running job aborts its signal", async () => {
   assert.equal([await jobs.result("q", next.id), signal.reason.code], ["next", "JobCancelled"]);
 });
 
-story("closing a worker finishes what it has begun and takes nothing more; closing the client aborts", async () => {
+test("closing a worker finishes what it has begun and takes nothing more; closing the client aborts", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const [started, finish] = [gate(), gate()];
@@ -105,7 +105,7 @@ story("closing a worker finishes what it has begun and takes nothing more; closi
   assert.is((await (await world.connect()).get("q", "second"))?.state, "waiting");
 });
 
-story("workers and waiting results ride out an outage that ends their session", async () => {
+test("workers and waiting results ride out an outage that ends their session", async () => {
   await using world = await start();
   const [caller, jobs] = [await world.connect({ sessionTtlMs: 400 }), await world.connect({ sessionTtlMs: 600 })];
   const [started, lost] = [gate(), gate()];
@@ -123,7 +123,7 @@ story("workers and waiting results ride out an outage that ends their session", 
   assert.is((await declared).nextAt % 3_600_000, 0);
 });
 
-story("a schedule that two instances declare gives each slot one job", async () => {
+test("a schedule that two instances declare gives each slot one job", async () => {
   await using world = await start();
   const instances = [await world.connect(), await world.connect()];
   const slots: number[] = [];
@@ -135,7 +135,7 @@ story("a schedule that two instances declare gives each slot one job", async () 
   assert.equal([new Set(slots).size, slots.filter((slot) => slot % 100 !== 0)], [slots.length, []]);
 });
 
-story("rights are by queue, also for schedules", async () => {
+test("rights are by queue, also for schedules", async () => {
   const secret = generateSecret();
   await using world = await start({ secret });
   const connect = async (...rights: string[]) =>
@@ -160,7 +160,7 @@ story("rights are by queue, also for schedules", async () => {
   assert.is(await jobs.result("shared", (await admin.add("shared", 1)).id), "readable");
 });
 
-story("a child needs the right to its queue, and its refusal affects no other call", async () => {
+test("a child needs the right to its queue, and its refusal affects no other call", async () => {
   const secret = generateSecret();
   await using world = await start({ secret });
   const connect = async (...rights: string[]) =>
@@ -179,7 +179,7 @@ story("a child needs the right to its queue, and its refusal affects no other ca
   assert.is((await (await connect("admin")).counts("hidden")).waiting, 0);
 });
 
-story("at the quota `add` is refused, but an application can start and drain its queue", async () => {
+test("at the quota `add` is refused, but an application can start and drain its queue", async () => {
   await using world = await start({ maxStateBytes: 1024 * 1024 });
   const jobs = await world.connect();
   const declare = () => jobs.schedule("daily", { queue: "q", cron: "0 9 1 1 *" });
@@ -196,7 +196,7 @@ story("at the quota `add` is refused, but an application can start and drain its
   assert.is(await jobs.prune("q", "done"), added.length - 1);
 });
 
-story("a result that was dropped to free memory gives JobDataDropped, and its id stays taken", async () => {
+test("a result that was dropped to free memory gives JobDataDropped, and its id stays taken", async () => {
   await using world = await start({ maxStateBytes: 1024 * 1024 });
   const jobs = await world.connect();
   jobs.work("q", () => new Uint8Array(50_000));
@@ -209,7 +209,7 @@ story("a result that was dropped to free memory gives JobDataDropped, and its id
   assert.is((await jobs.add("q", 0, { id: "0" })).added, false);
 });
 
-story("bad input gets a typed error that names it, and changes nothing", async () => {
+test("bad input gets a typed error that names it, and changes nothing", async () => {
   await using world = await start();
   const jobs: Loose = await world.connect();
   const schedule = (spec) => () => jobs.schedule("s", { queue: "q", ...spec });

@@ -1,8 +1,6 @@
-// A cluster in this process, with jobs clients.
-import { test } from "uvu";
+// A cluster in this process, with jobs clients. Its short limits need virtual time.
 import { startCluster } from "../../mod.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
-import { within } from "../harness/within.ts";
 
 export async function start(options = {}) {
   const cluster = await startCluster({ nodes: 1, machine: viewstampJobs, minSessionTtlMs: 100, ...options });
@@ -20,8 +18,6 @@ export async function start(options = {}) {
     },
   };
 }
-
-export const story = (name: string, body: () => Promise<void>) => test(name, () => within(name, body()));
 
 /** A handler that hands its signal to the test, and runs until the signal aborts. */
 export function hold(signal: AbortSignal, started) {

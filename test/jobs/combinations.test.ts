@@ -1,9 +1,9 @@
 // Combinations of features in which users of other queues have reported stuck, doubled or lost jobs.
 
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError } from "../../src/entry/jobs.ts";
 import { openTest } from "../../src/entry/testing.ts";
+import { test } from "../harness/virtual-time.ts";
 import { gate } from "./support.ts";
 
 const debounce = { id: "d", ms: 1000 };

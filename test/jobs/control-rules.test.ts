@@ -1,8 +1,8 @@
 // Children's groups, postponements without a delay, and watches of deleted jobs, as a program sees them.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { RetryAfter } from "../../src/entry/jobs.ts";
 import { openTest } from "../../src/entry/testing.ts";
+import { test } from "../harness/virtual-time.ts";
 import { done, type Loose, Replica } from "./support.ts";
 import { jobsVersion } from "./versions.ts";
 

@@ -3,6 +3,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { SeededRandom } from "../../src/util/random.ts";
+import { sample } from "../harness/seeds.ts";
 import { done, failed, type Loose, Replica } from "./support.ts";
 
 const [A, queue] = ["1.1", "q"];
@@ -28,7 +29,7 @@ function suspend(replica: Replica, { id, token }: Loose, ...records: object[]) {
 }
 
 test("new data runs afresh and without a backoff, in generated series", () => {
-  for (let seed = 1; seed <= 200; seed++) {
+  for (let seed = 1; seed <= sample(50, 200); seed++) {
     const random = new SeededRandom(seed);
     const options = seed % 2 === 0 ? { key: "k" } : {};
     const keys = new Set<string>();

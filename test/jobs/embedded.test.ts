@@ -1,5 +1,4 @@
 // A program written before there were jobs embeds a node with `locks` and `kv`, beside nodes of `viewstamp serve`.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, memoryStorage, startReplica } from "../../mod.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
@@ -7,7 +6,7 @@ import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { memory } from "../../transports/memory.ts";
-import { until } from "../harness/until.ts";
+import { test, until } from "../harness/virtual-time.ts";
 
 const embedded = [locks, kv];
 const namesOf = async (replica) => (await replica.status()).machines.map(({ name }) => name);

@@ -1,24 +1,23 @@
-// The law of `onEnd`: each end of a job adds exactly one job, in room that was held for it. Arguments: the number of
-// generated runs, and the first seed.
+// The law of `onEnd`: each end of a job adds exactly one job, in room that was held for it.
 import { deepStrictEqual } from "node:assert";
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError } from "../../src/entry/jobs.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { MAX_QUEUES } from "../../src/jobs/machine/limits.ts";
 import { decode } from "../../src/jobs/machine/state/encoded.ts";
 import { Random } from "../../src/simulator/world/random.ts";
+import { test } from "../harness/virtual-time.ts";
 import { begin, jobsOf, meetFate, QUEUES } from "../memory/generated-fates.ts";
+import { seedsOf } from "./runs.ts";
 import { failed, type Loose, Replica } from "./support.ts";
 
-const [RUNS = 3, FIRST = 1] = process.argv.slice(2).map(Number);
 const { account } = new Replica().machine.snapshot;
 const TARGETS = ["ends", "more ends €"];
 
 const endsOf = (replica: Replica, queue: string): number =>
   Object.values<number>(replica.ask("queue", queue).finished).reduce((sum, count) => sum + count);
 
-for (let seed = FIRST; seed < FIRST + RUNS; seed++)
+for (const seed of seedsOf(1, 3))
   test(`each end adds one job that describes it, through lost workers, retries and restores, seed ${seed}`, () => {
     const random = new Random(seed);
     const onEnd = new Map<string, string | null>();

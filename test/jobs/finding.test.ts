@@ -1,13 +1,13 @@
 // The law of listings: their pages have every job with the tags and the awaited message, each once. And `stepResult`
-// gives a whole result, or says that it was dropped. Arguments: the number of generated runs, and the first seed.
-import { test } from "uvu";
+// gives a whole result, or says that it was dropped.
 import * as assert from "uvu/assert";
 import { openTest } from "../../src/entry/testing.ts";
 import { Random } from "../../src/simulator/world/random.ts";
+import { test } from "../harness/virtual-time.ts";
 import { begin, jobsOf, meetFate, QUEUES } from "../memory/generated-fates.ts";
+import { seedsOf } from "./runs.ts";
 import { ids, type Loose, Replica } from "./support.ts";
 
-const [RUNS = 3, FIRST = 1] = process.argv.slice(2).map(Number);
 const codeOf = (promise: Promise<unknown>) => promise.catch(({ code }) => code);
 
 async function allPages(list: (after?: string) => Loose): Promise<string[]> {
@@ -21,7 +21,7 @@ async function allPages(list: (after?: string) => Loose): Promise<string[]> {
   return found.sort();
 }
 
-for (let seed = FIRST; seed < FIRST + RUNS; seed++) {
+for (const seed of seedsOf(1, 3)) {
   test(`a job is found by the tags that it was given, whatever becomes of it, seed ${seed}`, async () => {
     const random = new Random(seed);
     const given = new Map<string, string[]>();

@@ -2,6 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Random } from "../../src/simulator/world/random.ts";
+import { sample } from "../harness/seeds.ts";
 import { done, failed, type Loose, Replica } from "./support.ts";
 import { jobsVersion } from "./versions.ts";
 
@@ -71,7 +72,7 @@ class Chain extends Replica {
 }
 
 test("the leaf of a generated chain replaces its predecessor, whatever has become of the jobs between", () => {
-  for (let seed = 1; seed <= 150; seed++) {
+  for (let seed = 1; seed <= sample(40, 150); seed++) {
     const random = new Random(seed);
     const chain = new Chain();
     chain.middle = ["m1", "m2", "m3"].slice(0, random.pick([1, 2, 3]));

@@ -1,7 +1,6 @@
 // Handlers as people write them: with reads outside steps, pools, and branches that are never awaited.
-import { setTimeout as pause } from "node:timers/promises";
-import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { sleep, test } from "../harness/virtual-time.ts";
 import { flaky, hang, rule } from "./journal-support.ts";
 import { gate } from "./support.ts";
 
@@ -62,7 +61,7 @@ for (const ending of ["commit", "cancel", "close"])
         await job.step("work", () => Promise.all([started.open(), ended]));
         await job.commit();
       } finally {
-        await pause(1).then(left.open);
+        await sleep(1).then(left.open);
       }
     });
     await app.jobs.add("q", 0, { id: "j" });
@@ -91,9 +90,9 @@ rule("a wait suspends the job only once the handler uses it", async ({ run }) =>
   const ask = flaky(0);
   const info = await run(async (job) => {
     const answer = job.waitFor("answer");
-    await pause(100, undefined, { signal: job.signal });
+    await sleep(100, undefined, { signal: job.signal });
     await job.step("ask", ask);
-    await pause(5);
+    await sleep(5);
     return answer;
   });
   assert.is(ask.runs, 1);
@@ -109,7 +108,7 @@ rule("a pool of branches with steps, sleeps and children runs each effect once",
       for (const n of items) {
         await job.sleep(`pace ${n}`, 100 * (7 - n));
         const doubled = await job.child(`double ${n}`, "double", n);
-        await job.step(`send ${n}`, () => pause(n % 3).then(() => sent.push(doubled / 2)));
+        await job.step(`send ${n}`, () => sleep(n % 3).then(() => sent.push(doubled / 2)));
       }
     };
     return Promise.all([lane(), lane(), lane()]);

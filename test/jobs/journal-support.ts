@@ -1,16 +1,14 @@
-// One job with steps on `openTest`. VIEWSTAMP_RULE selects tests by their titles.
+// One job with steps on `openTest`.
 
-import { test } from "uvu";
 import { openTest } from "../../src/entry/testing.ts";
-import { within } from "../harness/within.ts";
+import { test } from "../harness/virtual-time.ts";
 import type { Loose } from "./support.ts";
 
 export const DAY = 86_400_000;
 
 /** `run` adds the job "j" to the queue "q", lets time pass, and returns what `get` then shows. */
 export function rule(name: string, body: (world: Loose) => Promise<void>, options = {}) {
-  if (!name.includes(process.env.VIEWSTAMP_RULE ?? "")) return;
-  const check = async () => {
+  test(name, async () => {
     await using app = await openTest({ now: 0, ...options });
     const errors: unknown[] = [];
     const reports: unknown[] = [];
@@ -40,8 +38,7 @@ export function rule(name: string, body: (world: Loose) => Promise<void>, option
       return app.jobs.get("q", "j");
     };
     await body({ app, run, runMoving, errors, reports });
-  };
-  test(name, () => within(name, check()));
+  });
 }
 
 export function fail(error: unknown): never {

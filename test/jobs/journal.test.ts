@@ -1,8 +1,7 @@
 // The rules of the journal, one by one, on `openTest`. law.test.ts checks the law that they add up to.
-import { setTimeout as pause } from "node:timers/promises";
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError, RetryAfter } from "../../src/entry/jobs.ts";
+import { sleep, test } from "../harness/virtual-time.ts";
 import { DAY, fail, flaky, hang, rule } from "./journal-support.ts";
 import { gate, type Loose } from "./support.ts";
 
@@ -70,7 +69,7 @@ rule("a replay that fails early does not forget a failure that an earlier run go
 rule("a failing run records its running steps first, and an open sleep keeps its date", async ({ run }) => {
   const [slow, lookup] = [flaky(0), flaky(1)];
   const { at, addedAt } = await run((job) =>
-    Promise.all([job.step("slow", () => pause(20).then(slow)), job.step("lookup", lookup), job.sleep("nap", 5000)]),
+    Promise.all([job.step("slow", () => sleep(20).then(slow)), job.step("lookup", lookup), job.sleep("nap", 5000)]),
   );
   assert.is(slow.runs, 1);
   assert.is(lookup.runs, 2);
@@ -116,7 +115,7 @@ rule("a wait that lost a race does not suspend the code after the race", async (
   const { result } = await run(async (job) => {
     await Promise.race([job.waitFor("never").then(() => "message"), job.sleep("timeout", 1000)]);
     // Counts turns of the event loop, because on a busy host one longer pause can end within a single turn.
-    for (let turn = 0; turn < 10; turn++) await pause(1);
+    for (let turn = 0; turn < 10; turn++) await sleep(1);
     return after();
   });
   assert.is(result, 1);
@@ -126,7 +125,7 @@ rule("a wait that lost a race and is awaited later suspends the job", async ({ r
   const info = await run(async (job) => {
     const answer = job.waitFor("answer");
     await Promise.race([answer, job.sleep("remind", 1000)]);
-    await pause(1);
+    await sleep(1);
     await answer;
   });
   assert.is(info.state, "delayed");
@@ -135,7 +134,7 @@ rule("a wait that lost a race and is awaited later suspends the job", async ({ r
 const hiddenRace = (job) => Promise.race([(async () => await job.waitFor("never"))(), job.sleep("timeout", 1000)]);
 
 rule("a wait that lost a race inside an async function holds up nothing", async ({ app, run }) => {
-  await run((job) => hiddenRace(job).then(() => pause(10, "went on")), {}, 1000);
+  await run((job) => hiddenRace(job).then(() => sleep(10, "went on")), {}, 1000);
   assert.is(await app.jobs.result("q", "j"), "went on");
 });
 
@@ -195,7 +194,7 @@ rule(
     const [inner, second] = [flaky(0), flaky(1)];
     const { result } = await run(async (job) => {
       const { code } = await job
-        .step("waits", () => pause(1).then(() => job.sleep("inside", 1)))
+        .step("waits", () => sleep(1).then(() => job.sleep("inside", 1)))
         .catch((error) => error);
       const outer = async () => [await job.step("inner", inner), await job.step("second", second)];
       const values = await job.step("outer", outer, { attempts: 2, backoffMs: 0 });
@@ -208,7 +207,7 @@ rule(
 );
 
 rule("suspending inside a lock's callback fails the job for good, and frees the lock", async ({ app, run }) => {
-  const info = await run((job) => app.locks.request("a", () => pause(1).then(() => job.sleep("pace", 50))));
+  const info = await run((job) => app.locks.request("a", () => sleep(1).then(() => job.sleep("pace", 50))));
   assert.is(info.state, "failed");
   assert.is(info.attempt, 1);
   assert.match(info.error, /"pace".*lock.*key/);
@@ -218,7 +217,7 @@ rule("suspending inside a lock's callback fails the job for good, and frees the 
 rule("a sleep that began outside a lock and is awaited inside it fails the job too", async ({ app, run }) => {
   const handler = async (job) => {
     const pace = job.sleep("pace", 50);
-    await pause(5);
+    await sleep(5);
     await app.locks.request("a", () => pace);
   };
   await run(handler, {}, 0);

@@ -1,14 +1,12 @@
 // The law: no job starts while a closed worker's handler of another job with its key still runs in a live session, for
 // up to five minutes. Nothing else waits for that handler.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { memoryStorage, open, startReplica } from "../../mod.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { memory } from "../../transports/memory.ts";
-import { until } from "../harness/until.ts";
-import { HANG_MS } from "../harness/within.ts";
+import { test, until } from "../harness/virtual-time.ts";
 import { hang, rule } from "./journal-support.ts";
 import { connect, World } from "./law/worlds.ts";
 import { done, failed, gate, ids, type Loose, Replica } from "./support.ts";
@@ -96,7 +94,7 @@ for (const [what, connectTo] of Object.entries(CLIENTS))
     await Promise.all(Object.values(begun));
     await leaving.close();
     jobs.work("q", nothing);
-    const result = (id: string) => jobs.result("q", id, { timeoutMs: HANG_MS });
+    const result = (id: string) => jobs.result("q", id);
     const blocked = async () => (await jobs.list("q", { state: "blocked" })).jobs.map(({ id }) => id);
     await Promise.all(["a1", "b1", "c2"].map(result));
     assert.equal(await blocked(), ["a2", "b2"]);

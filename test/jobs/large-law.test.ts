@@ -1,18 +1,15 @@
 // The law of large values: a value takes effect whole or not at all, whoever dies meanwhile, and leaves nothing behind.
-// Arguments: the number of runs, and the first seed.
 import { deepStrictEqual } from "node:assert";
-import { setTimeout as sleep } from "node:timers/promises";
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster } from "../../mod.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { MortalTransport } from "../harness/mortal-transport.ts";
-import { until } from "../harness/until.ts";
-import { HANG_MS, patience, within } from "../harness/within.ts";
+import { sleep, test, until } from "../harness/virtual-time.ts";
+import { HANG_MS } from "../harness/within.ts";
+import { seedsOf } from "./runs.ts";
 import type { Loose } from "./support.ts";
 
-const [RUNS = 1, FIRST = 1] = process.argv.slice(2).map(Number);
 const JOBS = 8;
 /** Small parts give a kill many places to strike. */
 const MAX_BODY_BYTES = 16_384;
@@ -60,7 +57,7 @@ async function checkLaw(seed: number): Promise<void> {
       });
     const options = {
       cluster: cluster.urls,
-      sessionTtlMs: (isLasting ? 10_000 : 1000) * patience,
+      sessionTtlMs: isLasting ? 10_000 : 1000,
       closeMs: 10,
       timeoutMs: HANG_MS,
     };
@@ -138,8 +135,7 @@ async function checkLaw(seed: number): Promise<void> {
   }
 }
 
-for (let seed = FIRST; seed < FIRST + RUNS; seed++)
-  test(`values arrive whole through kills, retries and restores, and are freed, seed ${seed}`, () =>
-    within(`seed ${seed}`, checkLaw(seed)));
+for (const seed of seedsOf(1, 1))
+  test(`values arrive whole through kills, retries and restores, and are freed, seed ${seed}`, () => checkLaw(seed));
 
 test.run();

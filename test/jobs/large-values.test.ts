@@ -1,10 +1,9 @@
 // Values that travel in parts, through a client and its workers. large-law.test.ts generates their uses.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { RESULT_NOT_STORED } from "../../src/jobs/machine/limits.ts";
 import { rejection } from "../harness/rejection.ts";
-import { until } from "../harness/until.ts";
-import { start, story } from "./cluster.ts";
+import { test, until } from "../harness/virtual-time.ts";
+import { start } from "./cluster.ts";
 import { DAY, fail, rule } from "./journal-support.ts";
 import { gate, type Loose, Replica, stage } from "./support.ts";
 import { jobsVersion } from "./versions.ts";
@@ -190,7 +189,7 @@ rule("a step's change at the top of large data is still noticed", async ({ app, 
   assert.match(error, "job.data.seen");
 });
 
-story("before the switch to version 7, a large value gets a clear refusal", async () => {
+test("before the switch to version 7, a large value gets a clear refusal", async () => {
   await using world = await start({ machine: jobsVersion(6) });
   const jobs = await world.connect();
   assert.match((await rejection(jobs.add("q", text("d")), "WrongMachine")).message, "needs version 7");
@@ -198,7 +197,7 @@ story("before the switch to version 7, a large value gets a clear refusal", asyn
   assert.match(await jobs.result("q", (await jobs.add("q", 0)).id), "needs version 7");
 });
 
-story("the quota admits a whole value or none of it", async () => {
+test("the quota admits a whole value or none of it", async () => {
   await using world = await start({ maxStateBytes: 8 * MIB });
   const jobs = await world.connect();
   assert.match((await rejection(jobs.add("q", text("d", 6 * MIB)), "QuotaExceeded")).message, "store it elsewhere");
@@ -214,7 +213,7 @@ story("the quota admits a whole value or none of it", async () => {
   await jobs.add("q", "a small job still fits");
 });
 
-story("a result waits for free quota, and one that can never fit fails its job at once", async () => {
+test("a result waits for free quota, and one that can never fit fails its job at once", async () => {
   await using world = await start({ maxStateBytes: 8 * MIB });
   const jobs = await world.connect();
   const refused = gate();
@@ -229,7 +228,7 @@ story("a result waits for free quota, and one that can never fit fails its job a
   assert.match((await rejection(jobs.result("q", "never"), "JobFailed")).message, "too large for the cluster's whole");
 });
 
-story("the parts of a sender that gives up or dies are freed", async () => {
+test("the parts of a sender that gives up or dies are freed", async () => {
   await using world = await start();
   const [jobs, raw]: Loose[] = [await world.connect(), await world.cluster.connect()];
   const bytes = () => gaugeOf(world.cluster, "state_bytes");
@@ -246,7 +245,7 @@ story("the parts of a sender that gives up or dies are freed", async () => {
   assert.equal(await jobs.queues(), []);
 });
 
-story("large values fit a small maxBodyBytes", async () => {
+test("large values fit a small maxBodyBytes", async () => {
   await using world = await start({ maxBodyBytes: 16_384 });
   const jobs = await world.connect();
   await jobs.add("other", 0);

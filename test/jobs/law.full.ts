@@ -1,7 +1,7 @@
 // A longer run of the laws of replay and undo than law.test.ts makes.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { checkLaw } from "./law/check.ts";
+import { checkLaw, withoutStacks } from "./law/check.ts";
 import { checkSagas } from "./law/sagas.ts";
 
 const CAMPAIGN = { firstSeed: 1, handlers: 1000, exhaustiveEvery: 20 };
@@ -12,6 +12,7 @@ test("sleeps, waits and crashes are invisible to a handler whose effects are in 
 });
 
 test("a job ends done with nothing undone, or with each recorded step undone, newest first", async () => {
+  using _ = withoutStacks();
   const { violation } = await checkSagas(CAMPAIGN);
   assert.ok(violation === undefined, violation);
 });

@@ -4,17 +4,27 @@
 import { parseArgs } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { SEED, sample } from "../harness/seeds.ts";
+import { onVirtualTime } from "../harness/virtual-time.ts";
 import { checkChanges, FAMILIES } from "./law/changes.ts";
-import { checkLaw } from "./law/check.ts";
+import { checkLaw, withoutStacks } from "./law/check.ts";
 import * as moves from "./law/moves.ts";
 import { checkSagas } from "./law/sagas.ts";
 import { jobsVersion } from "./versions.ts";
 
 const text = { type: "string" } as const;
-const { values } = parseArgs({ options: { seed: text, handlers: text, law: text, "exhaustive-every": text } });
-const { seed = 1, handlers = 40, "exhaustive-every": every = values.handlers === undefined ? 10 : 1 } = values;
+const options = { seed: text, handlers: text, law: text, "exhaustive-every": text };
+// A runner that shares its process has arguments of its own.
+const { values } = parseArgs({ options, strict: false });
+const { seed = SEED, handlers = sample(6, 40), "exhaustive-every": every = values.handlers ? 1 : 10 } = values;
 
-const law = (name: string, title: string, check) => (values.law ?? name) === name && test(title, check);
+function law(name: string, title: string, check: () => Promise<void>) {
+  if ((values.law ?? name) !== name) return;
+  test(title, async () => {
+    using _ = withoutStacks();
+    await check();
+  });
+}
 
 law("replay", "sleeps, waits and crashes are invisible to a handler whose effects are in steps", async () => {
   const { runs, violations } = await checkLaw({
@@ -70,10 +80,12 @@ law("changes", "a job whose data changes ends as plain JavaScript does, or fails
   const families = Object.keys(FAMILIES);
   for (const [index, family] of families.entries()) {
     const seeds = Array.from({ length: +handlers }, (_, n) => +seed + n).filter((n) => n % families.length === index);
-    const { breaches, right, refused } = await checkChanges(family, seeds);
-    assert.equal(breaches, [], family);
-    total.right += right;
-    total.refused += refused;
+    for (const one of seeds) {
+      const { breaches, right, refused } = await onVirtualTime(`seed ${one}`, () => checkChanges(family, [one]));
+      assert.equal(breaches, [], family);
+      total.right += right;
+      total.refused += refused;
+    }
   }
   console.log(`${handlers} handlers end right in ${total.right} runs, and are refused in ${total.refused}`);
 });

@@ -1,10 +1,9 @@
 // What a job needs to run for long: nothing that its handler does is lost, its attempts renew, and its code can change.
-import { setTimeout as pause } from "node:timers/promises";
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { RetryAfter } from "../../src/entry/jobs.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { rejection } from "../harness/rejection.ts";
+import { sleep, test } from "../harness/virtual-time.ts";
 import { DAY, fail, flaky, hang, rule } from "./journal-support.ts";
 import { gate } from "./support.ts";
 
@@ -12,9 +11,9 @@ const NO_WAIT = { handlerWaitMs: 0 };
 const aborted = ({ signal }) => new Promise((_, reject) => signal.addEventListener("abort", reject));
 
 for (const [how, io] of Object.entries({
-  "wins a race": () => pause(5, "end"),
-  throws: () => pause(5, "end").then(fail),
-  "takes the signal": ({ signal }) => pause(5, "end", { signal }),
+  "wins a race": () => sleep(5, "end"),
+  throws: () => sleep(5, "end").then(fail),
+  "takes the signal": ({ signal }) => sleep(5, "end", { signal }),
 }))
   rule(`plain I/O beside one wait ends the job if it ${how}`, async ({ app, run }) => {
     await run((job) => Promise.race([job.waitFor("never"), io(job)]), { attempts: 1 }, 0);

@@ -11,7 +11,7 @@ import { cleanUp, serve } from "../cli/support.ts";
 import { equipment, needing } from "../harness/needs.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
-import { within } from "../harness/within.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { samplesIn } from "../house/samples.ts";
 import { readFile } from "../house/source.ts";
 import { Project } from "../package/project.ts";
@@ -94,7 +94,7 @@ function row(advice: string, { effects, theirs, ours, q = `q${queues++}` }): voi
 async function crash(program: string): Promise<void> {
   project.write({ "crash.mjs": `const die = () => process.kill(process.pid, "SIGKILL");\n${program}` });
   const args = ["--conditions=viewstamp-source", join(project.folder, "crash.mjs")];
-  const child = spawn(process.execPath, args, { cwd: root, stdio: "inherit", timeout: 60_000 });
+  const child = spawn(process.execPath, args, { cwd: root, stdio: "inherit", timeout: HANG_MS });
   assert.equal(await once(child, "exit"), [null, "SIGKILL"]);
 }
 

@@ -1,9 +1,9 @@
 // The law of `onDone`: it is called once for each job that ends done, and for no other. A lost session may skip it.
 import { setImmediate } from "node:timers/promises";
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Random } from "../../src/simulator/world/random.ts";
-import { start, story } from "./cluster.ts";
+import { test } from "../harness/virtual-time.ts";
+import { start } from "./cluster.ts";
 import { fail, rule } from "./journal-support.ts";
 import { gate, type Loose } from "./support.ts";
 
@@ -79,7 +79,7 @@ rule("an onDone that is no function is refused", async ({ app }) => {
   assert.throws(() => app.jobs.work("q", () => {}, { onDone: "log" }), /onDone.*a function/);
 });
 
-story("onDone finds its job done, precedes the end of a close, and may await that close", async () => {
+test("onDone finds its job done, precedes the end of a close, and may await that close", async () => {
   await using world = await start({ nodes: 3 });
   const [jobs, other] = [await world.connect(), await world.connect()];
   const [started, finish] = [gate(), gate()];

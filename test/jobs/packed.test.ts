@@ -1,5 +1,4 @@
-// The law of packing: while there is free quota, every call has the answer that it has in version 2. Argument: the
-// number of runs.
+// The law of packing: while there is free quota, every call has the answer that it has in version 2.
 
 import { deepStrictEqual } from "node:assert";
 import { test } from "uvu";
@@ -7,10 +6,10 @@ import * as assert from "uvu/assert";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
 import { act, listings } from "./generated-calls.ts";
+import { seedsOf } from "./runs.ts";
 import { done, Replica } from "./support.ts";
 import { jobsVersion } from "./versions.ts";
 
-const RUNS = Number(process.argv[2] ?? 4);
 /** These report the version, or came with version 3. */
 const NEW_FIELDS = ["version", "bytes", "timeline", "timelineOmitted", "openWaits", "unread", "dueWait", "holdsKey"];
 
@@ -28,7 +27,7 @@ function replyOf(replica, seed) {
 }
 
 test("version 3 answers generated calls as version 2 does, and counts no more memory", () => {
-  for (let run = 0; run < RUNS; run++) {
+  for (const run of seedsOf(1, 4)) {
     const [old, packed] = [new Replica(jobsVersion(2)), new Replica(jobsVersion(3))];
     for (let seed = 1000 * run; seed < 1000 * run + 400; seed++) {
       const [expected, actual] = [old, packed].map((replica) => ({

@@ -1,12 +1,12 @@
 // For a minute after a job has finished, `result` gives its outcome, whatever the queue's retention.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { drop } from "../../src/jobs/machine/quota/dropping.ts";
 import { MAX_RECENT_OUTCOME_BYTES, RECENT_MS } from "../../src/jobs/machine/state/recent.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { rejection } from "../harness/rejection.ts";
-import { start, story } from "./cluster.ts";
+import { test } from "../harness/virtual-time.ts";
+import { start } from "./cluster.ts";
 import { done, failed, Replica } from "./support.ts";
 
 const retaining = (kept) => ({ retention: { done: kept, failed: kept } });
@@ -17,7 +17,7 @@ function finish(replica, id, end) {
   replica.work("1.1", 0, [end(replica.work("1.1", 1).jobs[0])]);
 }
 
-story("add and then result gives the outcome of a job that is not retained, and its id is free", async () => {
+test("add and then result gives the outcome of a job that is not retained, and its id is free", async () => {
   await using rig = await start();
   const jobs = await rig.connect();
   await jobs.configure("q", retaining({ count: 0 }));

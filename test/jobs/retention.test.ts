@@ -1,14 +1,13 @@
-// The law of retention: until its time ends, a failed job can be retried and an own id is taken. Argument: the number
-// of runs.
+// The law of retention: until its time ends, a failed job can be retried and an own id is taken.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { RETAINED_JOBS, RETAINED_MS } from "../../src/jobs/machine/limits.ts";
 import { IdSet } from "../../src/jobs/machine/store/id-set.ts";
 import { SeededRandom } from "../../src/util/random.ts";
+import { seedsOf } from "./runs.ts";
 import { done, failed, Replica } from "./support.ts";
 import { jobsVersion } from "./versions.ts";
 
-const RUNS = Number(process.argv[2] ?? 2);
 const [A, queue] = ["1.1", "q"];
 const WORKER = { host: "h", level: 4 };
 const { account } = new Replica().machine.snapshot;
@@ -43,7 +42,7 @@ function overflowed(state = "done"): Replica {
   return replica;
 }
 
-for (let seed = 1; seed <= RUNS; seed++)
+for (const seed of seedsOf(1, 2))
   test(`an id is taken exactly until its retention ends or it is removed, seed ${seed}`, () => {
     const random = new SeededRandom(seed);
     const below = (end: number) => Math.floor(random.next() * end);

@@ -2,7 +2,6 @@
 // returns the names that it deleted, or is refused and changes nothing. No other queue's schedule changes. Of
 // overlapping calls, one keeps all its names.
 
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, generateSecret, issueCredential } from "../../mod.ts";
 import { open } from "../../src/entry/app.ts";
@@ -12,7 +11,8 @@ import { setSchedules } from "../../src/jobs/client/declaring.ts";
 import { MAX_SCHEDULES } from "../../src/jobs/machine/limits.ts";
 import { fc } from "../harness/properties.ts";
 import { rejection } from "../harness/rejection.ts";
-import { start, story } from "./cluster.ts";
+import { sleep, test } from "../harness/virtual-time.ts";
+import { start } from "./cluster.ts";
 
 const HOUR = 3_600_000;
 const HOURLY = { everyMs: HOUR };
@@ -148,7 +148,7 @@ test("a renamed schedule fires once, and an unchanged one keeps a slot that it h
   assert.equal(ids.sort(), [`after@${2 * HOUR}`, `kept@${HOUR}`, `kept@${2 * HOUR}`]);
 });
 
-story("a schedule that version 5 stored is adopted if the call names it, and otherwise kept and reported", async () => {
+test("a schedule that version 5 stored is adopted if the call names it, and otherwise kept and reported", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const { urls: cluster, transport } = world.cluster;
@@ -189,7 +189,7 @@ test("what only looks like an empty object deletes nothing", async () => {
   assert.equal(await namesOf(app.jobs), ["q/s"]);
 });
 
-story("of two queues that ask for one name at once, one is refused", async () => {
+test("of two queues that ask for one name at once, one is refused", async () => {
   await using world = await start();
   const clients = [await world.connect(), await world.connect()];
   const results = await Promise.allSettled(clients.map((jobs, index) => jobs.setSchedules(`q${index}`, { s: HOURLY })));
@@ -197,7 +197,7 @@ story("of two queues that ask for one name at once, one is refused", async () =>
   assert.equal(await namesOf(clients[0]), [`q${results.findIndex(({ status }) => status === "fulfilled")}/s`]);
 });
 
-story("the call waits through an outage, unless it has a time limit or a signal", async () => {
+test("the call waits through an outage, unless it has a time limit or a signal", async () => {
   await using world = await start();
   // Unlike `connect`, `open` does not need an answer within this limit.
   await using app = await open({ cluster: world.cluster.urls, transport: world.cluster.transport, timeoutMs: 1 });
@@ -206,13 +206,15 @@ story("the call waits through an outage, unless it has a time limit or a signal"
   await world.cluster.kill("a");
   const setting = jobs.setSchedules("q", { s: HOURLY });
   await rejection(jobs.setSchedules("q", {}, { timeoutMs: 50 }), "Timeout");
-  assert.is((await rejection(jobs.setSchedules("q", {}, { signal: AbortSignal.timeout(50) }))).name, "TimeoutError");
+  const stop = new AbortController();
+  void sleep(50).then(() => stop.abort("why"));
+  assert.is(await rejection(jobs.setSchedules("q", {}, { signal: stop.signal })), "why");
   await world.cluster.restart("a");
   assert.equal(await setting, ["old"]);
   assert.equal(await namesOf(await world.connect()), ["q/s"]);
 });
 
-story("a name of a queue that the caller may not read is refused, and no schedule is edited or deleted", async () => {
+test("a name of a queue that the caller may not read is refused, and no schedule is edited or deleted", async () => {
   const secret = generateSecret();
   await using world = await start({ secret });
   const connect = async (...rights) =>

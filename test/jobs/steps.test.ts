@@ -1,8 +1,8 @@
 // Steps, sleeps and messages, as handlers use them.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { rejection } from "../harness/rejection.ts";
-import { start, story } from "./cluster.ts";
+import { test } from "../harness/virtual-time.ts";
+import { start } from "./cluster.ts";
 import { gate, type Loose } from "./support.ts";
 
 async function resultOf(handler, attempts = 1) {
@@ -12,7 +12,7 @@ async function resultOf(handler, attempts = 1) {
   return await jobs.result("q", (await jobs.add("q", 0, { attempts, backoffMs: 0 })).id);
 }
 
-story("a later attempt gets the recorded results of steps, also of parallel ones", async () => {
+test("a later attempt gets the recorded results of steps, also of parallel ones", async () => {
   let runs = 0;
   const result = await resultOf(async ({ step, attempt }) => {
     const values = await Promise.all([step("a", () => ++runs), step("b", async () => void ++runs)]);
@@ -21,7 +21,7 @@ story("a later attempt gets the recorded results of steps, also of parallel ones
   assert.equal([result, runs], [[1, undefined], 2]);
 });
 
-story("a handler that catches everything cannot swallow a sleep, which uses no attempt", async () => {
+test("a handler that catches everything cannot swallow a sleep, which uses no attempt", async () => {
   const events: string[] = [];
   await resultOf(async ({ sleep, attempt }) => {
     events.push(`attempt ${attempt}`);
@@ -31,7 +31,7 @@ story("a handler that catches everything cannot swallow a sleep, which uses no a
   assert.equal(events, ["attempt 1", "attempt 1", "woke"]);
 });
 
-story("a waiting job frees its worker, and gets messages sent before and after the wait", async () => {
+test("a waiting job frees its worker, and gets messages sent before and after the wait", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const { id } = await jobs.add("q", "waits");
@@ -46,7 +46,7 @@ story("a waiting job frees its worker, and gets messages sent before and after t
   await rejection(jobs.send("q", "unknown", "m"), "JobNotFound");
 });
 
-story("misuse of steps gets a typed error in the handler", async () => {
+test("misuse of steps gets a typed error in the handler", async () => {
   await resultOf(async ({ step, sleep, waitFor }) => {
     await step("once", () => 1);
     for (const [call, code, text] of [
@@ -62,7 +62,7 @@ story("misuse of steps gets a typed error in the handler", async () => {
   });
 });
 
-story("a step whose job is cancelled meanwhile is not recorded", async () => {
+test("a step whose job is cancelled meanwhile is not recorded", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const fenced = gate<unknown>();
@@ -71,7 +71,7 @@ story("a step whose job is cancelled meanwhile is not recorded", async () => {
   assert.equal([await fenced, (await jobs.get("q", id))!.steps ?? []], ["Fenced", []]);
 });
 
-story("after its commit a job is done, whatever the handler does next", async () => {
+test("after its commit a job is done, whatever the handler does next", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const errors: Loose[] = [];
@@ -85,7 +85,7 @@ story("after its commit a job is done, whatever the handler does next", async ()
   assert.equal([await jobs.result("q", "next"), errors.map(({ code }) => code)], ["next", ["Fenced"]]);
 });
 
-story("a journal that exceeds maxBodyBytes is replayed in pages, and get shows what fits", async () => {
+test("a journal that exceeds maxBodyBytes is replayed in pages, and get shows what fits", async () => {
   await using world = await start({ maxBodyBytes: 4096 });
   const jobs = await world.connect();
   let runs = 0;

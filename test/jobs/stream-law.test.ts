@@ -1,17 +1,16 @@
 // A reader that applies every event ends with exactly the recorded stream steps' values, wherever it resumed. This
 // checks the machine against a plain list, and then real workers against their handlers' results.
-// The arguments are the number of histories and the first seed.
-import process from "node:process";
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { openTest } from "../../src/entry/testing.ts";
 import { eventsOf } from "../../src/jobs/client/stream-events.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
 import { SeededRandom } from "../../src/util/random.ts";
-import { within } from "../harness/within.ts";
+import { onVirtualTime } from "../harness/virtual-time.ts";
+import { seedsOf } from "./runs.ts";
 import { type Loose, Replica } from "./support.ts";
 
-const [runs = 40, firstSeed = 1] = process.argv.slice(2).map(Number).filter(Boolean);
 const JOB = { queue: "q", id: "j" };
 
 interface Written {
@@ -147,7 +146,7 @@ function history(seed: number, seen: Set<string>) {
 
 test("every reader ends with the recorded steps' values, through kills, retries and restores", () => {
   const seen = new Set<string>();
-  for (let seed = firstSeed; seed < firstSeed + runs; seed++) history(seed, seen);
+  for (const seed of seedsOf(40, 40)) history(seed, seen);
   const ends = ["cancelled", "done", "failed", "undefined"].map((state) => `end ${state}`);
   assert.equal([...seen].sort(), [...ends, "took all back", "took some back"]);
 });
@@ -225,7 +224,7 @@ async function handlers(seed: number) {
 }
 
 test("every reader, and every run of the handler, ends with the values of each step's last try", async () => {
-  for (let seed = firstSeed; seed < firstSeed + runs; seed++) await within(`seed ${seed}`, handlers(seed));
+  for (const seed of seedsOf(12, 40)) await onVirtualTime(`seed ${seed}`, () => handlers(seed));
 });
 
 test.run();

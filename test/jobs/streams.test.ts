@@ -2,11 +2,11 @@
 import { Buffer } from "node:buffer";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError } from "../../src/entry/jobs.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
-import { start, story } from "./cluster.ts";
+import { sleep, test } from "../harness/virtual-time.ts";
+import { start } from "./cluster.ts";
 import { DAY, fail, hang, rule } from "./journal-support.ts";
 import { gate, type Loose, Replica } from "./support.ts";
 import { jobsVersion } from "./versions.ts";
@@ -154,7 +154,7 @@ rule("a cancel ends the source and the readers", async ({ app }) => {
   const closed = gate();
   const endless = async function* () {
     try {
-      for (;;) yield await new Promise((resolve) => setTimeout(resolve, 1, "x"));
+      for (;;) yield await sleep(1, "x");
     } finally {
       closed.open();
     }
@@ -284,35 +284,32 @@ rule("events resumes by Last-Event-ID, and tells an EventSource not to return af
   assert.equal([(await get(rest[1].id)).status, (await get("nonsense")).status], [204, 400]);
 });
 
-story(
-  "a reader follows through the loss of a worker and of the primary, and a stalled one delays nothing",
-  async () => {
-    await using world = await start({ nodes: 3 });
-    const [client, doomed] = [await world.connect(), await world.connect()];
-    const all = tokens(20_000, 40);
-    const handler = (isDoomed: boolean) => async (job: Loose) => {
-      await job.stream("first", () => [isDoomed]);
-      const values = await job.stream("second", async function* () {
-        yield* isDoomed ? ["lost"] : all;
-        if (isDoomed) await hang();
-      });
-      return values.length;
-    };
-    await client.add("q", 0, { id: "j" });
-    doomed.work("q", handler(true), { onError() {} });
-    const [reader, stalled] = [follow(client), client.read("q", "j")];
-    await stalled.next();
-    await reader.until(true, "lost");
-    await doomed.close();
-    await reader.until(true);
-    await world.cluster.kill((await world.cluster.status("a")).primary);
-    client.work("q", handler(false));
-    assert.equal([await client.result("q", "j"), await reader.ended], [all.length, [true, ...all]]);
-    await stalled.return();
-  },
-);
+test("a reader follows through the loss of a worker and of the primary, and a stalled one delays nothing", async () => {
+  await using world = await start({ nodes: 3 });
+  const [client, doomed] = [await world.connect(), await world.connect()];
+  const all = tokens(20_000, 40);
+  const handler = (isDoomed: boolean) => async (job: Loose) => {
+    await job.stream("first", () => [isDoomed]);
+    const values = await job.stream("second", async function* () {
+      yield* isDoomed ? ["lost"] : all;
+      if (isDoomed) await hang();
+    });
+    return values.length;
+  };
+  await client.add("q", 0, { id: "j" });
+  doomed.work("q", handler(true), { onError() {} });
+  const [reader, stalled] = [follow(client), client.read("q", "j")];
+  await stalled.next();
+  await reader.until(true, "lost");
+  await doomed.close();
+  await reader.until(true);
+  await world.cluster.kill((await world.cluster.status("a")).primary);
+  client.work("q", handler(false));
+  assert.equal([await client.result("q", "j"), await reader.ended], [all.length, [true, ...all]]);
+  await stalled.return();
+});
 
-story("the events end at the request's signal, also if the caller has kept no reference to the request", async () => {
+test("the events end at the request's signal, also if the caller has kept no reference to the request", async () => {
   await using world = await start();
   const jobs = await world.connect();
   await jobs.add("q", 0, { id: "j" });
@@ -328,7 +325,7 @@ story("the events end at the request's signal, also if the caller has kept no re
   assert.is((await text).trim(), ":");
 });
 
-story("before the switch, a stream step fails without calling its source, and reading is refused", async () => {
+test("before the switch, a stream step fails without calling its source, and reading is refused", async () => {
   await using world = await start({ machine: jobsVersion(6) });
   const jobs = await world.connect();
   let calls = 0;
@@ -340,7 +337,7 @@ story("before the switch, a stream step fails without calling its source, and re
   );
 });
 
-story("with a small maxBodyBytes, batches and pages still fit", async () => {
+test("with a small maxBodyBytes, batches and pages still fit", async () => {
   await using world = await start({ maxBodyBytes: 8192 });
   const jobs = await world.connect();
   const all = [...tokens(3000), ..."x".repeat(9000), "y".repeat(4000)];
@@ -353,7 +350,7 @@ story("with a small maxBodyBytes, batches and pages still fit", async () => {
   assert.equal([await jobs.result("q", "j"), await follow(jobs).ended], [all.length, all]);
 });
 
-story("a reader whose client closes does not take a part for the whole", async () => {
+test("a reader whose client closes does not take a part for the whole", async () => {
   await using world = await start();
   const [jobs, closing] = [await world.connect(), await world.connect()];
   const rest = gate();

@@ -7,7 +7,7 @@ import * as assert from "uvu/assert";
 import { connectJobs, type JobClient, ViewstampError } from "../../src/entry/jobs.ts";
 import { Child } from "../harness/child.ts";
 import { until } from "../harness/until.ts";
-import { patience, within } from "../harness/within.ts";
+import { within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { viewstamp } from "../scenarios/program-nodes.ts";
 import { IDS, startNodes } from "./processes.ts";
@@ -20,7 +20,7 @@ const JOBS = LANES * JOBS_PER_LANE;
 const AHEAD = 5;
 const DOWN_MS = 5000;
 /** A slot may be missed this close to a fault of the cluster. */
-const SLACK_MS = 3000 * patience;
+const SLACK_MS = 3000;
 /** A write that takes this long shows a stall of the machine, in which a slot of one second may pass. */
 const STALL_MS = 300;
 

@@ -6,9 +6,9 @@ import * as assert from "uvu/assert";
 import { changeAll } from "../../src/jobs/client/bulk.ts";
 import { listJobs } from "../../src/jobs/client/managing.ts";
 import { Random } from "../../src/simulator/world/random.ts";
+import { seedsOf } from "./runs.ts";
 import { done, failed, type Loose, Replica } from "./support.ts";
 
-const RUNS = Number(process.env.VIEWSTAMP_RUNS ?? 18);
 const GROUPS = ["a", "b", "c"];
 const KEYS = ["k", "l"];
 const PER_MS = 1000;
@@ -232,7 +232,7 @@ async function check(seed: number): Promise<void> {
 }
 
 test("the machine agrees with a plain list of jobs", async () => {
-  for (let seed = 0; seed < RUNS; seed++)
+  for (const seed of seedsOf(6, 18))
     await check(seed).catch((error) => Promise.reject(Object.assign(error, { message: `${seed}: ${error.message}` })));
 });
 

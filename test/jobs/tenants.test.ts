@@ -1,7 +1,7 @@
 // What a service with many tenants needs, through the client. tenant-law.test.ts has the generated uses.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { openTest } from "../../src/entry/testing.ts";
+import { test } from "../harness/virtual-time.ts";
 import { gate, type Loose } from "./support.ts";
 
 const quiet = { onError() {} };

@@ -1,9 +1,8 @@
 // The rules of undoing, one by one, on `openTest`. law.test.ts checks the law that they add up to.
-import { setTimeout as pause } from "node:timers/promises";
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError, RetryAfter } from "../../src/entry/jobs.ts";
 import { rejection } from "../harness/rejection.ts";
+import { sleep, test } from "../harness/virtual-time.ts";
 import { DAY, fail, flaky, hang, rule } from "./journal-support.ts";
 import { gate } from "./support.ts";
 
@@ -331,7 +330,7 @@ saga(
   "an undo gets the recorded result, after slow I/O and a change by the handler",
   async ({ run, undo, effects }) => {
     await run(async (job) => {
-      await pause(5);
+      await sleep(5);
       const bytes = await job.step("a", () => Buffer.from("a"), { undo });
       bytes.fill(0);
       giveUp();

@@ -2,13 +2,13 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { Buffer } from "node:buffer";
 import { setImmediate } from "node:timers/promises";
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError, RetryAfter } from "../../src/entry/jobs.ts";
 import { detailOf, textOf } from "../../src/jobs/client/failures.ts";
 import { HandlerScheduler } from "../../src/jobs/client/handler-scheduler.ts";
 import { rejection } from "../harness/rejection.ts";
-import { hold, start, story } from "./cluster.ts";
+import { test } from "../harness/virtual-time.ts";
+import { hold, start } from "./cluster.ts";
 import { gate, type Loose } from "./support.ts";
 
 const quiet = { onError() {} };
@@ -40,7 +40,7 @@ for (const handlerMs of [0, 1500, 5000])
     assert.is(new Set(runs.map((run) => run.iteration)).size, handlerMs === 0 ? 1 : 8);
   });
 
-story("a handler sees the async context of neither another handler nor the caller of `add`", async () => {
+test("a handler sees the async context of neither another handler nor the caller of `add`", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const tenant = new AsyncLocalStorage();
@@ -55,7 +55,7 @@ story("a handler sees the async context of neither another handler nor the calle
   assert.is(await jobs.result("q", (await tenant.run("request", () => jobs.add("q", 0))).id), undefined);
 });
 
-story("a result is captured when its handler returns", async () => {
+test("a result is captured when its handler returns", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const shared = {};
@@ -64,7 +64,7 @@ story("a result is captured when its handler returns", async () => {
   assert.equal(await Promise.all(added.map(({ id }) => jobs.result("q", id))), numbered(4));
 });
 
-story("a Buffer arrives as a Buffer, and a Uint8Array as a Uint8Array", async () => {
+test("a Buffer arrives as a Buffer, and a Uint8Array as a Uint8Array", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const value = {
@@ -84,7 +84,7 @@ story("a Buffer arrives as a Buffer, and a Uint8Array as a Uint8Array", async ()
   check((await jobs.schedules())[0]!.data);
 });
 
-story("a failure is stored and logged with its cause and place, as plain text", async () => {
+test("a failure is stored and logged with its cause and place, as plain text", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const [logged, { error }] = [[] as string[], console];
@@ -113,7 +113,7 @@ test("any thrown value has a bounded description", () => {
     assert.ok(textOf(value).length <= 1000 && (detailOf(value) ?? "").length <= 1500);
 });
 
-story("RetryAfter uses no attempt, and PermanentError skips the remaining ones", async () => {
+test("RetryAfter uses no attempt, and PermanentError skips the remaining ones", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const attempts: number[] = [];
@@ -126,7 +126,7 @@ story("RetryAfter uses no attempt, and PermanentError skips the remaining ones",
   assert.throws(() => new RetryAfter(Number.NaN), /ms must be/);
 });
 
-story("at the time limit a hung handler is aborted and fenced, and frees its place", async () => {
+test("at the time limit a hung handler is aborted and fenced, and frees its place", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const seen: Loose[] = [];
@@ -137,7 +137,7 @@ story("at the time limit a hung handler is aborted and fenced, and frees its pla
   await rejection(seen[0].step("late", assert.unreachable), "Fenced");
 });
 
-story("a worker with too many abandoned handlers says so, and continues when they end", async () => {
+test("a worker with too many abandoned handlers says so, and continues when they end", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const [full, release] = [gate<Loose>(), gate()];
@@ -151,7 +151,7 @@ story("a worker with too many abandoned handlers says so, and continues when the
 });
 
 for (const closed of ["worker", "client"])
-  story(`a ${closed} whose grace ends hands its job back, with its attempt and its place in the key`, async () => {
+  test(`a ${closed} whose grace ends hands its job back, with its attempt and its place in the key`, async () => {
     await using world = await start();
     const [jobs, other] = [await world.connect({ closeMs: 10_000 }), await world.connect()];
     const started = gate<AbortSignal>();
@@ -168,7 +168,7 @@ for (const closed of ["worker", "client"])
     assert.equal([signal.reason.code, runs], ["Closed", ["0/1", "1/1"]]);
   });
 
-story("within the grace a handler can still add jobs, and its failure is recorded", async () => {
+test("within the grace a handler can still add jobs, and its failure is recorded", async () => {
   await using world = await start();
   const [jobs, other] = [await world.connect(), await world.connect()];
   const closed = gate<unknown>();
@@ -184,7 +184,7 @@ story("within the grace a handler can still add jobs, and its failure is recorde
   assert.equal([failed, waiting], [1, 1]);
 });
 
-story("`close` ends during an outage, and reports the outcome that it could not deliver", async () => {
+test("`close` ends during an outage, and reports the outcome that it could not deliver", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const killed = gate();
@@ -196,7 +196,7 @@ story("`close` ends during an outage, and reports the outcome that it could not 
   assert.equal(dropped, ["j"]);
 });
 
-story("the latest progress of a running job reaches `get`", async () => {
+test("the latest progress of a running job reaches `get`", async () => {
   await using world = await start();
   const jobs = await world.connect();
   jobs.work("q", async ({ id, progress }) => {

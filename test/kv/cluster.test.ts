@@ -1,10 +1,9 @@
 // kv version 2 through a real client and a cluster in this process.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, startCluster, ViewstampError } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { rejection } from "../harness/rejection.ts";
-import { within } from "../harness/within.ts";
+import { test } from "../harness/virtual-time.ts";
 
 test("refusals reach the caller as typed errors with its own values", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: kv });
@@ -45,10 +44,7 @@ test("a failover does not renew a TTL, and a key expires no earlier than its TTL
       { key: "long", value: "", ttlMs: 600_000 },
     ],
   });
-  const expiry = async () => {
-    while ((await client.get("short")) !== undefined);
-  };
-  await within("the key expires", expiry());
+  while ((await client.get("short")) !== undefined);
   assert.ok(performance.now() - began >= 199);
   await cluster.kill((await cluster.status("a")).primary!);
   assert.is(await client.get("short"), undefined);

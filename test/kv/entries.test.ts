@@ -1,9 +1,10 @@
 // The law of `entriesOf`: keys come in order, those that exist throughout exactly once, and any other at most once.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { entriesOf } from "../../src/entry/kv.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { Random } from "../../src/simulator/world/random.ts";
+import { sample } from "../harness/seeds.ts";
+import { test } from "../harness/virtual-time.ts";
 
 async function keysOf(...args: Parameters<typeof entriesOf>): Promise<string[]> {
   const keys: string[] = [];
@@ -12,7 +13,7 @@ async function keysOf(...args: Parameters<typeof entriesOf>): Promise<string[]> 
 }
 
 test("generated walks agree with a plain set, while the loop adds and deletes keys", async () => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= sample(6, 20); seed++) {
     await using app = await openTest();
     const random = new Random(seed);
     const newKey = () => [1, 2, 3].map(() => random.pick(["", "a", "b", "\0", "\uffff", "😀"])).join("");

@@ -1,11 +1,10 @@
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, startCluster } from "../../mod.ts";
 import { startCore } from "../../src/client/core.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { mirror } from "../../src/kv/client/mirror.ts";
 import { systemEnvironment } from "../../src/setup/environment.ts";
-import { until } from "../harness/until.ts";
+import { sleep, test, until } from "../harness/virtual-time.ts";
 
 const hasCode = (code) => (error) => error.code === code;
 
@@ -68,8 +67,7 @@ test("age counts from sending the probe, not from its answer", async () => {
   const copy = await client.mirror({ maxStaleMs: Number.POSITIVE_INFINITY });
   link.hold();
   const synced = copy.sync();
-  const sentAt = performance.now();
-  await until("time passes", () => performance.now() - sentAt > 100);
+  await sleep(101);
   link.release();
   await synced;
   assert.ok(copy.ageMs > 100);

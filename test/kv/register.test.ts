@@ -1,4 +1,3 @@
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
@@ -7,7 +6,8 @@ import { ViewstampError } from "../../src/protocol/errors.ts";
 import { systemEnvironment } from "../../src/setup/environment.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { rejection } from "../harness/rejection.ts";
-import { until } from "../harness/until.ts";
+import { sample } from "../harness/seeds.ts";
+import { test, until } from "../harness/virtual-time.ts";
 
 const entry = { key: "services/1", value: "10.0.0.5" };
 
@@ -75,7 +75,7 @@ test("under generated updates, aborts and deletes, the key takes the last value,
   await using cluster = await startCluster({ nodes: 1, machine: kv });
   const [client, random] = [await cluster.connect(), new SeededRandom(1)];
   const below = (limit) => Math.floor(limit * random.next());
-  for (let round = 0; round < 100; round++) {
+  for (let round = 0; round < sample(30, 100); round++) {
     const key = `k${round}`;
     const registration = await client.register({ key, value: "0" });
     const last = 1 + below(4);

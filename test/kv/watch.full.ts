@@ -8,13 +8,12 @@ import { connect } from "../../src/entry/client.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { Cluster } from "../harness/cluster.ts";
 import { commandFor } from "../harness/program.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 
 const WRITES = 10_000;
 const WRITERS = 32;
 const PREFIX = "w/";
-const LIMIT_MS = 60_000;
 
 /** The copy that a watcher builds from its batches. */
 class Copy {
@@ -56,10 +55,10 @@ async function* jsonLines(input) {
 }
 
 test("watchers' copies equal list after 10,000 writes with two failovers and a paused watcher", async () => {
-  const cluster = await Cluster.make({ nodes: 3, viewMs: LIMIT_MS });
+  const cluster = await Cluster.make({ nodes: 3 });
   await using _nodes = { [Symbol.asyncDispose]: () => cluster.dispose() };
   await cluster.start();
-  const options = { cluster: cluster.urls, machine: kv, timeoutMs: LIMIT_MS, sessionTtlMs: LIMIT_MS };
+  const options = { cluster: cluster.urls, machine: kv, timeoutMs: HANG_MS, sessionTtlMs: HANG_MS };
   await using writer = await connect(options);
   await using reader = await connect(options);
   const [binary = "", ...before] = commandFor(thisRuntime(), join(root, "src/cli/main.ts"));
@@ -72,12 +71,12 @@ test("watchers' copies equal list after 10,000 writes with two failovers and a p
     copies[0].follow(reader.watch({ prefix: PREFIX })),
     copies[1].follow(jsonLines(paused.stdout)),
   ]);
-  const allReach = (version, ms) =>
+  const allReach = (version) =>
     within(
       `the watchers reach ${version}`,
       Promise.race([failed, Promise.all(copies.map((copy) => copy.reach(version)))]),
     );
-  await allReach((await writer.put({ key: `${PREFIX}first`, value: "" })).version, PROCESS_START_MS);
+  await allReach((await writer.put({ key: `${PREFIX}first`, value: "" })).version);
   const changesBefore = copies[0].changes;
 
   let started = 0;
@@ -112,7 +111,7 @@ test("watchers' copies equal list after 10,000 writes with two failovers and a p
   await writeUntil(9000);
   paused.kill("SIGCONT");
   await writeUntil(WRITES);
-  await allReach((await writer.put({ key: `${PREFIX}last`, value: "" })).version, LIMIT_MS);
+  await allReach((await writer.put({ key: `${PREFIX}last`, value: "" })).version);
 
   const listed = [];
   for (let page = { next: undefined }; listed.length === 0 || page.next !== undefined;) {

@@ -7,6 +7,7 @@ import { openTest } from "../../src/entry/testing.ts";
 import { deleteAll } from "../../src/kv/client/whole.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { Api } from "../http/api.ts";
 import { Cluster } from "../http/cluster.ts";
 import { cleanUp } from "../transports/recorder.ts";
@@ -79,14 +80,14 @@ test("the kv of openTest covers every key", async () => {
 
 test("a client and the edge client cover every key", async () => {
   const { urls } = await Cluster.ready(["a"]);
-  await using client = await connect({ cluster: urls, machine: kv });
+  await using client = await connect({ ...PATIENT_CLIENT, cluster: urls, machine: kv });
   await coversAll(client);
-  await coversAll(edgeClient({ cluster: urls }).kv);
+  await coversAll(edgeClient({ cluster: urls, timeoutMs: PATIENT_CLIENT.timeoutMs }).kv);
 });
 
 test("HTTP lists every key, and refuses a conditional write that does not state the key's lifetime", async () => {
   const { urls } = await Cluster.ready(["a"]);
-  await using client = await connect({ cluster: urls, machine: kv });
+  await using client = await connect({ ...PATIENT_CLIENT, cluster: urls, machine: kv });
   const api = new Api(urls[0]!);
   await fill(client, "p/", 1200, "x", 600);
   assert.is((await api.send("GET /v1/kv?prefix=p/")).json.entries.length, 1200);
@@ -106,9 +107,12 @@ test("HTTP lists every key, and refuses a conditional write that does not state 
 
 test("every client and route takes neverEarly, which needs a TTL", async () => {
   const { urls } = await Cluster.ready(["a"]);
-  await using client = await connect({ cluster: urls, machine: kv });
+  await using client = await connect({ ...PATIENT_CLIENT, cluster: urls, machine: kv });
   const sent = { ttlMs: 600_000, neverEarly: true };
-  for (const [name, store] of Object.entries({ client, edge: edgeClient({ cluster: urls }).kv })) {
+  for (const [name, store] of Object.entries({
+    client,
+    edge: edgeClient({ cluster: urls, timeoutMs: PATIENT_CLIENT.timeoutMs }).kv,
+  })) {
     await store.put({ key: `put/${name}`, value: "v", ...sent });
     await store.increment({ key: `increment/${name}`, ...sent });
     assert.match(

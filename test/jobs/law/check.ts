@@ -3,8 +3,12 @@ import { isDeepStrictEqual } from "node:util";
 import { generate } from "./programs.ts";
 import { runDurably, runStraight } from "./worlds.ts";
 
-// Capturing stacks would take a large part of the time.
-Error.stackTraceLimit = 0;
+/** Capturing stacks would take a large part of a law's time. */
+export function withoutStacks(): Disposable {
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
+  return { [Symbol.dispose]: () => void (Error.stackTraceLimit = stackTraceLimit) };
+}
 
 export interface Campaign {
   readonly firstSeed?: number;
@@ -23,6 +27,7 @@ export async function checkLaw({
   isReleased = false,
   maxViolations = Infinity,
 }: Campaign) {
+  using _ = withoutStacks();
   const violations: string[] = [];
   let runs = 0;
   for (let seed = firstSeed, checked = 0; checked < handlers && violations.length < maxViolations; seed++) {
