@@ -11,6 +11,7 @@ import { commands } from "../../src/cli/command-list.ts";
 import { runCli } from "../../src/cli/run.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { type Replica, type ReplicaOptions, startReplica } from "../../src/setup/replica.ts";
+import { declareCommand } from "../../src/storage/file/owner.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { Child } from "../harness/child.ts";
 import { PATIENT_NODE } from "../harness/patient.ts";
@@ -47,6 +48,8 @@ export async function viewstampWith(variables: Record<string, string>, ...args: 
   const { terminal, data, messages } = recordingTerminal();
   const ended = runCli(args, commands, terminal, variables);
   const code = await within(`viewstamp ${args.join(" ")} ends`, ended);
+  // `serve` marks every later lock file of its process.
+  declareCommand(undefined);
   return { code, out: data.join("\n"), err: messages.join("\n") };
 }
 
