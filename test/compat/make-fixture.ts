@@ -8,6 +8,7 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } fr
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { freePorts } from "../harness/ports.ts";
+import { writeAgents } from "./fixture-agents.ts";
 import { readJobs, writeJobs, writeNestedSagas, writeParent, writeSagas, writeSuspendedJobs } from "./fixture-jobs.ts";
 import { writePlain } from "./fixture-plain.ts";
 import { writeTables } from "./fixture-tables.ts";
@@ -127,6 +128,7 @@ await Promise.all(nodes.map(({ exited }) => exited));
 if (isAtLeast(release, "0.6.0"))
   await writeTables(built, urls.a, join(folder, "tables"), join(fixture, "tables.backup"));
 if (isAtLeast(release, "0.14.0")) await writePlain(built, urls.b, join(folder, "plain"), join(fixture, "plain.backup"));
+if (isAtLeast(release, "0.15.0")) await writeAgents(built, urls.c, join(fixture, "agents.br"));
 // The directory lock names a process and a host, which mean nothing elsewhere.
 const isData = (path: string) => !/^(lock|owner)/i.test(basename(path));
 cpSync(folder, fixture, { recursive: true, filter: isData });
