@@ -17,7 +17,7 @@ export function described(value: Any, numbers = new Map()): unknown {
   if (value instanceof Date) return `date ${value.getTime()}`;
   if (value instanceof Uint8Array) return `bytes ${value.join(" ")}`;
   const children = childrenOf(value).map((child) => described(child, numbers));
-  return `${value.constructor.name}(${children.map((child) => `${typeof child} ${child}`)})`;
+  return `${Object.getPrototypeOf(value)?.constructor.name}(${children.map((child) => `${typeof child} ${child}`)})`;
 }
 
 function childrenOf(value: Any): Any[] {
@@ -25,8 +25,6 @@ function childrenOf(value: Any): Any[] {
   if (value instanceof Map) return [...value].flat();
   return Symbol.iterator in value ? [...value] : Object.entries(value).flat();
 }
-
-const RESTRICTIONS: ((object: object) => unknown)[] = [Object.freeze, Object.seal, Object.preventExtensions];
 
 function isRefused(operation: () => unknown): boolean {
   try {
@@ -38,9 +36,41 @@ function isRefused(operation: () => unknown): boolean {
   }
 }
 
-/** Runs generated operations, and returns what they read. `held` gets every object that they came by. */
-export function operate(state: Any, seed: number, held: Any[] = []): unknown[] {
+/** Against the standard, V8 leaves the length writable when it freezes an empty array that is already sealed. */
+function freeze(object: object): void {
+  Object.freeze(object);
+  if (Array.isArray(object)) Object.defineProperty(object, "length", { writable: false });
+}
+
+/** What a handler may pass to `JSON.stringify` for an object: that object, or a view of its own. */
+const VIEWS: ((object: Any) => unknown)[] = [
+  (object) => object,
+  (object) => [1, object, { object }],
+  (object) => Object.assign([object], { toJSON: () => "a list" }),
+  (object) => ({ toJSON: () => typeof object.toJSON }),
+  (object) => Object.create(object, { own: { value: 1, enumerable: true } }),
+  (object) => redacted(object),
+  (object) => [redacted(object)],
+];
+
+function redacted(object: Any): unknown {
+  const get = (_: unknown, key: string | symbol) => {
+    const value = object[key];
+    return key === "a" || key === "0" ? "hidden" : typeof value === "function" ? value.bind(object) : value;
+  };
+  return new Proxy(object, { get });
+}
+
+export const operateWidely = (state: Any, seed: number) => operate(state, seed, true);
+
+/**
+ * Runs generated operations, and returns what they read. `isWide` adds buffers, objects without a prototype, proxies,
+ * JSON and further methods of arrays.
+ */
+export function operate(state: Any, seed: number, isWide = false): unknown[] {
   const random = new Random(seed);
+  const wide = (...operations: (() => unknown)[]) => (isWide ? operations : []);
+  const held: Any[] = [];
   const small = () => random.integer(-2, 5);
   const seen: unknown[] = [];
   held.push(state);
@@ -62,6 +92,10 @@ export function operate(state: Any, seed: number, held: Any[] = []): unknown[] {
       () => new Set([small(), any(), "b"]),
       () => new Date(small()),
       () => new Uint8Array(random.pick([3, 301])),
+      ...wide(
+        () => Buffer.from("x".repeat(random.pick([3, 301]))),
+        () => Object.assign(Object.create(null), { a: any() }),
+      ),
     ])();
   const any = (): Any =>
     random.pick<() => Any>([
@@ -91,6 +125,12 @@ export function operate(state: Any, seed: number, held: Any[] = []): unknown[] {
     () => see(Object.keys(object).join()),
     () => Object.assign(object, { c: any() }),
     () => see({ ...object }),
+    ...wide(
+      () => see({ ...Object.assign(Object.create(object), { [key()]: any() }) }),
+      () => (new Proxy(object, {})[key()] = any()),
+      (word = random.pick(["__proto__", "toString"])) =>
+        Object.getPrototypeOf(object) === null && [see(object[word]), (object[word] = any())],
+    ),
   ];
   const onArray = (array: Any[]) => [
     () => see(array.push(...some())),
@@ -112,6 +152,17 @@ export function operate(state: Any, seed: number, held: Any[] = []): unknown[] {
     () => see(array.find(isObject)),
     () => see(array.at(small())),
     () => loop(array, () => random.pick(onArray(array).slice(0, 5))()),
+    ...wide(
+      () => see(array.slice(small(), small())),
+      () => see(array.toSorted((a, b) => rank(a) - rank(b))),
+      () => see(array.flatMap((item, at) => [item, at])),
+      () => see(array.findLast(isObject)),
+      () => seen.push(array.findLastIndex(isObject), array.some(isObject), array.every(isObject)),
+      () => see(array.reduce((last, item) => (isObject(item) ? item : last), 0)),
+      () => Object.keys(array).length > 0 && see(array.reduceRight((last, item) => (isObject(item) ? item : last))),
+      () => loop(array.entries(), () => random.pick(onArray(array).slice(0, 5))()),
+      () => seen.push(array.map(Buffer.isBuffer).join()),
+    ),
   ];
   const onCollection = (collection: Any) => {
     const member = () => (random.chance(0.6) ? random.pick([0, ...collection.keys()]) : any());
@@ -143,7 +194,9 @@ export function operate(state: Any, seed: number, held: Any[] = []): unknown[] {
     const object = random.pick(held);
     if (random.chance(0.35)) childrenOf(object).forEach(see);
     else if (random.chance(0.03)) seen.push(described(see(structuredClone(object))));
-    else if (random.chance(0.04) && !(object instanceof Uint8Array)) random.pick(RESTRICTIONS)(object);
+    else if (isWide && random.chance(0.05)) isRefused(() => seen.push(JSON.stringify(random.pick(VIEWS)(object))));
+    else if (random.chance(0.04) && !(object instanceof Uint8Array))
+      random.pick([isWide ? freeze : Object.freeze, Object.seal, Object.preventExtensions])(object);
     else if (Object.isExtensible(object)) random.pick(operationsOn(object))();
     else if (isRefused(random.pick(operationsOn(object)))) seen.push("refused");
   }

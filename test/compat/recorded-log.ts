@@ -1,12 +1,27 @@
-// What record-log.ts and the test that replays its logs share.
+// What record-log.ts, the replay of its logs and the live comparison share.
 import { createHash } from "node:crypto";
 import { join } from "node:path";
-import { encodeValue } from "../../src/protocol/codec/values.ts";
+import { decodeReply } from "../../src/protocol/calls.ts";
+import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
+import { sample } from "../harness/seeds.ts";
+import type { Loose } from "../jobs/support.ts";
 import { root } from "../runtimes.ts";
+import { loadArchive } from "./archive.ts";
 
-export const logFileOf = (release: string) => join(root, `test/compat/log-${release}.br`);
-
-export const usersLogFileOf = (release: string) => logFileOf(`${release}-users`);
+export const logFileOf = (name: string) => join(root, `test/compat/log-${name}.br`);
 
 export const digestOf = (outcome: unknown) =>
   createHash("sha256").update(encodeValue(outcome)).digest("hex").slice(0, 6);
+
+export const loadLog = (name: string) => loadArchive(logFileOf(name));
+
+/** The runs of a log, with their numbers. A sample has only the first `few`. */
+export function* runsIn(log: Uint8Array[], few: number): Generator<[number, Loose[]]> {
+  for (let index = 0; index < sample(few, log.length); index++) yield [index, decodeValue(log[index]) as Loose[]];
+}
+
+/** Why a query's input is invalid enters no log and no hash, so its wording may change. */
+export function comparable({ kind }, outcome) {
+  const reply = kind === "query" ? decodeReply(outcome.reply) : undefined;
+  return reply?.type === "failed" && reply.code === "InvalidInput" ? { ...outcome, reply: reply.code } : outcome;
+}

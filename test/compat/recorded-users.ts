@@ -1,15 +1,20 @@
 // Runs of users' machines, which record-log.ts executes with a release's code, and a test with today's.
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { Random } from "../../src/simulator/world/random.ts";
+import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import type { Loose } from "../jobs/support.ts";
 import { drained, SYSTEM } from "../state/replica.ts";
-import { book, described, operate, trade } from "./recorded-handlers.ts";
+import { book, described, type operate, trade } from "./recorded-handlers.ts";
 import { digestOf } from "./recorded-log.ts";
 
 const SESSION = "1.1";
 const FIRST_DATE = Date.parse("2030-01-01T00:00:00Z");
 const ENTRIES = 60;
+const STEPS_AFTER_THE_SWITCH = 10;
 
 export interface UserEntry {
   readonly kind: "begin" | "upgrade" | "command" | "query" | "tick" | "close" | "restart";
@@ -67,7 +72,7 @@ export class UserReplica {
   /** Hooks have no input, so the handlers read their seed from the entry. */
   #entry!: UserEntry;
 
-  constructor(build: Loose, name: string, workOnGraphs = operate) {
+  constructor(build: Loose, name: string, workOnGraphs: typeof operate) {
     const { command, defineMachine, query, replicated, withSystem } = build;
     const { work, dump, ...parts } = kindsOf(build, workOnGraphs)[name];
     const step = (state, ctx?) => {
@@ -148,8 +153,39 @@ export class UserReplica {
   }
 }
 
+/** What `UserReplica` needs, from the source of a release. */
+export async function apiOf(folder: string): Promise<Loose> {
+  const files = ["mod.ts", "src/machine/replicated.ts", "src/gateway/system.ts"];
+  const stdin = { contents: files.map((file) => `export * from "./${file}";`).join("\n"), resolveDir: folder };
+  const outfile = join(bundleFolder(), "api.mjs");
+  await (await import("esbuild")).build({ ...FOR_NODE, stdin, outfile });
+  return import(pathToFileURL(outfile).href);
+}
+
+/**
+ * Today's code gives the digests of a release's run. If that run is below the newest level, a replica that has executed
+ * everything then agrees, through the switch, with one that began from the release's snapshot.
+ */
+export function replayUsers(build: Loose, entries: Loose[], workOnGraphs: typeof operate, what: string): void {
+  const { machine, seed } = entries[0];
+  const [steady, restored] = [0, 1].map(() => new UserReplica(build, machine, workOnGraphs));
+  for (const entry of entries) {
+    const { seqno, kind, failure = "no failure", digests } = entry;
+    assert.equal(steady.execute(entry), digests, `${what} of ${machine}, entry ${seqno}: ${kind}, ${failure}`);
+  }
+  const [own, system] = entries.findLast(({ versions }) => versions).versions;
+  if (system.version === build.NEWEST_FEATURE_LEVEL) return;
+  let seqno = entries.length;
+  const next = (kind, more = {}) => ({ kind, machine, seqno: ++seqno, seed: seed + seqno, ...more });
+  // The last entry's digest shows that these are the release's bytes.
+  restored.execute(next("restart", { chunks: steady.snapshot() }));
+  const upgrade = next("upgrade", { versions: [own, { name: SYSTEM, version: build.NEWEST_FEATURE_LEVEL }] });
+  for (const entry of [upgrade, ...Array.from({ length: STEPS_AFTER_THE_SWITCH }, () => next("command"))])
+    assert.equal(restored.execute(entry), steady.execute(entry), `${what} of ${machine}, after the switch`);
+}
+
 /** A run at a feature level. A quarter of the runs begin a level lower, and each migrates its machine once. */
-export function recordUsers(build: Loose, level: number, seed: number, workOnGraphs = operate) {
+export function recordUsers(build: Loose, level: number, seed: number, workOnGraphs: typeof operate) {
   const random = new Random(seed);
   const machine = ["graph", "graph", "graph", "shop", "shop", "bank", "bank", "prices"][seed % 8];
   const replica = new UserReplica(build, machine, workOnGraphs);

@@ -1,16 +1,14 @@
 // Version 1 of the jobs machine is released. Its nodes run beside today's, so both must compute the same bytes.
-import { readFileSync } from "node:fs";
-import { brotliDecompressSync } from "node:zlib";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
-import { decodeValue } from "../../src/protocol/codec/values.ts";
+import { loadArchive } from "../compat/archive.ts";
 import type { Loose } from "./support.ts";
-import { execute, LOG_FILE, restore } from "./version-1-log.ts";
+import { execute, restore } from "./version-log.ts";
 
-const log = decodeValue(new Uint8Array(brotliDecompressSync(readFileSync(LOG_FILE)))) as Loose[];
+const log: Loose[] = loadArchive(new URL("version-1-log.br", import.meta.url));
 
 function replay(atSnapshot?: (machine) => void) {
   const machine = replicated(viewstampJobs);

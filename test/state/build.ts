@@ -1,6 +1,6 @@
 // Bundles the built-in machines of a checkout, with their private fields made readable: `#name` becomes `$name`.
-import { copyFileSync, existsSync, readdirSync, readFileSync } from "node:fs";
-import { basename, join } from "node:path";
+import { copyFileSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
@@ -16,46 +16,36 @@ const ENTRY = `
   export { builtInMachines } from "./src/host/machines.ts";
   export { errorOf as commitErrorOf } from "./src/commit/calls.ts";
   export { commitSchema } from "./src/commit/executor.ts";
+  export { jobCallSchema } from "./src/commit/job-call.ts";
   export { GATEWAY_MACHINE, gatewaySchemas } from "./src/gateway/calls.ts";
   export { withSystem } from "./src/gateway/system.ts";
+  export { Journal } from "./src/jobs/machine/journal/journal.ts";
+  export { keyOf } from "./src/jobs/machine/state/rows.ts";
+  export { freeSlotsOf, nextJob } from "./src/jobs/machine/workers/starting.ts";
   export { storeOf } from "./src/kv/state.ts";
   export { command, defineMachine } from "./src/machine/define.ts";
   export { replicated } from "./src/machine/replicated.ts";
   export { MachineError } from "./src/protocol/errors.ts";
 `;
 
-/** Releases have these files of the jobs machine in different folders. */
-const MOVED = { "starting.ts": "nextJob, freeSlotsOf", "journal.ts": "Journal", "rows.ts": "keyOf" };
-
-/** The names that releases up to 0.11.0 have for what the checks call. */
-const RENAMED = { roomOf: "freeSlotsOf", sessionRoom: "freeInSession" };
-
-/** The result has a second build as `small`, with the small limits. `edit` may change the text of each source file. */
-export async function buildOf(folder = root, edit = (text: string) => text) {
+/** The result has a second build as `small`, with `limits`. `edit` may change the text of each source file. */
+export async function buildOf(folder = root, edit = (text: string) => text, limits: object = SMALL_LIMITS) {
   const outfile = join(bundleFolder(), "machines.mjs");
   const lowered = new Set<string>();
   const opened = ({ path }) => ({
     loader: "ts",
     contents: edit(readFileSync(path, "utf8"))
-      .replaceAll(new RegExp(`\\b(${Object.keys(RENAMED).join("|")})\\b`, "g"), (name) => RENAMED[name])
       .replaceAll(/(?<=[\s.*])#(?=[a-z])/g, "$")
       .replaceAll(/^((?:export )?const (\w+)(?:: number)? = )(\d.*);$/gm, (line, head, name, value) => {
-        if (!(name in SMALL_LIMITS && MACHINE_SOURCE.test(path))) return line;
+        if (!(name in limits && MACHINE_SOURCE.test(path))) return line;
         lowered.add(name);
-        return `${head}limitOfBuild(${value}, ${SMALL_LIMITS[name]});`;
+        return `${head}limitOfBuild(${value}, ${limits[name]});`;
       })
       .replace(/^const commitSchema\b/m, "export $&"),
   });
-  const files = readdirSync(join(folder, "src/jobs/machine"), { recursive: true }) as string[];
-  const moved = Object.entries(MOVED).map(
-    ([name, members]) =>
-      `export { ${members} } from "./src/jobs/machine/${files.find((file) => basename(file) === name)}";`,
-  );
-  if (existsSync(join(folder, "src/commit/job-call.ts")))
-    moved.push(`export { jobCallSchema } from "./src/commit/job-call.ts";`);
   await build({
     ...FOR_NODE,
-    stdin: { contents: ENTRY + moved.join("\n"), resolveDir: folder },
+    stdin: { contents: ENTRY, resolveDir: folder },
     outfile,
     sourcemap: true,
     banner: { js: LIMIT_FUNCTION },

@@ -7,9 +7,6 @@ import { describe } from "./replica.ts";
 import { generate } from "./runs.ts";
 import { buildFor } from "./small-limits.ts";
 
-/** The runs of `npm test`; a multiple of `TOUR_EVERY`. */
-export const QUICK_RUNS = 48;
-
 export interface Verdict {
   entries: number;
   /** The name of the released fault that the run met. */

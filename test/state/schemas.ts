@@ -21,7 +21,7 @@ export function schemasOf(build: Loose): Map<string, Loose> {
     if (machine !== SYSTEM) continue;
     for (const kind of ["command", "query"]) add(kind, "gateway", gateway[kind]);
     if (version >= FEATURE_LEVELS.commit) add("command", "commit", build.commitSchema);
-    if (version >= FEATURE_LEVELS.jobCalls && build.jobCallSchema) add("command", "call", build.jobCallSchema);
+    if (version >= FEATURE_LEVELS.jobCalls) add("command", "call", build.jobCallSchema);
   }
   return schemas;
 }

@@ -1,7 +1,7 @@
 // `npm run state`: searches for violations of the law. docs/internals/contributing.md#the-state-law lists the options.
 import { randomInt } from "node:crypto";
 import { parseArgs } from "node:util";
-import { extractRelease, type ReleaseName } from "../compat/release.ts";
+import { extractRelease, LAST_RELEASE } from "../compat/release.ts";
 import { buildOf } from "./build.ts";
 import { check } from "./check.ts";
 import { startCoverage } from "./coverage.ts";
@@ -13,7 +13,7 @@ const { values } = parseArgs({
     seed: text,
     runs: text,
     minutes: text,
-    release: text,
+    release: flag,
     strict: flag,
     trace: flag,
     eager: flag,
@@ -25,7 +25,7 @@ const runs = Number(values.runs ?? (values.minutes ? Infinity : values.seed ? 1 
 const endAt = performance.now() + 60_000 * Number(values.minutes ?? Infinity);
 
 const printCoverage = values.coverage && (await startCoverage());
-const build = await buildOf(values.release && extractRelease(values.release as ReleaseName));
+const build = await buildOf(values.release ? extractRelease(LAST_RELEASE) : undefined);
 const options = { inputs: new Inputs(build), isStrict: values.strict, isTraced: values.trace, isEager: values.eager };
 const counts: Record<string, number> = { runs: 0, entries: 0, violations: 0 };
 const count = (name: string) => (counts[name] = (counts[name] ?? 0) + 1);

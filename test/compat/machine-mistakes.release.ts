@@ -1,28 +1,34 @@
 // A directory that 0.13.0 wrote with a mistake that is now prevented opens with the state that it had. The new rules
-// hold from the switch on.
+// hold from the switch on. The archive has those directories, so the machines here stand for deployed ones.
 import { deepStrictEqual } from "node:assert";
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import * as current from "../../mod.ts";
+import { command, defineMachine, open, query, Table } from "../../mod.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
-import { buildRelease } from "./release.ts";
+import { loadArchive, unpack } from "./archive.ts";
+import { restoreDate, setDate } from "./surroundings.ts";
 
-const released = await buildRelease("0.13.0");
+const { writtenAt, directories } = loadArchive(new URL("mistakes-0.13.0.br", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-mistakes-"));
-test.after(() => rmSync(folder, { recursive: true }));
+test.before(() => setDate(writtenAt + 60_000));
+test.after(() => {
+  restoreDate();
+  rmSync(folder, { recursive: true });
+});
 
 /** `act` is a command, and `look` a query. */
-function definitionOf({ command, query, Table }, { init, act = () => {}, look = () => {} }) {
+function definitionOf({ init, act = () => {}, look = () => {} }) {
   const shown = (value) => (value instanceof Table ? [...value] : value);
   return {
     name: "m",
     version: 1,
-    init: () => init(Table),
+    init,
     commands: { act: command(v.undefined(), (state) => act(state)) },
     queries: {
       look: query(v.undefined(), (state) => look(state)),
@@ -33,22 +39,19 @@ function definitionOf({ command, query, Table }, { init, act = () => {}, look = 
   };
 }
 
-const start = (release, data: string, machine, more = {}) =>
-  release.open({ data, machines: [machine], observer() {}, ...more });
+const start = (data: string, machine, more = {}) =>
+  open({ ...PATIENT_CLIENT, data, machines: [machine], observer() {}, ...more });
 
 const runsNewest = ({ version, able }) => version === able.at(-1);
 
 async function stateIn(data: string, machine, more = {}) {
-  await using app = await start(current, data, machine, more);
+  await using app = await start(data, machine, more);
   return await app.machines.m.dump();
 }
 
-/**
- * `isRepeatable` says that a replay of the log gives the same state. `strictly` checks one more call after the switch.
- */
+/** 0.13.0 executed `act` and `look` once, which `left` shows. `strictly` checks one more call after the switch. */
 const MISTAKES = {
   "half a command": {
-    isRepeatable: true,
     init: () => ({ from: 100, to: 0 }),
     act(state) {
       state.from -= 10;
@@ -72,8 +75,7 @@ const MISTAKES = {
     },
   },
   "a row that is changed in place": {
-    isRepeatable: true,
-    init: (Table) => ({ shows: new Table([["a", { seats: 2 }]]), sold: 0 }),
+    init: () => ({ shows: new Table([["a", { seats: 2 }]]), sold: 0 }),
     act(state) {
       state.shows.get("a").seats--;
       state.sold++;
@@ -88,20 +90,19 @@ const MISTAKES = {
     init: () => ({ stamps: [] }),
     act: ({ stamps }) => stamps.push([Date.now(), new Date(), Math.random()]),
     left: ({ stamps }) => stamps.length === 1,
-    async strictly(calls, { stamps: [[first]] }) {
+    async strictly(calls) {
       await calls.act();
       const [now, date] = (await calls.dump()).stamps[1];
-      assert.ok(now === date.getTime() && Math.abs(now - first) < 600_000, `${first}, then ${now}`);
+      assert.ok(now === date.getTime() && Math.abs(now - Date.now()) < 600_000, `${now} at ${Date.now()}`);
     },
   },
   "rows from outside the state": {
-    init: (Table) => ({ ids: new Table() }),
+    init: () => ({ ids: new Table() }),
     act: ({ ids }) => void ids.set(ids.size, crypto.randomUUID()),
     left: ({ ids }) => ids.length === 1,
   },
   "reversed with a prefix": {
-    isRepeatable: true,
-    init: (Table) => ({
+    init: () => ({
       posts: new Table([
         [["a", 1], "of a"],
         [["b", 1], "of b"],
@@ -119,19 +120,16 @@ const MISTAKES = {
 
 for (const [name, mistake] of Object.entries(MISTAKES))
   test(name, async () => {
-    const [data, killed] = [join(folder, name), join(folder, `${name}, killed`)];
-    const old = await start(released, data, released.defineMachine(definitionOf(released, mistake)));
-    await old.machines.m.act().catch((error) => assert.is(error.code, "MachineFailed"));
-    cpSync(data, killed, { recursive: true, filter: (path) => !/[/\\](mutex|(lock|owner|local)-[^/\\]*)$/.test(path) });
-    await old.machines.m.look();
-    const before = await old.machines.m.dump();
-    await old.close();
-    assert.ok(mistake.left(before), "0.13.0 makes the mistake");
+    // Where a replay of the log gives the same state, there is also a copy from before the close.
+    const { before, ...copies } = directories[name];
+    assert.ok(mistake.left(before), "0.13.0 made the mistake");
 
-    const machine = current.defineMachine(definitionOf(current, mistake));
-    for (const place of mistake.isRepeatable ? [data, killed] : [data]) {
+    const machine = defineMachine(definitionOf(mistake));
+    for (const [copy, files] of Object.entries(copies)) {
+      const place = join(folder, `${name}, ${copy}`);
+      unpack(files, place);
       deepStrictEqual(await stateIn(place, machine), before);
-      const app = await start(current, place, machine, { upgradeAfterMs: 0 });
+      const app = await start(place, machine, { upgradeAfterMs: 0 });
       await until("the switch", async () => (await app.node.status()).machines.every(runsNewest));
       deepStrictEqual(await app.machines.m.dump(), before);
       await mistake.strictly?.(app.machines.m, before);
@@ -143,28 +141,28 @@ for (const [name, mistake] of Object.entries(MISTAKES))
 
 const till = { init: () => ({ sum: 0 }), act: (state) => (state.sum += 5) };
 
-/** Each `later` builds on version 1, as it was deployed or as the error says to mend it. */
+/** Each `later` builds on version 1, as it was deployed or as the error says to fix it. Each ran `act` once. */
 const REFUSED = {
   "a version that lacks tick": {
     first: { deadline: () => undefined, tick() {} },
     advice: /write tick: undefined/,
-    later: (release, first, isMended) =>
-      release.defineMachine({
-        ...definitionOf(release, till),
+    later: (first, isFixed) =>
+      defineMachine({
+        ...definitionOf(till),
         version: 2,
         previous: first,
         migrate: (state) => ({ ...state, note: "" }),
-        ...(isMended && { tick: undefined }),
+        ...(isFixed && { tick: undefined }),
       }),
     state: { sum: 10, note: "" },
   },
   "a spread that skips a migrate": {
     advice: /Set previous to the version before/,
-    later(release, first, isMended) {
+    later(first, isFixed) {
       const toCents = ({ sum }) => ({ sum: sum * 100 });
-      const second = release.defineMachine({ ...first, version: 2, previous: first, migrate: toCents });
+      const second = defineMachine({ ...first, version: 2, previous: first, migrate: toCents });
       const migrate = (state) => ({ ...state, note: "" });
-      return release.defineMachine({ ...second, version: 3, migrate, ...(isMended && { previous: second }) });
+      return defineMachine({ ...second, version: 3, migrate, ...(isFixed && { previous: second }) });
     },
     state: { sum: 10, note: "" },
   },
@@ -173,14 +171,11 @@ const REFUSED = {
 for (const [name, { first, advice, later, state }] of Object.entries(REFUSED))
   test(name, async () => {
     const data = join(folder, name);
-    const firstOf = (release) => release.defineMachine({ ...definitionOf(release, till), ...first });
-    for (const machine of [firstOf(released), later(released, firstOf(released), false)]) {
-      await using app = await start(released, data, machine);
-      await app.machines.m.act();
-    }
-    assert.throws(() => later(current, firstOf(current), false), advice);
+    unpack(directories[name].closed, data);
+    const firstVersion = defineMachine({ ...definitionOf(till), ...first });
+    assert.throws(() => later(firstVersion, false), advice);
     for (const more of [{}, { upgradeAfterMs: 0 }, {}])
-      deepStrictEqual(await stateIn(data, later(current, firstOf(current), true), more), state);
+      deepStrictEqual(await stateIn(data, later(firstVersion, true), more), state);
   });
 
 test.run();
