@@ -43,7 +43,6 @@ async function loseP2(cluster: Cluster): Promise<void> {
   await cluster.view("p0", "p1");
 }
 
-// `test/bench/transfer.ts` measures how long commits pause.
 scenario(`31: one node joins under load, with a state of ${megabytes} MB`, { nodes: 3 }, async (cluster, visitors) => {
   const client = await visitors.client();
   await loseP2(cluster);

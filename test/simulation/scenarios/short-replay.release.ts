@@ -6,12 +6,11 @@ import * as assert from "uvu/assert";
 import { watch } from "../../../src/kv/client/watch.ts";
 import { LazyEntry } from "../../../src/protocol/codec/lazy-entry.ts";
 import { coreOptionsOf } from "../../../src/setup/core-options.ts";
-import { sample } from "../../harness/seeds.ts";
 import { FLOOR, INTERVAL, restartAll, start, VALUE_BYTES } from "./replay-stage.ts";
 
 for (const calls of [100, 1000])
   test(`after generated histories of ${calls} calls, a restart executes and reads little, and needs one view`, async () => {
-    for (let seed = 1; seed <= sample(calls > 100 ? 1 : 3, 6); seed++) {
+    for (let seed = 1; seed <= 6; seed++) {
       const { stage, client, call, put, count, segmentBytes } = await start(seed, { nodes: [3, 1, 5][seed % 3] });
       const { random } = stage;
       const keys = random.pick([1, 10, 30]);
@@ -170,7 +169,7 @@ test("snapshots for the number of entries take at most a fiftieth of a busy node
 });
 
 test("a watcher that lags by several snapshots gets only changes after all nodes were killed", async () => {
-  for (let seed = 1; seed <= sample(1, 6); seed++) {
+  for (let seed = 1; seed <= 6; seed++) {
     const { stage, client, write } = await start(seed, { nodes: [3, 1, 5][seed % 3] });
     const batches = watch(client, { prefix: "k" });
     const next = async () => (await stage.within("a batch", batches.next())).value;
