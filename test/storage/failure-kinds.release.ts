@@ -11,7 +11,6 @@ import { readHead } from "../../src/storage/blocks.ts";
 import { tryDecoding, Unreadable } from "../../src/storage/errors.ts";
 import { LogShape } from "../../src/storage/log-shape.ts";
 import { runAsync } from "../../src/storage/steps.ts";
-import { sample } from "../harness/seeds.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, open, perform, setAside } from "./drive.ts";
 import { entriesFrom, textOf } from "./model.ts";
@@ -50,9 +49,9 @@ async function directoryWithRecords() {
 async function corruptDirectories() {
   const whole = await filesOf(life.slice(0, 15));
   const needed = [...whole].filter(([name]) => !name.startsWith("mark-"));
-  const flipped = needed
-    .filter((_, index) => index % sample(4, 1) === 0)
-    .map(([name, bytes]) => new Map(whole).set(name, bytes.with(bytes.length >> 1, bytes[bytes.length >> 1] ^ 1)));
+  const flipped = needed.map(([name, bytes]) =>
+    new Map(whole).set(name, bytes.with(bytes.length >> 1, bytes[bytes.length >> 1] ^ 1)),
+  );
   return [...flipped, new Map([...whole].filter(([name]) => !name.startsWith("snapshot-")))];
 }
 
