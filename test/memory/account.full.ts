@@ -8,10 +8,11 @@ import { RecentChanges } from "../../src/jobs/machine/state/changes.ts";
 import { History } from "../../src/kv/history.ts";
 import { HEAP_SHARES } from "../../src/protocol/heap-shares.ts";
 import { collectGarbage } from "../harness/garbage.ts";
+import { SEED } from "../harness/seeds.ts";
 import { Driver, SHAPES } from "./driver.ts";
 import { RECIPES } from "./recipes.ts";
 
-const [seed = 1 + Math.floor(Math.random() * 1e9), only = ""] = process.argv.slice(2);
+const [seed = SEED, only = ""] = process.argv.slice(2);
 const FILL_BYTES = 3_000_000;
 const MAX_ROUNDS = 4000;
 /** What V8 learns about the code, and the codec's buffers. */

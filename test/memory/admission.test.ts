@@ -1,21 +1,14 @@
 // The law of admission: however jobs enter, they leave free quota for writes, and all that were accepted finish.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, connect, defineMachine } from "../../mod.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
-import { viewstampWith } from "../cli/support.ts";
-import { until } from "../harness/until.ts";
-import { Cluster } from "../http/cluster.ts";
-import { afterwards, cleanUp } from "../transports/recorder.ts";
-
-test.after.each(cleanUp);
+import { until } from "../harness/virtual-time.ts";
+import { startNodes, test, times } from "./support.ts";
 
 const TEXT = "x".repeat(5000);
-const TIMEOUT_MS = 60_000;
-const times = (length: number, make) => Array.from({ length }, (_, n) => make(n));
 
 const shop = defineMachine({
   name: "shop",
@@ -26,23 +19,16 @@ const shop = defineMachine({
 });
 
 async function start() {
-  const { urls: cluster } = await Cluster.ready(["a"], {
-    machines: [...builtInMachines, shop],
-    maxStateBytes: 500_000,
-  });
-  const clients = await Promise.all([
-    connectJobs({ cluster }),
-    ...[kv, shop].map((machine) => connect({ cluster, machine })),
-  ]);
-  for (const client of clients) afterwards(() => client.close());
-  const [jobs, store, orders] = clients;
+  const { client, status } = await startNodes({ machines: [...builtInMachines, shop], maxStateBytes: 500_000 });
+  const jobs = await client(connectJobs);
+  const [store, orders] = await Promise.all([kv, shop].map((machine) => client(connect, { machine })));
   const errors: Error[] = [];
   return {
     jobs,
     orders,
     errors,
     write: () => store.put({ key: "k", value: "v" }),
-    status: async () => (await viewstampWith({ VIEWSTAMP_CLUSTER: cluster.join() }, "status")).out,
+    status,
     finished: (queue: string, count: number) =>
       until(`${count} jobs of ${queue} are done`, async () => (await jobs.counts(queue)).done === count),
     /** The jobs have one attempt, so one that a wait for free quota used would never be done. */

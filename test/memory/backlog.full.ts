@@ -2,10 +2,11 @@
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { buildRelease } from "../compat/release.ts";
+import { loadArchive, unpack } from "../compat/archive.ts";
+import { recordingOf } from "../compat/upgrades.ts";
 import { LINUX, needing } from "../harness/needs.ts";
+import { PATIENT_NODE } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";
-import { patience } from "../harness/within.ts";
 import { applications, buildCurrent, runCli } from "./backlog.ts";
 
 const MAX_RESIDENT_MIB = 384;
@@ -13,9 +14,7 @@ const BACKLOGS = [
   { queue: "mail", count: 300_000, bytes: 100, delayMs: 20_000 },
   { queue: "mail", count: 50_000, bytes: 2048, delayMs: 20_000 },
 ];
-const OPTIONS = { suspectMs: 3000 * patience };
 const built = buildCurrent();
-let release: ReturnType<typeof buildRelease> | undefined;
 
 function check(title: string, run: () => Promise<void>) {
   if (title.includes(process.argv[2] ?? "")) needing(test, LINUX)(title, run);
@@ -31,7 +30,7 @@ for (const backlog of BACKLOGS) {
   const { count, bytes } = backlog;
   for (const nodes of [1, 3]) {
     check(`${count} jobs of ${bytes} bytes in a cluster of ${nodes} survive a kill and are worked off`, async () => {
-      await using apps = await applications(nodes, OPTIONS);
+      await using apps = await applications(nodes, PATIENT_NODE);
       await apps.start(built);
       assert.is(await apps.programs.a.ask("fill", backlog), count);
       checkPeak(apps, "while adding");
@@ -46,16 +45,11 @@ for (const backlog of BACKLOGS) {
 
 for (const bytes of [100, 2048, 12_000]) {
   check(`a directory and a backup that 0.4.0 filled with jobs of ${bytes} bytes upgrade on the same heap`, async () => {
-    const old = join((await (release ??= buildRelease("0.4.0"))).cli, "../../..");
-    await using apps = await applications(1, OPTIONS);
+    await using apps = await applications(1, PATIENT_NODE);
     const backup = join(apps.folder, "state.backup");
-    await apps.start(old);
-    const backlogs = [];
-    // One queue cannot take the whole quota.
-    for (const queue of ["first", "second", "third"])
-      backlogs.push({ queue, bytes, count: await apps.programs.a.ask("fill", { queue, bytes, delayMs: 0 }) });
-    assert.ok(backlogs[0].count > 1000);
-    await runCli(old, "snapshot", "save", backup, "--cluster", apps.cluster);
+    // The program's `fill` ran on three queues until each was refused, because one cannot take the whole quota.
+    const { files, backlogs } = loadArchive(recordingOf(`backlog-0.4.0-${bytes}`));
+    unpack(files, apps.folder);
 
     const upgradeAndDrain = async (source: string) => {
       await apps.start(built);
@@ -66,7 +60,6 @@ for (const bytes of [100, 2048, 12_000]) {
       checkPeak(apps, `from the ${source}`);
       await apps.kill();
     };
-    await apps.kill();
     await upgradeAndDrain("directory");
     apps.wipe("a");
     await runCli(built, "snapshot", "restore", backup, "--cluster", apps.cluster, "--data", `a=${apps.folder}/a`);

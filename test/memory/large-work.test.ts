@@ -1,27 +1,25 @@
 // Jobs whose large values together outgrow the quota. The arguments are the number of histories and the first seed.
 import process from "node:process";
-import { test } from "uvu";
+import { test as uvuTest } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
-import { builtInMachines } from "../../src/host/machines.ts";
 import { TIMEOUTS } from "../../src/jobs/client/timeouts.ts";
 import { SeededRandom } from "../../src/util/random.ts";
-import { within } from "../harness/within.ts";
-import { Cluster } from "../http/cluster.ts";
-import { afterwards, cleanUp } from "../transports/recorder.ts";
+import { sample } from "../harness/seeds.ts";
+import { startNodes, test } from "./support.ts";
 
-const [runs = 2, firstSeed = 1] = process.argv.slice(2).map(Number).filter(Boolean);
+const [runs = sample(1, 2), firstSeed = 1] = process.argv.slice(2).map(Number).filter(Boolean);
 const LARGE = "x".repeat(200_000);
 
-TIMEOUTS.quotaWaitMs = 50;
-test.after.each(cleanUp);
+const { quotaWaitMs } = TIMEOUTS;
+uvuTest.before(() => void (TIMEOUTS.quotaWaitMs = 50));
+uvuTest.after(() => void (TIMEOUTS.quotaWaitMs = quotaWaitMs));
 
 async function start() {
-  const { urls: cluster } = await Cluster.ready(["a"], { machines: builtInMachines, maxStateBytes: 2_000_000 });
-  const [jobs, store] = [await connectJobs({ cluster }), await connect({ cluster, machine: kv })];
-  for (const client of [jobs, store]) afterwards(() => client.close());
+  const { client } = await startNodes({ maxStateBytes: 2_000_000 });
+  const [jobs, store] = [await client(connectJobs), await client(connect, { machine: kv })];
   const outcomeOf = ({ id }: { id: string }) =>
     jobs.result("q", id).then(
       () => "done",
@@ -44,8 +42,8 @@ for (let seed = firstSeed; seed < firstSeed + runs; seed++)
     const outcomes = Promise.all(added.map(outcomeOf));
     jobs.work("children", () => LARGE, { concurrency: 8, onError() {} });
     jobs.work("q", handler, { concurrency: 8, onError() {} });
-    for (const outcome of await within("the jobs", outcomes)) assert.match(outcome, /^done|JobOutOfRoom/);
-    assert.is(await within("a later job", outcomeOf(await jobs.add("q", [false, false]))), "done");
+    for (const outcome of await outcomes) assert.match(outcome, /^done|JobOutOfRoom/);
+    assert.is(await outcomeOf(await jobs.add("q", [false, false])), "done");
   });
 
 test("a job whose large result is kept out by other data keeps its steps for a retry", async () => {

@@ -5,9 +5,9 @@ import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { listOf } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
+import { PATIENT_NODE } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
-import { patience } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
 export const CLI = join(root, "src/cli/main.ts");
@@ -21,6 +21,8 @@ export async function smallNodes(flags: string[] = []) {
   const nodes = {
     cluster,
     folder,
+    /** What the nodes add to the date. */
+    shiftMs: 0,
     http: ports.map((port) => `http://127.0.0.1:${port}`),
     statuses: () =>
       Promise.all(
@@ -32,12 +34,13 @@ export async function smallNodes(flags: string[] = []) {
       ),
     async start(heapMib: number, cli = CLI, ids = IDS) {
       const { NODE_OPTIONS = "" } = process.env;
-      process.env.NODE_OPTIONS = `--max-old-space-size=${heapMib}`;
+      const shift = `const{now}=Date;Date.now=()=>now()+${nodes.shiftMs}`;
+      process.env.NODE_OPTIONS = `--max-old-space-size=${heapMib} --import=data:text/javascript,${shift}`;
       for (const id of ids) {
         const args = ["serve", "--id", id, "--cluster", cluster, "--data", join(folder, id), "--json", "--with-parent"];
         children.set(
           id,
-          new Child(id, getRuntime("node"), cli, [...args, "--suspect-ms", `${3000 * patience}`, ...flags]),
+          new Child(id, getRuntime("node"), cli, [...args, "--suspect-ms", `${PATIENT_NODE.suspectMs}`, ...flags]),
         );
       }
       process.env.NODE_OPTIONS = NODE_OPTIONS;

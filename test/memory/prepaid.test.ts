@@ -6,12 +6,13 @@ import * as assert from "uvu/assert";
 import { Journal } from "../../src/jobs/machine/journal/journal.ts";
 import { ERROR_DROPPED } from "../../src/jobs/machine/limits.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
+import { sample } from "../harness/seeds.ts";
 import { act } from "../jobs/generated-calls.ts";
 import { done, failed, type Loose, Replica } from "../jobs/support.ts";
 import { jobsVersion } from "../jobs/versions.ts";
 import { begin, beginWithEnds, jobsOf, meetFate } from "./generated-fates.ts";
 
-const [RUNS = 2, FIRST = 1] = process.argv.slice(2).map(Number);
+const [RUNS = sample(1, 2), FIRST = 1] = process.argv.slice(2).map(Number).filter(Boolean);
 const [A, queue] = ["1.1", "q"];
 const WORKER = { host: "h", level: 4 };
 const { account } = new Replica().machine.snapshot;

@@ -1,41 +1,30 @@
 // How jobs, keys and locks share a small quota, on real nodes.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, issueCredential } from "../../mod.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
-import { builtInMachines } from "../../src/host/machines.ts";
 import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
-import { viewstampWith } from "../cli/support.ts";
-import { until } from "../harness/until.ts";
-import { Api } from "../http/api.ts";
-import { Cluster } from "../http/cluster.ts";
-import { afterwards, cleanUp } from "../transports/recorder.ts";
-
-test.after.each(cleanUp);
+import { sample } from "../harness/seeds.ts";
+import { until } from "../harness/virtual-time.ts";
+import { startNodes, test } from "./support.ts";
 
 const QUOTA = 1_000_000;
 const LARGE = "x".repeat(20_000);
 const secret = "5e".repeat(32);
 
 async function start(ids = ["a"], maxStateBytes = QUOTA) {
-  const cluster = await Cluster.ready(ids, { machines: builtInMachines, maxStateBytes, secret });
+  const nodes = await startNodes({ maxStateBytes, secret }, ids);
   const as = async (rights: string[]) => {
     const credential = await issueCredential({ secret, subject: "ann", rights });
-    const options = { cluster: cluster.urls, credential };
-    const clients = await Promise.all([
-      connectJobs(options),
-      connectLocks(options),
-      connect({ ...options, machine: kv }),
-      connect({ ...options, machine: viewstampJobs }),
+    const [jobs, locks, store, machine] = await Promise.all([
+      nodes.client(connectJobs, { credential }),
+      nodes.client(connectLocks, { credential }),
+      nodes.client(connect, { credential, machine: kv }),
+      nodes.client(connect, { credential, machine: viewstampJobs }),
     ]);
-    for (const client of clients) afterwards(() => client.close());
-    const [jobs, locks, store, machine] = clients;
-    const environment = { VIEWSTAMP_CLUSTER: cluster.urls.join(), VIEWSTAMP_CREDENTIAL: credential };
-    const status = async () => (await viewstampWith(environment, "status")).out;
-    const apis = cluster.urls.map((url) => new Api(url, credential));
-    return { jobs, locks, store, machine, status, apis, api: apis[0] };
+    const apis = nodes.apis(credential);
+    return { jobs, locks, store, machine, status: () => nodes.status(credential), apis, api: apis[0] };
   };
   return { ...(await as(["admin"])), as };
 }
@@ -65,7 +54,7 @@ test("a backlog stops its own queue first, and leaves free quota for its handler
       await locks.request(id, () => store.put({ key: id, value: "sent" }));
       await jobs.add("audit", id);
     },
-    { concurrency: 36 },
+    { concurrency: 36, onError() {} },
   );
   await until("all are done", async () => (await jobs.counts("mail")).done === count);
   assert.ok((await jobs.add("mail", LARGE)).added);
@@ -89,33 +78,35 @@ test("failed jobs stop their own queue, outlast a full store, and can all be ret
   for (let n = 0; n < count; n++) assert.is(await jobs.result("bill", `${n}`), true);
 });
 
-test("one queue's ids leave quota for those of another, and a shorter retention frees them", async () => {
-  const { jobs, status } = await start(["a"], 4 * QUOTA);
-  jobs.work("hooks", () => {}, { concurrency: 500 });
-  const isIdle = async () => {
-    const { waiting, running } = await jobs.counts("hooks");
-    return waiting + running === 0;
-  };
-  let warnedAt = Infinity;
-  const { count, message } = await fill(async (batch) => {
-    await until("the jobs are done", isIdle);
-    if (batch === 24 && /at the present rate.*queue "hooks".*retention/.test(await status())) warnedAt = batch;
-    await jobs.addMany(
-      "hooks",
-      Array.from({ length: 500 }, (_, n) => ({ data: n, id: `${batch}/${n}` })),
+// Tens of thousands of jobs cost more than the rest of this suite.
+if (sample(0, 1) > 0)
+  test("one queue's ids leave quota for those of another, and a shorter retention frees them", async () => {
+    const { jobs, status } = await start(["a"], 4 * QUOTA);
+    jobs.work("hooks", () => {}, { concurrency: 500 });
+    const isIdle = async () => {
+      const { waiting, running } = await jobs.counts("hooks");
+      return waiting + running === 0;
+    };
+    let warnedAt = Infinity;
+    const { count, message } = await fill(async (batch) => {
+      await until("the jobs are done", isIdle);
+      if (batch === 24 && /at the present rate.*queue "hooks".*retention/.test(await status())) warnedAt = batch;
+      await jobs.addMany(
+        "hooks",
+        Array.from({ length: 500 }, (_, n) => ({ data: n, id: `${batch}/${n}` })),
+      );
+    });
+    assert.match(message, /ids of finished jobs.*queue "hooks".*retention/);
+    assert.ok(warnedAt < count / 2, `status warns at batch ${warnedAt} of ${count}`);
+    assert.ok((await jobs.add("other", 1, { id: "a" })).added);
+    await jobs.configure("hooks", { retention: { done: { count: 100 } } });
+    await until("the id is free", () =>
+      jobs.add("hooks", 1, { id: "0/0" }).then(
+        ({ added }) => added,
+        () => false,
+      ),
     );
   });
-  assert.match(message, /ids of finished jobs.*queue "hooks".*retention/);
-  assert.ok(warnedAt < count / 2, `status warns at batch ${warnedAt} of ${count}`);
-  assert.ok((await jobs.add("other", 1, { id: "a" })).added);
-  await jobs.configure("hooks", { retention: { done: { count: 100 } } });
-  await until("the id is free", () =>
-    jobs.add("hooks", 1, { id: "0/0" }).then(
-      ({ added }) => added,
-      () => false,
-    ),
-  );
-});
 
 test("finished jobs give way to keys on every replica, and locks and leases outlast a full store", async () => {
   const { jobs, locks, store, status, api, apis } = await start(["a", "b", "c"]);

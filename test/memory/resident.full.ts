@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { LINUX, needing } from "../harness/needs.ts";
-import { patience } from "../harness/within.ts";
+import { PATIENT_NODE } from "../harness/patient.ts";
 import { applications, buildCurrent } from "./backlog.ts";
 
 const MAX_RESIDENT_MIB = 384;
@@ -23,7 +23,7 @@ for (const nodes of [1, 3]) {
     const title = `${name} in a cluster of ${nodes} fill the quota and are rewritten within the container`;
     if (!title.includes(process.argv[2] ?? "")) continue;
     needing(test, LINUX)(title, async () => {
-      await using apps = await applications(nodes, { suspectMs: 3000 * patience });
+      await using apps = await applications(nodes, PATIENT_NODE);
       await apps.start(built);
       const stored = await load(apps.programs.a);
       const text = `${stored} ${name}: ${Object.values(apps.programs).map((one) => one.peakMiB())} MiB resident`;

@@ -1,22 +1,14 @@
 // Sagas on a node whose keys have filled the quota.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { open } from "../../mod.ts";
-import { builtInMachines } from "../../src/host/machines.ts";
 import { quotaRefusalIn } from "../../src/jobs/client/steps/quota-wait.ts";
 import { rejection } from "../harness/rejection.ts";
-import { until } from "../harness/until.ts";
-import { Cluster } from "../http/cluster.ts";
-import { cleanUp } from "../transports/recorder.ts";
-
-test.after.each(cleanUp);
+import { until } from "../harness/virtual-time.ts";
+import { startNodes, test } from "./support.ts";
 
 const TEXT = "x".repeat(5000);
 
-async function start() {
-  const { urls: cluster } = await Cluster.ready(["a"], { machines: builtInMachines, maxStateBytes: 300_000 });
-  return open({ cluster });
-}
+const start = async () => (await startNodes({ maxStateBytes: 300_000 })).client(open);
 
 async function refusalOf(write: (key: string) => Promise<unknown>) {
   const fill = async () => {
@@ -26,7 +18,7 @@ async function refusalOf(write: (key: string) => Promise<unknown>) {
 }
 
 test("a worker tells the three refusals apart, by a text that released workers search too", async () => {
-  await using app = await start();
+  const app = await start();
   await app.jobs.configure("limited", { maxWaiting: 0 });
   const refusals = [
     await refusalOf(() => app.jobs.add("limited", 0)),
@@ -38,7 +30,7 @@ test("a worker tells the three refusals apart, by a text that released workers s
 });
 
 test("at the quota an undo may write a little, and one that writes more soon fails and is named", async () => {
-  await using app = await start();
+  const app = await start();
   let tries = 0;
   const undos = {
     key: () => app.kv.put({ key: "refund", value: "made" }),
@@ -61,7 +53,7 @@ test("at the quota an undo may write a little, and one that writes more soon fai
 });
 
 test("other writes beside an undo leave free quota for commits and messages", async () => {
-  await using app = await start();
+  const app = await start();
   const undo = () => refusalOf((key) => app.kv.put({ key: `small ${key}`, value: "x".repeat(900) }));
   app.jobs.work("q", (job) => job.step("a", () => {}, { undo }).then(() => job.waitFor("go")), { onError() {} });
   app.jobs.work("other", (job) => job.waitFor("go").then(() => job.commit({ writes: [{ key: "k", value: "1" }] })));

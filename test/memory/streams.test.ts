@@ -1,21 +1,15 @@
 // Streams under the quota.
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
-import { builtInMachines } from "../../src/host/machines.ts";
-import { Cluster } from "../http/cluster.ts";
-import { afterwards, cleanUp } from "../transports/recorder.ts";
-
-test.after.each(cleanUp);
+import { startNodes, test } from "./support.ts";
 
 const TEXT = "x".repeat(10_000);
 
 async function start() {
-  const { urls: cluster } = await Cluster.ready(["a"], { machines: builtInMachines, maxStateBytes: 1_000_000 });
-  const [jobs, store] = [await connectJobs({ cluster }), await connect({ cluster, machine: kv })];
-  for (const client of [jobs, store]) afterwards(() => client.close());
+  const { client } = await startNodes({ maxStateBytes: 1_000_000 });
+  const [jobs, store] = [await client(connectJobs), await client(connect, { machine: kv })];
   /** The number of a job's values, or the code of the refusal. */
   const countOf = async (id: string) => {
     try {

@@ -9,6 +9,7 @@ import { kv } from "../../src/entry/kv.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { collectGarbage } from "../harness/garbage.ts";
 import { NODE, needing } from "../harness/needs.ts";
+import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
 
 needing(test, NODE)("a restarted node lets go of the log that it read from its disk", async () => {
@@ -30,8 +31,15 @@ needing(test, NODE)("a restarted node lets go of the log that it read from its d
 
   async function retainedAfter(puts: number, options = {}) {
     const storage = watchedStorage();
-    await using _node = await startReplica({ id: "a", cluster: { a: url }, machine: kv, storage, ...options });
-    await using client = await connect({ cluster: [url], machine: kv });
+    await using _node = await startReplica({
+      id: "a",
+      cluster: { a: url },
+      machine: kv,
+      storage,
+      ...PATIENT_NODE,
+      ...options,
+    });
+    await using client = await connect({ cluster: [url], machine: kv, ...PATIENT_CLIENT });
     for (let count = 0; count < puts; count++) await client.put({ key: "k", value: "x".repeat(1000) });
     collectGarbage();
     return read.filter((reference) => reference.deref() !== undefined).length;

@@ -12,8 +12,8 @@ const QUOTA_BYTES = (HEAP_MB / 4) * 2 ** 20;
 
 for (const level of [6, 7])
   test(`the count covers a state whose handler has read all of it, at feature level ${level}`, () => {
-    const [node, program] = commandFor(getRuntime("node"), join(root, "test/memory/plain-program.ts"));
-    const output = execFileSync(node, [`--max-old-space-size=${HEAP_MB}`, program, `${QUOTA_BYTES}`, `${level}`]);
+    const [node, ...program] = commandFor(getRuntime("node"), join(root, "test/memory/plain-program.ts"));
+    const output = execFileSync(node, [`--max-old-space-size=${HEAP_MB}`, ...program, `${QUOTA_BYTES}`, `${level}`]);
     const shares = JSON.parse(`${output}`);
     console.log(shares.map(([kind, share]) => `${kind} ${share.toFixed(2)}`).join(", "));
     for (const [kind, share] of shares) assert.ok(share <= 1.25, `${kind} take ${share} times their count`);

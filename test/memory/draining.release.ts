@@ -1,6 +1,4 @@
 // What a full cluster does with the jobs that it has accepted. The simulator's `--work quota` adds faults.
-import { setTimeout as delay } from "node:timers/promises";
-import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, connect, defineMachine, query } from "../../mod.ts";
@@ -8,16 +6,11 @@ import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
-import { viewstampWith } from "../cli/support.ts";
-import { until } from "../harness/until.ts";
-import { Cluster } from "../http/cluster.ts";
-import { afterwards, cleanUp } from "../transports/recorder.ts";
-
-test.after.each(cleanUp);
+import { sleep, until } from "../harness/virtual-time.ts";
+import { startNodes, test, times } from "./support.ts";
 
 const QUOTA = 1_000_000;
 const TEXT = "x".repeat(10_000);
-const times = (length: number, make) => Array.from({ length }, (_, n) => make(n));
 const codeOf = (promise) =>
   promise.then(
     () => undefined,
@@ -38,14 +31,11 @@ const reminders = defineMachine({
 });
 
 async function start(maxStateBytes = QUOTA) {
-  const { urls: cluster } = await Cluster.ready(["a"], { machines: [...builtInMachines, reminders], maxStateBytes });
-  const clients = await Promise.all([
-    connectJobs({ cluster }),
-    ...[kv, reminders, viewstampJobs].map((machine) => connect({ cluster, machine })),
-  ]);
-  for (const client of clients) afterwards(() => client.close());
-  const [jobs, store, planner, machine] = clients;
-  const status = async () => (await viewstampWith({ VIEWSTAMP_CLUSTER: cluster.join() }, "status")).out;
+  const { client, status } = await startNodes({ machines: [...builtInMachines, reminders], maxStateBytes });
+  const jobs = await client(connectJobs);
+  const [store, planner, machine] = await Promise.all(
+    [kv, reminders, viewstampJobs].map((machine) => client(connect, { machine })),
+  );
   const ended = async (count: number) => {
     await until("all jobs end", async () => {
       const { done, failed } = await jobs.counts("q");
@@ -71,7 +61,7 @@ test("jobs that run out of free quota undo every step that has returned", async 
     for (let n = 0; ; n++) {
       const text = `${job.id}/${n}`.padEnd(5000);
       // Unequal steps let one job store its large result while another is within a step.
-      await job.step(`${n}`, () => effects.add(text) && delay((job.data % 4) * 10, text), { undo });
+      await job.step(`${n}`, () => effects.add(text) && sleep((job.data % 4) * 10, text), { undo });
       if (n % 4 === 3) await job.step(`large ${n}`, () => TEXT.repeat(10));
     }
   };
@@ -197,7 +187,7 @@ test("a large first step goes on while small ones keep passing it", async () => 
   });
   for (let n = 0; (await codeOf(store.put({ key: `${n}`, value: TEXT }))) === undefined; n++);
   const codes = new Set();
-  jobs.work("q", (job) => job.step("small", () => 0).then(() => delay(500)));
+  jobs.work("q", (job) => job.step("small", () => 0).then(() => sleep(500)));
   jobs.work("large", async (job) => (await job.step("fetch", () => TEXT.repeat(5))).length, {
     onError: ({ code }) => codes.add(code),
   });
