@@ -10,6 +10,7 @@ import { kv } from "../../src/entry/kv.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { buildCheckout } from "../compat/release.ts";
 import { launchChromium } from "../harness/chromium.ts";
+import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
 import { within } from "../harness/within.ts";
 
 const contents = `
@@ -38,13 +39,18 @@ test("a page publishes and subscribes", async () => {
     machine: kv,
     storage: memoryStorage(),
     secret,
+    ...PATIENT_NODE,
     transport: webSocket({ origins: [origin] }),
   });
   await using browser = await launchChromium();
   const page = await browser.newPage();
   await page.goto(origin);
   await page.addScriptTag({ content: outputFiles[0].text });
-  const result = page.evaluate((options) => globalThis.run(options), { cluster: [node.url], credential });
+  const result = page.evaluate((options) => globalThis.run(options), {
+    ...PATIENT_CLIENT,
+    cluster: [node.url],
+    credential,
+  });
   assert.equal(await within("the page's messages", result), [{ id: 7 }, [8], "Forbidden"]);
 });
 

@@ -5,6 +5,7 @@ import { connect } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { buildRelease, LAST_RELEASE, serve, serving } from "../compat/release.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
 import { closeAll, newDirectory, opened } from "../host/support.ts";
@@ -53,7 +54,7 @@ test("through takeovers of a shared directory", async () => {
   }
 });
 
-test("on nodes of 0.7.0, which are killed one by one and then together", async () => {
+test(`on nodes of ${LAST_RELEASE}, which are killed one by one and then together`, async () => {
   const { cli } = await buildRelease(LAST_RELEASE);
   const urls = Object.fromEntries((await freePorts(3)).map((port, index) => ["abc"[index], `ws://127.0.0.1:${port}`]));
   const folder = newDirectory();
@@ -68,7 +69,7 @@ test("on nodes of 0.7.0, which are killed one by one and then together", async (
   };
   try {
     await restart("abc");
-    await using client = await connect({ cluster: urls, machine: kv });
+    await using client = await connect({ ...PATIENT_CLIENT, cluster: urls, machine: kv });
     await checkThrough(
       client,
       ["a", "b", "c", "abc"].map((ids) => () => restart(ids)),

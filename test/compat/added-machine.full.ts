@@ -8,9 +8,10 @@ import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import type { Child } from "../harness/child.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
 import { commandFor } from "../harness/program.ts";
-import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import notes from "./notes-machine.ts";
 import { buildRelease, LAST_RELEASE, listOf, serve, serving } from "./release.ts";
@@ -55,8 +56,10 @@ async function newCluster() {
     start,
     stop,
     restart: async (id: string, program: keyof typeof programs) => serving(await start(id, program)),
-    store: async () => opened(await old.connect({ cluster, machine: old.kv, transport: old.webSocket() })),
-    notes: async (at = cluster) => opened(await connect({ cluster: at, machine: notes, transport: webSocket() })),
+    store: async () =>
+      opened(await old.connect({ ...PATIENT_CLIENT, cluster, machine: old.kv, transport: old.webSocket() })),
+    notes: async (at = cluster) =>
+      opened(await connect({ ...PATIENT_CLIENT, cluster: at, machine: notes, transport: webSocket() })),
     async close() {
       await Promise.all(clients.map((client) => client.close()));
       await Promise.all([...nodes.keys()].map((id) => stop(id, "SIGKILL")));
@@ -73,7 +76,7 @@ const event = (node: Child | undefined, name: string, has = "") =>
 
 function viewstamp(...args: string[]) {
   const [binary = "", ...before] = commandFor(getRuntime("node"), currentCli);
-  const { status, stderr } = spawnSync(binary, [...before, ...args], { encoding: "utf8", timeout: PROCESS_START_MS });
+  const { status, stderr } = spawnSync(binary, [...before, ...args], { encoding: "utf8", timeout: HANG_MS });
   assert.is(status, 0, stderr);
 }
 
@@ -152,7 +155,7 @@ test("an added machine survives recover, and a backup from before it gets it aga
   try {
     await Promise.all(ids.map((id) => cluster.restart(id, "current")));
     await (await cluster.store()).put({ key: "k", value: "v" });
-    viewstamp("snapshot", "save", backup, "--cluster", listOf(cluster.urls));
+    viewstamp("snapshot", "save", backup, "--timeout-ms", `${HANG_MS}`, "--cluster", listOf(cluster.urls));
     await startOver(() => {
       rmSync(data, { recursive: true });
       viewstamp("snapshot", "restore", backup, "--data", `a=${data}`, "--cluster", listOf(cluster.urls));

@@ -2,18 +2,23 @@
 import { createInterface } from "node:readline";
 import * as v from "valibot";
 
-const { dist, label, options } = JSON.parse(process.argv[2]);
+const {
+  dist,
+  label,
+  options: { ledgerVersion = 1, ...options },
+} = JSON.parse(process.argv[2]);
 const { open, command, query, defineMachine, Table } = await import(`${dist}/mod.js`);
 const { PermanentError } = await import(`${dist}/entry/jobs.js`);
 const tell = (fact: object) => console.log(JSON.stringify(fact));
 
-const ledger = defineMachine({
+const first = defineMachine({
   name: "ledger",
   version: 1,
   init: () => ({ rows: new Table() }),
   commands: { book: command(v.string(), ({ rows }, id) => void rows.set(id, (rows.get(id) ?? 0) + 1)) },
   queries: { times: query(v.string(), ({ rows }, id) => rows.get(id)) },
 });
+const ledger = ledgerVersion === 1 ? first : defineMachine({ ...first, version: ledgerVersion, previous: first });
 
 const app = await open({ ...options, machines: [ledger], observer: tell }).catch(({ code, message }) => {
   tell({ event: "opened", code, message });

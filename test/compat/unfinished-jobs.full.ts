@@ -1,18 +1,25 @@
 // A release leaves jobs asleep, in a backoff and half undone. They go on under this code, and no finished step runs
-// again: on a node that has upgraded, and on one that still runs the last release.
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+// again: on a node that has upgraded, and on one that still runs the last release. With `--record`, the last release
+// also saves its directory for the releases after the next.
+import { existsSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { PermanentError } from "../../src/entry/jobs.ts";
 import { freePorts } from "../harness/ports.ts";
+import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
+import { newDirectory } from "../host/support.ts";
+import { open } from "../../mod.ts";
 import type { Loose } from "../jobs/support.ts";
-import { buildCheckout, buildRelease, LAST_RELEASE } from "./release.ts";
+import { filesIn, saveArchive } from "./archive.ts";
+import { buildRelease, LAST_RELEASE, RELEASE_NAMES } from "./release.ts";
+import { recordingOf, shiftDate, unpackRecording } from "./upgrades.ts";
 
-const WAIT_MS = 5000;
-const current: Loose = await buildCheckout();
+/** No wait ends until a test moves the date. Nodes run in this thread, so that they see that date. */
+const WAIT_MS = 3_600_000;
+const NODE = { ...PATIENT_NODE, ...PATIENT_CLIENT, thread: false };
+const current = { open, PermanentError };
 
 /** Each handler, its effects under the release, and those that are left. `shaky` throws under the release. */
 const JOBS: Record<string, [(tools: Loose) => Promise<unknown>, string[], string[]]> = {
@@ -92,17 +99,37 @@ function work({ jobs }: Loose, code: Loose) {
   return { effects, worker: jobs.work("q", handler, { concurrency: IDS.length, onError() {} }) };
 }
 
-for (const [name, upgrades] of [
-  ["0.13.0", true],
-  [LAST_RELEASE, true],
-  [LAST_RELEASE, false],
-] as const)
-  test(`the jobs of ${name} go on with a new client of ${upgrades ? "an upgraded node" : "their node"}`, async () => {
-    const released: Loose = await buildRelease(name);
-    const data = mkdtempSync(join(tmpdir(), "viewstamp-unfinished-"));
-    try {
-      const listen = `127.0.0.1:${(await freePorts(1))[0]}`;
-      await using old = await released.open({ data, listen });
+async function finish(app: Loose): Promise<void> {
+  const { effects } = work(app, current);
+  const endOf = (id) =>
+    app.jobs.result("q", id).then(
+      () => "done",
+      ({ data }) => data.error,
+    );
+  const ends = await within("the jobs end", Promise.all(IDS.map(endOf)));
+  assert.equal(ends, [...Array(IDS.length - 1).fill("done"), "PermanentError: no van"]);
+  assert.equal(effects, expected(2));
+}
+
+async function upgradeAndFinish(data: string): Promise<void> {
+  await using app = await open({ ...NODE, data, upgradeAfterMs: 0 });
+  const isNewest = ({ version, able }) => version === able.at(-1);
+  await until("the switch", async () => (await app.node.status()).machines.every(isNewest));
+  await finish(app);
+}
+
+for (const name of RELEASE_NAMES.filter((one) => existsSync(recordingOf(`unfinished-${one}`))))
+  test(`the recorded jobs of ${name} go on with a new client of an upgraded node`, async () => {
+    const data = newDirectory();
+    using _date = unpackRecording(`unfinished-${name}`, data, 2 * WAIT_MS);
+    await upgradeAndFinish(data);
+  });
+
+for (const upgrades of [true, false])
+  test(`the jobs of ${LAST_RELEASE} go on with a new client of ${upgrades ? "an upgraded" : "their"} node`, async () => {
+    const [released, data]: Loose[] = [await buildRelease(LAST_RELEASE), newDirectory()];
+    {
+      await using old = await released.open({ ...NODE, data });
       await old.jobs.addMany(
         "q",
         IDS.map((id) => ({ id, data: 0, backoffMs: WAIT_MS })),
@@ -111,23 +138,15 @@ for (const [name, upgrades] of [
       await until("the jobs wait", async () => (await old.jobs.counts("q")).delayed === IDS.length);
       await before.worker.close();
       assert.equal(before.effects, expected(1));
-
-      if (upgrades) await old.close();
-      await using app = await current.open(upgrades ? { data, upgradeAfterMs: 0 } : { cluster: `ws://${listen}` });
-      const isNewest = ({ version, able }) => version === able.at(-1);
-      if (upgrades) await until("the switch", async () => (await app.node.status()).machines.every(isNewest));
-      const { effects } = work(app, current);
-      const endOf = (id) =>
-        app.jobs.result("q", id).then(
-          () => "done",
-          ({ data }) => data.error,
-        );
-      const ends = await within("the jobs end", Promise.all(IDS.map(endOf)));
-      assert.equal(ends, [...Array(IDS.length - 1).fill("done"), "PermanentError: no van"]);
-      assert.equal(effects, expected(2));
-    } finally {
-      rmSync(data, { recursive: true });
     }
+    if (upgrades && process.argv.includes("--record"))
+      saveArchive(recordingOf(`unfinished-${LAST_RELEASE}`), { files: filesIn(data), writtenAt: Date.now() });
+    using _date = shiftDate(2 * WAIT_MS);
+    if (upgrades) return await upgradeAndFinish(data);
+    const listen = `127.0.0.1:${await freePorts(1)}`;
+    await using _old = await released.open({ ...NODE, data, listen });
+    await using app = await open({ ...PATIENT_CLIENT, cluster: `ws://${listen}` });
+    await finish(app);
   });
 
 test.run();

@@ -10,7 +10,7 @@ import * as assert from "uvu/assert";
 import { SeededRandom } from "../../src/util/random.ts";
 import { buildCheckout, buildRelease, LAST_RELEASE } from "../compat/release.ts";
 import { until } from "../harness/until.ts";
-import { within } from "../harness/within.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { root } from "../runtimes.ts";
 import { clusterOf, newDirectory } from "./support.ts";
 
@@ -104,7 +104,15 @@ async function history(ids: string[], seed: number) {
     else await until(`a report in ${what}`, () => nodes.every((node) => node.reports.length === 1));
     prices = found;
     if (cluster === undefined) continue;
-    const verified = spawnSync(process.execPath, [current.cli, "status", "--verify", "--cluster", cluster.a]);
+    const verified = spawnSync(process.execPath, [
+      current.cli,
+      "status",
+      "--verify",
+      "--timeout-ms",
+      `${HANG_MS}`,
+      "--cluster",
+      cluster.a,
+    ]);
     if (mustStay || isRepaired) assert.is(verified.status, 0, `${what}: ${verified.stdout}`);
     // Replicas that were told may differ, which no later round could account for.
     else if (verified.status !== 0) return;

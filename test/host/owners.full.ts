@@ -19,7 +19,6 @@ import { checkRegister } from "../simulation/checkers/linearizability.ts";
 import { closeAll, opened } from "./support.ts";
 
 const FAULTS = Number(process.env.VIEWSTAMP_FAULTS ?? 200);
-const LIMIT_MS = 90_000;
 const CONTAINER = ["unshare", "-Urfpn", "--mount-proc", "--kill-child"];
 const WITHOUT_FLOCK = [...CONTAINER, "sh", "-c", 'mount --bind /dev/null "$(command -v flock)" && exec "$@"', "sh"];
 const hasContainers = spawnSync(CONTAINER[0], [...CONTAINER.slice(1), "true"]).status === 0;

@@ -9,16 +9,14 @@ import { promisify } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
-import { buildCheckout, buildRelease, RELEASE_NAMES, type Release } from "../compat/release.ts";
+import { buildCheckout, buildRelease, LAST_RELEASE, type Release } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
 import { rejection } from "../harness/rejection.ts";
-import { within } from "../harness/within.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { authority } from "../transports/certificates.ts";
 import { closeAll, clusterOf, newDirectory, opened } from "./support.ts";
 
-/** A node that restarts repeatedly is readmitted with a back-off of up to 32 s. */
-const STEP_MS = 90_000;
 const IDS = ["a", "b", "c"];
 const current = await buildCheckout();
 const running = new Map<string, Child>();
@@ -69,7 +67,7 @@ async function operator(id: string, ...args: string[]): Promise<string> {
   return (await promisify(execFile)(process.execPath, command, { env })).stdout;
 }
 
-const waitUntilHealthy = (id: string) => operator(id, "status", "--wait", "--timeout-ms", `${STEP_MS}`);
+const waitUntilHealthy = (id: string) => operator(id, "status", "--wait", "--timeout-ms", `${HANG_MS}`);
 
 async function membersAt(id: string): Promise<string[]> {
   const { nodes } = JSON.parse(await operator(id, "status", "--json"));
@@ -223,9 +221,8 @@ test("grow from three nodes to five, which survive the loss of two", async () =>
   await assertUndisturbed();
 });
 
-const newest = RELEASE_NAMES.at(-1)!;
-test(`upgrade from ${newest}, and roll back`, async () => {
-  const [cluster, secret, release] = [await clusterOf(...IDS), generateSecret(), await buildRelease(newest)];
+test(`upgrade from ${LAST_RELEASE}, and roll back`, async () => {
+  const [cluster, secret, release] = [await clusterOf(...IDS), generateSecret(), await buildRelease(LAST_RELEASE)];
   await startCluster({ cluster, secret }, release);
   await start("client", { cluster, secret }, release);
   await startSharer({}, release);

@@ -9,7 +9,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PermanentError, RetryAfter } from "../../src/entry/jobs.ts";
 import { openTest } from "../../src/entry/testing.ts";
-import { buildRelease, RELEASE_NAMES } from "../compat/release.ts";
+import { buildRelease, LAST_RELEASE } from "../compat/release.ts";
 import { collectGarbage } from "../harness/garbage.ts";
 import { generate, runOn } from "./imperfect/handlers.ts";
 
@@ -21,14 +21,6 @@ const ENDS = ["done", "undone"];
 
 const repeatsOf = (here, there) =>
   Object.keys(here.effects).filter((name) => here.effects[name] > (there.effects[name] ?? 1));
-
-const wasTold = ({ reports }, text: string) => reports.some((report) => report.includes(text));
-
-/** After a change of worker, the release ran a step again although an earlier run had caught its error and gone on. */
-const tookBothBranches = (here, there) => wasTold(there, "only a copy") && wasTold(here, "does not run again");
-
-/** The copy of an error now has a `response` without a body, where the release's had none. The changelog says so. */
-const readsBody = ({ error = "" }) => error.includes("(reading 'issues')");
 
 const shown = ({ state, effects, error = "" }) => `${state} ${JSON.stringify(effects)} ${error.slice(0, 150)}`;
 
@@ -43,8 +35,7 @@ async function countHeld(errors: WeakRef<object>[]): Promise<number> {
 }
 
 test("a job that ended done or undone on the last release ends so here, repeats no more effects, and leaves no errors", async () => {
-  const name = RELEASE_NAMES.at(-1)!;
-  const built = await buildRelease(name);
+  const built = await buildRelease(LAST_RELEASE);
   const release = { ...built, ...(await import(new URL("testing.js", pathToFileURL(built.cli)).href)) };
   const totals: Record<string, number> = {};
   const count = (what: string) => (totals[what] = (totals[what] ?? 0) + 1);
@@ -58,14 +49,11 @@ test("a job that ended done or undone on the last release ends so here, repeats 
       count(`${here.state} here`);
       if (here.held > 0) violations.push(`seed ${seed}: ${JSON.stringify(plan)}\n  ${here.held} errors are held`);
     }
-    // The release gave a handler the original of an error, so its steps throw what a copy keeps.
-    const there = await runOn({ ...release, throwsCopies: true }, plan);
+    const there = await runOn(release, plan);
     if (!ENDS.includes(there.state)) continue;
-    count(`${there.state} on ${name}`);
+    count(`${there.state} on ${LAST_RELEASE}`);
     if (here.state === there.state && repeatsOf(here, there).length === 0) continue;
-    if (tookBothBranches(here, there)) count("both branches on the release");
-    else if (readsBody(here)) count("read the body of a copy");
-    else violations.push(`seed ${seed}: ${JSON.stringify(plan)}\n  here ${shown(here)}\n  ${name} ${shown(there)}`);
+    violations.push(`seed ${seed}: ${JSON.stringify(plan)}\n  here ${shown(here)}\n  ${LAST_RELEASE} ${shown(there)}`);
   }
   for (const violation of violations) console.log(violation);
   console.log(totals);

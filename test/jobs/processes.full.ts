@@ -10,7 +10,9 @@ import * as assert from "uvu/assert";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { buildRelease, LAST_RELEASE, serve, serving } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
+import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { IDS, startNodes } from "./processes.ts";
@@ -33,7 +35,7 @@ story("new and released workers share queues while the cluster upgrades beneath 
     },
   };
   await Promise.all(nodes.map(serving));
-  const options = { cluster: Object.values(urls), sessionTtlMs: 60_000 };
+  const options = { cluster: Object.values(urls), ...PATIENT_CLIENT };
   await using jobs = await connectJobs(options);
   await using old = await released.connectJobs(options);
   const resultsOf = (added) => Promise.all(added.map(({ id }) => old.result("shared", id)));
@@ -63,7 +65,10 @@ story("new and released workers share queues while the cluster upgrades beneath 
     nodes[index] = serve(join(root, "src/cli/main.ts"), id, urls, folder, ["--upgrade-after", "0"]);
     await serving(nodes[index]!);
   }
-  await Promise.any(nodes.map((node) => node.waitFor(({ event }) => event === "upgraded")));
+  const isNewest = ({ version, able }) => version === able.at(-1);
+  await until("the newest versions", async () =>
+    (await (await fetch(`http://127.0.0.1:${ports[0]}/status`)).json()).machines.every(isNewest),
+  );
   isUpgraded = true;
   await load;
   const keyed = ran.filter((n) => n % 4 !== 3);

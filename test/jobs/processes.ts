@@ -9,15 +9,14 @@ import { listOf, serving } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { getRuntime, type RuntimeName, root } from "../runtimes.ts";
 
 export const IDS = ["a", "b", "c"];
 export const CURRENT_CLI = join(root, "src/cli/main.ts");
 
-export const PHASE_MS = 180_000;
-
 export async function retried<Result>(call: () => Promise<Result>): Promise<Result> {
-  for (const end = performance.now() + PHASE_MS; ; await sleep(50)) {
+  for (const end = performance.now() + HANG_MS; ; await sleep(50)) {
     try {
       return await call();
     } catch (error) {

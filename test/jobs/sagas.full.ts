@@ -6,8 +6,10 @@ import { pathToFileURL } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
+import { SeededRandom } from "../../src/util/random.ts";
 import { buildRelease, LAST_RELEASE } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
+import { SEED } from "../harness/seeds.ts";
 import { until } from "../harness/until.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { CURRENT_CLI, IDS, retried, startNodes } from "./processes.ts";
@@ -22,6 +24,7 @@ const SAGAS = Array.from({ length: 2000 }, (_, number) => ({
   isFlaky: number % 7 === 0,
 }));
 const BATCH = 200;
+const random = new SeededRandom(SEED);
 
 /** Each saga's effects, in the order of the runs that had them. */
 function effectsIn(ledger: string) {
@@ -107,7 +110,7 @@ test("each saga is either completed or compensated, and never goes back to an ea
     for (const [index, fault] of faults.entries()) {
       await add(index);
       await approve(index);
-      await sleep(Math.random() * 500);
+      await sleep(random.next() * 500);
       console.log(`${fault.name} at ${JSON.stringify(await counts("sagas"))}`);
       await fault();
       await reaches("done", (index + 0.5) * BATCH);

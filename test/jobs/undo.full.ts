@@ -6,8 +6,10 @@ import { pathToFileURL } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
+import { SeededRandom } from "../../src/util/random.ts";
 import { buildRelease, LAST_RELEASE } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
+import { SEED } from "../harness/seeds.ts";
 import { until } from "../harness/until.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { CURRENT_CLI, IDS, retried, startNodes } from "./processes.ts";
@@ -18,6 +20,7 @@ process.env["VIEWSTAMP_UPGRADE_AFTER"] = "0";
 const ENDS = ["commits", "commits", "throws", "stepLimit", "jobLimit", "sleeps", "races"];
 const SAGAS = Array.from({ length: 2000 }, (_, number) => ({ number, end: ENDS[number % ENDS.length] }));
 const BATCH = 200;
+const random = new SeededRandom(SEED);
 const STEPS = ["charge", "pack", "ship"];
 
 /** Each saga's effects, in the order of the runs that had them. An effect that was repeated at once counts once. */
@@ -85,7 +88,7 @@ test("each saga is done with nothing undone, or has undone each recorded step, n
   const drive = async ({ number, end }) => {
     await retried(() => jobs.send("orders", `${number}`, "approved"));
     if (end !== "sleeps" && end !== "races") return;
-    await sleep(Math.random() * 3000);
+    await sleep(random.next() * 3000);
     await retried(() => jobs.cancel("orders", `${number}`));
   };
 
@@ -100,7 +103,7 @@ test("each saga is done with nothing undone, or has undone each recorded step, n
     await nodes.upgraded(viewstampJobs);
     for (const [index, fault] of [...faults, ...faults].entries()) {
       await add(index);
-      await Promise.all([...batchOf(index).map(drive), sleep(300 + Math.random() * 2000).then<unknown>(fault)]);
+      await Promise.all([...batchOf(index).map(drive), sleep(300 + random.next() * 2000).then<unknown>(fault)]);
       await reaches((index + 1) * BATCH, "done", "failed", "cancelled");
     }
   } finally {

@@ -146,19 +146,17 @@ export function generate(seed: number) {
  * holds.
  */
 export async function runOn(
-  { openTest, PermanentError, RetryAfter, throwsCopies }: Loose,
+  { openTest, PermanentError, RetryAfter }: Loose,
   plan: ReturnType<typeof generate>,
   countHeld?: (errors: WeakRef<object>[]) => Promise<number>,
 ) {
   await using app = await openTest({ now: 0, handlerWaitMs: 0 });
   const [effects, counts]: Record<string, number>[] = [{}, {}];
-  const reports: string[] = [];
   /** The attempt that first got to each part. */
   const reachedIn: number[] = [];
-  const shared = plan.sharesError && !throwsCopies ? new HttpError("not found") : undefined;
+  const shared = plan.sharesError ? new HttpError("not found") : undefined;
   const requests: WeakRef<object>[] = [];
   const newError = () => {
-    if (throwsCopies) return Object.assign(new Error("not found"), { status: 404 });
     const error = new HttpError("not found");
     requests.push(new WeakRef(error.request));
     return error;
@@ -208,12 +206,12 @@ export async function runOn(
       upAt ||= app.now + plan.undo.outageMs;
       throw new PermanentError("out of stock");
     };
-    const worker = app.jobs.work("q", handler, { onError: (error) => reports.push(error.message) });
+    const worker = app.jobs.work("q", handler, { onError() {} });
   };
   startWorker();
   await app.jobs.add("q", 0, { id: "j", attempts: plan.attempts });
   await app.advance(RUN_MS);
   const { state, error } = await app.jobs.get("q", "j");
   const isUndone = isRefunded && !/its undo (failed|was skipped)/.test(error);
-  return { state: isUndone ? "undone" : state, error, effects, reports, reachedIn, held: await countHeld?.(requests) };
+  return { state: isUndone ? "undone" : state, error, effects, reachedIn, held: await countHeld?.(requests) };
 }

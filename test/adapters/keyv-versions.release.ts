@@ -1,6 +1,4 @@
 // Keyv 5 beside Keyv 6, and both on the data of earlier releases.
-import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import Keyv6 from "keyv";
 import Keyv from "keyv-5";
 import { test } from "uvu";
@@ -10,9 +8,12 @@ import { issueCredential } from "../../src/auth/credentials.ts";
 import { connect } from "../../src/entry/client.ts";
 import { startCluster } from "../../src/entry/cluster.ts";
 import { kv } from "../../src/entry/kv.ts";
-import { extractRelease } from "../compat/release.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { Cluster } from "../http/cluster.ts";
 import { cleanUp } from "../transports/recorder.ts";
+import recorded from "./keyv-recorded.json" with { type: "json" };
+
+onPacedClock(test);
 
 test("version 6 reads what version 5 wrote, and its namespaces stay apart", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: kv });
@@ -70,9 +71,9 @@ test("a failed get is reported once", async () => {
   }
 });
 
-const adapterOf = async (release) =>
-  (await import(pathToFileURL(join(extractRelease(release), "src/adapters/keyv.ts")).href)).keyvStore;
-const [storeOf020, storeOf030] = [await adapterOf("0.2.0"), await adapterOf("0.3.0")];
+/** Stores the entries that the adapter of an earlier release wrote in this case. */
+const restore = (client, name: string) =>
+  Promise.all(Object.entries(recorded[name]).map(([key, value]) => client.put({ key, value })));
 const storedKeys = async (client) => (await client.list({})).entries.map(({ key }) => key);
 
 async function entriesOf(cache) {
@@ -101,8 +102,8 @@ for (const [title, program] of Object.entries(PROGRAMS))
       await using cluster = await startCluster({ nodes: 1, machine: kv });
       const client = await cluster.connect();
       const keys = ["deleted", "kept", "replaced"];
-      for (const [value, cache] of program(() => storeOf020(client)).entries())
-        await cache.setMany(keys.map((key) => ({ key, value })));
+      // Each instance set these keys to its index.
+      await restore(client, title);
       const given = hasTransact ? client : { ...client, transact: undefined };
       for (const [value, cache] of program((options) => keyvStore(given, options)).entries()) {
         assert.equal(await cache.getMany(keys), [value, value, value]);
@@ -125,13 +126,15 @@ test("a value of 0.3.0 hides that of 0.2.0, and a delete removes both", async ()
   await using cluster = await startCluster({ nodes: 1, machine: kv });
   const client = await cluster.connect();
   for (const namespace of [undefined, "a", "a::b"]) {
-    const [oldest, old, cache] = [storeOf020, storeOf030, keyvStore].flatMap((open) => on(open(client), namespace));
-    await Promise.all([oldest.set("x::y", 2), old.set("x::y", 3)]);
+    const [cache] = on(keyvStore(client), namespace);
+    const [oldest, old] = ["0.2.0", "0.3.0"].map((release) => `${release} in namespace ${namespace}`);
+    await Promise.all([restore(client, oldest), restore(client, old)]);
     assert.equal([await cache.get("x::y"), await entriesOf(cache)], [3, [["x::y", 3]]]);
     await cache.delete("x::y");
     assert.equal(await storedKeys(client), []);
     await Promise.all([cache.delete("x::y"), cache.set("x::y", 4)]);
-    assert.is(await old.get("x::y"), 4, "a set does not overtake a delete");
+    const [[key, text]] = Object.entries(recorded[old]);
+    assert.is((await client.get(key))?.value, text.replace("3", "4"), "a set does not overtake a delete");
     await cache.clear();
   }
 });
@@ -153,7 +156,7 @@ test("either of two instances with one namespace and one store clears it", async
 test("on a shared store, instances with one namespace list and clear keys of 0.2.0 that contain ::", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: kv });
   const client = await cluster.connect();
-  for (const [value, cache] of on(storeOf020(client), "a", "b").entries()) await cache.set(value ? "k" : "b::k", value);
+  await restore(client, "b::k in namespace a, and k in namespace b");
   const [first, again, other] = on(keyvStore(client, { shared: true }), "a", "a", "b");
   for (const cache of [first, again]) assert.equal(await entriesOf(cache), [["b::k", 0]]);
   await first.set("b::k", 2);

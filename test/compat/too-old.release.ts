@@ -1,0 +1,64 @@
+// Programs of a release that this one cannot work with are refused, and the refusal says which side to upgrade.
+// too-old.json has the frames that they sent.
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { connect, open } from "../../mod.ts";
+import { startCluster } from "../../src/entry/cluster.ts";
+import { kv } from "../../src/entry/kv.ts";
+import { LocalListener } from "../../src/host/local-socket.ts";
+import { decodeHelloReply, encodeHelloReply } from "../../src/protocol/codec/hello-codec.ts";
+import { placeOf, thisProcess } from "../../src/storage/file/owner.ts";
+import { memory, memoryNetwork } from "../../transports/memory.ts";
+import { paceClock } from "../harness/paced-clock.ts";
+import { rejection } from "../harness/rejection.ts";
+import { test as virtualTest } from "../harness/virtual-time.ts";
+import { newDirectory } from "../host/support.ts";
+import recorded from "./too-old.json" with { type: "json" };
+
+const frameOf = (name: string) => Uint8Array.fromBase64(recorded[name]);
+const IGNORING = { opened() {}, received() {}, closed() {} };
+
+for (const role of ["client", "node"])
+  virtualTest(`a ${role} of 0.2.0 is told to upgrade, and the node logs that`, async () => {
+    const events = [];
+    await using cluster = await startCluster({ nodes: 1, machine: kv, observer: (_, event) => events.push(event) });
+    const reply = await new Promise<Uint8Array>((received) => {
+      const opened = () => connection.send(frameOf(`hello of a ${role} of 0.2.0`));
+      const connection = cluster.transport.dial(cluster.urls[0], { ...IGNORING, opened, received });
+    });
+    for (const { code, text } of [decodeHelloReply(reply), events.find(({ event }) => event === "rejected")]) {
+      assert.is(code, "WrongProtocol");
+      assert.match(text, "upgrade the other side");
+    }
+  });
+
+test("a refusal has the bytes that 0.2.0 reads", () => {
+  const frame = frameOf("refusal by 0.2.0");
+  assert.equal([...encodeHelloReply(decodeHelloReply(frame))], [...frame]);
+});
+
+virtualTest("a client of a node of 0.2.0 is told to upgrade the node", async () => {
+  const transport = memory(memoryNetwork());
+  const refuse = (connection) => ({ ...IGNORING, received: () => connection.send(frameOf("refusal by 0.2.0")) });
+  await transport.listen("memory://a", refuse);
+  const { message } = await rejection(connect({ cluster: "memory://a", machine: kv, transport }), "WrongProtocol");
+  assert.match(message, "upgrade this node");
+});
+
+test("a process is told to upgrade the owner of its shared directory, if that runs 0.12.0", async () => {
+  using _ = paceClock();
+  const [data, lock] = [newDirectory(), { number: 1, id: crypto.randomUUID() }];
+  const path = join(data, "lock-1");
+  mkdirSync(data);
+  writeFileSync(path, "");
+  writeFileSync(path, JSON.stringify({ ...thisProcess(), place: placeOf(path), id: lock.id }));
+  const about = (connection) => ({ ...IGNORING, opened: () => connection.send(frameOf("description of 0.12.0")) });
+  const owner = new LocalListener({ directory: data, lock, services: { about }, maxConnections: 4, warn() {} });
+  await owner.start();
+  const opening = open({ data, shared: true, dataWaitMs: 0, thread: false }).finally(() => owner.close());
+  assert.match((await rejection(opening, "DataInUse")).message, "before 0.13.0: upgrade that process");
+});
+
+test.run();
