@@ -1,10 +1,10 @@
-// Writes the fixture of a release with that release's CLI and client, and the OpenAPI document of the newest:
+// Writes the fixture and the OpenAPI document of the last release, with that release's CLI and client:
 //
-//   node test/compat/make-fixture.ts VERSION
+//   node test/compat/make-fixture.ts
 //
 // The fixture stands for data that users already have. If it no longer opens, fix the code, not the fixture.
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { freePorts } from "../harness/ports.ts";
@@ -12,21 +12,12 @@ import { writeAgents } from "./fixture-agents.ts";
 import { readJobs, writeJobs, writeNestedSagas, writeParent, writeSagas, writeSuspendedJobs } from "./fixture-jobs.ts";
 import { writePlain } from "./fixture-plain.ts";
 import { writeTables } from "./fixture-tables.ts";
-import {
-  buildRelease,
-  isAtLeast,
-  listOf,
-  RELEASE_NAMES,
-  RELEASES,
-  type ReleaseName,
-  serve,
-  serving,
-} from "./release.ts";
+import { buildRelease, LAST_RELEASE, listOf, RELEASES, serve, serving } from "./release.ts";
 
-const release = process.argv[2] as ReleaseName;
-const built = await buildRelease(release);
+const { fixture, expected: expectedFile } = RELEASES[LAST_RELEASE];
+if (existsSync(expectedFile)) throw new Error(`${LAST_RELEASE} already has its fixture`);
+const built = await buildRelease(LAST_RELEASE);
 const { cli, connect, connectJobs, connectLocks, kv, webSocket } = built;
-const { fixture } = RELEASES[release];
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-fixture-"));
 const ids = ["a", "b", "c"];
 const ports = await freePorts(ids.length);
@@ -36,11 +27,11 @@ const nodes = ids.map((id) => serve(cli, id, urls, folder));
 await Promise.all(nodes.map(serving));
 
 const store = await connect({ cluster, machine: kv, transport: webSocket(), sessionTtlMs: 600_000 });
-const cache = { idleMs: 600_000, ...(release !== "0.1.0" && { minReuses: 0 }) };
+const cache = { idleMs: 600_000, minReuses: 0 };
 const clientOf = (owner: string) => connectLocks({ cluster, owner, sessionTtlMs: 600_000, cache });
 const [holder, cacher, waiter] = await Promise.all(["holder", "cacher", "waiter"].map(clientOf));
 
-const jobs = await connectJobs?.({ cluster, sessionTtlMs: 600_000 });
+const jobs = await connectJobs({ cluster, sessionTtlMs: 600_000 });
 const leases: Record<string, string> = {};
 
 /** Writes one of everything under a prefix. */
@@ -55,21 +46,19 @@ async function write(prefix: string): Promise<void> {
   waiter!.acquire(`${prefix}/held`).catch(() => {});
   await cacher!.request(`${prefix}/cached`, () => {});
   await holder!.runOnce(`${prefix}/claim`, { ttlMs: 86_400_000 }, () => {});
-  if (release === "0.1.0") return;
-  if (jobs !== undefined) await writeJobs(jobs, prefix);
-  if (isAtLeast(release, "0.4.0")) await writeSuspendedJobs(jobs!, `${prefix}/steps`);
-  if (isAtLeast(release, "0.5.0")) await writeParent(jobs!, `${prefix}/parents`);
-  if (isAtLeast(release, "0.6.0")) await writeSagas(jobs!, `${prefix}/sagas`);
-  if (isAtLeast(release, "0.7.0")) await writeNestedSagas(jobs!, `${prefix}/nested`);
+  await writeJobs(jobs, prefix);
+  await writeSuspendedJobs(jobs, `${prefix}/steps`);
+  await writeParent(jobs, `${prefix}/parents`);
+  await writeSagas(jobs, `${prefix}/sagas`);
+  await writeNestedSagas(jobs, `${prefix}/nested`);
   await store.put({ key: `${prefix}/expiring`, value: "soon", ttlMs: 86_400_000 });
-  if (isAtLeast(release, "0.14.0"))
-    await store.compareAndSet({
-      key: `${prefix}/lease`,
-      value: "mine",
-      version: 0,
-      ttlMs: 86_400_000,
-      neverEarly: true,
-    });
+  await store.compareAndSet({
+    key: `${prefix}/lease`,
+    value: "mine",
+    version: 0,
+    ttlMs: 86_400_000,
+    neverEarly: true,
+  });
   await store.put({ key: `${prefix}/ephemeral`, value: "mine", ephemeral: true });
   await store.put({ key: `${prefix}/fenced`, value: "guarded", fence: 7n });
   await store.transact({ writes: [{ key: `${prefix}/fenced-and-deleted`, delete: true, fence: 7n }] });
@@ -93,8 +82,8 @@ async function post(path: string, body: object, headers: Record<string, string> 
   return response.json();
 }
 
-// From 0.2.0 on, the segments after the first 64 KiB have the padded format.
-if (release !== "0.1.0") for (let n = 0; n < 80; n++) await store.put({ key: "long", value: "x".repeat(1000) });
+// The segments after the first 64 KiB have the padded format.
+for (let n = 0; n < 80; n++) await store.put({ key: "long", value: "x".repeat(1000) });
 await write("snapshot");
 await store.put({ key: "long", value: "long text ".repeat(120) });
 const snapshotsOf = (id: string) => readdirSync(join(folder, id)).filter((name) => /^snapshot-\d+$/.test(name));
@@ -108,7 +97,8 @@ const { held, pending } = await holder!.query({ showsKept: true });
 const expected = {
   urls,
   leases,
-  ...(jobs !== undefined && { writtenAt: Date.now(), jobs: await readJobs(jobs, ["snapshot", "tail"]) }),
+  writtenAt: Date.now(),
+  jobs: await readJobs(jobs, ["snapshot", "tail"]),
   entries: entries.map(({ key, value, version }) => ({
     key,
     value: typeof value === "string" ? value : [...value],
@@ -122,16 +112,15 @@ rmSync(fixture, { recursive: true, force: true });
 mkdirSync(fixture);
 execFileSync(process.execPath, [cli, "snapshot", "save", join(fixture, "state.backup"), "--cluster", listOf(urls)]);
 const openApi = await fetch(`http://127.0.0.1:${ports[0]}/v1/openapi.json`);
-if (release === RELEASE_NAMES.at(-1)) writeFileSync(join(fixture, "../released-openapi.json"), await openApi.text());
+writeFileSync(join(fixture, "../released-openapi.json"), await openApi.text());
 for (const node of nodes) node.signal("SIGKILL");
 await Promise.all(nodes.map(({ exited }) => exited));
-if (isAtLeast(release, "0.6.0"))
-  await writeTables(built, urls.a, join(folder, "tables"), join(fixture, "tables.backup"));
-if (isAtLeast(release, "0.14.0")) await writePlain(built, urls.b, join(folder, "plain"), join(fixture, "plain.backup"));
-if (isAtLeast(release, "0.15.0")) await writeAgents(built, urls.c, join(fixture, "agents.br"));
+await writeTables(built, urls.a, join(folder, "tables"), join(fixture, "tables.backup"));
+await writePlain(built, urls.b, join(folder, "plain"), join(fixture, "plain.backup"));
+await writeAgents(built, urls.c, join(fixture, "agents.br"));
 // The directory lock names a process and a host, which mean nothing elsewhere.
 const isData = (path: string) => !/^(lock|owner)/i.test(basename(path));
 cpSync(folder, fixture, { recursive: true, filter: isData });
-writeFileSync(RELEASES[release].expected, `${JSON.stringify(expected, undefined, 2)}\n`);
+writeFileSync(expectedFile, `${JSON.stringify(expected, undefined, 2)}\n`);
 rmSync(folder, { recursive: true });
 process.exit();

@@ -1,6 +1,6 @@
-// Records generated runs of the built-in machines and of users' machines, with digests of what a release computed:
+// Records generated runs of the built-in machines and of users' machines, with digests of what the last release computed:
 //
-//   node test/compat/record-log.ts VERSION
+//   node test/compat/record-log.ts
 //
 // The log stands for nodes that users already run. If it no longer replays, fix the code, not the log.
 import { encodeValue } from "../../src/protocol/codec/values.ts";
@@ -12,9 +12,8 @@ import { saveArchive } from "./archive.ts";
 import { operateWidely } from "./recorded-handlers.ts";
 import { comparable, digestOf, logFileOf } from "./recorded-log.ts";
 import { apiOf, recordUsers } from "./recorded-users.ts";
-import { extractRelease, type ReleaseName } from "./release.ts";
+import { extractRelease, LAST_RELEASE as release } from "./release.ts";
 
-const release = process.argv[2] as ReleaseName;
 const folder = extractRelease(release);
 const [build, api] = [await buildOf(folder), await apiOf(folder)];
 

@@ -16,7 +16,7 @@ export const digestOf = (outcome: unknown) =>
 export const loadLog = (name: string) => loadArchive(logFileOf(name));
 
 /** The runs of a log, with their numbers. A sample has only the first `few`. */
-export function* runsIn(log: Uint8Array[], few: number): Generator<[number, Loose[]]> {
+export function* runsIn(log: Uint8Array[], few = log.length): Generator<[number, Loose[]]> {
   for (let index = 0; index < sample(few, log.length); index++) yield [index, decodeValue(log[index]) as Loose[]];
 }
 

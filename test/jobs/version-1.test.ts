@@ -5,10 +5,11 @@ import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { loadArchive } from "../compat/archive.ts";
+import { sample } from "../harness/seeds.ts";
 import type { Loose } from "./support.ts";
 import { execute, restore } from "./version-log.ts";
 
-const log: Loose[] = loadArchive(new URL("version-1-log.br", import.meta.url));
+const log: Loose[] = loadArchive(new URL("version-1-log.br", import.meta.url)).slice(0, sample(1000, Infinity));
 
 function replay(atSnapshot?: (machine) => void) {
   const machine = replicated(viewstampJobs);

@@ -11,6 +11,7 @@ import { withSystem } from "../../src/gateway/system.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeValue } from "../../src/protocol/codec/values.ts";
 import { loadArchive } from "../compat/archive.ts";
+import { sample } from "../harness/seeds.ts";
 import { execute, restore } from "./version-log.ts";
 
 const VERSIONS = { kv: 2, locks: 2, reminders: 1, viewstampJobs: 2, "~system": 3 };
@@ -45,7 +46,8 @@ function recordedMachines() {
 
 test("a log of 0.4.0 gives the same replies, notices and snapshots, also across restarts", () => {
   const machine = recordedMachines();
-  for (const [index, entry] of loadArchive(new URL("version-2-log.br", import.meta.url)).entries()) {
+  const log = loadArchive(new URL("version-2-log.br", import.meta.url));
+  for (const [index, entry] of log.slice(0, sample(1500, Infinity)).entries()) {
     const call = entry.body ? (decodeValue(entry.body) as string[]).slice(0, 2).join(".") : entry.kind;
     const { digest } = execute(machine, entry, index + 1);
     // Queries are in no real log, and no client asks this version.

@@ -9,7 +9,7 @@ import { SMALL_LIMITS } from "./small-limits.ts";
 const build = await buildOf();
 
 test("a restored replica equals one that never stopped, nothing throws, and nothing leaks", () => {
-  for (let seed = 0; seed < sample(16, 48); seed++) {
+  for (let seed = 0; seed < sample(8, 48); seed++) {
     const { violation } = check(build, seed);
     if (violation) assert.unreachable(violation);
   }

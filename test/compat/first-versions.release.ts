@@ -18,7 +18,7 @@ for (const [log, machines, versions] of [
   ["0.2.0", withSystem([kv, locks]), { kv: 2, locks: 2, "~system": 1 }],
 ] as const)
   test(`the log ${log} gives the same replies, notices, deadlines and snapshots`, () => {
-    for (const [index, run] of runsIn(loadLog(log), 20)) {
+    for (const [index, run] of runsIn(loadLog(log))) {
       const machine = replicated(machines);
       machine.begin(Object.entries(versions).map(([name, version]) => ({ name, version })));
       for (const [at, entry] of run.entries())
@@ -27,7 +27,7 @@ for (const [log, machines, versions] of [
   });
 
 test("version 2 of the jobs, on the packed store, gives the replies, notices, account and snapshots of 0.4.0", () => {
-  for (const [index, run] of runsIn(loadLog("0.4.0-jobs"), 3)) {
+  for (const [index, run] of runsIn(loadLog("0.4.0-jobs"))) {
     let replica = new Replica(jobsVersion(2));
     for (const [at, entry] of run.entries()) {
       // A restore also empties the cache of decoded jobs.
