@@ -1,5 +1,5 @@
 // The checkout as the house rules see it: its files, their syntax trees and their imports.
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, globSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import ts from "typescript";
 import { root } from "../runtimes.ts";
@@ -51,8 +51,8 @@ export const published: readonly Source[] = readSources("mod.ts", "src", "transp
 function filesUnder(place: string): string[] {
   if (!existsSync(join(root, place))) return [];
   if (place.endsWith(".ts")) return [place];
-  const names = readdirSync(join(root, place), { recursive: true, encoding: "utf8" });
-  return names.filter((name) => name.endsWith(".ts")).map((name) => `${place}/${name.replaceAll("\\", "/")}`);
+  const names = globSync(`${place}/**/*.ts`, { cwd: root, exclude: ["**/node_modules"] });
+  return names.map((name) => name.replaceAll("\\", "/"));
 }
 
 export function importsOf({ path, tree }: Source): Import[] {
