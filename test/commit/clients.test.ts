@@ -8,6 +8,7 @@ import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { clientOf, loseAnswer } from "../edge/support.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { rejection } from "../harness/rejection.ts";
 import { Api } from "../http/api.ts";
@@ -15,6 +16,7 @@ import { Cluster } from "../http/cluster.ts";
 import { gate } from "../jobs/support.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const writes = [{ key: "k", value: "v" }];
@@ -22,11 +24,12 @@ const LASTING = { ttlMs: 600_000 };
 const failing = [{ key: "k", version: 1 }];
 
 async function started(options = {}, credential?: string) {
+  const handles = [];
+  // Before the node stops, or they would wait for it.
+  afterwards(() => Promise.all(handles.map((handle) => handle.close())));
   const cluster = await Cluster.ready(["a"], { machines: [locks, kv, viewstampJobs], ...options });
-  const [app, other] = await Promise.all(
-    [1, 2].map(() => open({ ...PATIENT_CLIENT, cluster: cluster.urls, credential })),
-  );
-  afterwards(() => Promise.all([app.close(), other.close()]));
+  for (const _ of [1, 2]) handles.push(await open({ ...PATIENT_CLIENT, cluster: cluster.urls, credential }));
+  const [app, other] = handles;
   const isFree = (name: string) => other.locks.request(name, { ifAvailable: true }, (lock) => lock !== null);
   return { cluster, app, other, isFree, api: new Api(cluster.urls[0]!, credential) };
 }

@@ -39,6 +39,8 @@ class VirtualTime {
     const random = new SeededRandom(1);
     const read = () => {
       this.#idleIterations = 0;
+      // A step may span several round trips, whose order the readings must still show.
+      if (this.hasSockets) this.#elapsedMs += 0.001;
       return this.#elapsedMs;
     };
     this.#replace(performance, "now", () => this.#start + read());

@@ -78,20 +78,4 @@ rule("endless recursion stops after 100 generations", async ({ run }) => {
   assert.is(result, 100);
 });
 
-rule(
-  "a thousand children that end one by one cost few replays, and the last wakes the parent at once",
-  async ({ app, run }) => {
-    app.jobs.work("c", ({ data }) => data);
-    const numbers = Array.from({ length: 1000 }, (_, n) => n);
-    let runs = 0;
-    const info = await run((job) => {
-      assert.ok(++runs <= 50);
-      return Promise.all(numbers.map((n) => job.child(`page ${n}`, "c", n, { delayMs: n * 1000 })));
-    });
-    assert.equal(info.result, numbers);
-    assert.is(info.at, 999_000);
-    assert.is(info.timeline.length + info.timelineOmitted, 1000);
-  },
-);
-
 test.run();

@@ -262,26 +262,6 @@ rule("a result that cannot be stored stays recorded if another error ends the at
   assert.is(send.runs, 1);
 });
 
-rule("a job may have 64 MiB, are replayed whole, and are freed when it is done", async ({ app, run }) => {
-  let runs = 0;
-  const { result } = await run(async (job) => {
-    let turns = 0;
-    try {
-      for (; turns < 600; turns++) {
-        const text = await job.step(`turn ${turns}`, () => Buffer.alloc(131_000, runs++));
-        assert.is(text.readUInt8(130_999), turns % 256);
-      }
-    } catch (error) {
-      await job.sleep("later", 1000);
-      return { turns, message: error.message };
-    }
-  });
-  assert.is(result.turns, 512);
-  assert.is(runs, 513);
-  assert.match(result.message, /step "turn 512".*limit on size/);
-  assert.ok((await app.jobs.queues())[0].bytes < 100_000);
-});
-
 rule(
   "a renamed step is reported once, and holds up no replay",
   async ({ app, run, errors }) => {

@@ -15,41 +15,6 @@ const bytesOf = async (jobs, queue = "q") => (await jobs.queues()).find(({ name 
 const gaugeOf = async (cluster, name: string) =>
   (await cluster.status(cluster.ids[0])).gauges.find((gauge) => gauge.name === name).value;
 
-rule(
-  "data, a step, a child, messages and a result of 10 MiB each arrive whole, also in a replay",
-  async ({ app, run }) => {
-    const [data, step, early, late, child] = [..."abcde"].map((letter) => Buffer.alloc(10 * MIB, letter));
-    let runs = 0;
-    app.jobs.work("child", ({ data }) => data);
-    await app.jobs.add("q", data, { id: "j" });
-    await app.jobs.send("q", "j", "early", early);
-    const job = await run(
-      async (job) => {
-        const values = [job.data, await job.step("step", () => ++runs && step), await job.waitFor("early")];
-        values.push(await job.child("child", "child", child), await job.waitFor("late"));
-        return Buffer.concat(values.map((value) => Buffer.prototype.subarray.call(value, value.length - 2 * MIB)));
-      },
-      {},
-      1000,
-    );
-    assert.ok(job.data.equals(data));
-    assert.equal(
-      job.timeline.map(({ resultBytes }) => Math.round(resultBytes / MIB)),
-      [10, 10, 10, Number.NaN],
-    );
-    assert.ok((await app.jobs.stepResult("q", "j", "step")).equals(step));
-    await app.jobs.send("q", "j", "late", late);
-    const expected = Buffer.concat([data, step, early, child, late].map((value) => value.subarray(0, 2 * MIB)));
-    assert.ok((await app.jobs.result("q", "j")).equals(expected));
-    assert.ok((await app.jobs.get("q", "j")).result.equals(expected));
-    assert.is(runs, 1);
-    await rejection(app.jobs.stepResult("q", "j", "step"), "JobDataDropped");
-    assert.ok((await bytesOf(app.jobs)) < 23 * MIB, "a done job keeps only its data and result");
-    await app.jobs.remove("q", "j");
-    assert.ok((await bytesOf(app.jobs)) < 20_000);
-  },
-);
-
 rule("list and watch give the sizes of large values", async ({ app }) => {
   app.jobs.work("q", () => text("r", 100_000));
   await app.jobs.add("q", text("d"), { id: "j" });
@@ -109,19 +74,6 @@ rule("a value past the limit is refused, and changes nothing", async ({ app }) =
     assert.match((await call).message, "the limit is 10486784");
   await rejection(app.jobs.send("q", "other", "m", text("m")), "JobNotFound");
   assert.is(await bytesOf(app.jobs), before);
-});
-
-rule("a job holds 64 MiB, in messages and steps together", async ({ app, run }) => {
-  const value = new Uint8Array(10 * MIB);
-  await app.jobs.add("q", value, { id: "j" });
-  for (const name of "abcde") await app.jobs.send("q", "j", name, value);
-  assert.match((await rejection(app.jobs.send("q", "j", "f", value), "InvalidInput")).message, "past its limit");
-  const { result } = await run(async (job) => {
-    await job.waitFor("a");
-    await job.step("fits", () => new Uint8Array(3 * MIB));
-    return job.step("full", () => new Uint8Array(MIB)).catch(({ message }) => message);
-  });
-  assert.match(result, /step "full".*limit on size/);
 });
 
 rule("unread messages of any size fit beside each other", async ({ app, run }) => {

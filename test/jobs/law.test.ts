@@ -42,7 +42,8 @@ law(
   "a job has the same effects wherever it moves to another worker, and gets the newest version",
   async () => {
     let runs = 0;
-    for (let at = +seed; at < +seed + +handlers; at++) {
+    const count = +(values.handlers ?? sample(2, 40));
+    for (let at = +seed; at < +seed + count; at++) {
       const program = moves.generate(at);
       const version = [7, 7, 6][at % 3];
       const run = (movesAt) => moves.run(program, jobsVersion(version), movesAt);
@@ -61,7 +62,7 @@ law(
         runs++;
       }
     }
-    console.log(`${handlers} handlers agree with one worker in ${runs} runs`);
+    console.log(`${count} handlers agree with one worker in ${runs} runs`);
   },
 );
 

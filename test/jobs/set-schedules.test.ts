@@ -11,6 +11,7 @@ import { setSchedules } from "../../src/jobs/client/declaring.ts";
 import { MAX_SCHEDULES } from "../../src/jobs/machine/limits.ts";
 import { fc } from "../harness/properties.ts";
 import { rejection } from "../harness/rejection.ts";
+import { sample } from "../harness/seeds.ts";
 import { sleep, test } from "../harness/virtual-time.ts";
 import { start } from "./cluster.ts";
 
@@ -74,7 +75,7 @@ test("generated calls leave the schedules of a plain reference", async () => {
       assert.equal(stored.sort(), [...reference].map(([name, one]) => shown(name, one)).sort());
     }
   };
-  await fc.assert(fc.property(fc.array(call, { minLength: 4 }), law), { numRuns: 200 });
+  await fc.assert(fc.property(fc.array(call, { minLength: 4 }), law), { numRuns: sample(50, 200) });
   assert.ok(seen.refused > 0 && seen.deleted > 0 && seen.kept > 0);
 });
 
@@ -126,7 +127,7 @@ test("generated interleavings leave all names of an accepted call, and nothing o
       ["other/taken"],
     );
   };
-  await fc.assert(fc.property(valid, sets, fc.iterator(fc.nat(5)), law), { numRuns: 300 });
+  await fc.assert(fc.property(valid, sets, fc.iterator(fc.nat(5)), law), { numRuns: sample(60, 300) });
 });
 
 test("a call that would exceed the cluster's limit of schedules adds none", async () => {

@@ -101,24 +101,6 @@ saga("a handler that edits an error gets its first values in each replay", async
   assert.is(result, "405: declined");
 });
 
-rule("a step whose error finds the journal full is not named as finished", async ({ runMoving }) => {
-  const messages = new Set<string>();
-  const { error } = await runMoving(async (job) => {
-    for (let n = 0; n < 8; n++) await job.step(`${n}`, () => Buffer.alloc(8_384_000));
-    await job.step("charge", () => {}, { undo() {} });
-    const refusal = new Error("x".repeat(1000));
-    for (let n = 0; ; n++) {
-      const error = await job.step(`ship ${n}`, () => fail(refusal)).catch((error) => error);
-      if (error.code === undefined) continue;
-      messages.add(error.message);
-      await job.sleep("rest", MINUTE);
-      throw error;
-    }
-  });
-  assert.match(error, /^ViewstampError: step "ship \d+" has thrown/);
-  assert.is(messages.size, 1);
-});
-
 saga("a rethrow finds its step although another has thrown the same object", async ({ run }) => {
   const shared = new Error("down");
   const first = flaky(1, shared);

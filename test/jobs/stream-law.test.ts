@@ -146,7 +146,7 @@ function history(seed: number, seen: Set<string>) {
 
 test("every reader ends with the recorded steps' values, through kills, retries and restores", () => {
   const seen = new Set<string>();
-  for (const seed of seedsOf(40, 40)) history(seed, seen);
+  for (const seed of seedsOf(12, 40)) history(seed, seen);
   const ends = ["cancelled", "done", "failed", "undefined"].map((state) => `end ${state}`);
   assert.equal([...seen].sort(), [...ends, "took all back", "took some back"]);
 });

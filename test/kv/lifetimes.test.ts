@@ -12,6 +12,7 @@ import { defineMachine } from "../../src/machine/define.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { FEATURE_LEVELS, SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
 import { fc } from "../harness/properties.ts";
+import { sample } from "../harness/seeds.ts";
 import { drain, Host, throwsCode } from "../machine/support.ts";
 
 const WAYS = ["compareAndSet", "transact", "commit"] as const;
@@ -116,7 +117,7 @@ test("the machine agrees with a model, across outages and restarts from a snapsh
         }
       }
     }),
-    { numRuns: 300 },
+    { numRuns: sample(100, 300) },
   );
 });
 

@@ -19,6 +19,7 @@ import { encodeValue } from "../../src/protocol/codec/values.ts";
 import { SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
 import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
 import { fc } from "../harness/properties.ts";
+import { sample } from "../harness/seeds.ts";
 import { drain, Host, sameBytes } from "../machine/support.ts";
 
 class Store extends Host {
@@ -183,7 +184,7 @@ test("every page fits in a reply, whatever its texts take", async () => {
       }
       assert.ok(found.join() === keys.join());
     }),
-    { numRuns: 25 },
+    { numRuns: sample(8, 25) },
   );
 });
 
@@ -337,7 +338,7 @@ test("the machine does what a plain map does", async () => {
         expected.map(([key, stored]) => ({ key, ...stored })),
       );
     }),
-    { numRuns: 150 },
+    { numRuns: sample(50, 150) },
   );
 });
 

@@ -6,6 +6,7 @@ import * as assert from "uvu/assert";
 import { History, type KvChange, MAX_HISTORY_CHANGES, SAVED_HISTORY_BYTES } from "../../src/kv/history.ts";
 import { entryBytes, packed } from "../../src/kv/values.ts";
 import { fc } from "../harness/properties.ts";
+import { sample } from "../harness/seeds.ts";
 
 function changesOf(history: History, prefix: string, after: number, latest: number): KvChange[] | undefined {
   const all: KvChange[] = [];
@@ -70,7 +71,7 @@ test("generated changes are known through generated restarts", async () => {
           );
         }
     }),
-    { numRuns: 60 },
+    { numRuns: sample(20, 60) },
   );
 });
 

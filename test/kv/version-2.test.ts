@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import { kv } from "../../src/kv/machine.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { fc } from "../harness/properties.ts";
+import { sample } from "../harness/seeds.ts";
 import { drain, sameBytes } from "../machine/support.ts";
 import { Kv } from "./support.ts";
 
@@ -325,7 +326,7 @@ test("the machine agrees with a model, and with a replica that restarts from a s
       }
       assert.equal(store.faults, []);
     }),
-    { numRuns: 100 },
+    { numRuns: sample(35, 100) },
   );
 });
 

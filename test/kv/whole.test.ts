@@ -7,11 +7,13 @@ import { openTest } from "../../src/entry/testing.ts";
 import { deleteAll } from "../../src/kv/client/whole.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { Api } from "../http/api.ts";
 import { Cluster } from "../http/cluster.ts";
 import { cleanUp } from "../transports/recorder.ts";
 
+onPacedClock(test);
 test.after.each(cleanUp);
 
 const refusalOf = (call: Promise<unknown>): Promise<string> =>
