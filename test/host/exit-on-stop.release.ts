@@ -1,20 +1,66 @@
-// `exitOnStop` in programs that get their signal under a lock or during `open`, or whose function hangs.
+// `exitOnStop` in programs that fail while they close, or get their signal under a lock or during `open`.
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";
+import { commandFor } from "../harness/program.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import { samplesIn } from "../house/samples.ts";
 import { root, thisRuntime } from "../runtimes.ts";
-import { children, endAll, started } from "./service.ts";
+import { children, endAll, PROGRAM, started } from "./service.ts";
 import { newDirectory, openedHere as opened } from "./support.ts";
 
 const withSignals = needing(test, POSIX);
 
 test.after.each(endAll);
+
+withSignals("a function that throws is logged, and closing goes on", async () => {
+  const service = await started("throws");
+  service.child.signal("SIGTERM");
+  await service.assertClosedWithJobDone();
+  assert.match(service.child.complaints, /exitOnStop has failed.*the server is not running/s);
+});
+
+withSignals("calls that nothing catches, at the top level too, do not cut the closing short", async () => {
+  const service = await started("starting");
+  await service.told("waiting");
+  service.child.signal("SIGTERM");
+  await service.assertClosedWithJobDone();
+  assert.not.match(service.child.complaints, "closed");
+});
+
+withSignals("another uncaught error during the closing is logged, and gives exit code 1", async () => {
+  const service = await started("stray error");
+  service.child.signal("SIGTERM");
+  await service.assertClosedWithJobDone(1);
+  assert.match(service.child.complaints, "a stray error");
+});
+
+withSignals("closing ends although the reader of the log has gone, as after Ctrl-C in a pipeline", async () => {
+  const data = newDirectory();
+  const [binary, ...args] = [...commandFor(thisRuntime(), PROGRAM), data, "logs"];
+  const child = spawn(binary, args);
+  children.push({ signal: (name) => child.kill(name) });
+  await within("the job", once(child.stdout, "data"));
+  await Promise.all([child.stdout, child.stderr].map((stream) => once(stream.destroy(), "close")));
+  child.kill("SIGINT");
+  await within("the exit", once(child, "exit"));
+  assert.is((await (await opened({ data })).jobs.get("q", "j")).state, "done");
+});
+
+withSignals("a shared node that fails starts again, and the process goes on", async () => {
+  const service = await started("shared");
+  service.failNode();
+  assert.is((await service.told("serving again")).value, 1);
+  assert.not(service.events().includes("stopping"));
+  service.child.signal("SIGTERM");
+  assert.is(await service.exitCode(), 0);
+});
 
 withSignals("a function that hangs is left behind, and further signals do not call it again", async () => {
   const service = await started("hangs");

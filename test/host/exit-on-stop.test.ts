@@ -1,5 +1,4 @@
-// `exitOnStop` in a service with a running job. exit-on-stop.release.ts has the programs that hold locks.
-import { spawn } from "node:child_process";
+// `exitOnStop` in a service with a running job. exit-on-stop.release.ts has the other cases.
 import { once } from "node:events";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
@@ -7,57 +6,22 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { open as openClient } from "../../src/entry/app.ts";
 import { needing, POSIX } from "../harness/needs.ts";
-import { commandFor } from "../harness/program.ts";
 import { rejection } from "../harness/rejection.ts";
+import { sample } from "../harness/seeds.ts";
 import { within } from "../harness/within.ts";
-import { thisRuntime } from "../runtimes.ts";
-import { children, endAll, PROGRAM, started } from "./service.ts";
+import { endAll, PROGRAM, started } from "./service.ts";
 import { newDirectory, openedHere as opened } from "./support.ts";
 
 const withSignals = needing(test, POSIX);
 
 test.after.each(endAll);
 
-for (const signal of ["SIGTERM", "SIGINT"])
+for (const signal of ["SIGTERM", "SIGINT"].slice(0, sample(1, 2)))
   withSignals(`${signal} lets the running job finish, closes the handle and exits with 0`, async () => {
     const service = await started("true");
     service.child.signal(signal);
     await service.assertClosedWithJobDone();
   });
-
-withSignals("a function that throws is logged, and closing goes on", async () => {
-  const service = await started("throws");
-  service.child.signal("SIGTERM");
-  await service.assertClosedWithJobDone();
-  assert.match(service.child.complaints, /exitOnStop has failed.*the server is not running/s);
-});
-
-withSignals("calls that nothing catches, at the top level too, do not cut the closing short", async () => {
-  const service = await started("starting");
-  await service.told("waiting");
-  service.child.signal("SIGTERM");
-  await service.assertClosedWithJobDone();
-  assert.not.match(service.child.complaints, "closed");
-});
-
-withSignals("another uncaught error during the closing is logged, and gives exit code 1", async () => {
-  const service = await started("stray error");
-  service.child.signal("SIGTERM");
-  await service.assertClosedWithJobDone(1);
-  assert.match(service.child.complaints, "a stray error");
-});
-
-withSignals("closing ends although the reader of the log has gone, as after Ctrl-C in a pipeline", async () => {
-  const data = newDirectory();
-  const [binary, ...args] = [...commandFor(thisRuntime(), PROGRAM), data, "logs"];
-  const child = spawn(binary, args);
-  children.push({ signal: (name) => child.kill(name) });
-  await within("the job", once(child.stdout, "data"));
-  await Promise.all([child.stdout, child.stderr].map((stream) => once(stream.destroy(), "close")));
-  child.kill("SIGINT");
-  await within("the exit", once(child, "exit"));
-  assert.is((await (await opened({ data })).jobs.get("q", "j")).state, "done");
-});
 
 withSignals("no handle closes before the function has ended, and the exit waits for all handles", async () => {
   const service = await started("two handles");
@@ -71,15 +35,6 @@ withSignals("a node that fails calls the function, and ends the process with 1",
   service.failNode();
   assert.is(await service.exitCode(), 1);
   assert.equal(service.events(), ["working", "stopping"]);
-});
-
-withSignals("a shared node that fails starts again, and the process goes on", async () => {
-  const service = await started("shared");
-  service.failNode();
-  assert.is((await service.told("serving again")).value, 1);
-  assert.not(service.events().includes("stopping"));
-  service.child.signal("SIGTERM");
-  assert.is(await service.exitCode(), 0);
 });
 
 test("an open that fails leaves no signal listener", async () => {

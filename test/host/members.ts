@@ -10,6 +10,7 @@ import { closeAll } from "./support.ts";
 
 export const children = [];
 
+/** `kill` is false for a child that has ended. */
 export const killMembers = () =>
   Promise.all(children.splice(0).map((child) => child.kill("SIGKILL") && once(child, "exit")));
 export const endAll = () => killMembers().then(closeAll);

@@ -64,7 +64,8 @@ test("invalid options are named, and leave the directory free", async () => {
     dta: "x",
   };
   for (const [name, value] of Object.entries(invalid)) {
-    const error = await rejection(opened({ data, [name]: value }));
+    // Only the node checks suspectMs, so that error crosses from its thread.
+    const error = await rejection(opened({ data, thread: name === "suspectMs", [name]: value }));
     assert.equal([error.code, error.data.option], ["InvalidOptions", name]);
   }
   await openedHere({ data, dataWaitMs: 0 });
@@ -77,7 +78,7 @@ test("variables fill in the options that are not given", async () => {
   await withVariables(prefixed, async () => {
     assert.match((await rejection(opened({}))).message, "VIEWSTAMP_SECRET");
     delete process.env.VIEWSTAMP_SECRET;
-    const { node } = await opened({ id: undefined });
+    const { node } = await openedHere({ id: undefined });
     assert.equal([node.id, node.url], ["b", b]);
     assert.ok((await node.status()).gauges.some(({ limit }) => limit === 77));
     assert.is((await openedHere({ id: "c", data: newDirectory() })).node.id, "c");

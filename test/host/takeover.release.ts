@@ -1,17 +1,21 @@
-// The hand-overs that depend on the size of a heap, or wait for seconds. takeover.test.ts has the law.
+// The hand-overs that depend on the size of a heap, wait for seconds, or take many steps. takeover.test.ts has the law.
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { generateSecret } from "../../mod.ts";
 import { contactNode } from "../../src/host/reach.ts";
 import { NODE, needing } from "../harness/needs.ts";
+import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { HANG_MS } from "../harness/within.ts";
 import { root } from "../runtimes.ts";
-import { endAll, startMember } from "./members.ts";
-import { newDirectory, openedHere as opened } from "./support.ts";
+import { children, endAll, startMember } from "./members.ts";
+import { closeAll, newDirectory, openedHere as opened } from "./support.ts";
 import { swelling } from "./swelling-machine.ts";
+
+const secret = generateSecret();
 
 test.after.each(endAll);
 
@@ -77,6 +81,29 @@ test("a process that cannot open its port gives the node back, and asks again la
   );
   await occupant.close();
   await until("the port opens", async () => (await server()).url === listen);
+});
+
+test("a successor with a secret opens its port, but only a new process brings allowAnonymous back", async () => {
+  const options = { data: newDirectory(), listen: 0, secret };
+  const worker = await startMember({ ...options, allowAnonymous: true });
+  assert.is((await opened({ ...options, shared: true })).role, "node");
+  await closeAll();
+  const read = async (cluster) => (await opened({ cluster })).kv.get("k");
+  await rejection(read((await worker()).url), "Unauthorized");
+  const observer = ({ text }) => /is in use; waiting/.test(text) && children.pop().kill("SIGKILL");
+  assert.ok(await read((await opened({ ...options, allowAnonymous: true, observer })).node.url));
+});
+
+test("overlapping deploys remove the secret in the way that the warning names", async () => {
+  const options = { data: newDirectory(), shared: true, listen: 0 };
+  await opened({ ...options, secret });
+  const worker = await startMember(options);
+  await closeAll();
+  assert.match((await worker()).warnings.join(), "start once with allowAnonymous");
+  const write = async (cluster) => (await opened({ cluster })).kv.put({ key: "a", value: "b" });
+  assert.ok(await write((await opened({ ...options, secret, allowAnonymous: true })).node.url));
+  await closeAll();
+  assert.ok(await write((await worker()).url));
 });
 
 test.run();

@@ -35,7 +35,7 @@ test("the error names only the variables that it depends on", async () => {
   await (await openedHere({ data })).close();
   const listen = (await openedHere({ data: newDirectory(), listen: 0 })).node.url;
   const [leftOut, busy] = await withVariables({ VIEWSTAMP_CLUSTER: `a=${(await clusterOf("a")).a}` }, async () => [
-    await rejection(opened({ data })),
+    await rejection(openedHere({ data })),
     await rejection(opened({ data: newDirectory(), id: "a", listen })),
   ]);
   assert.match(leftOut.message, /is not in cluster.*the environment sets VIEWSTAMP_CLUSTER/);

@@ -1,4 +1,4 @@
-// Needs its own process: it must end by itself, whatever has happened to the threads of its nodes.
+// Nodes in threads of their own. This process must end by itself, whatever has happened to them.
 
 import { spawnSync } from "node:child_process";
 import { readdirSync, rmSync } from "node:fs";
