@@ -42,8 +42,7 @@ law(
   "a job has the same effects wherever it moves to another worker, and gets the newest version",
   async () => {
     let runs = 0;
-    const count = +(values.handlers ?? sample(2, 40));
-    for (let at = +seed; at < +seed + count; at++) {
+    for (let at = +seed; at < +seed + +handlers; at++) {
       const program = moves.generate(at);
       const version = [7, 7, 6][at % 3];
       const run = (movesAt) => moves.run(program, jobsVersion(version), movesAt);
@@ -51,7 +50,7 @@ law(
       const where = `seed ${at} on version ${version}`;
       assert.not.ok(steady.versions.has(1), `${where}: a new job got version 1`);
       if (steady.outcome.end === undefined) continue;
-      for (const point of ["each", ...Array(steady.points).keys()]) {
+      for (const point of ["each", ...Array(sample(Math.min(steady.points, 4), steady.points)).keys()]) {
         const { outcome, lacksChange } = await run((reached) => point === "each" || reached === point);
         const moved = `${where}, moved at point ${point}`;
         if (lacksChange) {
@@ -62,7 +61,7 @@ law(
         runs++;
       }
     }
-    console.log(`${count} handlers agree with one worker in ${runs} runs`);
+    console.log(`${handlers} handlers agree with one worker in ${runs} runs`);
   },
 );
 

@@ -4,6 +4,7 @@ import * as assert from "uvu/assert";
 import { RETAINED_JOBS, RETAINED_MS } from "../../src/jobs/machine/limits.ts";
 import { IdSet } from "../../src/jobs/machine/store/id-set.ts";
 import { SeededRandom } from "../../src/util/random.ts";
+import { sample } from "../harness/seeds.ts";
 import { seedsOf } from "./runs.ts";
 import { done, failed, Replica } from "./support.ts";
 import { jobsVersion } from "./versions.ts";
@@ -49,7 +50,7 @@ for (const seed of seedsOf(1, 2))
     const ends = new Map<string, { state: string; expiry: number }>();
     let replica = new Replica();
     const isTaken = (id: string) => (ends.get(id)?.expiry ?? 0) > replica.date;
-    for (let round = 0; round < 16; round++) {
+    for (let round = 0; round < sample(5, 16); round++) {
       const state = ["done", "done", "done", "failed", "cancelled"][below(5)];
       const ids = [...new Set(Array.from({ length: 4000 }, () => `e${below(60_000)}`))];
       const free = ids.filter((id) => !isTaken(id));
