@@ -1,6 +1,11 @@
 // The lock tester as a load: it runs from before the story begins until after it has ended, all its parts at least
 // once.
-import { runLockTester, TESTER_PARTS, type TesterProgress } from "../../examples/lock-cluster/lock-tester.ts";
+import {
+  type LockTesterOptions,
+  runLockTester,
+  TESTER_PARTS,
+  type TesterProgress,
+} from "../../examples/lock-cluster/lock-tester.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
 import type { Visitors } from "../harness/visitors.ts";
 import { HANG_MS, within } from "../harness/within.ts";
@@ -60,13 +65,14 @@ class Watcher implements Load {
 export async function underLoad(
   visitors: Pick<Visitors, "unmanagedLocks">,
   story: (load: Load) => Promise<void>,
+  size: Pick<LockTesterOptions, "rounds" | "holdMs"> = { holdMs: 5 },
 ): Promise<void> {
   const watcher = new Watcher();
   const over = new AbortController();
   const tester = runLockTester({
     connect: () => visitors.unmanagedLocks(PATIENT_CLIENT),
     maxWaitMs: HANG_MS,
-    holdMs: 5,
+    ...size,
     until: over.signal,
     onProgress: (progress) => watcher.see(progress),
   });
