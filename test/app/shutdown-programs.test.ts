@@ -246,13 +246,15 @@ async function costsOf({ run, items = 0, locks = 1, stopAt = 1, closesPool = fal
     exited ??= { code, at: stage.world.now };
   };
   const sleep = (ms) => stage.sleep(ms).then(() => exited && new Promise(ignore));
-  const stop = async () => {
+  // A signal arrives outside the lock's callback. From inside, `close` would not wait for that callback.
+  const { promise: signalled, resolve: stop } = Promise.withResolvers<void>();
+  void signalled.then(async () => {
     stoppedAt = stage.world.now;
     signal();
     if (isUndrained) void app.close({ drainLocks: false });
     await app.close();
     exit(0);
-  };
+  });
   const tools = {
     ...{ app, outside, sleep, stop, exit },
     locked: (callback, n = 0) => app.locks.request(`lock ${n}`, { lockDelayMs }, callback),

@@ -14,7 +14,7 @@ import { PLANNED, USERS } from "./users.ts";
 const TTL_MS = 500;
 /** The shorter pause ends the session in the client before the cluster ends it. */
 const PAUSES_MS = [TTL_MS - 1, 2 * TTL_MS, 2 * TTL_MS];
-const PATIENCE_MS = 20_000;
+const LIMIT_MS = 20_000;
 
 /**
  * Checks one script with the pause at each reading, or at one in `every`. Counts the pauses, and those in which the
@@ -89,7 +89,7 @@ class Script {
   async until(what, condition) {
     for (let ms = 1, waitedMs = 0; !(await condition()); waitedMs += ms, ms *= 2) {
       if (this.errors.length > 0) throw this.errors[0];
-      assert.ok(waitedMs < PATIENCE_MS, `it never happens that ${typeof what === "string" ? what : what()}`);
+      assert.ok(waitedMs < LIMIT_MS, `it never happens that ${typeof what === "string" ? what : what()}`);
       await this.cluster.clock.advance(ms);
     }
   }
