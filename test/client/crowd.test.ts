@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import type { Connection } from "../../src/protocol/transport.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { DEFAULT_LIMITS } from "../../transports/websocket-options.ts";
+import { sample } from "../harness/seeds.ts";
 import { cluster, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
 const CLIENTS = 20;
@@ -75,7 +76,7 @@ async function lostSessions({ seed, size, fault, electionMs, queueMs, sessionTtl
 for (const fault of ["kill", "pause"])
   test(`after a ${fault} of the primary, a crowd that queues at the other nodes keeps its sessions`, async () => {
     const random = new SeededRandom(1);
-    for (let seed = 0; seed < ROUNDS * 3 * TTLS_MS.length; seed++) {
+    for (let seed = 0; seed < sample(9, ROUNDS * 3 * TTLS_MS.length); seed++) {
       const [size, sessionTtlMs] = [seed % 3 === 0 ? 5 : 3, TTLS_MS[Math.floor(seed / 3) % TTLS_MS.length]];
       // One plan in three, always with three nodes, lies below the bound. The others are exactly at it.
       const share = seed % 3 === 2 ? 0.5 + 0.5 * random.next() : 1;
