@@ -74,7 +74,7 @@ async function load() {
         (result) => tell({ event: "acknowledged", kind, id, result }),
         ({ code, message }) => tell({ event: "failed", code, message }),
       );
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await new Promise((resolve) => setTimeout(resolve, 200));
   }
 }
 

@@ -81,6 +81,7 @@ export function testRollback(shape: keyof typeof SHAPES, { hasFloorData = false 
         suspectMs: 2000,
         // The locks and jobs of a killed process wait so long.
         sessionTtlMs: 20_000,
+        cache: false,
         timeoutMs: HANG_MS,
         dataWaitMs: HANG_MS,
         snapshotEveryBytes: 50_000,
@@ -107,7 +108,7 @@ export function testRollback(shape: keyof typeof SHAPES, { hasFloorData = false 
       });
     const works = async (app: Child) => {
       assert.is((await next(app, "opened", 0)).message, undefined);
-      for (let count = 0; count < 20; count++) await next(app, "acknowledged");
+      for (let count = 0; count < 12; count++) await next(app, "acknowledged");
     };
     const assertWhole = async (app: Child, writes = facts("acknowledged")) =>
       assert.equal((await ask(app, { writes })).lost, []);

@@ -11,12 +11,9 @@ import { smallNodes } from "./nodes.ts";
 const JOBS = 450;
 const pairs = Array.from({ length: 5000 }, (_, n) => [n, n % 100]);
 
-for (const [source, everyBytes] of [
-  ["log", "100000000"],
-  ["snapshot", "12000000"],
-]) {
+for (const source of ["log", "snapshot"]) {
   test(`a ${source} of 0.3.0 with large results loads and migrates on a heap of 256 MiB`, async () => {
-    await using nodes = await smallNodes(["--snapshot-every-bytes", everyBytes]);
+    await using nodes = await smallNodes();
     const { files, writtenAt } = loadArchive(recordingOf(`results-0.3.0-${source}`));
     unpack(files, nodes.folder);
     // The nodes go on from that date, so that no result has expired.

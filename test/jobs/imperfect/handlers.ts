@@ -141,9 +141,8 @@ export function generate(seed: number) {
 }
 
 /**
- * Gives the job's state, how often each effect has happened, and what `onError` was told. The state is `undone` if the
- * plan's last charge was refunded. `countHeld` is asked, while the worker lives, how many of the steps' errors it
- * holds.
+ * Gives the job's state, and how often each effect has happened. The state is `undone` if the plan's last charge was
+ * refunded. `countHeld` is asked, while the worker lives, how many of the steps' errors it holds.
  */
 export async function runOn(
   { openTest, PermanentError, RetryAfter }: Loose,
