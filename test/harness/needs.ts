@@ -17,10 +17,6 @@ export const NODE = condition("Node", !("bun" in process.versions || "deno" in p
 export const PATCHABLE_FS = condition("Node, which lets node:fs be replaced", NODE.isMet);
 export const LINUX = condition("Linux", process.platform === "linux");
 export const POSIX = condition("a POSIX system", process.platform !== "win32");
-export const SOURCES = condition(
-  "a loader for TypeScript, which cannot run under Wine",
-  !process.env["VIEWSTAMP_PREBUNDLED"],
-);
 export const ROOT = equipment("root", process.getuid?.() === 0);
 
 /** Use in place of uvu's `skip`, which drops the title: `needing(test, LINUX, ROOT)("title", () => …)`. */

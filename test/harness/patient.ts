@@ -9,6 +9,3 @@ import { HANG_MS } from "./within.ts";
 export const PATIENT_NODE = { suspectMs: 60_000, slowNodeMs: 0 };
 
 export const PATIENT_CLIENT = { sessionTtlMs: HANG_MS, timeoutMs: HANG_MS };
-
-// To be deleted with its last use.
-export const scaled = (ms: number) => ms;

@@ -20,8 +20,3 @@ export async function within<Value>(
     clearTimeout(timer);
   }
 }
-
-// To be deleted with their last uses.
-export const patience = 1;
-export const STEP_MS = 2_000;
-export const PROCESS_START_MS = 30_000;
