@@ -5,19 +5,22 @@ import { connect } from "../../src/entry/client.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { basket1, basket2 } from "../harness/basket.ts";
-import type { Cluster } from "../harness/cluster.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { SUSPICIOUS_NODE, scenario } from "../harness/scenario.ts";
+import { until } from "../harness/until.ts";
+import type { Visitors } from "../harness/visitors.ts";
 import { steadily } from "./steady.ts";
 
 const IDS = ["p0", "p1", "p2"];
 
-async function upgraded(cluster: Cluster): Promise<void> {
-  const runsBoth = ({ name, version }: { name: string; version: number }): boolean =>
-    name === "basket" && version === 2;
-  for (const id of IDS) {
-    await cluster.node(id).happened("upgraded", (fact) => (fact["machines"] as []).some(runsBoth));
-  }
+/** Asks the nodes, because one that is caught up by a snapshot executes no upgrade, and reports none. */
+async function upgraded(visitors: Visitors): Promise<void> {
+  await until("all nodes run version 2", async () => {
+    const statuses = await visitors.statuses();
+    return IDS.every((id) =>
+      statuses.get(id)?.machines.some(({ name, version }) => name === "basket" && version === 2),
+    );
+  });
 }
 
 async function codeOf(call: Promise<unknown>): Promise<string> {
@@ -51,7 +54,7 @@ for (const how of ["stop", "kill"] as const) {
           await cluster.view(...IDS);
           await goesOn();
         }
-        await upgraded(cluster);
+        await upgraded(visitors);
         await goesOn();
         assert.equal(await young.put({ name: "pears", by: 1 }), { total: 1, version: 2 });
         assert.equal(await old.put({ name: "pears", by: 1 }), { total: 2, version: 2 });
@@ -68,13 +71,13 @@ for (const how of ["stop", "kill"] as const) {
 scenario(
   "an old program does not start on newer data, and is not admitted with none",
   { nodes: 3, core: SUSPICIOUS_NODE },
-  async (cluster) => {
+  async (cluster, visitors) => {
     for (const id of ["p2", "p1", "p0"]) {
       await cluster.kill(id);
       await cluster.restartWith(id, 2);
       await cluster.view(...IDS);
     }
-    await upgraded(cluster);
+    await upgraded(visitors);
     await cluster.kill("p2");
     await cluster.view("p0", "p1");
     let text = "it started";
