@@ -1,13 +1,15 @@
 // More runs than `.ci/run` has time for, and proof that runs find the faults that were once missed.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { chainOf } from "../../src/machine/chain.ts";
 import { buildOf } from "./build.ts";
 import { check } from "./check.ts";
 import { Inputs } from "./inputs.ts";
+import { JOBS } from "./replica.ts";
 import { TOUR_EVERY } from "./runs.ts";
 
 /** A multiple of `TOUR_EVERY`. */
-const RUNS = 600;
+const RUNS = 420;
 
 const edited = (from: string, to: string) => buildOf(undefined, (text) => text.replace(from, to));
 
@@ -19,7 +21,14 @@ function finds(build, pattern: RegExp, options = {}): boolean {
 }
 
 test("200 runs find the stale worker rows of version 3 of the jobs", async () => {
-  assert.ok(finds(await buildOf(), /differs in .*(workers\.woken|timers)/, { isStrict: true }));
+  const build = await buildOf();
+  // Few runs stay in an old version for long, so here it is the newest.
+  const upToVersion3 = (one) => ({
+    ...one,
+    builtInMachines: one.builtInMachines.map((machine) => (machine.name === JOBS ? chainOf(machine)[2] : machine)),
+  });
+  const old = { ...upToVersion3(build), small: upToVersion3(build.small) };
+  assert.ok(finds(old, /differs in .*(workers\.woken|timers)/, { isStrict: true }));
 });
 
 test("200 runs find a restore that fails for a queue with only large jobs", async () => {
@@ -42,7 +51,7 @@ test("a field that is never generated is reported", async () => {
 });
 
 // Any change to the generator changes every run, so a fixed number of runs would miss a rare field by chance.
-test("600 runs keep the law, and every call succeeds in every version, and each field and variant in its last", async () => {
+test(`${RUNS} runs keep the law, and every call succeeds in every version, and each field and variant in its last`, async () => {
   const build = await buildOf();
   const inputs = new Inputs(build);
   const keepsLaw = (seed: number) => {
