@@ -28,13 +28,11 @@ const OPTIONS = {
   strict: flag,
   help: flag,
   runtime: { type: "string" },
-  level: { type: "string" },
 } as const;
 
 async function main(): Promise<void> {
   const { values: options, positionals: prefixes } = parseArgs({ options: OPTIONS, allowPositionals: true });
   if (options.help) return console.log(USAGE);
-  if (options.level) options[options.level === "ci" ? "all" : options.level] = true;
   const level = (["full", "release", "all"] as const).find((name) => options[name]) ?? (prefixes[0] ? "all" : "short");
   const runtimes = runtimesOf(options.runtime?.split(",") ?? presentRuntimes());
   for (const { name, version } of runtimes) console.log(`${name.padEnd(4)} ${version}`);

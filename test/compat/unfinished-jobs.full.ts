@@ -4,13 +4,13 @@
 import { existsSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { open } from "../../mod.ts";
 import { PermanentError } from "../../src/entry/jobs.ts";
-import { freePorts } from "../harness/ports.ts";
 import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
+import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import { newDirectory } from "../host/support.ts";
-import { open } from "../../mod.ts";
 import type { Loose } from "../jobs/support.ts";
 import { filesIn, saveArchive } from "./archive.ts";
 import { buildRelease, LAST_RELEASE, RELEASE_NAMES } from "./release.ts";

@@ -6,17 +6,21 @@ import type { Job } from "./queue.ts";
 
 export type Level = "short" | "all" | "release" | "full";
 
+const words = (text: string) => text.split(/\s+/);
+
 /** The folders of plain `npm test`, without their subfolders. */
-export const CENTRAL: readonly string[] = `client config locks/client locks/machine machine paxos protocol replica rsm
-  rsm/primary scenarios storage util`.split(/\s+/);
+export const CENTRAL: readonly string[] = words(`client config locks/client locks/machine paxos protocol replica rsm
+  scenarios storage util`);
 
 /** A real node with its directory and its port, which plain `npm test` runs on each runtime. */
 const FIRST_USE = "test/entry/first-use.test.ts";
 
 /** Prefixes of the suites that depend on the runtime. `test:full` runs the others on Bun and Deno too. */
-export const PORTABLE: readonly string[] = `entry/environment. entry/first-use. storage/file transports/ util/`.split(
-  /\s+/,
-);
+export const PORTABLE: readonly string[] = words(`adapters/socket.io-early-events. cli/kv. compat/stored-data.
+  edge/stored-answers. entry/environment. entry/first-use. host/dead-process. host/exit-on-stop.
+  http/keys-calls-and-watches. jobs/client. jobs/slots. jobs/stray-branch. jobs/worker. locks/cluster. locks/drop-in.
+  machine/checks. machine/handler-rules. machine/kept-globals. protocol/codec/values. storage/file/
+  transports/websocket util/crc32.`);
 
 /** These test the repository and not the product, so one runtime is enough. */
 const OWN_TOOLS = ["gate/", "house/", "package/", "state/"];
