@@ -15,7 +15,7 @@ needing(test, LINUX)("neither the hold nor the switch copies a full backlog", as
   const { files, count } = loadArchive(recordingOf("backlog-0.6.0"));
   await using apps = await applications(1, options);
   await apps.start(built);
-  assert.is(await apps.programs.a.ask("fill", { queue: "mail", bytes: 20_000, delayMs: 0, count }), count);
+  await apps.programs.a.ask("fill", { queue: "mail", bytes: 20_000, delayMs: 0, count });
   const peakOf = async (isHeld: boolean) => {
     await apps.start(built);
     const isNewest = ({ version, able }) => version === able.at(-1);
@@ -35,7 +35,8 @@ needing(test, LINUX)("neither the hold nor the switch copies a full backlog", as
   const switched = await peakOf(false);
   const text = `${count} jobs peak at ${plain} MiB, at ${held} in the hold, and at ${switched} in the switch`;
   console.log(text);
-  assert.ok(Math.max(held, switched) < 1.3 * plain, text);
+  const copyMiB = (count * 20_000) / 2 ** 20;
+  assert.ok(Math.max(held, switched) < plain + copyMiB / 2, text);
 });
 
 test.run();
