@@ -14,6 +14,7 @@ import { root } from "../runtimes.ts";
 
 /** V8 sizes the young generation by the machine. Outside a container, Node 24 would add 192 MiB to the heap limit. */
 const HEAP_FLAGS = ["--max-old-space-size=256", "--max-semi-space-size=4"];
+/** Filling or draining a backlog takes minutes. */
 const LIMIT_MS = 900_000;
 
 /**
@@ -39,7 +40,7 @@ function startProgram(built: string, options: object) {
   const child = spawn(process.execPath, args, { stdio: ["ignore", "inherit", "inherit", "ipc"] });
   const exited = once(child, "exit");
   const answer = async (what: string) => {
-    const [message] = await within(what, Promise.race([once(child, "message"), exited]));
+    const [message] = await within(what, Promise.race([once(child, "message"), exited]), LIMIT_MS);
     if (!Array.isArray(message)) throw new Error(`the application died in ${what}`);
     return message[0];
   };
