@@ -25,7 +25,7 @@ export const packing = (home: string, withScripts: boolean): Job =>
 
 export function packageChecks(level: Level, runtimes: readonly Runtime[], home: string): Job[] {
   const tarball = join(home, "viewstamp.tgz");
-  const names = runtimes.map(({ name }) => name);
+  const hasDeno = runtimes.some(({ name }) => name === "deno");
   const inHome = {
     attw: tool("@arethetypeswrong/cli/dist/index.js", tarball),
     publint: tool("publint/src/cli.js", tarball, "--strict"),
@@ -34,12 +34,10 @@ export function packageChecks(level: Level, runtimes: readonly Runtime[], home: 
     sizes: own("test/package/sizes.mjs"),
     ...Object.fromEntries(runtimes.flatMap(consumersOn)),
   };
-  const cli = check("package: builds of the CLI", own("test/package/cli-builds.ts", home));
   const entries = Object.values<string>(readJson("deno.json").exports);
   return [
-    ...(names.includes("node") ? [{ ...cli, suites: [cli.name] }] : []),
     ...Object.entries(inHome).map(([name, command]) => ({ ...check(`package: ${name}`, command), cwd: home })),
-    ...(names.includes("deno") ? [check("package: deno doc", deno("doc", "--lint", ...entries))] : []),
+    ...(hasDeno ? [check("package: deno doc", deno("doc", "--lint", ...entries))] : []),
     ...(isThorough(level) ? [check("package: deno publish", deno("publish", "--dry-run", "--allow-dirty"))] : []),
   ];
 }

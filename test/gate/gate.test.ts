@@ -147,7 +147,7 @@ gate("names only folders and suites that exist", () => {
 
 gate("a suite's folder decides its levels and runtimes", () => {
   const runtimes = ["node", "bun"].map((name) => ({ name, command: [name] }));
-  const files = ["paxos/acceptor", "transports/memory", "house/files"].map((name) => `test/${name}.test.ts`);
+  const files = ["paxos/acceptor", "transports/websocket", "house/files"].map((name) => `test/${name}.test.ts`);
   const runs = (level) =>
     testJobs(level, files, runtimes).map(({ suites }) => suites[0].replace(/ +test.(\w+).*/, " $1"));
   assert.equal(runs("short"), ["node paxos"]);

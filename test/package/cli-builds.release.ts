@@ -1,6 +1,4 @@
 // The installed CLI chooses between three builds. They answer alike, and a user's machine meets only one of them.
-//
-//   node test/package/cli-builds.ts FOLDER_WITH_THE_PACKAGE
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
@@ -12,8 +10,11 @@ import { equipment, LINUX, needing } from "../harness/needs.ts";
 import { HANG_MS } from "../harness/within.ts";
 import { getRuntime } from "../runtimes.ts";
 import { authority } from "../transports/certificates.ts";
+import { Project } from "./project.ts";
 
-const [node, , home] = process.argv;
+const project = new Project();
+project.installPackage();
+const [node, home] = [process.execPath, project.folder];
 const installed = join(home, "node_modules/viewstamp");
 const [LAUNCHER, SHARED] = ["scripts/viewstamp.js", "dist/cli/main.js"].map((path) => join(installed, path));
 const cwd = mkdtempSync(join(home, "cli-"));
@@ -40,7 +41,7 @@ function assertLoaded(pid: number, build: keyof typeof BUILDS, what: string): vo
 }
 
 const argsOf = (program: string, line: string) => ["--require", "./preload.cjs", program, ...line.split(" ")];
-const optionsOf = (env: object) => ({ cwd, env: { ...process.env, TMPDIR: cwd, ...env }, timeout: HANG_MS });
+const optionsOf = (env: object) => ({ cwd, env: { ...project.env, TMPDIR: cwd, ...env }, timeout: HANG_MS });
 
 function run(line: string, env = {}, program = LAUNCHER) {
   const { pid, status, stdout, stderr } = spawnSync(node, argsOf(program, line), optionsOf(env));
