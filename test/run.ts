@@ -64,12 +64,12 @@ async function run(level: Level, runtimes: Runtime[], isChosen: (name: string) =
   if (release.length + nightly.length === 0) {
     const needs = packing(home, false);
     const jobs = consumers.length === 0 ? tests : [needs, ...tests, ...consumers.map((job) => ({ ...job, needs }))];
-    return runJobs(jobs, 2 * cores, report);
+    return runJobs(jobs, 3 * cores, report);
   }
   if (consumers.length > 0 || !process.env["VIEWSTAMP_TARBALL"]) await runJobs([packing(home, true)], 1, report);
   if (report.failed > 0) return;
   process.env["VIEWSTAMP_TARBALL"] ??= join(home, "viewstamp.tgz");
-  await runJobs([...release, ...tests, ...consumers], 2 * cores, report);
+  await runJobs([...release, ...tests, ...consumers], 3 * cores, report);
   // Some of these measure resident memory or start a runner of their own.
   await runJobs(nightly, Math.ceil(cores / 2), report);
 }

@@ -9,9 +9,10 @@ import { MAX_HELD_BYTES } from "../../src/adapters/socket.io/held-events.ts";
 import { createAdapter } from "../../src/adapters/socket.io.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { Random } from "../../src/simulator/world/random.ts";
-import { testWithSockets as test, until } from "../harness/virtual-time.ts";
+import { until } from "../harness/virtual-time.ts";
 import { HANG_MS } from "../harness/within.ts";
 import { seedsOf } from "../jobs/runs.ts";
+import { test } from "./socket.io-time.ts";
 
 /** One server, whose requests wait for the cluster until `resume`. */
 async function start() {

@@ -13,18 +13,9 @@ import { kv } from "../../src/entry/kv.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { systemClock } from "../../src/setup/clock.ts";
 import { rejection } from "../harness/rejection.ts";
-import { block, skipTo, testWithSockets, until } from "../harness/virtual-time.ts";
+import { block, skipTo, until } from "../harness/virtual-time.ts";
 import { HANG_MS, within } from "../harness/within.ts";
-
-/** Socket.IO gives other servers so much real time to respond, and has no option for that. `test` extends it. */
-const RESPONSE_MS = 5000;
-
-const test = (name: string, body: () => unknown) =>
-  testWithSockets(name, async () => {
-    const { setTimeout: set } = globalThis;
-    globalThis.setTimeout = (run, ms, ...rest) => set(run, ms === RESPONSE_MS ? HANG_MS : ms, ...rest);
-    await Promise.try(body).finally(() => (globalThis.setTimeout = set));
-  });
+import { RESPONSE_MS, test } from "./socket.io-time.ts";
 
 const counted = (nsp, count) => until(`${count} servers`, async () => (await nsp.adapter.serverCount()) === count);
 
