@@ -8,7 +8,7 @@ import { test } from "uvu";
 import { equipment, needing, POSIX } from "../harness/needs.ts";
 import { freePorts } from "../harness/ports.ts";
 import { root } from "../runtimes.ts";
-import { IDS, liveThrough, MEMORY_BYTES, patiently } from "./life-cycle.ts";
+import { IDS, liveThrough, MEMORY_BYTES, NODE_VARIABLES, patiently } from "./life-cycle.ts";
 import { BASH, blocksUnder, Shell, succeeds } from "./shell.ts";
 
 /** This reads only the client's settings. A remote engine would publish the ports on another host. */
@@ -26,7 +26,14 @@ const FOLDER = "examples/deploy/docker";
 const name = `viewstamp-test-${randomBytes(4).toString("hex")}`;
 const containerOf = (id: string) => `${name}-${id}-1`;
 
-const ADDED_TO_SERVICE = { mem_limit: MEMORY_BYTES, memswap_limit: MEMORY_BYTES };
+const ADDED_TO_SERVICE = {
+  mem_limit: MEMORY_BYTES,
+  memswap_limit: MEMORY_BYTES,
+  environment: NODE_VARIABLES,
+  stop_grace_period: "5m",
+  // Each check starts a Node.
+  healthcheck: { interval: "30s", timeout: "100s", start_period: "10m" },
+};
 
 needing(
   test,

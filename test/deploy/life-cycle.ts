@@ -11,6 +11,13 @@ import type { Shell } from "./shell.ts";
 export const IDS = ["a", "b", "c"];
 export const MEMORY_BYTES = 512 * 1024 * 1024;
 
+/** The host may be an emulated one, so the nodes, their supervisor and the commands get longer time limits. */
+export const NODE_VARIABLES = {
+  VIEWSTAMP_HEARTBEAT_MS: "500",
+  VIEWSTAMP_SUSPECT_MS: "10000",
+  VIEWSTAMP_SLOW_NODE_MS: "0",
+};
+
 export const patiently = (script: string) =>
   script.replace(/viewstamp (put|snapshot save|status --wait)/g, `$& --timeout-ms ${HANG_MS}`);
 
@@ -59,7 +66,7 @@ async function runSteps(deployment: Deployment): Promise<void> {
   const ofAll = <Value>(ask: (id: string) => Promise<Value>) => Promise.all(IDS.map(ask));
   const client = () => {
     const { VIEWSTAMP_CLUSTER: cluster, VIEWSTAMP_CREDENTIAL: credential } = shell.env;
-    return connect({ cluster, credential, machine: kv, ...PATIENT_CLIENT });
+    return connect({ cluster, credential, machine: kv, silenceMs: 20_000, ...PATIENT_CLIENT });
   };
   const read = async (...keys: string[]) => {
     await using store = await client();

@@ -7,7 +7,7 @@ import { test } from "uvu";
 import { equipment, LINUX, needing, ROOT } from "../harness/needs.ts";
 import { freePorts } from "../harness/ports.ts";
 import { root } from "../runtimes.ts";
-import { IDS, liveThrough, MEMORY_BYTES, patiently } from "./life-cycle.ts";
+import { IDS, liveThrough, MEMORY_BYTES, NODE_VARIABLES, patiently } from "./life-cycle.ts";
 import { BASH, blocksUnder, Shell } from "./shell.ts";
 
 const SYSTEMD = equipment("systemd as the host's service manager", existsSync("/run/systemd/system"));
@@ -24,6 +24,8 @@ const ADDED_TO_UNIT = [
   `Environment=PATH=${prefix}/bin`,
   `MemoryMax=${MEMORY_BYTES}`,
   "MemorySwapMax=0",
+  "TimeoutStopSec=5min",
+  ...Object.entries(NODE_VARIABLES).map(([variable, value]) => `Environment=${variable}=${value}`),
 ].join("\n");
 
 needing(

@@ -52,7 +52,7 @@ for (const [name, { start, tests }] of Object.entries(COMMANDS)) {
     assert.not.match(output, "starts on node");
   });
 
-  test("the short tier passes", async () => {
+  test("the first level of tests passes", async () => {
     const output = await passes(tests);
     assert.match(output, new RegExp(`^ok +${name} +test/paxos/`, "m"));
     assert.match(output, /^\d{4,} passed, 0 failed$/m);
