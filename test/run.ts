@@ -36,11 +36,8 @@ async function main(): Promise<void> {
   const level = (["full", "release", "all"] as const).find((name) => options[name]) ?? (prefixes[0] ? "all" : "short");
   const runtimes = runtimesOf(options.runtime?.split(",") ?? presentRuntimes());
   for (const { name, version } of runtimes) console.log(`${name.padEnd(4)} ${version}`);
-  if (level === "short" || level === "all") process.env["VIEWSTAMP_SAMPLE"] = "1";
-  if (level === "full") {
-    process.env["VIEWSTAMP_CACHE"] ??= "both";
-    console.log(`VIEWSTAMP_SEED=${(process.env["VIEWSTAMP_SEED"] ??= String(randomInt(2 ** 31)))}`);
-  }
+  process.env["VIEWSTAMP_CACHE"] ??= level === "full" ? "both" : "on";
+  if (level === "full") console.log(`VIEWSTAMP_SEED=${(process.env["VIEWSTAMP_SEED"] ??= `${randomInt(2 ** 31)}`)}`);
   const report = new Report(options.strict);
   const isChosen = (name: string) => prefixes.length === 0 || prefixes.some((prefix) => name.startsWith(prefix));
   await run(level, runtimes, isChosen, report);

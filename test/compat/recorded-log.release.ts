@@ -1,20 +1,20 @@
-// The logs of earlier releases, and those with small limits. recorded-log.test.ts replays the last release's others.
+// The recorded logs of every release, whole.
 import { test } from "uvu";
 import { buildOf } from "../state/build.ts";
 import { operate, operateWidely } from "./recorded-handlers.ts";
 import { loadLog, runsIn } from "./recorded-log.ts";
 import { replayUsers } from "./recorded-users.ts";
-import { isAtLeast, LAST_RELEASE, RELEASE_NAMES } from "./release.ts";
+import { isAtLeast, RELEASE_NAMES } from "./release.ts";
 import { current, replayBuiltIns } from "./replay.ts";
 
-const later = RELEASE_NAMES.filter((name) => isAtLeast(name, "0.15.0") && name !== LAST_RELEASE);
+const later = RELEASE_NAMES.filter((name) => isAtLeast(name, "0.15.0"));
 
 // Releases 0.7.0 to 0.13.0 have the same machines.
 for (const release of ["0.5.0", "0.6.0", "0.7.0", "0.14.0", ...later])
   test(`the log of ${release} gives the same replies, notices, deadlines, account and snapshots`, () =>
     replayBuiltIns(current, loadLog(release)));
 
-for (const release of ["0.5.0", "0.6.0", "0.13.0", "0.14.0", ...later, LAST_RELEASE])
+for (const release of ["0.5.0", "0.6.0", "0.13.0", "0.14.0", ...later])
   test(`the log of ${release} with small limits gives the same`, async () => {
     const { limits, runs } = loadLog(`${release}-small`);
     replayBuiltIns((await buildOf(undefined, undefined, limits)).small, runs);

@@ -64,10 +64,11 @@ export function testJobs(level: Level, files: readonly string[], runtimes: reado
   };
   // The suites of a folder share a process, except where the run is to show that each passes by itself.
   const processOf = (file: string) => (level === "full" || isApart(file) ? file : dirname(file));
+  const sampled = (job: Job) => ({ ...job, env: { ...job.env, VIEWSTAMP_SAMPLE: level === "full" ? "0" : "1" } });
   return runtimes
     .flatMap((runtime, index) => {
       const due = files.filter((file) => isDue(file, index));
-      return [...Map.groupBy(due, processOf).values()].map((members) => jobOf(runtime, members));
+      return [...Map.groupBy(due, processOf).values()].map((members) => sampled(jobOf(runtime, members)));
     })
     .sort((a, b) => b.suites.length - a.suites.length);
 }

@@ -4,7 +4,7 @@
 export const SEED: number = Number(process.env["VIEWSTAMP_SEED"] ?? 1);
 
 /**
- * For a test whose `all` runs are costly: `npm test` and `.ci/run` make only the first `few`. The later levels make
- * all, and so does a file that is run by itself.
+ * For a test whose `all` runs are costly: the gating levels make only the first `few`. `npm run test:full` makes all,
+ * and so does a file that is run by itself.
  */
 export const sample = (few: number, all: number): number => (process.env["VIEWSTAMP_SAMPLE"] === "1" ? few : all);

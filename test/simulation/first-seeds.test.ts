@@ -1,4 +1,4 @@
-// The first of the seeds that fixed-seeds.release.ts runs.
+// The first of the seeds that fixed-seeds.full.ts runs.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { passSeeds } from "./seeds.ts";
