@@ -219,6 +219,25 @@ for (const [how, outcome] of [
     assert.equal(await holders(world), []);
   });
 
+test("a use that ends behind two steals of its client is preempted by the second if the first times out", async () => {
+  const world = new FakeLockService({ cache: {} });
+  const [keeper, { locks }] = [world.client(), world.client()];
+  await inTime(
+    world,
+    keeper.locks.request("b", () => {}),
+  );
+  const work = Promise.withResolvers<void>();
+  const use = watch(locks.request("a", { mode: "shared" }, () => work.promise));
+  await world.clock.advance(50);
+  keeper.core.isCutOff = true;
+  watch(locks.requestAll(names, { mode: "shared" }, () => {}));
+  const steals = [100, 9000].map((timeoutMs) => watch(locks.request("a", { steal: true, timeoutMs }, () => {})));
+  work.resolve();
+  await world.clock.advance(3000);
+  const outcomes = [use, ...steals].map(({ isSettled, error }) => isSettled && (error ? codeOf(error) : "done"));
+  assert.equal(outcomes, ["AbortError", "Timeout", "done"]);
+});
+
 test("a preempted request that has ended rejects after the steal's callback, and before the steal resolves", async () => {
   for (const cache of [false, {}] as const) {
     const world = new FakeLockService({ cache });
