@@ -2,14 +2,14 @@
 import { randomInt } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
 import { packageChecks, packing, sourceChecks } from "./gate/checks.ts";
 import { killAll } from "./gate/process.ts";
 import { type Job, runJobs } from "./gate/queue.ts";
 import { Report } from "./gate/report.ts";
 import { filesOf, jobOf, type Level, testJobs } from "./gate/suites.ts";
-import { getRuntime, presentRuntimes, type Runtime, runtimeNames, thisRuntime } from "./runtimes.ts";
+import { getRuntime, presentRuntimes, type Runtime, root, runtimeNames, thisRuntime } from "./runtimes.ts";
 
 const USAGE = `npm test                 types, the central suites on virtual time, and a real cluster on each runtime
 npm test -- --all        every *.test.ts, the linter and the packed package
@@ -39,23 +39,28 @@ async function main(): Promise<void> {
   process.env["VIEWSTAMP_CACHE"] ??= level === "full" ? "both" : "on";
   if (level === "full") console.log(`VIEWSTAMP_SEED=${(process.env["VIEWSTAMP_SEED"] ??= `${randomInt(2 ** 31)}`)}`);
   const report = new Report(options.strict);
-  const isChosen = (name: string) => prefixes.length === 0 || prefixes.some((prefix) => name.startsWith(prefix));
-  await run(level, runtimes, isChosen, report);
-  if (report.passed + report.failed === 0) console.log("\nNo test ran with these options.");
+  await run(level, runtimes, prefixes.map(fromRoot), report);
   if (level === "short") console.log("\nThese were the central suites. npm test -- --all runs the others too.");
   report.close();
   process.exitCode = report.failed > 0 || report.passed === 0 ? 1 : 0;
 }
 
-async function run(level: Level, runtimes: Runtime[], isChosen: (name: string) => boolean, report: Report) {
+async function run(level: Level, runtimes: Runtime[], prefixes: string[], report: Report) {
   const home = mkdtempSync(join(tmpdir(), "viewstamp-gate-"));
   process.on("exit", () => rmSync(home, { recursive: true, force: true }));
+  const unused = new Set(prefixes);
+  const isChosen = (name: string) => {
+    const matching = prefixes.filter((prefix) => name.startsWith(prefix));
+    for (const prefix of matching) unused.delete(prefix);
+    return prefixes.length === 0 || matching.length > 0;
+  };
   const chosen = (jobs: Job[]) => jobs.filter(({ name }) => isChosen(name));
   const programs = (ending, isDue) => chosen(isDue ? filesOf(ending).map((file) => jobOf(thisRuntime(), [file])) : []);
   const release = programs(".release.ts", level === "release" || level === "full");
   const nightly = programs(".full.ts", level === "full");
   const tests = [...chosen(sourceChecks(level)), ...testJobs(level, filesOf(".test.ts").filter(isChosen), runtimes)];
   const consumers = level === "short" ? [] : chosen(packageChecks(level, runtimes, home));
+  for (const prefix of unused) throw new Error(`nothing at this level begins with "${prefix}"`);
   // Many suites wait for sockets and timers, so the cores stay busy only with more jobs than there are cores.
   const cores = availableParallelism();
   if (release.length + nightly.length === 0) {
@@ -71,6 +76,8 @@ async function run(level: Level, runtimes: Runtime[], isChosen: (name: string) =
   await runJobs(nightly, Math.ceil(cores / 2), report);
 }
 
+const fromRoot = (prefix: string) => relative(root, prefix).replaceAll("\\", "/") + (prefix.endsWith("/") ? "/" : "");
+
 /** The one that runs this program comes first. */
 function runtimesOf(names: readonly string[]): Runtime[] {
   const unknown = names.find((name) => !runtimeNames.includes(name));
@@ -82,8 +89,8 @@ function runtimesOf(names: readonly string[]): Runtime[] {
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(130));
 process.on("exit", killAll);
 
-await main().catch((error: unknown) => {
-  console.error(error);
+await main().catch((error: Error) => {
+  console.error(`${error.message}\n\n${USAGE}\n`);
   console.log("0 passed, 1 failed");
   process.exit(1);
 });

@@ -124,15 +124,24 @@ gate("judges each suite of a shared process by itself", async () => {
     return (await linesOf([jobOf(thisRuntime(), files)])).map((line) => line.split(" ")[0]).join(" ");
   };
   const running = (body: string) => `test("a", () => { ${body} }); test.run();`;
-  const [sound, throws, forgotten] = [running(""), running("throw 1"), 'test("a", () => {});'];
+  const [sound, throws] = [running(""), running("throw 1")];
   try {
     assert.is(await verdictsOf(throws, sound, 'test.skip("a"); test.run();'), "FAIL ok skip");
-    assert.is(await verdictsOf(sound, "test.run();", forgotten), "ok FAIL FAIL");
-    assert.is(await verdictsOf(sound, running("process.exit(0)"), sound), "ok FAIL FAIL");
-    assert.is(await verdictsOf(running('process.on("exit", () => process.exit(3))'), sound), "ok FAIL");
+    assert.is(await verdictsOf("test.run();", `${sound} test("late", () => { throw 1; });`, sound), "FAIL FAIL ok");
+    assert.is(await verdictsOf(sound, running("process.exit(0)"), sound), "ok FAIL");
+    assert.is(await verdictsOf(running('process.on("exit", () => process.exit(3))'), sound), "ok ok FAIL");
   } finally {
     rmSync(folder, { recursive: true });
   }
+});
+
+gate("takes a path in any spelling, and refuses a prefix that matches nothing", async () => {
+  const run = (...args: string[]) =>
+    runCommand([...thisRuntime().command, "test/run.ts", ...args], { limitMs: HANG_MS });
+  assert.match((await run("./test/paxos/acceptor")).output, /\n[1-9]\d* passed, 0 failed\n$/);
+  const { code, output } = await run("test/paxos/", "test/pxos/");
+  assert.is(code, 1);
+  assert.match(output, 'nothing at this level begins with "test/pxos/"');
 });
 
 gate("names only folders and suites that exist", () => {

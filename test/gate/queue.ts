@@ -1,4 +1,5 @@
 // Runs jobs side by side, in the order given.
+import { dirname } from "node:path";
 import { type Outcome, type RunOptions, runCommand } from "./process.ts";
 import { judgeCommand, judgeSuite, type Report } from "./report.ts";
 
@@ -10,6 +11,8 @@ export interface Job extends RunOptions {
   /** An earlier job, which makes what this one uses. */
   readonly needs?: Job;
 }
+
+const ENDED_EARLY = "the process ended early, perhaps by a late error of an earlier suite in its folder";
 
 export async function runJobs(jobs: readonly Job[], lanes: number, report: Report): Promise<void> {
   const passes = new Map<Job, Promise<boolean>>();
@@ -23,7 +26,7 @@ export async function runJobs(jobs: readonly Job[], lanes: number, report: Repor
     const outcome = await runCommand(job.command, { ...job, env: { VIEWSTAMP_LANE: `${lane}/${lanes}`, ...job.env } });
     const { failed } = report;
     if (job.suites === undefined) report.add(job.name, outcome, judgeCommand(outcome));
-    else for (const [name, part] of bySuite(job.suites, outcome)) report.add(name, part, judgeSuite(part));
+    else reportSuites(job.suites, outcome, report);
     return report.failed === failed;
   }
 
@@ -34,13 +37,20 @@ export async function runJobs(jobs: readonly Job[], lanes: number, report: Repor
   await Promise.all(Array.from({ length: lanes }, work));
 }
 
-/** Splits the output of together.ts. The suite that ran last answers for how the process ended. */
-function bySuite(names: readonly string[], outcome: Outcome): [string, Outcome][] {
+/** Splits the output of together.ts by suite. A suite that is running answers for the end of the process. */
+function reportSuites(names: readonly string[], outcome: Outcome, report: Report): void {
+  if (names.length === 1) return report.add(names[0], outcome, judgeSuite(outcome));
   const parts = outcome.output.split(/^SUITE ENDED after (\d+) ms of CPU$/m);
   const ended = (parts.length - 1) / 2;
-  return names.map((name, index) => {
-    const ending = index === Math.min(ended, names.length - 1) ? outcome : { code: 0, timedOut: false, strays: 0 };
-    const output = (parts[2 * index] ?? "") + (ended === names.length && index === ended - 1 ? parts.at(-1) : "");
-    return [name, { ...ending, output, cpuMs: names.length === 1 ? outcome.cpuMs : Number(parts[2 * index + 1] ?? 0) }];
-  });
+  const rest = { ...outcome, output: parts.at(-1), cpuMs: 0 };
+  for (const [index, name] of names.entries()) {
+    const part = { code: 0, timedOut: false, strays: 0, output: parts[2 * index], cpuMs: Number(parts[2 * index + 1]) };
+    if (index < ended) report.add(name, part, judgeSuite(part));
+    else if (index === ended) report.add(name, rest, { passed: 0, failed: 1, reason: ENDED_EARLY });
+    else
+      report.skip({ title: name, reason: `not run, because the process ended in ${names[ended]}`, kind: "expected" });
+  }
+  const verdict = judgeCommand(rest);
+  if (ended === names.length && verdict.failed > 0)
+    report.add(`${dirname(names[0])}/, after its suites`, rest, verdict);
 }
