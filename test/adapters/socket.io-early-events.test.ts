@@ -64,7 +64,7 @@ const WAITS = [
 
 test("every event and the disconnect arrive once and in order, wherever the listeners stand among the waits", async () => {
   await using server = await start();
-  for (const seed of seedsOf(15, 40)) {
+  for (const seed of new Set([...seedsOf(15, 40), 2143941953])) {
     const random = new Random(seed);
     const waits = Array.from({ length: random.pick([1, 2, 3]) }, () => random.pick(WAITS.slice(0, 3)));
     if (random.pick([true, false])) waits.push(WAITS[3]);
@@ -87,6 +87,8 @@ test("every event and the disconnect arrive once and in order, wherever the list
     });
     const { client, arrived } = await server.join(`/${seed}`);
     for (const event of sent) client.emit(event[0], event.slice(1), (count) => answers.push(count));
+    // With any adapter, Socket.IO drops the events that it reads together with a disconnect, unless something is held.
+    if (places.disconnect === 0 && sent.every(([name]) => places[name] === 0)) await arrived();
     if (leaves) client.disconnect();
     await arrived();
     server.resume();
