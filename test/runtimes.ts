@@ -36,8 +36,9 @@ export function findRuntime(name: RuntimeName): Runtime | undefined {
  * But `deno install` brings no Bun, and `deno task test` also runs suites on a Node that it finds.
  */
 export function presentRuntimes(): RuntimeName[] {
-  const isUnderWine = "WINEPREFIX" in process.env;
-  const needsAll = OWN_NAME === "node" && !isUnderWine && !existsSync(join(root, "node_modules", ".deno"));
+  // Wine would crash on the Linux binaries of the others.
+  if (process.platform === "win32" && "WINEPREFIX" in process.env) return ["node"];
+  const needsAll = OWN_NAME === "node" && !existsSync(join(root, "node_modules", ".deno"));
   return runtimeNames.filter((name) => needsAll || findRuntime(name));
 }
 
