@@ -25,7 +25,7 @@ function run(command: string, cwd: string): void {
 
 test.after(() => rmSync(scratch, { recursive: true, force: true }));
 
-for (const name of readdirSync(join(root, "examples")).filter((one) => one !== "deploy" && !one.endsWith(".md"))) {
+for (const name of readdirSync(join(root, "examples")).filter((one) => !/^(deploy|node_modules)$|\.md$/.test(one))) {
   test(name, () => {
     const folder = join(scratch, name);
     cpSync(join(root, "examples", name), folder, { recursive: true, filter: (path) => !path.endsWith("dist") });
