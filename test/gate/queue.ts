@@ -37,7 +37,7 @@ export async function runJobs(jobs: readonly Job[], lanes: number, report: Repor
   await Promise.all(Array.from({ length: lanes }, work));
 }
 
-/** Splits the output of together.ts by suite. A suite that is running answers for the end of the process. */
+/** Splits the output of together.ts by suite. If the process ends early, the suite that was running fails. */
 function reportSuites(names: readonly string[], outcome: Outcome, report: Report): void {
   if (names.length === 1) return report.add(names[0], outcome, judgeSuite(outcome));
   const parts = outcome.output.split(/^SUITE ENDED after (\d+) ms of CPU$/m);
