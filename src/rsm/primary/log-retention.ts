@@ -5,9 +5,10 @@
  */
 
 import { timeout } from "../../config/timeouts.ts";
-import { sameViewstamp } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
 import type { Progress } from "./progress.ts";
+import type { Repair } from "./repairs.ts";
+import type { SnapshotTransfer } from "./transfer.ts";
 
 type Dependencies = Uses<"log" | "snapshots">;
 
@@ -21,28 +22,32 @@ const RETAINED_SNAPSHOT_INTERVALS = 4;
 const RETAINED_PER_LOADED_BYTE = 2;
 
 /**
- * Extends the retention while a learner needs the log, and returns whether it is retained. The growth is bounded,
+ * Extends the retention while a learner or a repair needs the log, and returns whether it is retained. The growth is bounded,
  * because a learner that receives more slowly than the cluster writes would never catch up.
  */
-export function renewLogRetention(node: Dependencies, followers: Iterable<Progress>, now: number): boolean {
-  const { policy } = node.snapshots;
-  const { suspectMs, snapshotEveryBytes } = node.options;
+export function renewLogRetention(
+  node: Dependencies,
+  followers: Iterable<Progress>,
+  repairs: Iterable<Repair>,
+  now: number,
+): boolean {
   for (const progress of followers) {
     if (!progress.isLearner || progress.isSentThrough(node.log.end)) continue;
-    const limitMs = timeout(node.options, canResumeTransfer(node, progress) ? "resumeTransfer" : "retainLog");
-    if (now - progress.advancedAt > limitMs) continue;
-    const loaded = progress.loadedBytes + policy.grownWhileSaved;
-    const maxGrowth = RETAINED_SNAPSHOT_INTERVALS * snapshotEveryBytes + RETAINED_PER_LOADED_BYTE * loaded;
-    if (policy.grown - policy.grownWhileSaved > maxGrowth) continue;
-    policy.retainUntil = now + suspectMs;
-    return true;
+    const { transfer, advancedAt } = progress;
+    if (renewFor(node, transfer, Math.max(advancedAt, transfer.advancedAt), now)) return true;
   }
+  for (const { transfer } of repairs) if (renewFor(node, transfer, transfer.advancedAt, now)) return true;
   // After a view change under the same primary, the learners need a moment to join again.
-  return now < policy.retainUntil;
+  return now < node.snapshots.policy.retainUntil;
 }
 
-/** Whether the learner lost its connection while it had part of the newest snapshot. */
-export function canResumeTransfer({ snapshots }: Dependencies, { interruptedTransfer: transfer }: Progress): boolean {
-  if (snapshots.newest === undefined || transfer === undefined) return false;
-  return sameViewstamp(transfer.at, snapshots.newest.at) && transfer.furthest > 0;
+function renewFor(node: Dependencies, transfer: SnapshotTransfer, advancedAt: number, now: number): boolean {
+  const { policy } = node.snapshots;
+  const { suspectMs, snapshotEveryBytes } = node.options;
+  if (now - advancedAt > timeout(node.options, transfer.canResume ? "resumeTransfer" : "retainLog")) return false;
+  const loaded = transfer.loadedBytes + policy.grownWhileSaved;
+  const maxGrowth = RETAINED_SNAPSHOT_INTERVALS * snapshotEveryBytes + RETAINED_PER_LOADED_BYTE * loaded;
+  if (policy.grown - policy.grownWhileSaved > maxGrowth) return false;
+  policy.retainUntil = now + suspectMs;
+  return true;
 }

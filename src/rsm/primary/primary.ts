@@ -33,7 +33,7 @@ export class Primary {
   }
 
   get needsFlush(): boolean {
-    return this.leadership.needsFlush || this.serving.needsFlush;
+    return this.leadership.replication.needsFlush || this.serving.needsFlush;
   }
 
   onMessage(from: Identity, message: ViewMessage, now: number): void {
@@ -46,15 +46,15 @@ export class Primary {
         if (this.#node.snapshots.guardsEdits) leadership.announceResults(now);
         return leadership.onLeaving(from);
       case "located":
-        return leadership.onLocated(from, message, now);
+        return leadership.replication.onLocated(from, message, now);
       case "invoked":
-        return leadership.onInvoked(from, message, now);
+        return leadership.replication.onInvoked(from, message, now);
       case "leveled":
         return leadership.admission.onLeveled(from, message, now);
       case "readied":
         return leadership.onReadied(from, message);
       case "snapshotWant":
-        return leadership.onSnapshotWant(from, message, now);
+        return leadership.replication.onSnapshotWant(from, message, now);
       case "results":
         return leadership.onResults(from, message, now);
       case "clock":
@@ -102,7 +102,7 @@ export class Primary {
   }
 
   flush(now: number): void {
-    this.leadership.flush(now);
+    this.leadership.replication.flush(now);
     this.serving.flush(now);
   }
 

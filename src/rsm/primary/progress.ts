@@ -10,48 +10,26 @@
  */
 import { assert } from "../../protocol/errors.ts";
 import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
-import type { Identity, Viewstamp } from "../../protocol/view.ts";
+import type { Identity, View } from "../../protocol/view.ts";
 import { backoffMs } from "../../util/backoff.ts";
+import type { Uses } from "../components.ts";
 import { InFlight } from "./in-flight.ts";
+import { SnapshotTransfer } from "./transfer.ts";
 
 /** The wait between two probes doubles at most this often. */
 const MAX_PROBE_DOUBLINGS = 6;
 
 type ProgressState = "probing" | "snapshotting" | "replicating";
 
-/** A snapshot that is being sent to a learner. Chunks are counted from 0. */
-export interface Transfer {
-  readonly at: Viewstamp;
-  /** The chunks before this one have been requested from the storage. */
-  requested: number;
-  /** The learner last asked for this chunk. */
-  wanted: number;
-  /** When the learner last asked for a new chunk, or when lost chunks were last sent again. */
-  progressAt: number;
-  /**
-   * When the learner last reported that it still waits for chunks. That is not progress, because the chunks may be
-   * lost.
-   */
-  locatedAt?: number;
-  /** The highest `wanted` on any connection. */
-  furthest: number;
-  /** The chunks before this one are counted in `Progress.loadedBytes`. */
-  counted: number;
-}
-
 /** What the primary knows only for the duration of one connection. The next one may reach a restarted process. */
 class FollowerConnection {
-  state: ProgressState = "probing";
+  isReplicating = false;
   /** The next seqno to send. Valid while `replicating`. */
   next = 0;
   /** Each probe's answer is followed by one `invoke`, even an empty one, so that the follower acknowledges its log. */
   isInvokeDue = false;
   /** When the first `invoke` was sent. */
   replicatingSince: number | undefined;
-  /**
-   * Defined while `snapshotting`. A late `snapshotWant` can also define it while `replicating`, where no chunk is sent.
-   */
-  transfer: Transfer | undefined;
   /** The machine versions that the follower's build supports. */
   supported: readonly SupportedVersions[] | undefined;
   /** The machine versions that the follower has promised to run. A restarted process must repeat its dry run first. */
@@ -71,6 +49,8 @@ export class Progress {
   readonly peer: Identity;
   readonly isLearner: boolean;
   readonly inFlight: InFlight = new InFlight();
+  /** Only a learner's ever runs. A late `snapshotWant` can begin it while `replicating`, where no chunk is sent. */
+  readonly transfer: SnapshotTransfer;
   connection: FollowerConnection = new FollowerConnection();
   /** The address that a learner advertises. */
   url = "";
@@ -87,29 +67,23 @@ export class Progress {
   overdueSince: number | undefined;
   disconnectedSince: number | undefined;
   reprobedAt: number = Number.NEGATIVE_INFINITY;
-  /** When the follower last acknowledged an entry or a chunk that it never had before. */
+  /** When the follower last acknowledged an entry that it never had before. */
   advancedAt: number = Number.NEGATIVE_INFINITY;
-  /** The bytes that were sent of the current snapshot, counting each chunk once. */
-  loadedBytes = 0;
-  #interruptedTransfer: Transfer | undefined;
   #hasEverAnswered = false;
 
-  constructor(peer: Identity, isLearner: boolean) {
+  constructor(node: Uses<"snapshots">, view: View, peer: Identity, isLearner: boolean) {
     this.peer = peer;
     this.isLearner = isLearner;
+    this.transfer = new SnapshotTransfer(node, view, peer.id, () => this.#stopReplicating());
+  }
+
+  get state(): ProgressState {
+    if (this.isReplicating) return "replicating";
+    return this.transfer.isRunning ? "snapshotting" : "probing";
   }
 
   get isReplicating(): boolean {
-    return this.connection.state === "replicating";
-  }
-
-  /** The transfer of an earlier connection, until the learner resumes or abandons it. */
-  get interruptedTransfer(): Transfer | undefined {
-    return this.#interruptedTransfer;
-  }
-
-  get transfer(): Transfer | undefined {
-    return this.connection.transfer ?? this.#interruptedTransfer;
+    return this.connection.isReplicating;
   }
 
   /** Whether every entry through `end` has been sent. */
@@ -130,7 +104,7 @@ export class Progress {
   /** Any state to `probing`: the connection was lost or replaced. */
   resetConnection(): void {
     this.overdueSince ??= this.connection.waitingSince;
-    this.#interruptedTransfer = this.transfer;
+    this.transfer.interrupt();
     this.connection = new FollowerConnection();
     this.inFlight.clear();
   }
@@ -164,45 +138,36 @@ export class Progress {
   /** Any state to `replicating`: both logs agree on the entries before `next`. */
   becomeReplicating(next: number): void {
     assert(next >= 1, "replication starts at an entry");
-    this.abandonTransfer();
-    this.connection.state = "replicating";
+    this.transfer.abandon();
+    this.connection.isReplicating = true;
     this.connection.next = next;
     this.connection.isInvokeDue = true;
     this.inFlight.clear();
   }
 
-  /** Leaves `replicating`, if that is the state. */
-  stopReplicating(): void {
-    this.connection.state = this.connection.transfer === undefined ? "probing" : "snapshotting";
+  /** Leaves `replicating`. A member never needs a snapshot, so the offer only shows a member that it has lost data. */
+  offerSnapshot(now: number): void {
+    this.#stopReplicating();
+    if (this.isLearner) this.transfer.start(now);
+    else this.transfer.offer();
+  }
+
+  #stopReplicating(): void {
+    this.connection.isReplicating = false;
   }
 
   /** Leaves `replicating` because acknowledgements have stopped on an open connection. `waitingSince` keeps running. */
   reprobe(now: number): void {
     assert(this.isReplicating, "only a replicating follower is probed again");
-    this.stopReplicating();
+    this.#stopReplicating();
     this.reprobedAt = now;
     this.inFlight.clear();
   }
 
-  /** `probing` or `snapshotting` to `snapshotting`. */
-  beginTransfer(transfer: Transfer): void {
-    assert(this.isLearner, "a member's log never needs a snapshot");
-    this.#interruptedTransfer = undefined;
-    this.connection.transfer = transfer;
-    if (!this.isReplicating) this.connection.state = "snapshotting";
-  }
-
   /** Any state to `probing`: the current snapshot is of no use to the follower. */
   abandonTransfer(): void {
-    this.#interruptedTransfer = undefined;
-    this.connection.transfer = undefined;
-    this.connection.state = "probing";
-  }
-
-  chunkSent(transfer: Transfer, index: number, bytes: number): void {
-    if (index !== transfer.counted) return;
-    transfer.counted++;
-    this.loadedBytes += bytes;
+    this.transfer.abandon();
+    this.#stopReplicating();
   }
 
   /** An `invoke` with the entries through `seqno` was sent. */

@@ -1,18 +1,18 @@
 /**
  * An active primary sends its snapshot to replicas that have diverged. Entries keep flowing to them meanwhile, so each
- * repair has a `Progress` of its own.
+ * repair has a transfer of its own.
  * @module
  */
 import type { SnapshotWant } from "../../protocol/messages.ts";
 import type { NodeId, View } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
-import { Progress } from "./progress.ts";
-import { continueTransfer, startTransfer } from "./transfer.ts";
+import type { Progress } from "./progress.ts";
+import { SnapshotTransfer } from "./transfer.ts";
 
 type Dependencies = Uses<"log" | "state" | "snapshots">;
 
-interface Repair {
-  readonly progress: Progress;
+export interface Repair {
+  readonly transfer: SnapshotTransfer;
   /**
    * The commit index when the repair began. With a snapshot older than this, the replica might diverge again at once.
    */
@@ -29,16 +29,12 @@ export class Repairs {
     this.#view = view;
   }
 
-  /**
-   * The followers' progress plus that of the repairs. This runs after every step, so the usual case allocates nothing.
-   */
-  withTransfers(followers: Iterable<Progress>): Iterable<Progress> {
-    if (this.#byId.size === 0) return followers;
-    return [...followers, ...[...this.#byId.values()].map(({ progress }) => progress)];
+  get all(): Iterable<Repair> {
+    return this.#byId.values();
   }
 
-  transferTo(id: NodeId): Progress | undefined {
-    return this.#byId.get(id)?.progress;
+  transferTo(id: NodeId): SnapshotTransfer | undefined {
+    return this.#byId.get(id)?.transfer;
   }
 
   /** The follower needs a snapshot that covers `needs`. It asks again after each heartbeat. */
@@ -50,12 +46,12 @@ export class Repairs {
     if (snapshot === undefined || snapshot.at.seqno < through) {
       if (state.appliedSeqno >= through) snapshots.policy.neededForRepair(through, now);
     } else if (follower.acked >= snapshot.at.seqno) {
-      startTransfer(this.#node, this.#view, repair.progress, now);
+      repair.transfer.start(now);
     }
   }
 
   onWant(follower: Progress, want: SnapshotWant, now: number): void {
-    continueTransfer(this.#node, this.#view, this.#repairOf(follower).progress, want, now);
+    this.#repairOf(follower).transfer.onWant(want, now);
   }
 
   end(id: NodeId): void {
@@ -63,8 +59,9 @@ export class Repairs {
   }
 
   #repairOf({ peer }: Progress): Repair {
-    const repair = this.#byId.get(peer.id) ?? { progress: new Progress(peer, true), through: this.#node.log.commit };
-    this.#byId.set(peer.id, repair);
-    return repair;
+    return this.#byId.getOrInsertComputed(peer.id, (id) => ({
+      transfer: new SnapshotTransfer(this.#node, this.#view, id),
+      through: this.#node.log.commit,
+    }));
   }
 }

@@ -1,113 +1,196 @@
 /**
- * The primary's side of a snapshot transfer. Only a few chunks are in flight at a time, so that they never delay a
- * heartbeat.
+ * The primary's side of a snapshot transfer, which a learner's `Progress` or a repair holds. Only a few chunks are in
+ * flight at a time, so that they never delay a heartbeat.
  * @module
  */
+import { timeout } from "../../config/timeouts.ts";
 import { MAX_CHUNK_BYTES } from "../../protocol/machine.ts";
 import type { SnapshotWant } from "../../protocol/messages.ts";
-import { sameViewstamp, type View, type Viewstamp } from "../../protocol/view.ts";
+import { type NodeId, sameViewstamp, type View, type Viewstamp } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
-import type { Progress } from "./progress.ts";
 
 type Dependencies = Uses<"snapshots">;
 
-/** A snapshot, and the first of its chunks that the learner lacks. */
+/** A snapshot, and the first of its chunks that the follower lacks. */
 type Position = Pick<SnapshotWant, "at" | "next">;
 
-/** The chunks in flight to one learner. */
+/** How far one snapshot has been sent. Chunks are counted from 0. */
+interface Cursor {
+  readonly at: Viewstamp;
+  /** The chunks before this one have been requested from the storage. */
+  requested: number;
+  /** The follower last asked for this chunk. */
+  wanted: number;
+  /** When the follower last asked for a new chunk, or when lost chunks were last sent again. */
+  progressAt: number;
+  /**
+   * When the follower last reported that it still waits for chunks. That is not progress, because the chunks may be
+   * lost.
+   */
+  reportedAt?: number;
+  /** The highest `wanted` on any connection. */
+  furthest: number;
+  /** The chunks before this one are counted in `loadedBytes`. */
+  counted: number;
+}
+
+/** The chunks in flight to one follower. */
 const WINDOW_CHUNKS = 8;
 
-/** Offers the newest snapshot. A member never needs one, so the offer shows a member that it has lost data. */
-export function startTransfer(node: Dependencies, view: View, progress: Progress, now: number): void {
-  const { snapshots, output, config } = node;
-  const snapshot = snapshots.newest;
-  progress.stopReplicating();
-  if (snapshot === undefined) return;
-  if (progress.isLearner) begin(progress, snapshot.at, 0, now);
-  output.path("snapshotOffered");
-  const offer = { type: "snapshotOffer", vid: view.vid, at: snapshot.at, chunks: snapshot.chunks } as const;
-  output.send(progress.peer.id, offer, config.viewWrite);
-}
+export class SnapshotTransfer {
+  /** When the follower last acknowledged a chunk that it never had before. */
+  advancedAt: number = Number.NEGATIVE_INFINITY;
+  /** The bytes that were sent of the current snapshot, counting each chunk once. */
+  loadedBytes = 0;
+  readonly #node: Dependencies;
+  readonly #vid: number;
+  readonly #to: NodeId;
+  readonly #onStart: (() => void) | undefined;
+  #cursor: Cursor | undefined;
+  /** The cursor is that of an earlier connection, until the follower resumes or abandons the transfer. */
+  #isInterrupted = false;
 
-/**
- * The learner reports part of a snapshot. If that is still the newest, a transfer from an earlier connection resumes.
- * On the same connection nothing is sent again, because the chunks may only be slow, and the learner asks again for
- * lost ones.
- */
-export function resumeTransfer(
-  node: Dependencies,
-  view: View,
-  progress: Progress,
-  position: Position,
-  now: number,
-): void {
-  const snapshot = node.snapshots.newest;
-  // If the learner has all these chunks and still waits, its chunk count came from a node that split the state
-  // differently.
-  if (snapshot === undefined || !sameViewstamp(snapshot.at, position.at) || position.next >= snapshot.chunks) {
-    startTransfer(node, view, progress, now);
-    return;
+  /** `onStart` is called each time that the transfer starts over. */
+  constructor(node: Dependencies, { vid }: View, to: NodeId, onStart?: () => void) {
+    this.#node = node;
+    this.#vid = vid;
+    this.#to = to;
+    this.#onStart = onStart;
   }
-  const { transfer } = progress.connection;
-  if (transfer !== undefined && sameViewstamp(transfer.at, position.at)) {
-    transfer.locatedAt = now;
-    // The learner's requests travel on its own connection, and are lost if only that one breaks.
-    if (position.next > transfer.wanted) continueTransfer(node, view, progress, position, now);
-    return;
-  }
-  node.output.path("transferResumed");
-  begin(progress, position.at, position.next, now);
-  // Restart the stall timer, however long the learner was away.
-  progress.advancedAt = now;
-  request(node, progress);
-}
 
-export function continueTransfer(
-  node: Dependencies,
-  view: View,
-  progress: Progress,
-  want: Position,
-  now: number,
-): void {
-  const { transfer } = progress;
-  if (node.snapshots.newest === undefined || !sameViewstamp(node.snapshots.newest.at, want.at)) {
-    startTransfer(node, view, progress, now);
-    return;
+  /** Whether a snapshot is being sent on the current connection. */
+  get isRunning(): boolean {
+    return this.#cursor !== undefined && !this.#isInterrupted;
   }
-  if (transfer === undefined || !sameViewstamp(transfer.at, want.at)) {
-    begin(progress, want.at, want.next, now);
-  } else {
-    const moved = want.next > transfer.wanted;
-    // A repeated request for the same chunk after `suspectMs` means that the chunks in flight were lost.
-    const isLost = !moved && now - transfer.progressAt >= node.options.suspectMs;
-    transfer.wanted = want.next;
-    transfer.requested = isLost ? want.next : Math.max(transfer.requested, want.next);
-    if (moved || isLost) transfer.progressAt = now;
-    if (want.next > transfer.furthest) {
-      transfer.furthest = want.next;
-      progress.advancedAt = now;
+
+  /** Whether the follower lost its connection while it had part of the newest snapshot. */
+  get canResume(): boolean {
+    const cursor = this.#cursor;
+    return this.#isInterrupted && cursor !== undefined && this.#isNewest(cursor.at) && cursor.furthest > 0;
+  }
+
+  /** Whether the follower has recently asked for chunks or reported its position in the snapshot. */
+  isAlive(now: number): boolean {
+    if (this.#cursor === undefined) return false;
+    const { progressAt, reportedAt = progressAt } = this.#cursor;
+    return now - Math.max(progressAt, reportedAt) <= timeout(this.#node.options, "idleTransfer");
+  }
+
+  /** Offers the newest snapshot, and waits for the request for its first chunk. */
+  start(now: number): void {
+    const snapshot = this.#node.snapshots.newest;
+    this.#onStart?.();
+    if (snapshot !== undefined) this.#begin(snapshot.at, 0, now);
+    this.offer();
+  }
+
+  offer(): void {
+    const { snapshots, output, config } = this.#node;
+    if (snapshots.newest === undefined) return;
+    const { at, chunks } = snapshots.newest;
+    output.path("snapshotOffered");
+    output.send(this.#to, { type: "snapshotOffer", vid: this.#vid, at, chunks }, config.viewWrite);
+  }
+
+  /**
+   * The follower reports part of a snapshot. If that is still the newest, a transfer from an earlier connection
+   * resumes. On the same connection nothing is sent again, because the chunks may only be slow, and the follower asks
+   * again for lost ones.
+   */
+  resume(position: Position, now: number): void {
+    const snapshot = this.#node.snapshots.newest;
+    // If the follower has all these chunks and still waits, its chunk count came from a node that split the state
+    // differently.
+    if (snapshot === undefined || !sameViewstamp(snapshot.at, position.at) || position.next >= snapshot.chunks)
+      return this.start(now);
+    const cursor = this.#cursorAt(position.at);
+    if (cursor !== undefined && !this.#isInterrupted) {
+      cursor.reportedAt = now;
+      // The follower's requests travel on its own connection, and are lost if only that one breaks.
+      if (position.next > cursor.wanted) this.onWant(position, now);
+      return;
     }
+    this.#node.output.path("transferResumed");
+    this.#begin(position.at, position.next, now);
+    // Restart the stall timer, however long the follower was away.
+    this.advancedAt = now;
+    this.#readChunks();
   }
-  request(node, progress);
-}
 
-function begin(progress: Progress, at: Viewstamp, next: number, now: number): void {
-  const { transfer: before } = progress;
-  const isKnown = before !== undefined && sameViewstamp(before.at, at) && before.furthest >= next;
-  const { furthest, counted } = isKnown ? before : { furthest: next, counted: next };
-  progress.beginTransfer({ at, requested: next, wanted: next, progressAt: now, furthest, counted });
-  if (isKnown) return;
-  // Chunks that were sent in an earlier view count too. Otherwise each view change would shrink the log retained for
-  // the learner.
-  progress.loadedBytes = next * MAX_CHUNK_BYTES;
-  progress.advancedAt = now;
-}
+  onWant(want: Position, now: number): void {
+    if (!this.#isNewest(want.at)) return this.start(now);
+    const cursor = this.#cursorAt(want.at);
+    if (cursor === undefined) {
+      this.#begin(want.at, want.next, now);
+    } else {
+      const moved = want.next > cursor.wanted;
+      // A repeated request for the same chunk after `suspectMs` means that the chunks in flight were lost.
+      const isLost = !moved && now - cursor.progressAt >= this.#node.options.suspectMs;
+      cursor.wanted = want.next;
+      cursor.requested = isLost ? want.next : Math.max(cursor.requested, want.next);
+      if (moved || isLost) cursor.progressAt = now;
+      if (want.next > cursor.furthest) {
+        cursor.furthest = want.next;
+        this.advancedAt = now;
+      }
+    }
+    this.#readChunks();
+  }
 
-function request({ snapshots, output }: Dependencies, { transfer, peer }: Progress): void {
-  const snapshot = snapshots.newest;
-  if (transfer === undefined || snapshot === undefined) return;
-  const end = Math.min(transfer.wanted + WINDOW_CHUNKS, snapshot.chunks);
-  for (; transfer.requested < end; transfer.requested++) {
-    output.push({ type: "readChunk", to: peer.id, at: transfer.at, index: transfer.requested });
+  onChunkRead(at: Viewstamp, index: number, bytes: Uint8Array | undefined, now: number): void {
+    const { output, config } = this.#node;
+    const cursor = this.#cursorAt(at);
+    if (cursor === undefined) return;
+    if (bytes === undefined) {
+      // The snapshot is gone. Offer its successor if that is known; otherwise the follower's next request finds it.
+      if (!this.#isNewest(at)) this.start(now);
+      return;
+    }
+    if (index === cursor.counted) {
+      cursor.counted++;
+      this.loadedBytes += bytes.length;
+    }
+    output.send(this.#to, { type: "snapshotChunk", vid: this.#vid, at, index, bytes }, config.viewWrite);
+  }
+
+  /** The connection was lost or replaced. */
+  interrupt(): void {
+    this.#isInterrupted = true;
+  }
+
+  abandon(): void {
+    this.#cursor = undefined;
+  }
+
+  #isNewest(at: Viewstamp): boolean {
+    const { newest } = this.#node.snapshots;
+    return newest !== undefined && sameViewstamp(newest.at, at);
+  }
+
+  #cursorAt(at: Viewstamp): Cursor | undefined {
+    return this.#cursor !== undefined && sameViewstamp(this.#cursor.at, at) ? this.#cursor : undefined;
+  }
+
+  #begin(at: Viewstamp, next: number, now: number): void {
+    const before = this.#cursorAt(at);
+    const isKnown = before !== undefined && before.furthest >= next;
+    const { furthest, counted } = isKnown ? before : { furthest: next, counted: next };
+    this.#cursor = { at, requested: next, wanted: next, progressAt: now, furthest, counted };
+    this.#isInterrupted = false;
+    if (isKnown) return;
+    // Chunks that were sent in an earlier view count too. Otherwise each view change would shrink the log retained for
+    // the follower.
+    this.loadedBytes = next * MAX_CHUNK_BYTES;
+    this.advancedAt = now;
+  }
+
+  #readChunks(): void {
+    const { snapshots, output } = this.#node;
+    const cursor = this.#cursor;
+    if (cursor === undefined || snapshots.newest === undefined) return;
+    const end = Math.min(cursor.wanted + WINDOW_CHUNKS, snapshots.newest.chunks);
+    for (; cursor.requested < end; cursor.requested++) {
+      output.push({ type: "readChunk", to: this.#to, at: cursor.at, index: cursor.requested });
+    }
   }
 }

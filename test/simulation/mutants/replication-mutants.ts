@@ -27,11 +27,11 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
       {
         file: LEADERSHIP,
         find: `let through = durability.seqno;
-    for (const progress of this.#progress.values()) {
+    for (const progress of this.#led.followers.values()) {
       if (!progress.isLearner) through = Math.min(through, progress.acked);
     }`,
         replace: `const places = [durability.seqno];
-    for (const progress of this.#progress.values()) if (!progress.isLearner) places.push(progress.acked);
+    for (const progress of this.#led.followers.values()) if (!progress.isLearner) places.push(progress.acked);
     const through = places.sort((a, b) => b - a)[Math.floor(places.length / 2)] as number;`,
       },
     ],
@@ -104,7 +104,7 @@ harmless without the first, and the first is without the second`,
     rules: [3, 6, 7],
     patches: [
       {
-        file: LEADERSHIP,
+        file: "src/rsm/primary/led-view.ts",
         find: "return progress !== undefined && sameIdentity(progress.peer, peer) ? progress : undefined;",
         replace: "return progress;",
       },

@@ -190,7 +190,7 @@ export const VIEW_MUTANTS: readonly Mutant[] = [
     rules: [30],
     patches: [
       {
-        file: "src/rsm/primary/leadership.ts",
+        file: "src/rsm/primary/learners.ts",
         find: "!isNeeded && this.#verdicts.of(progress, now) !== undefined",
         replace: "false",
       },

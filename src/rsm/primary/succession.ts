@@ -1,0 +1,55 @@
+/**
+ * The hand-over by a primary whose state has diverged (docs/internals/divergence.md).
+ * @module
+ */
+import type { NodeId } from "../../protocol/view.ts";
+import type { Uses } from "../components.ts";
+import { noLeaderText } from "../results/texts.ts";
+import type { LedView } from "./led-view.ts";
+
+type Dependencies = Uses<"log" | "state" | "results">;
+
+export class Succession {
+  readonly #node: Dependencies;
+  readonly #led: LedView;
+  /** Since when this primary's state has been known to be diverged, with no member that could lead instead. */
+  #withoutSuccessorSince: number | undefined;
+  #deadlock = "";
+
+  constructor(node: Dependencies, led: LedView) {
+    this.#node = node;
+    this.#led = led;
+  }
+
+  /** Why this view will not serve until an operator acts. Empty unless every member that is up has diverged. */
+  get deadlock(): string {
+    return this.#deadlock;
+  }
+
+  /** A diverged primary must not activate its view. It names another member as the next primary. */
+  passOnIfDiverged(now: number): void {
+    const { config, results, options, output, log } = this.#node;
+    const { divergence } = results;
+    const successor = results.differs ? this.#successor() : undefined;
+    config.passOn(successor);
+    if (divergence === undefined || divergence.repaired || successor !== undefined) {
+      this.#withoutSuccessorSince = undefined;
+      this.#deadlock = "";
+      return;
+    }
+    this.#withoutSuccessorSince ??= now;
+    if (this.#deadlock !== "" || now - this.#withoutSuccessorSince < options.suspectMs) return;
+    this.#deadlock = noLeaderText(divergence, log.end, this.#node.state.versions);
+    output.path("noMemberHasResults");
+    output.happened({ event: "warning", text: this.#deadlock });
+  }
+
+  /** A member that has answered in this view and reports no divergence. */
+  #successor(): NodeId | undefined {
+    const { suspicions } = this.#node.config;
+    for (const [id, { isLearner, isReplicating, differs }] of this.#led.followers) {
+      if (!isLearner && isReplicating && differs === false && !suspicions.isSuspected(id)) return id;
+    }
+    return undefined;
+  }
+}
