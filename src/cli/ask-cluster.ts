@@ -2,8 +2,9 @@
  * Asks the listed nodes for their status, and then the other nodes that they know.
  * @module
  */
+
+import { type ClusterReport, nodeAnswer, reportOf } from "../app/cluster-report.ts";
 import { clusterStatus, type StatusAnswer } from "../client/admin/admin.ts";
-import { type ClusterReport, nodeAnswer, reportOf } from "../client/admin/cluster-report.ts";
 import { newestStatus, ownStatuses, reportedStatuses } from "../client/admin/newest-status.ts";
 import { NodeRequester } from "../client/admin/node-requester.ts";
 import { type GivenAddress, leavesTls } from "../client/connection/cluster-list.ts";

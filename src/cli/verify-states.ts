@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ClusterReport } from "../client/admin/cluster-report.ts";
+import type { ClusterReport } from "../app/cluster-report.ts";
 import { NodeRequester } from "../client/admin/node-requester.ts";
 import { credentialOnce } from "../client/connection/credential.ts";
 import { ViewstampError } from "../protocol/errors.ts";

@@ -3,47 +3,35 @@
  * conventions, or that forgets an `await`.
  * @module
  */
-import { ViewstampError } from "../protocol/errors.ts";
-import { invalidOption, isPromise, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
-import { KV_CALLS, type RightCalls, withRightCall } from "./right-calls.ts";
+import { hasCode, ViewstampError } from "../protocol/errors.ts";
+import { awaitHint, isPromise, refuseUnknown } from "../protocol/option-checks.ts";
+import { lacksPermission } from "../protocol/permission-errors.ts";
 
-const RETENTION = "jobs.configure(queue, { retention })";
-const JOB_ID = "const { id } = await jobs.add(queue, data); await jobs";
-
-const RIGHT_CALLS: RightCalls = {
-  ...KV_CALLS,
-  watch: 'kv.watch({ prefix: "users/" })',
-  add: "jobs.add(queue, data, { id, delayMs, attempts })",
-  "a job": "jobs.addMany(queue, [{ data, id, delayMs }])",
-  work: "jobs.work(queue, async (job) => job.data, { concurrency })",
-  schedule: "jobs.schedule(name, { queue, cron, timeZone })",
-  result: `${JOB_ID}.result(queue, id)`,
-  "viewstampJobs.get": `${JOB_ID}.get(queue, id)`,
-  "viewstampJobs.cancel": `${JOB_ID}.cancel(queue, id)`,
-  repeat: "jobs.schedule(name, { queue, cron, timeZone })",
-  limiter: "jobs.configure(queue, { rate: { limit, perMs } })",
-  removeOnComplete: RETENTION,
-  removeOnFail: RETENTION,
-};
+/** Right calls, by the name of a call, or of another library's option that needs a different call here. */
+export type Examples = Readonly<Record<string, string>>;
 
 /** Extends an error about the arguments of `call`. `given` is the part of them that may hold a promise. */
-export function explained(error: unknown, call: string, given?: unknown): unknown {
-  return withRightCall(RIGHT_CALLS, error, call, given);
+export function withExample(examples: Examples, error: unknown, call: string, given?: unknown): unknown {
+  if (!(error instanceof ViewstampError) || !hasCode(error, "InvalidInput", "InvalidOptions")) return error;
+  const { code, message, cause, data } = error;
+  if (lacksPermission(message)) return error;
+  // An example adds nothing for a value that is only out of range, or for a field whose right name the message gives.
+  const hasWrongType = /object|array|string|number|custom/.test(`${data["type"]}`);
+  const isMisshapen = code === "InvalidOptions" || (hasWrongType && !message.endsWith("?"));
+  const name = [`${data["option"]}`, call].find((one) => isMisshapen && Object.hasOwn(examples, one));
+  let text = message + awaitHint(given);
+  if (name !== undefined) text += `${text.endsWith("?") ? "" : "."} For example: ${examples[name]}`;
+  return text === message ? error : new ViewstampError(code, text, { cause, data });
 }
 
 /** `refuseUnknown`, with the help of this module. */
-export function checkFields(given: unknown, known: readonly string[], call: string): void {
+export function checkFields(given: unknown, known: readonly string[], call: string, examples: Examples = {}): void {
   refusePromise(given, call);
   try {
     refuseUnknown(given, known, call);
   } catch (error) {
-    throw explained(error, call);
+    throw withExample(examples, error, call);
   }
-}
-
-/** `checkOption`, with the right call. */
-export function checkArgument(isValid: boolean, name: string, expected: string, value: unknown, call: string): void {
-  if (!isValid) throw explained(invalidOption(name, `${name} must be ${expected}, not ${shownValue(value)}`), call);
 }
 
 /** A promise passes for an empty object. */

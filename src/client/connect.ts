@@ -12,7 +12,7 @@ import { invalidOption, refuseUnknown, shownValue } from "../protocol/option-che
 import type { SessionId } from "../protocol/session.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { WRITES } from "./accepting.ts";
-import { explained } from "./argument-checks.ts";
+import { type Examples, withExample } from "./argument-checks.ts";
 import { asCommand } from "./commands.ts";
 import type { CallOptions, ClientCore, CommandOptions, LiveOptions, QueryOptions, SessionChange } from "./contract.ts";
 import { connectCore } from "./core.ts";
@@ -25,6 +25,7 @@ import {
   checkQueryOptions,
   TUNING_NAMES,
 } from "./options.ts";
+import type { ClientService } from "./service.ts";
 
 /** The method for one command or query. Its input is optional if the schema allows `undefined`. */
 export type Caller<Input, Options, Output> = undefined extends Input
@@ -112,6 +113,7 @@ export interface TypedClientOptions extends ClientTuning {
   readonly cluster: ClusterAddresses;
   readonly transport: Transport;
   readonly environment: Environment;
+  readonly services?: readonly ClientService[];
   readonly warn?: (text: string) => void;
 }
 
@@ -125,7 +127,7 @@ export interface MachinesClientOptions<Of extends readonly AnyMachine[]> extends
   readonly machines: Of;
 }
 
-const optionNames = ["cluster", "transport", "environment", "warn", "machine", "machines", ...TUNING_NAMES];
+const optionNames = ["cluster", "transport", "environment", "services", "warn", "machine", "machines", ...TUNING_NAMES];
 
 /**
  * Connects a typed client; resolves once a node has accepted it.
@@ -234,16 +236,21 @@ type UntypedCaller = (input: unknown, options?: QueryOptions) => Promise<unknown
 
 function callsOf(core: ClientCore, given: Signature): Record<string, unknown> {
   const machine = given.signature ?? given;
+  // A user's machine may have the name of a built-in one, but is no bare signature and has no methods.
+  const isBuiltIn = !isMachine(machine) || machine.client?.methods !== undefined;
+  const { examples = {} } = core.services?.find(({ name }) => isBuiltIn && name === machine.name) ?? {};
   // A command or query overrides a built-in client method of the same name.
   const calls: Record<string, unknown> = { ...machine.client?.methods?.(core as never), [WRITES]: core.writes };
   for (const name of Object.keys(machine.commands)) {
-    const send = checked(machine, "command", name, (input, options) =>
+    const send = checked(machine, examples, "command", name, (input, options) =>
       core.execute(machine.name, name, input, options),
     );
     calls[name] = asCommand({ core, machine, name }, send);
   }
   for (const name of Object.keys(machine.queries)) {
-    const ask = checked(machine, "query", name, (input, options) => core.ask(machine.name, name, input, options));
+    const ask = checked(machine, examples, "query", name, (input, options) =>
+      core.ask(machine.name, name, input, options),
+    );
     const live = (input: unknown, options?: LiveOptions): AsyncGenerator<unknown, void, undefined> => {
       checkInput(machine, "query", name, input);
       return liveQuery(core, machine.name, name, input, options);
@@ -254,16 +261,20 @@ function callsOf(core: ClientCore, given: Signature): Record<string, unknown> {
 }
 
 /** Bad input rejects before anything is sent. */
-function checked(machine: Signature, kind: "command" | "query", name: string, call: UntypedCaller): UntypedCaller {
+function checked(
+  machine: Signature,
+  examples: Examples,
+  kind: "command" | "query",
+  name: string,
+  call: UntypedCaller,
+): UntypedCaller {
   const checkOptions = kind === "command" ? checkCommandOptions : checkQueryOptions;
   return (input, options) => {
     try {
       checkInput(machine, kind, name, input);
       if (options !== undefined) checkOptions(options);
     } catch (error) {
-      // A user's machine may also be named `kv`, but is no bare signature and has no methods.
-      const isBuiltIn = !isMachine(machine) || machine.client?.methods !== undefined;
-      return Promise.reject(explained(error, isBuiltIn ? `${machine.name}.${name}` : "", input));
+      return Promise.reject(withExample(examples, error, `${machine.name}.${name}`, input));
     }
     return call(input, options);
   };

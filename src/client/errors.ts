@@ -2,8 +2,10 @@
  * The errors with which calls reject. A timeout names the cause that the client saw last.
  * @module
  */
+
 import type { RefusalCode } from "../protocol/client-messages.ts";
 import { type ErrorCode, ViewstampError } from "../protocol/errors.ts";
+import type { ClientService } from "./service.ts";
 
 /** The refusals that are never retried, and the errors that they become. */
 export const FINAL_REFUSALS: Readonly<Partial<Record<RefusalCode, ErrorCode>>> = {
@@ -115,8 +117,14 @@ export function closedError(outcomeUnknown: boolean): ViewstampError {
   return new ViewstampError("Closed", "the client is closed", { outcomeUnknown });
 }
 
-export function expiredError(id: string, reason: string, outcomeUnknown: boolean): ViewstampError {
-  const message = `session ${id} has ended: ${reason}. Its locks are lost; the next command opens a new session`;
+export function expiredError(
+  id: string,
+  reason: string,
+  outcomeUnknown: boolean,
+  services: readonly ClientService[] = [],
+): ViewstampError {
+  const losses = services.flatMap(({ sessionLoss }) => sessionLoss ?? []);
+  const message = `session ${id} has ended: ${[reason, ...losses].join(". ")}; the next command opens a new session`;
   return new ViewstampError("SessionExpired", message, { outcomeUnknown, data: { session: id } });
 }
 

@@ -8,7 +8,7 @@ import { closedError } from "./errors.ts";
 /** Docker kills a process 10 s after SIGTERM. */
 export const DEFAULT_GRACE_MS = 8000;
 /**
- * If the jobs have used up the grace period, a callback that ends on its signal must still not count as cut off, and
+ * If earlier steps have used up the grace period, a callback that ends on its signal must still not count as cut off, and
  * the last writes still need their round trip.
  */
 export const MIN_DRAIN_MS = 100;
@@ -17,9 +17,9 @@ export function writesLeftMs(graceMs: number, usedMs: number): number {
   return Math.max(graceMs - usedMs, Math.min(graceMs, MIN_DRAIN_MS));
 }
 
-/** From now on, only accepted writes and the calls of the lock client pass. */
+/** From now on, only accepted writes and the calls of services that work while the client closes pass. */
 export function refuseCalls(core: ClientCore, errorOf: () => Error = () => closedError(false)): void {
-  core.refusal ??= (machine) => (machine === "locks" ? undefined : errorOf());
+  core.refusal ??= errorOf;
   core.writes?.stopAccepting();
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { fromJson } from "../client/http/json.ts";
-import { STATUSES } from "../client/http/statuses.ts";
+import { STATUSES } from "../common/http-statuses.ts";
 import { withJson } from "../locks/client/inspect.ts";
 import { isCertificateError } from "../protocol/certificate-errors.ts";
 import { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";

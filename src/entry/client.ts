@@ -13,6 +13,7 @@
  */
 
 import { webSocketDialer } from "../../transports/websocket-dialer.ts";
+import { CLIENT_SERVICES } from "../app/services.ts";
 import {
   type ClientMembers,
   connectClient,
@@ -74,6 +75,7 @@ export async function connect(options: ClusterConnection): Promise<ClientMembers
     ...options,
     transport: options.transport ?? webSocketDialer(),
     environment: systemEnvironment,
+    services: CLIENT_SERVICES,
     warn,
   };
   return connectClient(complete as MachineClientOptions<AnyMachine>);

@@ -15,6 +15,7 @@
  */
 
 import { webSocketDialer } from "../../transports/websocket-dialer.ts";
+import { CLIENT_SERVICES } from "../app/services.ts";
 import { connectCore } from "../client/core.ts";
 import { MAX_SLOTS, TUNING_NAMES } from "../client/options.ts";
 import { commit } from "../commit/client.ts";
@@ -49,6 +50,7 @@ export async function connectJobs<Queues extends object = UntypedQueues, Returns
     transport: options.transport ?? webSocketDialer(),
     environment: systemEnvironment,
     machines: [JOBS_SIGNATURE],
+    services: CLIENT_SERVICES,
     reservedSlots: () => MAX_SLOTS,
     warn,
   });

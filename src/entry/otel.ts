@@ -22,7 +22,7 @@ import {
   type TracerProvider,
   trace,
 } from "@opentelemetry/api";
-import { type TracedWork, type Tracer, tracing } from "../client/tracing.ts";
+import { type TracedWork, type Tracer, tracing } from "../common/tracing.ts";
 import type { Committed } from "../jobs/client/commit-types.ts";
 import { checkOption, refuseUnknown } from "../protocol/option-checks.ts";
 import { VERSION } from "../protocol/release.ts";

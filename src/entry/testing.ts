@@ -14,6 +14,7 @@
  */
 
 import { type App, appOn, calledMachines, reservedSlots } from "../app/app.ts";
+import { CLIENT_SERVICES } from "../app/services.ts";
 import { AcceptedWrites } from "../client/accepted-writes.ts";
 import { typedClient } from "../client/connect.ts";
 import { PromiseClient } from "../client/core.ts";
@@ -113,7 +114,7 @@ export async function openTest<
   checkNumber("handlerWaitMs", handlerWaitMs, 0, MAX_TIMEOUT_MS);
   checkNumber("timeoutMs", timeoutMs, 1, MAX_TIMEOUT_MS);
   checkOption(typeof replay === "boolean", "replay", "true or false", replay);
-  const called = { machines: calledMachines(machines), reservedSlots };
+  const called = { machines: calledMachines(machines), services: CLIENT_SERVICES, reservedSlots };
 
   const { maxBodyBytes } = CORE_DEFAULTS;
   const checks = new MachineChecks(warn);
@@ -154,7 +155,7 @@ export async function openTest<
   // A mirror confirms its freshness every few seconds. On the moving clock, `advance` would have to stop that often.
   const stoppedClock = new TestClock({ ...real, setTimer: () => ({ cancel() {} }) }, date);
   const kvCore = coreOn(stoppedClock);
-  kvCore.refusal = (name) => core.refusal?.(name);
+  kvCore.refusal = () => core.refusal?.();
   const testApp: TestApp = {
     ...app,
     role: "node",

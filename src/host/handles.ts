@@ -45,7 +45,7 @@ export async function exclusiveHandle(setup: HandleSetup): Promise<Handle | unde
   const client = { ...given, ...routesOf(node, cluster, node.dial, given.transport) };
   const handle = await connectHandle(setup, cluster, client, {
     clusterId: cluster && node.clusterId,
-    gone: cluster === undefined ? node.stopped.then((error) => error && stoppedError(data, error)) : undefined,
+    fatalError: cluster === undefined ? node.stopped.then((error) => error && stoppedError(data, error)) : undefined,
     stop: (graceMs, isSignalled) => release(share, settings, client, { graceMs, isSignalled }),
   });
   // A node that has failed stays in the handle, because programs read `node.stopped` to learn why.

@@ -4,7 +4,7 @@
  * @module
  */
 import type { App } from "../app/app.ts";
-import { DRAINING_LOCK } from "../client/shutdown.ts";
+import { DRAINING_LOCK } from "../app/shutdown.ts";
 import { hasCode } from "../protocol/errors.ts";
 import { systemClock } from "../setup/clock.ts";
 import type { RunningNode } from "./contract.ts";

@@ -2,6 +2,7 @@
  * Runs a user's machine in the simulator and reports the first failing seed.
  * @module
  */
+import { CLIENT_SERVICES } from "../app/services.ts";
 import { startCore } from "../client/core.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { Environment } from "../protocol/environment.ts";
@@ -213,6 +214,7 @@ class SeedParts {
     makeCoreFactory: realCoreFactory,
     connect: (transport, proc, urls) =>
       startCore({
+        services: CLIENT_SERVICES,
         cluster: urls,
         transport,
         environment: proc,

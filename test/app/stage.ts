@@ -1,7 +1,9 @@
 // Real handles and nodes on virtual time, for the tests of a shutdown.
+
 import { appOn, calledMachines, reservedSlots } from "../../src/app/app.ts";
+import { CLIENT_SERVICES } from "../../src/app/services.ts";
+import { AppShutdown } from "../../src/app/shutdown.ts";
 import { startCore } from "../../src/client/core.ts";
-import { AppShutdown } from "../../src/client/shutdown.ts";
 import { withSystem } from "../../src/gateway/system.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { replicated } from "../../src/machine/replicated.ts";
@@ -14,7 +16,15 @@ const machines = calledMachines([tally]);
 /** What the clients have warned of. */
 export const warnings: string[] = [];
 const connect = (transport, environment, cluster) =>
-  startCore({ cluster, transport, environment, machines, reservedSlots, warn: (text) => warnings.push(text) });
+  startCore({
+    services: CLIENT_SERVICES,
+    cluster,
+    transport,
+    environment,
+    machines,
+    reservedSlots,
+    warn: (text) => warnings.push(text),
+  });
 const parts = { ...PARTS, machine, replay: machine, connect, rules: () => [] };
 
 export function startStage(seed = 1, nodes = 1) {

@@ -1,4 +1,5 @@
 // Real nodes and clients of kv in virtual time, so that an outage can outlast the messages.
+import { CLIENT_SERVICES } from "../../src/app/services.ts";
 import { connectClient } from "../../src/client/connect.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { resolveSetup, startDriver } from "../../src/setup/node-code.ts";
@@ -57,7 +58,7 @@ export class VirtualCluster {
   async connect(options = {}) {
     const transport = this.transport();
     const common = { cluster: this.#urls, machine: kv, environment: this.clock, silenceMs: 4000 };
-    const client = await this.run(connectClient({ ...common, transport, ...options }));
+    const client = await this.run(connectClient({ ...common, services: CLIENT_SERVICES, transport, ...options }));
     this.#clients.push(client);
     return { client, cut: transport.cut, delay: transport.delay };
   }

@@ -5,7 +5,7 @@ import { buildSync } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
-import type { ClusterReport } from "../../src/client/admin/cluster-report.ts";
+import type { ClusterReport } from "../../src/app/cluster-report.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { readResult } from "../../src/storage/result-file.ts";
 import { runAsync } from "../../src/storage/steps.ts";

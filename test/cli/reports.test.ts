@@ -1,9 +1,9 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
+import { type NodeAnswer, reportOf } from "../../src/app/cluster-report.ts";
 import { eventJson, eventText } from "../../src/cli/output/event-log.ts";
 import { reportLines } from "../../src/cli/output/status-report.ts";
 import { makeStyle } from "../../src/cli/output/terminal.ts";
-import { type NodeAnswer, reportOf } from "../../src/client/admin/cluster-report.ts";
 import type { NodeStatus } from "../../src/protocol/client-messages.ts";
 import type { Member, View } from "../../src/protocol/view.ts";
 

@@ -13,6 +13,7 @@ import {
   query,
   VersionedMap,
 } from "../../mod.ts";
+import { CLIENT_SERVICES } from "../../src/app/services.ts";
 import { outcomeOf } from "../../src/client/session/outcome.ts";
 import { open } from "../../src/entry/app.ts";
 import { connectJobs, PermanentError, viewstampJobs } from "../../src/entry/jobs.ts";
@@ -317,7 +318,10 @@ test("a commit with tags is told that it needs feature level 7", () => {
   const machines = new SteppedMachines(MACHINES, 6);
   const body = encodeCall("~system", "commit", { jobs: [{ queue: "q", tags: ["a"] }] }, 6);
   const { reply } = machines.machine.apply(body, SESSION, machines.next());
-  assert.throws(() => outcomeOf("commit", reply, true, undefined), /tags: this field needs feature level 7/);
+  assert.throws(
+    () => outcomeOf("commit", reply, true, undefined, CLIENT_SERVICES),
+    /tags: this field needs feature level 7/,
+  );
 });
 
 test.run();

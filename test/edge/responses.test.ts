@@ -1,7 +1,7 @@
 // An attempt counts as not run only on evidence, because `outcomeUnknown` is derived from that.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { STATUSES } from "../../src/client/http/statuses.ts";
+import { STATUSES } from "../../src/common/http-statuses.ts";
 import { classifyFetchError, classifyResponse } from "../../src/edge/responses.ts";
 
 const verdictOf = (status, text) => classifyResponse({ status, headers: new Headers() }, text);

@@ -1,7 +1,7 @@
 // A service with `exitOnStop` and one running job, which ends only after its handle has begun to close.
 import process from "node:process";
 import { isMainThread, parentPort, workerData } from "node:worker_threads";
-import { DRAINING_LOCK } from "../../src/client/shutdown.ts";
+import { DRAINING_LOCK } from "../../src/app/shutdown.ts";
 import { until } from "../harness/until.ts";
 import { openPatiently as open } from "./open.ts";
 

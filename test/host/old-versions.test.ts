@@ -5,7 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine } from "../../mod.ts";
-import { nodeAnswer, reportOf } from "../../src/client/admin/cluster-report.ts";
+import { nodeAnswer, reportOf } from "../../src/app/cluster-report.ts";
 import { rejection } from "../harness/rejection.ts";
 import { samplesIn } from "../house/samples.ts";
 import { root } from "../runtimes.ts";

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, startReplica } from "../../mod.ts";
-import { DRAINING_LOCK } from "../../src/client/shutdown.ts";
+import { DRAINING_LOCK } from "../../src/app/shutdown.ts";
 import { waitForDrainingInstances } from "../../src/host/leaving.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { makeApp } from "../../src/setup/app-client.ts";

@@ -15,12 +15,13 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
   conformance: ["protocol"],
   // A client's types come from the machine it talks to.
   client: ["protocol", "machine"],
-  locks: ["protocol", "machine", "client"],
+  common: ["protocol", "client"],
+  locks: ["protocol", "machine", "client", "common"],
   kv: ["protocol", "machine", "client"],
   commit: ["protocol", "machine", "client", "locks", "kv", "jobs"],
   gateway: ["protocol", "machine", "locks", "jobs", "commit"],
   // The type of `job.commit` names locks and keys.
-  jobs: ["protocol", "machine", "client", "locks", "kv"],
+  jobs: ["protocol", "machine", "client", "common", "locks", "kv"],
   app: ["protocol", "machine", "client", "commit", "gateway", "locks", "kv", "jobs"],
   testing: ["protocol", "machine", "client", "gateway", "locks", "kv", "jobs", "app"],
   auth: ["protocol"],
@@ -28,9 +29,22 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
   // Each adapter is an entry point, and takes the real clock from `setup`.
   adapters: ["protocol", "client", "locks", "kv", "channels", "setup"],
   replica: ["protocol", "paxos", "config", "rsm", "machine", "storage", "auth"],
-  http: ["protocol", "machine", "gateway", "commit", "client", "locks", "kv", "jobs", "auth", "replica"],
+  http: [
+    "protocol",
+    "machine",
+    "gateway",
+    "commit",
+    "client",
+    "locks",
+    "kv",
+    "jobs",
+    "app",
+    "common",
+    "auth",
+    "replica",
+  ],
   offline: ["protocol", "rsm", "storage"],
-  edge: ["protocol", "machine", "client", "kv", "jobs", "locks"],
+  edge: ["protocol", "machine", "client", "common", "kv", "jobs", "locks"],
 };
 
 /** Folders that may import everything except the listed ones. */

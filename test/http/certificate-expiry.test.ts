@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { memoryStorage, startReplica } from "../../mod.ts";
-import { nodeAnswer, reportOf } from "../../src/client/admin/cluster-report.ts";
+import { nodeAnswer, reportOf } from "../../src/app/cluster-report.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { until } from "../harness/until.ts";

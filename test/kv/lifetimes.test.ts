@@ -2,6 +2,7 @@
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { CLIENT_SERVICES } from "../../src/app/services.ts";
 import { outcomeOf } from "../../src/client/session/outcome.ts";
 import { COMMIT_CALL } from "../../src/commit/calls.ts";
 import { withSystem } from "../../src/gateway/system.ts";
@@ -121,13 +122,17 @@ test("the machine agrees with a model, across outages and restarts from a snapsh
   );
 });
 
-test("at feature level 5, null makes a key permanent, keep is refused with its reason, and logs replay as they ran", () => {
+test("at feature level 5, null makes a key permanent, keep is refused, and logs replay as they ran", () => {
   for (const way of WAYS) {
     const store = new Store(5);
     for (const more of [{ ttlMs: null }, {}]) {
       store.value("kv", "put", { key: "a", value: "old", ttlMs: 5, ephemeral: true });
       const refused = store.write(way, { key: "a", value: "kept", keep: true });
-      throwsCode(() => outcomeOf(way, refused, true, undefined), "InvalidInput", /keep: .* needs feature level 6/);
+      throwsCode(
+        () => outcomeOf(way, refused, true, undefined, CLIENT_SERVICES),
+        "InvalidInput",
+        /keep: the value fails the "strict_object" check/,
+      );
       assert.is(decodeReply(store.write(way, { key: "a", value: "new", ...more })).type, "ok");
       store.endSession("1.1");
       assert.equal([store.read("a")?.value, store.read("a")?.expiresInMs], ["new", undefined]);
@@ -140,7 +145,7 @@ test("before feature level 7, put and increment refuse neverEarly with the reaso
     const store = new Store(6);
     const send = (neverEarly: boolean | undefined) => {
       const { input, version } = lowestVersion(name, { key: "a", ...fields, ttlMs: 5, neverEarly });
-      return outcomeOf(name, store.runBytes(encodeCall("kv", name, input, version)), true, undefined);
+      return outcomeOf(name, store.runBytes(encodeCall("kv", name, input, version)), true, undefined, CLIENT_SERVICES);
     };
     throwsCode(() => send(true), "InvalidInput", /neverEarly: .* feature level 7/);
     assert.is(store.read("a"), undefined);

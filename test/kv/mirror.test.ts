@@ -1,5 +1,6 @@
 import * as assert from "uvu/assert";
 import { connect, startCluster } from "../../mod.ts";
+import { CLIENT_SERVICES } from "../../src/app/services.ts";
 import { startCore } from "../../src/client/core.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { mirror } from "../../src/kv/client/mirror.ts";
@@ -77,7 +78,13 @@ test("a copy ages while its host is suspended, when only the wall clock advances
   await using cluster = await startCluster({ nodes: 1, machine: kv });
   let suspendedMs = 0;
   const environment = { ...systemEnvironment, wallNow: () => systemEnvironment.wallNow() + suspendedMs };
-  const core = startCore({ cluster: cluster.urls, transport: cluster.transport, environment, machines: [kv] });
+  const core = startCore({
+    services: CLIENT_SERVICES,
+    cluster: cluster.urls,
+    transport: cluster.transport,
+    environment,
+    machines: [kv],
+  });
   try {
     const copy = await mirror(core, { maxStaleMs: 60_000 });
     suspendedMs = 3_600_000;

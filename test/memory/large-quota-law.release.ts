@@ -1,8 +1,10 @@
 // Large values that compete for the quota, on a real node in virtual time. The arguments are the number of histories
 // and the first seed.
+
 import process from "node:process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { CLIENT_SERVICES } from "../../src/app/services.ts";
 import { connectCore } from "../../src/client/core.ts";
 import { MAX_SLOTS } from "../../src/client/options.ts";
 import { commit } from "../../src/commit/client.ts";
@@ -31,7 +33,12 @@ async function start(seed: number, maxStateBytes = QUOTA) {
       const transport = cluster.transport();
       const options: Loose = { cluster: { a: "memory://a" }, transport, environment: clock, silenceMs: 4000 };
       const core = await cluster.run(
-        connectCore({ ...options, machines: [JOBS_SIGNATURE], reservedSlots: () => MAX_SLOTS }),
+        connectCore({
+          ...options,
+          services: CLIENT_SERVICES,
+          machines: [JOBS_SIGNATURE],
+          reservedSlots: () => MAX_SLOTS,
+        }),
       );
       clients.push(new JobClient(core, commit, { host: "h" }));
       return { jobs: clients.at(-1), cut: transport.cut, delay: transport.delay };

@@ -1,8 +1,8 @@
 // `status` stops mentioning a pause or a repaired divergence after ten minutes.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { reportOf } from "../../src/app/cluster-report.ts";
 import { reportLines } from "../../src/cli/output/status-report.ts";
-import { reportOf } from "../../src/client/admin/cluster-report.ts";
 import { RecentProblems } from "../../src/replica/recent-problems.ts";
 import { status } from "./stories.ts";
 

@@ -3,6 +3,7 @@
  * @module
  */
 
+import { CLIENT_SERVICES } from "../../src/app/services.ts";
 import { startCore } from "../../src/client/core.ts";
 import { withSystem } from "../../src/gateway/system.ts";
 import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
@@ -71,6 +72,7 @@ export function realParts(plan: CampaignPlan): Parts {
     makeCoreFactory: realCoreFactory,
     connect: (transport, proc, urls) =>
       startCore({
+        services: CLIENT_SERVICES,
         cluster: urls,
         transport,
         environment: proc,

@@ -3,6 +3,7 @@
  * @module
  */
 
+import { CLIENT_SERVICES } from "../../app/services.ts";
 import type { ClientCore } from "../../client/contract.ts";
 import { startCore } from "../../client/core.ts";
 import { parseJson, toJson } from "../../client/http/json.ts";
@@ -55,7 +56,13 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
     throw new UsageError(`write the call as MACHINE.CALL, such as kv.get, not ${JSON.stringify(target)}`);
   const input = json === undefined ? undefined : await inputOf(json);
   const access = accessOf(args);
-  const core = startCore({ ...access, environment: systemEnvironment, machines: [], timeoutMs: timeoutOf(args) });
+  const core = startCore({
+    ...access,
+    services: CLIENT_SERVICES,
+    environment: systemEnvironment,
+    machines: [],
+    timeoutMs: timeoutOf(args),
+  });
   try {
     const wanted = { machine, name, input };
     const result = await (args.has("local")

@@ -2,8 +2,9 @@
  * `viewstamp status`: the state of each node, and what it means for the cluster.
  * @module
  */
+
+import type { ClusterReport } from "../../app/cluster-report.ts";
 import { sleep } from "../../client/aborts.ts";
-import type { ClusterReport } from "../../client/admin/cluster-report.ts";
 import { systemEnvironment } from "../../setup/environment.ts";
 import type { Arguments } from "../arguments.ts";
 import { type AskedCluster, askWithRelay } from "../ask-cluster.ts";

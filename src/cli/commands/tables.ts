@@ -2,6 +2,7 @@
  * `viewstamp tables [MACHINE.TABLE]`: lists the tables of users' machines, or the rows of one.
  * @module
  */
+import { CLIENT_SERVICES } from "../../app/services.ts";
 import { type Ask, listTables, readRows } from "../../client/admin/tables.ts";
 import { startCore } from "../../client/core.ts";
 import type { TableInfo } from "../../machine/table-listing.ts";
@@ -39,6 +40,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
     throw new UsageError("--from and --limit need a table: viewstamp tables MACHINE.TABLE");
   const limit = args.integer("limit", DEFAULT_LIMIT, 1, Number.MAX_SAFE_INTEGER);
   const core = startCore({
+    services: CLIENT_SERVICES,
     ...accessOf(args),
     environment: systemEnvironment,
     machines: [],

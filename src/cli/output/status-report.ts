@@ -15,7 +15,7 @@ import {
   repairs,
   slowText,
   whyNoView,
-} from "../../client/admin/cluster-report.ts";
+} from "../../app/cluster-report.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import type { Gauge } from "../../protocol/machine.ts";
 import { largestUseText, sizeText, THRESHOLDS } from "../../protocol/memory-uses.ts";

@@ -3,36 +3,23 @@
  * it must not rely on anything that ends with the session.
  * @module
  */
-import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
-
-/**
- * - `none`: the command means the same in every session.
- * - `bound`: the command's effect belongs to its session, as an ephemeral key does.
- * - `holds`: the command may also take something like a lock, which the client cannot see.
- */
-type SessionUse = "none" | "bound" | "holds";
-
-const KV_COMMANDS = ["put", "delete", "compareAndSet", "transact", "increment", "deletePrefix", "forgetFences"];
-const WORKER_COMMANDS = ["work", "journal", "fire", "follow", "step"];
+import type { ClientService, SessionUse } from "../service.ts";
 
 /** `machine` is missing if the client has not listed it. */
-export function sessionUseOf(name: string, machine: object | undefined, command: string, input: unknown): SessionUse {
-  if (name === "viewstampJobs") return WORKER_COMMANDS.includes(command) ? "bound" : "none";
-  if (name === "locks" || (name === SYSTEM_MACHINE && command !== "commit")) return "bound";
+export function sessionUseOf(
+  service: ClientService | undefined,
+  machine: object | undefined,
+  command: string,
+  input: unknown,
+): SessionUse {
   const { init, client, sessionEnded, notices } = Object(machine);
-  // A user's machine may also be named `kv`, but has no methods.
-  if (init !== undefined && client?.methods === undefined) return (sessionEnded ?? notices) ? "holds" : "none";
-  if (name !== SYSTEM_MACHINE && !(name === "kv" && KV_COMMANDS.includes(command))) return "holds";
-  const { writes, holding, outcome } = Object(input);
-  const hasEphemeral = isEphemeral(input) || (Array.isArray(writes) && writes.some(isEphemeral));
-  return hasEphemeral || holding?.length > 0 || outcome !== undefined ? "bound" : "none";
+  // A user's machine may have the name of a built-in one, but has no methods.
+  const isUsersMachine = init !== undefined && client?.methods === undefined;
+  const use = service?.sessionUse(command, input, isUsersMachine);
+  return use ?? (isUsersMachine && !(sessionEnded ?? notices) ? "none" : "holds");
 }
 
-function isEphemeral(write: unknown): boolean {
-  return (write as { readonly ephemeral?: unknown } | null | undefined)?.ephemeral === true;
-}
-
-/** The locks, leaderships and attempts of one client. A lock that is idle in the cache is not among them. */
+/** What one client is using that ends with its session, such as a lock or the attempt of a job. */
 export class Holds {
   readonly #sources: (() => boolean)[] = [];
   #open = 0;

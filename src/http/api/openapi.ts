@@ -4,8 +4,8 @@
  */
 
 import { BATCH_REPLY_TYPE, MAX_BATCH_CALLS } from "../../client/http/batches.ts";
-import { STATUSES } from "../../client/http/statuses.ts";
 import { MAX_COMMIT_ITEMS } from "../../commit/calls.ts";
+import { STATUSES } from "../../common/http-statuses.ts";
 import { type CallName, JOB_CALLS } from "../../jobs/machine/call-table.ts";
 import { BULK_STATES, OBSTACLES } from "../../jobs/machine/controls.ts";
 import { JOB_STATES, MAX_BATCH } from "../../jobs/machine/limits.ts";

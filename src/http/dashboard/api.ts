@@ -3,7 +3,7 @@
  * @module
  */
 
-import type { ClusterReport, NodeAnswer } from "../../client/admin/cluster-report.ts";
+import type { ClusterReport, NodeAnswer } from "../../app/cluster-report.ts";
 import type { RowSearch, RowText } from "../../client/admin/tables.ts";
 import type { Standing, TimelineRow } from "../../jobs/client/describing.ts";
 import type {

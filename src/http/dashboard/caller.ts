@@ -4,6 +4,7 @@
  * @module
  */
 
+import { CLIENT_SERVICES } from "../../app/services.ts";
 import type { Principal } from "../../auth/credentials.ts";
 import { forbiddenText, missingRight, type Right, readScope } from "../../auth/rights.ts";
 import type { ClientCore } from "../../client/contract.ts";
@@ -70,6 +71,7 @@ export class Caller {
     if (clusterId === "") throw new ViewstampError("NoQuorum", NO_CLUSTER);
     const cluster = [...new Set([node.advertised(), ...acceptors.map(({ url }) => url)])];
     return startCore({
+      services: CLIENT_SERVICES,
       cluster,
       clusterId,
       credential,
@@ -117,7 +119,8 @@ export class Caller {
     await new Promise<void>((resume) => node.environment.afterIteration(resume));
     const scope = principal && readScope(principal.rights);
     const answer = await node.local.query(encodeCall(machine, name, input, version), scope);
-    if (answer?.type === "answer") return outcomeOf(`${machine}.${name}`, answer.body, false, undefined) as Result;
+    if (answer?.type === "answer")
+      return outcomeOf(`${machine}.${name}`, answer.body, false, undefined, CLIENT_SERVICES) as Result;
     throw answer?.type === "declined" ? new ViewstampError("Busy", answer.text) : notRunning();
   }
 }

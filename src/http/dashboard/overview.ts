@@ -2,14 +2,9 @@
  * The state of the cluster as one node sees it. The node asks the others, because the browser may not reach them.
  * @module
  */
+
+import { type ClusterReport, causeText, type NodeAnswer, nodeAnswer, reportOf } from "../../app/cluster-report.ts";
 import { clusterStatus } from "../../client/admin/admin.ts";
-import {
-  type ClusterReport,
-  causeText,
-  type NodeAnswer,
-  nodeAnswer,
-  reportOf,
-} from "../../client/admin/cluster-report.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { compareIds, type NodeId } from "../../protocol/view.ts";

@@ -5,7 +5,7 @@
 
 import { COMMENT, EVENT_HEADERS, errorEvent, HEARTBEAT_MS } from "../../client/http/events.ts";
 import { toJson } from "../../client/http/json.ts";
-import { STATUSES } from "../../client/http/statuses.ts";
+import { STATUSES } from "../../common/http-statuses.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import { hasCode, type ViewstampError } from "../../protocol/errors.ts";
 import type { StreamEvent } from "../machine/calls.ts";

@@ -3,10 +3,11 @@
  * says which were `Buffer`s. It has a digit for each byte array in the order of encoding, and its last digit repeats.
  * @module
  */
-import { explained } from "../../client/argument-checks.ts";
+
 import { decodeValue, encodeUpTo } from "../../protocol/codec/values.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { MAX_NOTE_LENGTH, MAX_VALUE_BYTES, MAX_VALUE_DEPTH } from "../machine/limits.ts";
+import { explained } from "./argument-checks.ts";
 
 /** A copy of a value, which the application can no longer change. */
 export interface Captured {

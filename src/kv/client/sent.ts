@@ -28,7 +28,10 @@ export function sentWrites<Writes = KvTransaction["writes"]>(writes: Writes): Wr
   return Array.isArray(writes) ? (writes.map(sentWrite) as Writes) : writes;
 }
 
-/** In `put` and `increment`, only `neverEarly: true` needs feature level 7. That is never left out. */
+/**
+ * In `put` and `increment`, only `neverEarly: true` needs feature level 7. That is never left out. A cluster that holds
+ * its upgrade back, and a machine that extends `kv`, refuse the field whatever its value.
+ */
 export function withoutIdleNeverEarly(input: unknown): unknown {
   if (typeof input !== "object" || input === null || !("neverEarly" in input)) return input;
   const { neverEarly, ...others } = input;

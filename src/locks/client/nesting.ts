@@ -4,11 +4,11 @@
  * in a process that runs no jobs, only requests before the callback's first `await` are noticed.
  * @module
  */
-import { currentScopes, type Scope } from "../../client/scopes.ts";
-import type { Work } from "../../client/shutdown.ts";
+import { currentScopes, type Scope } from "../../common/scopes.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import { describeLocks } from "./errors.ts";
 import type { LockSpec } from "./options.ts";
+import type { Work } from "./shutdown.ts";
 
 export interface LockScope extends Scope {
   /** `name` is absent for a group of locks. */

@@ -1,8 +1,10 @@
 // Wherever a pause ends the session, every call still settles, and a holder that checks its lock never finds it held
 // after it has moved on. `close` lets no lock move on while its callback runs. A generated script runs on two handles
 // and a real node, once for each reading of the first one's clock.
+
 import assert from "node:assert/strict";
 import { appOn, calledMachines, reservedSlots } from "../../../src/app/app.ts";
+import { CLIENT_SERVICES } from "../../../src/app/services.ts";
 import { startCore } from "../../../src/client/core.ts";
 import { builtInMachines } from "../../../src/host/machines.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
@@ -133,7 +135,7 @@ class Instance {
     this.process = new PausedProcess(cluster.clock, pause);
     const transport = this.process.through(cluster.transport());
     const options = { transport, environment: this.process, machines: calledMachines([]), reservedSlots };
-    const core = startCore({ ...options, cluster: "memory://a", sessionTtlMs: TTL_MS });
+    const core = startCore({ ...options, services: CLIENT_SERVICES, cluster: "memory://a", sessionTtlMs: TTL_MS });
     const cache = random.chance(0.5) && { minReuses: 0 };
     this.app = appOn(core, { machines: [], lockOptions: { cache }, node: undefined, defaultGraceMs: 100 });
     if (random.fork(name).chance(0.5))

@@ -1,4 +1,5 @@
 // Two ways to run a generated handler in simulated time: straight through, and on the real machine and worker.
+import { CLIENT_SERVICES } from "../../../src/app/services.ts";
 import { PromiseClient } from "../../../src/client/core.ts";
 import { commit } from "../../../src/commit/client.ts";
 import { JobClient } from "../../../src/jobs/client/client.ts";
@@ -209,8 +210,10 @@ export function connect(
       super.execute(call, body, session);
     }
   })(machine, clock, MAX_BODY_BYTES);
-  const core = new PromiseClient({ machines: [viewstampJobs], environment: clock }, MAX_MS, (one) =>
-    engine.observedBy(one),
+  const core = new PromiseClient(
+    { services: CLIENT_SERVICES, machines: [viewstampJobs], environment: clock },
+    MAX_MS,
+    (one) => engine.observedBy(one),
   );
   const jobs = new JobClient(core, sendCommit);
 

@@ -1,7 +1,7 @@
 // What runs after a turn of the lock client, and in which order.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { tracing } from "../../../src/client/tracing.ts";
+import { tracing } from "../../../src/common/tracing.ts";
 import { FakeLockService } from "../fake-lock-service.ts";
 import { inTime, isInTurn, watch } from "../support.ts";
 

@@ -5,6 +5,7 @@
  */
 
 import * as assert from "uvu/assert";
+import { CLIENT_SERVICES } from "../../../src/app/services.ts";
 import type { ClientCore } from "../../../src/client/contract.ts";
 import { startCore } from "../../../src/client/core.ts";
 import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
@@ -31,7 +32,14 @@ export class ClusterRig implements Rig {
 
   static async make({ seed, clients, cache }: RigOptions): Promise<ClusterRig> {
     const connect: typeof PARTS.connect = (transport, life, urls) =>
-      startCore({ cluster: urls, transport, environment: life, machines: VERSIONS, sessionTtlMs: TTL_MS });
+      startCore({
+        services: CLIENT_SERVICES,
+        cluster: urls,
+        transport,
+        environment: life,
+        machines: VERSIONS,
+        sessionTtlMs: TTL_MS,
+      });
     const stage = new Stage(seed, { nodes: 3 }, false, { ...PARTS, connect });
     const rig = new ClusterRig(stage, cache);
     await stage.begin();

@@ -1,7 +1,7 @@
 // Runs a script on lock clients with the real lock machine behind them, and reports the invariants that it broke.
 import { checkedController } from "../../../src/client/checked-signal.ts";
-import { Shutdown } from "../../../src/client/shutdown.ts";
 import { LockClient, whenReturned } from "../../../src/locks/client/client.ts";
+import { Shutdown } from "../../../src/locks/client/shutdown.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import { FakeCore, FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, held, isInTurn } from "../support.ts";

@@ -2,7 +2,9 @@
  * The clients of a run under load, and one call of each kind.
  * @module
  */
+
 import { type App, appOn, calledMachines, type OwnNode, reservedSlots } from "../../../src/app/app.ts";
+import { CLIENT_SERVICES } from "../../../src/app/services.ts";
 import type { ClientCore } from "../../../src/client/contract.ts";
 import { startCore } from "../../../src/client/core.ts";
 import { DEFAULT_GRACE_MS } from "../../../src/client/last-writes.ts";
@@ -19,7 +21,16 @@ export const connectWith =
   (sessionTtlMs: number): ClusterParts["connect"] =>
   (transport, environment, cluster) => {
     const machines = [...calledMachines([]), { name: "shop", version: 1 }];
-    return startCore({ cluster, transport, environment, machines, reservedSlots, sessionTtlMs, timeoutMs: NEVER_MS });
+    return startCore({
+      services: CLIENT_SERVICES,
+      cluster,
+      transport,
+      environment,
+      machines,
+      reservedSlots,
+      sessionTtlMs,
+      timeoutMs: NEVER_MS,
+    });
   };
 
 export function appOf(core: ClientCore, node?: OwnNode): App {

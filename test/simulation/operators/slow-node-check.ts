@@ -3,6 +3,7 @@
  * stays out. The end of the run then checks that it returns.
  * @module
  */
+import { CLIENT_SERVICES } from "../../../src/app/services.ts";
 import { startCore } from "../../../src/client/core.ts";
 import { hasFeature } from "../../../src/protocol/machine-versions.ts";
 import type { Core } from "../../../src/rsm/core.ts";
@@ -35,7 +36,7 @@ export function slowNodeCheck(cluster: SimCluster, { options, distance, work }: 
     void writer.start(async (environment) => {
       const access = { cluster: nodes.map(({ url }) => url), environment, transport: network.transport(environment) };
       for (;;) {
-        const core = startCore({ ...access, machines: [], sessionTtlMs: 1000 });
+        const core = startCore({ ...access, services: CLIENT_SERVICES, machines: [], sessionTtlMs: 1000 });
         await core.openSession().catch(() => {});
         await core.close();
         await sleeper(environment)(SYNC_MS);

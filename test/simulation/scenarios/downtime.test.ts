@@ -1,8 +1,10 @@
 // The law: a TTL never ends before its true time, and while the host's clocks are sound it ends on time despite
 // restarts. The TTL of an ordinary key or a result also counts reboots and moves, and only then relies on the date.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
+import { CLIENT_SERVICES } from "../../../src/app/services.ts";
 import { startCore } from "../../../src/client/core.ts";
 import { withSystem } from "../../../src/gateway/system.ts";
 import { kv } from "../../../src/kv/machine.ts";
@@ -39,7 +41,7 @@ async function start(seed: number, nodes: number, level?: number) {
     machine,
     replay: machine,
     connect: (transport, environment, cluster) =>
-      startCore({ cluster, transport, environment, machines, sessionTtlMs: 300_000 }),
+      startCore({ services: CLIENT_SERVICES, cluster, transport, environment, machines, sessionTtlMs: 300_000 }),
   });
   const host = { boots: 0, bootedAt: -5000, isHidden: false };
   for (const node of stage.cluster.nodes) {

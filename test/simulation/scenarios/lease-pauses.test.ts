@@ -1,6 +1,8 @@
 // The law: a lease counts the time in which its holder could renew it, and no other.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { CLIENT_SERVICES } from "../../../src/app/services.ts";
 import { startCore } from "../../../src/client/core.ts";
 import { GATEWAY_MACHINE } from "../../../src/gateway/calls.ts";
 import { withSystem } from "../../../src/gateway/system.ts";
@@ -26,7 +28,7 @@ async function start(seed: number, nodes: number, level?: number) {
     machine,
     replay: machine,
     connect: (transport, environment, cluster) =>
-      startCore({ cluster, transport, environment, machines, sessionTtlMs: 300_000 }),
+      startCore({ services: CLIENT_SERVICES, cluster, transport, environment, machines, sessionTtlMs: 300_000 }),
   });
   await stage.begin();
   const { core } = stage.visitor();

@@ -1,5 +1,7 @@
 // A stage whose nodes take early snapshots, with a hundredth of the default interval.
+
 import * as v from "valibot";
+import { CLIENT_SERVICES } from "../../../src/app/services.ts";
 import { startCore } from "../../../src/client/core.ts";
 import { kv } from "../../../src/kv/machine.ts";
 import { command, defineMachine } from "../../../src/machine/define.ts";
@@ -42,7 +44,8 @@ export async function start(seed, { nodes = 3, hasHook = true, ...options } = {}
     ...parts,
     machine: (_, id) => machinesOn(id),
     replay: () => machinesOn(undefined),
-    connect: (transport, environment, cluster) => startCore({ cluster, transport, environment, machines: [tally, kv] }),
+    connect: (transport, environment, cluster) =>
+      startCore({ services: CLIENT_SERVICES, cluster, transport, environment, machines: [tally, kv] }),
   });
   await stage.begin();
   const client = stage.visitor().core;

@@ -1,8 +1,8 @@
 // The law: a slow handler stops the cluster for about its own time, once, and only slow code is ever refused.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { nodeAnswer, reportOf } from "../../../src/app/cluster-report.ts";
 import { reasonsToWait } from "../../../src/cli/commands/status.ts";
-import { nodeAnswer, reportOf } from "../../../src/client/admin/cluster-report.ts";
 import { ClientLink } from "../../../src/client/connection/link.ts";
 import { liveQuery } from "../../../src/client/live.ts";
 import { parseSessionId } from "../../../src/protocol/session.ts";

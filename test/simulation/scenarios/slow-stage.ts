@@ -1,5 +1,7 @@
 // A stage whose machine has handlers that block their node, in simulated time.
+
 import * as v from "valibot";
+import { CLIENT_SERVICES } from "../../../src/app/services.ts";
 import { startCore } from "../../../src/client/core.ts";
 import { withSystem } from "../../../src/gateway/system.ts";
 import { kv } from "../../../src/kv/machine.ts";
@@ -60,7 +62,7 @@ export async function slowStage(seed: number, nodes: number, level?: number) {
       machine: (_, id) => machineWith((ms) => block(id, ms)),
       replay: () => machineWith(() => {}),
       connect: (transport, environment, cluster) =>
-        startCore({ cluster, transport, environment, machines: [tally, kv] }),
+        startCore({ services: CLIENT_SERVICES, cluster, transport, environment, machines: [tally, kv] }),
     },
   );
   for (const node of stage.cluster.nodes) {

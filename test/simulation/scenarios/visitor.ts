@@ -1,5 +1,6 @@
 // The clients of a stage: the real library on simulated machines. They do nothing by themselves.
 
+import { CLIENT_SERVICES } from "../../../src/app/services.ts";
 import type { ClientCore } from "../../../src/client/contract.ts";
 import { startCore } from "../../../src/client/core.ts";
 import type { ClientOptions } from "../../../src/client/options.ts";
@@ -39,7 +40,8 @@ export const PARTS: ClusterParts = {
   machine: (violated) => replicated([kv, tally, watchedLocks(violated)]),
   replay: () => replicated([kv, tally, locks]),
   makeCoreFactory: realCoreFactory,
-  connect: (transport, proc, urls) => startCore({ cluster: urls, transport, environment: proc, machines: VERSIONS }),
+  connect: (transport, proc, urls) =>
+    startCore({ services: CLIENT_SERVICES, cluster: urls, transport, environment: proc, machines: VERSIONS }),
   workload: () => NOTHING,
   rules: (cluster) => allRules(new LockModel(), clientBeliefs(cluster)),
 };

@@ -2,7 +2,7 @@
  * The handler's return and its commits, which end the job, and so wait for the job's steps.
  * @module
  */
-import type { Scope } from "../../../client/scopes.ts";
+import type { Scope } from "../../../common/scopes.ts";
 import { type Call, hasLost, isNested } from "./delivery.ts";
 import { WatchedPromise } from "./races.ts";
 import type { Try } from "./step-tries.ts";

@@ -2,7 +2,7 @@
  * The locks that one run of a handler takes with `acquire`.
  * @module
  */
-import { nextOrder, type Scope, type TrackedLock } from "../../../client/scopes.ts";
+import { nextOrder, type Scope, type TrackedLock } from "../../../common/scopes.ts";
 
 export class HandlerLocks implements Scope {
   readonly order: number = nextOrder();

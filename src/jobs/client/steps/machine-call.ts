@@ -3,7 +3,7 @@
  * whose result the cluster records.
  * @module
  */
-import { explained } from "../../../client/argument-checks.ts";
+
 import type { Command } from "../../../client/commands.ts";
 import { isTransient } from "../../../client/retry.ts";
 import { versionedInput } from "../../../machine/call-version.ts";
@@ -14,6 +14,7 @@ import { SYSTEM_MACHINE } from "../../../protocol/machine-versions.ts";
 import { CALL_REFUSED, type CallStep, JOB_CALL, type JournalInput } from "../../machine/journal/calls.ts";
 import { errorOf } from "../../machine/refusals.ts";
 import type { JournalPage } from "../../machine/workers/reports.ts";
+import { explained } from "../argument-checks.ts";
 import { type AttemptControl, fenced } from "../attempt-control.ts";
 import { harmless } from "../stray-rejections.ts";
 

@@ -3,7 +3,7 @@
  * errors from those of a proxy.
  * @module
  */
-import type { ErrorCode } from "../../protocol/errors.ts";
+import type { ErrorCode } from "../protocol/errors.ts";
 
 /** Conditions that are errors only in HTTP. */
 export type HttpCode =

@@ -1,16 +1,11 @@
 /**
- * The shutdown of a handle, in order: start at `AppShutdown.run`. The lock client's phases are in a base class,
- * so that `connectLocks` is bundled without the rest.
+ * The phases of a shutdown, and the lock client's steps in it. `AppShutdown` in app/shutdown.ts adds those of a handle.
  * @module
  */
-import type { Environment } from "../protocol/environment.ts";
-import { ViewstampError } from "../protocol/errors.ts";
-import { checkNumber, checkOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
-import type { ClientCore } from "./contract.ts";
-import { DEFAULT_GRACE_MS, MIN_DRAIN_MS, refuseCalls, sendLastWrites, writesLeftMs } from "./last-writes.ts";
 
-/** A handle holds this lock, shared, from its signal or `close` to its session's end. Stopping nodes wait for that. */
-export const DRAINING_LOCK = "~viewstamp/draining";
+import { DEFAULT_GRACE_MS, MIN_DRAIN_MS } from "../../client/last-writes.ts";
+import type { Environment } from "../../protocol/environment.ts";
+import { checkNumber, checkOption, MAX_TIMEOUT_MS, refuseUnknown } from "../../protocol/option-checks.ts";
 
 type Phase =
   | "open"
@@ -42,7 +37,7 @@ export interface Work {
   giveUp(): void;
 }
 
-/** In locks/client/drain.ts. Keeps each lock until its callback ends, but does not wait for a lock from `acquire`. */
+/** In drain.ts. Keeps each lock until its callback ends, but does not wait for a lock from `acquire`. */
 export interface DrainSteps {
   readonly hasWork: boolean;
   readonly hasUnwatchedWork: boolean;
@@ -75,26 +70,6 @@ interface LockSteps {
   /** See `ClientCore.linger`. */
   linger(): void;
   close(): Promise<void>;
-}
-
-export interface JobSteps {
-  finish(graceMs: number): Promise<unknown>;
-  isBusy(): boolean;
-  /** Aborts the handlers, and returns their jobs to the queues. */
-  handBack(): Promise<unknown>;
-  flush(): void;
-  /** Rejects the job client's calls, and hands back any jobs that it still has. */
-  close(): Promise<void>;
-  /** Resolves when no handler that has outlived its worker keeps a key. It is `undefined` if none does. */
-  keysFreed(): Promise<unknown> | undefined;
-}
-
-interface AppParts {
-  readonly core: ClientCore;
-  readonly node: { stop(graceMs: number, isSignalled: boolean): Promise<void> } | undefined;
-  readonly onClose?: (() => void) | undefined;
-  /** Requests `DRAINING_LOCK`. */
-  announce(): void;
 }
 
 /** What the parts of the lock client, and its recipes, see of the shutdown. */
@@ -169,7 +144,7 @@ export class Shutdown {
     await drained;
   }
 
-  protected async endSession(keysFreed?: JobSteps["keysFreed"]): Promise<void> {
+  protected async endSession(keysFreed?: () => Promise<unknown> | undefined): Promise<void> {
     this.phase = "endSession";
     // The waiters go first, or one would get the lock of an election that ends, only to lose it.
     this.#endWaits();
@@ -193,68 +168,4 @@ export class Shutdown {
     this.#closed.abort();
     return this.locks.close();
   }
-}
-
-export class AppShutdown extends Shutdown {
-  /** The handle and its job client set these when they are built. After `stopJobs`, no more workers start. */
-  app!: AppParts;
-  stopJobs!: () => JobSteps;
-  /** The end of the grace period of `exitOnStop`, which fits a supervisor's limit. */
-  #exitAt: number = Infinity;
-  #hasAnnounced = false;
-
-  /** For the signal of `exitOnStop`, which may come from another copy of this package. */
-  stopServing(graceMs: number): void {
-    this.#exitAt = Math.min(this.#exitAt, this.clock.now() + graceMs);
-    if (this.phase !== "open") return;
-    this.phase = "stopServing";
-    this.#announce();
-  }
-
-  protected override async run(graceMs: number, writesMs: number): Promise<void> {
-    const { core, node, onClose } = this.app;
-    const began = this.clock.now();
-    const end = began + graceMs;
-
-    this.phase = "finishJobs";
-    onClose?.();
-    this.#announce();
-    const jobs = this.stopJobs();
-    if (graceMs > 0) await jobs.finish(graceMs);
-
-    if (this.way !== "release") {
-      this.deadline = this.way === "finish" ? Math.min(this.#exitAt, end) : end;
-      // An aborted handler would otherwise release its locks without their delay.
-      if (jobs.isBusy()) this.drain.cutOffDelayed();
-      await jobs.handBack();
-      await this.drainCallbacks(Math.max(this.leftMs, Math.min(graceMs, MIN_DRAIN_MS)), DRAINING_LOCK, () => {
-        jobs.flush();
-        if (this.way === "finish") refuseCalls(core, this.drain.hasWork ? refusalOfCallbacks : undefined);
-      });
-    } else await jobs.handBack();
-
-    this.phase = "sendWrites";
-    refuseCalls(core);
-    await sendLastWrites(core, writesLeftMs(writesMs, this.clock.now() - began));
-    await jobs.close();
-    await this.endSession(jobs.keysFreed);
-
-    this.phase = "stopNode";
-    this.deadline = end;
-    await node?.stop(this.leftMs, this.#exitAt < Infinity);
-  }
-
-  /** A handle without a session has nothing left to record, unless it still serves or has writes to send. */
-  #announce(): void {
-    const { core, announce } = this.app;
-    if (this.#hasAnnounced) return;
-    this.#hasAnnounced = this.phase === "stopServing" || core.session !== undefined || core.writes?.areOpen === true;
-    if (this.#hasAnnounced) announce();
-  }
-}
-
-/** A loop may skip the items that fail on its aborted signal. It must not then store that they are done. */
-function refusalOfCallbacks(): Error {
-  const remedy = "In a loop under a lock, call lock.assertHeld() before each item, outside any try";
-  return new ViewstampError("Closed", `the client is closed for a shutdown. ${remedy}`);
 }

@@ -3,15 +3,15 @@
  * @module
  */
 
-import type { NodeStatus, SlowNode } from "../../protocol/client-messages.ts";
-import type { ErrorCode } from "../../protocol/errors.ts";
-import { holdTexts } from "../../protocol/hold-text.ts";
-import type { Gauge } from "../../protocol/machine.ts";
-import { heldBackText, ID_ADVICE, largestUseText, sizeText, THRESHOLDS } from "../../protocol/memory-uses.ts";
-import { type Divergence, KEPT_GLOBALS_ADVICE, suspectsText } from "../../protocol/results.ts";
-import type { NodeId } from "../../protocol/view.ts";
-import type { StatusAnswer } from "./admin.ts";
-import { newestStatus, reportedStatuses } from "./newest-status.ts";
+import type { StatusAnswer } from "../client/admin/admin.ts";
+import { newestStatus, reportedStatuses } from "../client/admin/newest-status.ts";
+import type { NodeStatus, SlowNode } from "../protocol/client-messages.ts";
+import type { ErrorCode } from "../protocol/errors.ts";
+import { holdTexts } from "../protocol/hold-text.ts";
+import type { Gauge } from "../protocol/machine.ts";
+import { heldBackText, ID_ADVICE, largestUseText, sizeText, THRESHOLDS } from "../protocol/memory-uses.ts";
+import { type Divergence, KEPT_GLOBALS_ADVICE, suspectsText } from "../protocol/results.ts";
+import type { NodeId } from "../protocol/view.ts";
 
 /** The `trouble` of a node that refused the credential. */
 export const ACCESS_DENIED = "access denied";
