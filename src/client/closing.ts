@@ -1,0 +1,97 @@
+/**
+ * The end of a client: asks the cluster to end the session, and then closes the connections, all within a time limit.
+ * @module
+ */
+import type { Declined, RefusalCode, ServerMessage } from "../protocol/client-messages.ts";
+import type { Environment, Timer } from "../protocol/environment.ts";
+import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
+import type { ClientLink } from "./connection/link.ts";
+import type { PrimaryFinder } from "./connection/primary-finder.ts";
+import { FINAL_REFUSALS } from "./errors.ts";
+
+export const CLOSED_REASON = "the client was closed";
+
+/** Even a client that has no time left must write its `end` message. */
+const MIN_CLOSE_MS = 20;
+
+export interface ClosingSetup {
+  readonly environment: Environment;
+  readonly finder: Pick<PrimaryFinder, "link">;
+  /** The session that was open. */
+  readonly session: Viewstamp | undefined;
+  readonly closeMs: number;
+  /** How much of `closeMs` the caller has already waited in vain. */
+  readonly waitedMs: number;
+  readonly nextXid: () => number;
+  /** The node has refused the `end` message for now. */
+  readonly refused: (code: RefusalCode, text: string) => void;
+  /** Stops the connections and the client's other timers, so that nothing calls back after `done`. */
+  readonly stop: () => void;
+  readonly done: () => void;
+}
+
+export class Closing {
+  readonly session: Viewstamp;
+  readonly #setup: ClosingSetup;
+  readonly #timer: Timer;
+  /** The xid of the `end` message, if one is in flight on this connection. */
+  #xid: number | undefined;
+
+  constructor(setup: ClosingSetup) {
+    const { environment, session = ORIGIN, closeMs, waitedMs } = setup;
+    this.session = session;
+    this.#setup = setup;
+    const leftMs = Math.max(closeMs - waitedMs, Math.min(closeMs, MIN_CLOSE_MS));
+    this.#timer = environment.setTimer(leftMs, () => this.finish());
+  }
+
+  get isWaiting(): boolean {
+    return this.#xid !== undefined;
+  }
+
+  /** Sends the `end` message to the primary, unless one is in flight. */
+  send(link: ClientLink): void {
+    if (this.isWaiting) return;
+    this.#xid = this.#setup.nextXid();
+    link.send({ type: "end", xid: this.#xid, session: this.session });
+  }
+
+  connectionLost(): void {
+    this.#xid = undefined;
+  }
+
+  received(message: ServerMessage): void {
+    if (message.type === "ended" && message.xid === this.#xid) this.#disconnect();
+    else if (message.type === "declined" && message.xid === this.#xid) this.#declined(message);
+  }
+
+  /** For a client that has no session to end. */
+  hangUp(): void {
+    const { link } = this.#setup.finder;
+    // A node that owes an answer may be hung, and nothing that was sent to it still matters.
+    if (link !== undefined && link.quietMs > 0) link.drop(CLOSED_REASON, true);
+    this.#disconnect();
+  }
+
+  /** Waits for nothing further. */
+  finish(): void {
+    this.#timer.cancel();
+    this.#setup.stop();
+    this.#setup.done();
+  }
+
+  #declined({ code, text }: Declined): void {
+    if (code === "SESSION_EXPIRED" || code === "INVALID" || code in FINAL_REFUSALS) return this.#disconnect();
+    this.#xid = undefined;
+    this.#setup.refused(code, text);
+  }
+
+  /** Finishes once the transport has closed the current connection, so that no socket outlives `close`. */
+  #disconnect(): void {
+    const { environment, finder, stop } = this.#setup;
+    const { link } = finder;
+    if (link === undefined || environment.hidesClosedSockets?.() === true) return this.finish();
+    link.onClosed = () => this.finish();
+    stop();
+  }
+}
