@@ -72,7 +72,10 @@ export interface LinkedSignal {
   readonly release: () => void;
 }
 
-/** Returns a signal that aborts when the first of `signals` does. */
+/**
+ * Returns a signal that aborts when the first of `signals` does. Unlike `AbortSignal.any`, it takes signals of another
+ * realm or of a polyfill, and `release` frees it at once from a signal that lives as long as the client.
+ */
 export function firstOf(signals: readonly (AbortSignal | undefined)[]): LinkedSignal {
   const controller = new AbortController();
   const abort = (): void => controller.abort();

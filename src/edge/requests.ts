@@ -65,8 +65,7 @@ export class Requests {
     const characters = CALL_CHARACTERS + path.length + body.length;
     const isRefused = (this.#failed.get(url) ?? 0) > this.#network.environment.now();
     if (maxCalls === 1 || characters > MAX_CHARACTERS / 2 || isRefused) return this.#sendAlone(attempt);
-    const filling = this.#filling.get(cohort) ?? new Map<string, Batch>();
-    this.#filling.set(cohort, filling);
+    const filling = this.#filling.getOrInsertComputed(cohort, () => new Map());
     const key = `${url} ${maxCalls} ${common["authorization"]}`;
     return new Promise((settle) => {
       let batch = filling.get(key);
@@ -143,7 +142,7 @@ export class Requests {
     }
     for (const member of waiting) member.settle(rest);
     if (rest.type !== "retry" || request.signal.aborted) return;
-    this.#failed.set(url, this.#failed.get(url) ?? 0);
+    this.#failed.getOrInsert(url, 0);
     if ((await scouted)?.type !== "answer") return;
     // Once can be chance, as when a load balancer has a dead node.
     if (this.#failed.get(url)) goSingly();

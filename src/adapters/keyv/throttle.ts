@@ -19,9 +19,7 @@ const throttles: WeakMap<object, Throttle> = new WeakMap();
 
 /** All stores on one client share a throttle. */
 export function throttleOf(client: object): Throttle {
-  const throttle = throttles.get(client) ?? new Throttle();
-  throttles.set(client, throttle);
-  return throttle;
+  return throttles.getOrInsertComputed(client, () => new Throttle());
 }
 
 export class Throttle {

@@ -34,8 +34,7 @@ export class Roster {
   #greeting: Promise<void> | undefined;
   /** The listed servers that Socket.IO does not know, and since when. */
   #silentSince = new Map<string, number>();
-  #heard: Promise<void> | undefined;
-  #onHeard: () => void = () => {};
+  #heard: PromiseWithResolvers<void> | undefined;
   #lastRead: Promise<unknown> | undefined;
   /** The read that waits for the one under way. */
   #nextRead: Promise<string[]> | undefined;
@@ -57,15 +56,14 @@ export class Roster {
 
   noteHeard(uid: string): void {
     if (!this.#silentSince.delete(uid)) return;
+    this.#heard?.resolve();
     this.#heard = undefined;
-    this.#onHeard();
   }
 
   /** Resolves once Socket.IO knows every server. Of two servers that join at once, at least one finds the other. */
   async complete(): Promise<void> {
     await answered(this.join());
-    while (await this.#lacksServer())
-      await pause(REREAD_MS, (this.#heard ??= new Promise((end) => (this.#onHeard = end))));
+    while (await this.#lacksServer()) await pause(REREAD_MS, (this.#heard ??= Promise.withResolvers()).promise);
   }
 
   async #lacksServer(): Promise<boolean> {

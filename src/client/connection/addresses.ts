@@ -96,7 +96,7 @@ export class Addresses {
       if (!this.#given.has(name) && !advertised.has(name)) this.#known.delete(name);
     }
     for (const [name, url] of advertised) {
-      if (!this.#known.has(name)) this.#known.set(name, { url, failure: undefined, rejection: undefined });
+      this.#known.getOrInsert(name, { url, failure: undefined, rejection: undefined });
     }
   }
 

@@ -7,7 +7,6 @@
 import type { ViewstampError } from "../../protocol/errors.ts";
 import { invalidOption } from "../../protocol/option-checks.ts";
 import type { Transport } from "../../protocol/transport.ts";
-import { unlessThrown } from "../../util/unless-thrown.ts";
 
 /**
  * The addresses of one or more nodes: a string such as `"a=ws://host:7001,b=ws://host:7002"`, an array, or a record of
@@ -97,7 +96,7 @@ export function refusePassword(addresses: unknown, option: string): void {
 /** The spelling by which addresses are compared, or `undefined` if the value is not an address. */
 export function canonicalUrl(url: unknown): string | undefined {
   if (typeof url !== "string" || !/^[a-z][\w+.-]*:\/\/[^/?#]/i.test(url)) return undefined;
-  return unlessThrown(() => new URL(url).href);
+  return URL.parse(url)?.href;
 }
 
 /**

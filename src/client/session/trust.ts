@@ -25,10 +25,7 @@ export class SuspendAwareClock {
    * One clock is shared per environment, so that keep-alives also detect jumps for users that rarely read the clock.
    */
   static of(environment: Environment): SuspendAwareClock {
-    let clock = SuspendAwareClock.#ofEnvironment.get(environment);
-    if (clock === undefined)
-      SuspendAwareClock.#ofEnvironment.set(environment, (clock = new SuspendAwareClock(environment)));
-    return clock;
+    return SuspendAwareClock.#ofEnvironment.getOrInsertComputed(environment, () => new SuspendAwareClock(environment));
   }
 
   private constructor(environment: Environment) {

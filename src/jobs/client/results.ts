@@ -46,8 +46,7 @@ export class Results {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
       this.#connection.closed.throwIfAborted();
-      const awaited = this.#queues.get(queue) ?? new Awaited();
-      this.#queues.set(queue, awaited);
+      const awaited = this.#queues.getOrInsertComputed(queue, () => new Awaited());
       const waiters = awaited.waiters.get(id) ?? new Set();
       const ending = (settle: (value: unknown) => void) => (value: unknown) => {
         timer?.cancel();

@@ -49,12 +49,13 @@ export class PendingCommand {
   readonly recorded: Promise<void>;
   readonly #attempt: AttemptControl;
   readonly #command: EncodedCommand;
-  #settlers: { readonly resolve: () => void; readonly reject: (error: unknown) => void } | undefined;
+  #settlers: PromiseWithResolvers<void> | undefined;
 
   constructor(attempt: AttemptControl, command: EncodedCommand) {
     this.#attempt = attempt;
     this.#command = command;
-    this.recorded = new Promise((resolve, reject) => (this.#settlers = { resolve, reject }));
+    this.#settlers = Promise.withResolvers();
+    this.recorded = this.#settlers.promise;
   }
 
   /** Throws what the command `journal` would: an error that is transient, or that concerns the attempt. */
@@ -86,7 +87,7 @@ export class PendingCommand {
     this.#take()?.reject(harmless(fenced(this.#attempt)));
   }
 
-  #take(): { readonly resolve: () => void; readonly reject: (error: unknown) => void } | undefined {
+  #take(): PromiseWithResolvers<void> | undefined {
     const settlers = this.#settlers;
     this.#settlers = undefined;
     return settlers;

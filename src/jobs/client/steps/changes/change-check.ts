@@ -256,6 +256,5 @@ function placeOf([[call, ...keys], path, field]: Change): string {
 }
 
 function append<Item>(lists: Map<string, Item[]>, key: string, item: Item): void {
-  if (lists.has(key)) lists.get(key)!.push(item);
-  else lists.set(key, [item]);
+  lists.getOrInsert(key, []).push(item);
 }
