@@ -3,8 +3,15 @@
  * client passes one such object for each service. It applies to every machine of that name, listed or not.
  * @module
  */
+
+import type { ClientParts } from "../machine/definition.ts";
+import type { MachineVersion } from "../protocol/machine.ts";
 import type { Examples } from "./argument-checks.ts";
-import type { CalledMachine } from "./options.ts";
+
+/** What a client's core needs to know about a machine. */
+export interface CalledMachine extends MachineVersion {
+  readonly client?: ClientParts;
+}
 
 /**
  * - `none`: the command means the same in every session.

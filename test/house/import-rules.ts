@@ -17,7 +17,7 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
   client: ["protocol", "machine"],
   common: ["protocol", "client"],
   locks: ["protocol", "machine", "client", "common"],
-  kv: ["protocol", "machine", "client"],
+  kv: ["protocol", "machine", "client", "common"],
   commit: ["protocol", "machine", "client", "locks", "kv", "jobs"],
   gateway: ["protocol", "machine", "locks", "jobs", "commit"],
   // The type of `job.commit` names locks and keys.

@@ -20,7 +20,7 @@ const outsideCore = [
   /^src\/kv\/client\//,
   /^src\/commit\/client\.ts/,
   /^src\/channels\//,
-  /^src\/(adapters|app|auth|cli|client|conformance|edge|entry|host|http|offline|replica|setup|simulator|storage|testing|time)\//,
+  /^src\/(adapters|app|auth|cli|client|common|conformance|edge|entry|host|http|offline|replica|setup|simulator|storage|testing|time)\//,
   /^src\/jobs\/client\//,
   /^src\/locks\/(client\/|recipes\/|cluster-locks\.ts$)/,
 ];

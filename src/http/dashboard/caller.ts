@@ -9,7 +9,7 @@ import type { Principal } from "../../auth/credentials.ts";
 import { forbiddenText, missingRight, type Right, readScope } from "../../auth/rights.ts";
 import type { ClientCore } from "../../client/contract.ts";
 import { startCore } from "../../client/core.ts";
-import type { CalledMachine } from "../../client/options.ts";
+import type { CalledMachine } from "../../client/service.ts";
 import { outcomeOf } from "../../client/session/outcome.ts";
 import type { Need } from "../../protocol/access.ts";
 import { encodeCall } from "../../protocol/calls.ts";

@@ -2,21 +2,11 @@
  * What the client's core must know about the calls of `kv`.
  * @module
  */
-import type { Examples } from "../../client/argument-checks.ts";
+
 import type { ClientService } from "../../client/service.ts";
+import { KV_EXAMPLES } from "../../common/kv-examples.ts";
 
 const COMMANDS = ["put", "delete", "compareAndSet", "transact", "increment", "deletePrefix", "forgetFences"];
-
-export const KV_EXAMPLES: Examples = {
-  "kv.put": 'kv.put({ key: "users/1", value: JSON.stringify(await loadUser()), ttlMs: 60_000 })',
-  "kv.get": 'const entry = await kv.get("users/1"); JSON.parse(entry.value). For several keys: kv.getMany(keys)',
-  "kv.getMany": 'kv.getMany(["users/1", "users/2"])',
-  "kv.delete": 'kv.delete("users/1")',
-  "kv.list": 'const { entries } = await kv.list({ prefix: "users/", after, limit })',
-  "kv.increment": 'kv.increment({ key: "visits", by: 1 })',
-  "kv.compareAndSet": "kv.compareAndSet({ key, version: (await kv.get(key))?.version ?? 0, value })",
-  "kv.transact": "kv.transact({ checks: [{ key, version: entry?.version ?? 0 }], writes: [{ key, value }] })",
-};
 
 export const KV_SERVICE: ClientService = {
   name: "kv",
