@@ -49,7 +49,7 @@ export interface ConfigSetup {
   readonly cluster: readonly Invitation[];
   readonly options: CoreOptions;
   /** The machine versions that this build supports. */
-  readonly able: readonly SupportedVersions[];
+  readonly supported: readonly SupportedVersions[];
   /** The supported machines that a new cluster does not run at first. */
   readonly passive?: readonly string[] | undefined;
   readonly durable: DurableState;
@@ -90,7 +90,7 @@ export class Config {
   readonly #viewSentAt: Map<NodeId, number> = new Map();
 
   constructor(
-    { self, cluster, options, able, passive, durable, mayBootstrap, random, now }: ConfigSetup,
+    { self, cluster, options, supported, passive, durable, mayBootstrap, random, now }: ConfigSetup,
     output: ConfigOutput,
   ) {
     const newest = new NewestView(self, durable);
@@ -106,8 +106,8 @@ export class Config {
     this.addresses = addresses;
     this.#voting = new Voting(newest, suspicions, options, output);
     this.#campaigns = new Campaigns({ newest, suspicions, addresses, options, output, random });
-    this.#supportedVersions = able;
-    this.#initial = withoutPassive(able, passive);
+    this.#supportedVersions = supported;
+    this.#initial = withoutPassive(supported, passive);
     // Data without a recorded origin predates machine upgrades, so its log begins with the oldest versions.
     this.#origin = durable.machines?.origin ?? (durable.view === undefined ? undefined : oldestOf(this.#initial));
     this.#recordedClusterId = durable.identity?.clusterId;
@@ -416,9 +416,9 @@ export class Config {
     return this.liveness.silence(primaryOf(view), now) > this.#options.suspectMs;
   }
 
-  #onFresh(from: Identity, able: readonly SupportedVersions[], now: number): View | undefined {
+  #onFresh(from: Identity, supported: readonly SupportedVersions[], now: number): View | undefined {
     if (this.view !== undefined) return this.#sendGenesis(from);
-    this.#bootstrap?.onFresh(from, able);
+    this.#bootstrap?.onFresh(from, supported);
     return this.#tryToBootstrap(now);
   }
 

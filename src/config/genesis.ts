@@ -25,8 +25,10 @@ export class Bootstrap {
   readonly #cluster: readonly Invitation[];
   readonly bootstrapper: NodeId;
   /** The nodes that reported `fresh` over connections that are still open. */
-  readonly #fresh: Map<NodeId, { readonly incarnation: Incarnation; readonly able: readonly SupportedVersions[] }> =
-    new Map();
+  readonly #fresh: Map<
+    NodeId,
+    { readonly incarnation: Incarnation; readonly supported: readonly SupportedVersions[] }
+  > = new Map();
   /**
    * The bootstrapper's incarnation on the outbound link, while that is up. Inbound messages may come from an earlier
    * one.
@@ -63,8 +65,8 @@ export class Bootstrap {
     this.#sentFreshTo = this.#linked;
   }
 
-  onFresh(from: Identity, able: readonly SupportedVersions[]): void {
-    this.#fresh.set(from.id, { incarnation: from.incarnation, able });
+  onFresh(from: Identity, supported: readonly SupportedVersions[]): void {
+    this.#fresh.set(from.id, { incarnation: from.incarnation, supported });
   }
 
   /** A node that is no longer connected may come back with other data. */
@@ -89,7 +91,9 @@ export class Bootstrap {
    * @throws {ViewstampError} `WrongMachine` if there are none
    */
   origin(own: readonly SupportedVersions[]): MachineVersion[] {
-    const others = this.#cluster.flatMap(({ id }) => (id === this.#self.id ? [] : [this.#fresh.get(id)?.able ?? []]));
+    const others = this.#cluster.flatMap(({ id }) =>
+      id === this.#self.id ? [] : [this.#fresh.get(id)?.supported ?? []],
+    );
     const common = newestCommon([own, ...others]);
     if (common !== undefined) return common;
     const theirs = others.map(supportedVersionsText).join("; ");

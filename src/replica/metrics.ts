@@ -46,7 +46,7 @@ export interface CoreProgress {
   readonly log?: { readonly end: number };
   readonly commit?: number;
   /** Whether the replica has diverged and is not repaired yet. */
-  readonly differs?: boolean;
+  readonly isDiverged?: boolean;
   /** The view in which this node is the active primary. */
   readonly activeVid?: number | undefined;
 }

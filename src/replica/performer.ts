@@ -13,7 +13,7 @@ import type { Snapshots } from "./snapshots.ts";
 import type { WriteBatcher } from "./write-batcher.ts";
 
 /** The effects that end a run of the node. */
-export type LastEffect = Extract<Effect, { readonly type: "setAside" | "halt" | "stopped" }>;
+export type LastEffect = Extract<Effect, { readonly type: "quarantine" | "halt" | "stopped" }>;
 
 export interface PerformerOptions {
   readonly environment: Environment;
@@ -86,7 +86,7 @@ export function performWith(options: PerformerOptions): (effect: Effect, stepped
       case "happened":
         if (effect.what.event !== "upgraded") return emit(effect.what);
         return emit({ ...effect.what, pauseMs: Math.max(0, environment.now() - steppedAt) });
-      case "setAside":
+      case "quarantine":
       case "halt":
         return end(effect);
       case "stopped":

@@ -123,7 +123,7 @@ export type Effect =
   /** This step did such work. Send `measured` with the step's duration. */
   | { readonly type: "measure"; readonly work: StateWork }
   /** This node has lost committed entries. Quarantine its data and restart as a new incarnation. */
-  | { readonly type: "setAside"; readonly reason: string }
+  | { readonly type: "quarantine"; readonly reason: string }
   /**
    * Work is left over from this step. Send `continue`, in this event-loop iteration if there is time. With
    * `afterSending`, first send the iteration's messages. At most one request is pending.

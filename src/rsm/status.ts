@@ -95,7 +95,7 @@ function gaugesOf(
     { name: "sessions", value: sessions.size, limit: options.maxSessions },
     ...(usage ? quotaGauges(usage, most("backlogOf"), most("idBytesOf")) : []),
     { name: "retained_reply_bytes", value: sessions.replyBytes, limit: options.maxRetainedReplyBytes },
-    { name: "diverged", value: results.differs ? 1 : 0 },
+    { name: "diverged", value: results.isDiverged ? 1 : 0 },
     { name: "divergences", value: results.divergence?.count ?? 0 },
     ...machine.gauges(Math.max(state.time, time.at(now)), state.calendarOffset),
   ];
@@ -124,8 +124,8 @@ function hangText(writingMs: number, suspectMs: number): string {
  * Reports a quarantine for as long as the log is empty. Knowing a view is not enough, because its members may fail
  * before this node catches up.
  */
-function quarantineText({ config, log }: Components, setAside: StartFacts["setAside"]): string {
-  if (setAside === undefined || config.isMember() || log.last.seqno > 0) return "";
+function quarantineText({ config, log }: Components, quarantine: StartFacts["setAside"]): string {
+  if (quarantine === undefined || config.isMember() || log.last.seqno > 0) return "";
   const missing = config.view === undefined ? "no node it reaches has a copy" : "it has not caught up since";
-  return `its data was quarantined, and ${missing}: ${setAside.reason}`;
+  return `its data was quarantined, and ${missing}: ${quarantine.reason}`;
 }

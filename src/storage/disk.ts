@@ -56,7 +56,7 @@ export interface Disk extends DiskReader {
   /** Set by `lock` if the previous owner was not seen to end, so that its pending writes may still reach the files. */
   readonly isSeized?: boolean;
   /** Reports that the log of a seized directory has moved to a new segment. */
-  fenced?(): void;
+  leftSeizedSegment?(): void;
   /** Differs for each owner of the directory. */
   readonly lockNumber?: number | undefined;
   /** See `Storage.mayAnswer`. */

@@ -37,7 +37,7 @@ interface MemorySnapshot {
 class MemoryStorage implements Storage {
   #stored: StoredState = new StoredState();
   #snapshot: MemorySnapshot | undefined;
-  #setAside: DurableState["setAside"];
+  #quarantine: DurableState["setAside"];
   #result: RecordedResult | undefined;
   #isOpen = false;
   #failure: Error | undefined;
@@ -106,7 +106,7 @@ class MemoryStorage implements Storage {
     this.#answer(done, () => {
       this.#stored = new StoredState();
       this.#snapshot = undefined;
-      this.#setAside = { clusterId, reason };
+      this.#quarantine = { clusterId, reason };
       this.#isOpen = false;
     });
   }
@@ -121,7 +121,7 @@ class MemoryStorage implements Storage {
     const at = this.#snapshot?.at;
     if (at !== undefined && this.#stored.isReplacedBy(at)) this.#stored.apply({ kind: "base", at });
     const snapshot = at === undefined ? undefined : { at, chunks: this.#snapshot!.chunks.length };
-    const state = this.#stored.durableState(snapshot, this.#setAside);
+    const state = this.#stored.durableState(snapshot, this.#quarantine);
     return { ...state, entries: [...state.entries] };
   }
 

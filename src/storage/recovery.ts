@@ -68,10 +68,10 @@ export function* recover(disk: Disk, randomId: RandomId, isAlone: boolean): Step
   const watermarks = inventory.watermarks.filter((number) => number >= (note?.from ?? 0));
   const watermark = yield* renewWatermark(disk, randomId, watermarks, segment);
 
-  const setAside = note && { clusterId: note.clusterId, reason: note.reason };
-  const state = stored.durableState(snapshot && infoOf(snapshot), setAside);
+  const quarantine = note && { clusterId: note.clusterId, reason: note.reason };
+  const state = stored.durableState(snapshot && infoOf(snapshot), quarantine);
   stored.forgetEntries();
-  disk.fenced?.();
+  disk.leftSeizedSegment?.();
   // The new number must also exceed those of leftover snapshots that could not be removed.
   const nextSnapshot = Math.max(segment.number, ...inventory.snapshots) + 1;
   return { state, stored, segment, watermark, snapshot, bytesOf: inventory.bytesOf, nextSnapshot };
@@ -124,7 +124,7 @@ function* continueLog(
   }
   if (isSeized) yield* closeQuietly(file);
   const segment = isSeized
-    ? yield* fence(disk, randomId, inventory, replayed)
+    ? yield* leaveSeizedSegment(disk, randomId, inventory, replayed)
     : { number, id, file, from, bytes: end, isPadded };
   const isReplaced = snapshot !== undefined && stored.isReplacedBy(snapshot.note.at);
   return { stored, snapshot, segment: isReplaced ? yield* recordBase(stored, segment, snapshot.note.at) : segment };
@@ -140,7 +140,7 @@ function leftovers({ strays, snapshots }: Inventory, snapshot: StoredSnapshot | 
  * A former owner's pending writes may still reach the old segment, where bytes after the recorded end are ignored. They
  * cannot reach a new segment. The old one is cut only once that end is recorded, because the cut may be late too.
  */
-function* fence(
+function* leaveSeizedSegment(
   disk: Disk,
   randomId: RandomId,
   { bytesOf }: Inventory,

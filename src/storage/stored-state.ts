@@ -148,13 +148,13 @@ export class StoredState {
   }
 
   /** The result shares its list of entries with this object, because the list may be long. */
-  durableState(snapshot: SnapshotInfo | undefined, setAside: DurableState["setAside"]): DurableState {
+  durableState(snapshot: SnapshotInfo | undefined, quarantine: DurableState["setAside"]): DurableState {
     const { identity, machines, view, promised, accepted, level } = this.#facts;
     const instance = (view?.vid ?? 0) + 1;
     return {
       identity,
       machines,
-      setAside: this.hasBegun(snapshot !== undefined) ? undefined : setAside,
+      setAside: this.hasBegun(snapshot !== undefined) ? undefined : quarantine,
       view,
       promised: promised?.instance === instance ? promised.ballot : undefined,
       accepted: accepted?.instance === instance ? accepted.accepted : undefined,

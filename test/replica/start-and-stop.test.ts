@@ -266,7 +266,7 @@ test("after quarantining its data a replica restarts its core, at the same addre
   const stage = new Stage();
   const replica = await stage.start();
   const client = await visit(stage);
-  stage.core.answer = (event) => (event.type === "client" ? [{ type: "setAside", reason: "it lacks entry 4" }] : []);
+  stage.core.answer = (event) => (event.type === "client" ? [{ type: "quarantine", reason: "it lacks entry 4" }] : []);
   client.ask(1);
   await stage.clock.advance(50);
   assert.ok(client.lost);
@@ -295,7 +295,7 @@ test("the core restarts only when a slow disk has finished quarantining the data
     stage.disk.setAside = (reason, clusterId, done) => {
       finish = () => setAside(reason, clusterId, done);
     };
-    stage.core.answer = (event) => (event.type === "tick" ? [{ type: "setAside", reason: "it lacks entry 4" }] : []);
+    stage.core.answer = (event) => (event.type === "tick" ? [{ type: "quarantine", reason: "it lacks entry 4" }] : []);
     await stage.clock.advance(10_000);
     assert.equal([stage.disk.calls.filter((call) => call === "open").length, stage.of("stopped").length], [1, 0]);
     if (ends === "by a stop") {
@@ -408,7 +408,7 @@ test("a storage that was opened ahead is opened again only after a quarantine", 
   assert.equal([stage.disk.calls, stage.lives.length], [["open"], 1]);
   assert.throws(() => opened.durable, /no run has taken it/);
   stage.core.answer = ({ type }) =>
-    type === "tick" && stage.lives.length === 1 ? [{ type: "setAside", reason: "it lacks entry 4" }] : [];
+    type === "tick" && stage.lives.length === 1 ? [{ type: "quarantine", reason: "it lacks entry 4" }] : [];
   await stage.clock.advance(1000);
   assert.equal([stage.disk.calls, stage.lives.length], [["open", "setAside", "open", "write"], 2]);
 });
@@ -454,7 +454,7 @@ for (const wanted of ["setAside", "rejected"]) {
       if (type === "stop") return [{ type: "stopped" }];
       if (type !== "tick" || !isCorrupt) return [];
       isCorrupt = false;
-      return [{ type: "setAside", reason: "damaged" }];
+      return [{ type: "quarantine", reason: "damaged" }];
     };
     let replica: ReplicaDriver | undefined;
     const observer = ({ event }: ReplicaEvent): void => void (event === wanted && replica?.stop());

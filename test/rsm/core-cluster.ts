@@ -371,7 +371,7 @@ export class CoreCluster {
       case "announce":
       case "peers":
         return;
-      case "setAside":
+      case "quarantine":
         node.halted = new Error(effect.reason);
         node.up = false;
     }

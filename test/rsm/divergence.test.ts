@@ -119,7 +119,7 @@ test("both backups diverge: the cluster keeps serving in the same view, and they
   const { world, build, add, counts, status } = cluster();
   build("b").factor = build("c").factor = 2;
   assert.is(add(3), 3);
-  world.until("both know", () => world.node("b").core.differs && world.node("c").core.differs);
+  world.until("both know", () => world.node("b").core.isDiverged && world.node("c").core.isDiverged);
   assert.is(add(0), 3);
   world.run(500);
   assert.equal(counts(), [3, 3, 3]);
@@ -145,7 +145,7 @@ test("a diverged backup names the command at fault among others, before and afte
     const sentence = `The first difference is in stock.add, at log index ${position + 2}.`;
     assert.match(status("c").trouble, sentence);
     world.drop = () => false;
-    world.until("c is repaired", () => !world.node("c").core.differs, 5000);
+    world.until("c is repaired", () => !world.node("c").core.isDiverged, 5000);
     assert.match(suspectsText(status("c").divergence!), sentence);
   }
 });
@@ -171,7 +171,7 @@ test("a diverged backup answers no local read until it is repaired", () => {
   assert.match(answer(world, "c", "declined").text, "has diverged");
   assert.is(answers(world, "c", "answer").length, 0);
   world.drop = () => false;
-  world.until("c is repaired", () => !world.node("c").core.differs, 5000);
+  world.until("c is repaired", () => !world.node("c").core.isDiverged, 5000);
   readLocally("c");
   world.run(10);
   assert.is(valueIn(answer(world, "c", "answer").body), 3);
@@ -211,7 +211,7 @@ test("a replica takes no snapshot before it has reached the result that another 
   for (const id of ["a", "b"]) world.kill(id);
   for (const id of IDS) start(id, EDITED);
   world.run(3000);
-  assert.equal([world.node("c").core.differs, world.node("c").disk.snapshot?.at], [true, undefined]);
+  assert.equal([world.node("c").core.isDiverged, world.node("c").disk.snapshot?.at], [true, undefined]);
   world.kill("c");
   start("c");
   serves();
@@ -224,7 +224,7 @@ test("a backup that cannot be repaired does not hold up commits", () => {
   world.drop = (_from, _to, { type }) => type === "snapshotOffer";
   build("c").factor = 2;
   for (let total = 1; total <= 50; total++) assert.is(add(1), total);
-  assert.equal([world.members("a"), world.node("c").core.differs], ["abc", true]);
+  assert.equal([world.members("a"), world.node("c").core.isDiverged], ["abc", true]);
 });
 
 test("a backup that keeps diverging is repaired with back-off", () => {

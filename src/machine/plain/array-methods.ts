@@ -165,7 +165,7 @@ function replacements(): ReadonlyMap<string | symbol, unknown> {
   const bound = (key: string | symbol, method: Method): unknown =>
     function (this: object, ...given: unknown[]): unknown {
       const guard = guardBehind(this);
-      return Array.isArray(guard?.base) && guard.draft?.lockedTarget === undefined
+      return Array.isArray(guard?.base) && guard.draft?.fixedTarget === undefined
         ? method(guard as Items, given)
         : Reflect.apply(Reflect.get([], key), this, given);
     };

@@ -47,7 +47,7 @@ export class Draft<Changes> {
   place: number | undefined;
   changes: Changes | undefined;
   /** The target of a proxy that the handler has frozen or sealed. */
-  lockedTarget: object | undefined;
+  fixedTarget: object | undefined;
   /** The keys under which a mirror holds the run's copy of bytes. */
   copiedKeys: Set<unknown> | undefined;
 }

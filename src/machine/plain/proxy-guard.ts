@@ -82,26 +82,26 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
   set(target: object, key: string | symbol, value: unknown, receiver: object): boolean {
     // An object that inherits from the proxy gets the field itself.
     if (receiver !== this.#proxy && Object.prototype.isPrototypeOf.call(this.shown, receiver) && this.run.isExact)
-      return Reflect.set(isLocked(this, target) ? target : Object.create(this.getPrototypeOf()), key, value, receiver);
-    if (isLocked(this, target) && !Reflect.set(target, key, value)) return false;
+      return Reflect.set(isFixed(this, target) ? target : Object.create(this.getPrototypeOf()), key, value, receiver);
+    if (isFixed(this, target) && !Reflect.set(target, key, value)) return false;
     this.write(key, value);
     return true;
   }
 
   deleteProperty(target: object, key: string | symbol): boolean {
-    return (!isLocked(this, target) || Reflect.deleteProperty(target, key)) && this.remove(key);
+    return (!isFixed(this, target) || Reflect.deleteProperty(target, key)) && this.remove(key);
   }
 
   getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
-    return isLocked(this, target) ? Object.getOwnPropertyDescriptor(target, key) : this.describe(target, key);
+    return isFixed(this, target) ? Object.getOwnPropertyDescriptor(target, key) : this.describe(target, key);
   }
 
   defineProperty(target: object, key: string | symbol, field: PropertyDescriptor): boolean {
-    const hasLock = isLocked(this, target);
+    const isTargetFixed = isFixed(this, target);
     const isRestricted = !("value" in field) || field.writable === false || field.configurable === false;
-    if ("get" in field || "set" in field || field.enumerable === false || (isRestricted && !hasLock))
+    if ("get" in field || "set" in field || field.enumerable === false || (isRestricted && !isTargetFixed))
       throw notPlain("a getter, or a field that is hidden or read-only");
-    if (hasLock && !Reflect.defineProperty(target, key, field)) return false;
+    if (isTargetFixed && !Reflect.defineProperty(target, key, field)) return false;
     if ("value" in field) this.write(key, field.value);
     return true;
   }
@@ -119,12 +119,12 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
     if (target === TWINS_OBJECT || target === TWINS_ARRAY) return false;
     const draft = this.openDraft();
     Object.defineProperties(target, Object.getOwnPropertyDescriptors(this.shown));
-    draft.lockedTarget = target;
+    draft.fixedTarget = target;
     return Reflect.preventExtensions(Object.setPrototypeOf(target, this.getPrototypeOf()));
   }
 
   override release(): void {
-    if (this.draft?.lockedTarget !== undefined) this.#proxy = undefined;
+    if (this.draft?.fixedTarget !== undefined) this.#proxy = undefined;
     super.release();
   }
 }
@@ -134,8 +134,8 @@ function newProxy(guard: ProxyGuard<object, unknown>): object {
   return new Proxy(Array.isArray(guard.base) ? new ArrayTarget(guard) : new Target(guard), guard);
 }
 
-function isLocked({ draft }: Guard, target: object): boolean {
-  return draft?.lockedTarget === target;
+function isFixed({ draft }: Guard, target: object): boolean {
+  return draft?.fixedTarget === target;
 }
 
 export function fieldOf(value: unknown): PropertyDescriptor {

@@ -212,7 +212,7 @@ export class SnapshotReceiver {
       this.#drop();
     }
     // A replica that has diverged still needs a snapshot, so the reason for the last failure is not cleared.
-    if (this.#node.results.differs) return true;
+    if (this.#node.results.isDiverged) return true;
     this.failure = "";
     this.transfersStarted = 0;
     return true;

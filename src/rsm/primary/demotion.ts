@@ -49,7 +49,7 @@ export class Demotion {
   #handOver(own: SlowNode | undefined, leaving: readonly NodeId[]): void {
     const { config, output } = this.#node;
     const [fastest] = this.#backups()
-      .filter(({ peer, differs }) => own !== undefined && differs !== true && !leaving.includes(peer.id))
+      .filter(({ peer, isDiverged }) => own !== undefined && isDiverged !== true && !leaving.includes(peer.id))
       .map(({ peer }) => peer)
       .sort((a, b) => config.paces.of(a).lastMeanMs - config.paces.of(b).lastMeanMs);
     if (fastest === this.#successor) return;

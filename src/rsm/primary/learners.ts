@@ -103,7 +103,7 @@ export class Learners {
     if (this.#admission.blocksAppends || config.campaign !== undefined) return;
     const suspected = this.#led.view.members.some((member) => config.suspicions.reason(member, now) !== undefined);
     // If this primary has diverged, a learner may be the only replica that can lead.
-    const waitsForLearner = config.lacksReplicas || results.differs;
+    const waitsForLearner = config.lacksReplicas || results.isDiverged;
     if (!this.#led.isActive && !waitsForLearner && !suspected) return;
     if (this.#led.isActive && suspected && config.suspicions.canShrink(now)) return;
     const isNeeded = !this.#led.isActive || suspected;

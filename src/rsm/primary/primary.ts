@@ -46,7 +46,7 @@ export class Primary {
         if (this.#node.snapshots.guardsEdits) leadership.announceResults(now);
         return leadership.onLeaving(from);
       case "located":
-        return leadership.replication.onLocated(from, message, now);
+        return leadership.replication.onProbeAnswer(from, message, now);
       case "invoked":
         return leadership.replication.onInvoked(from, message, now);
       case "leveled":

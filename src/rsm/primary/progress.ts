@@ -57,7 +57,7 @@ export class Progress {
   /** The follower's durable log matches the primary's through this seqno. It is -1 at first and never decreases. */
   acked = -1;
   /** Whether the follower's last `results` message reported a divergence; `undefined` before the first. */
-  differs: boolean | undefined;
+  isDiverged: boolean | undefined;
   commitSent = 0;
   heartbeatAt: number = Number.NEGATIVE_INFINITY;
   /**

@@ -70,7 +70,7 @@ export class Replication {
   }
 
   /** A follower reports the shape of its log. The primary chooses between entries and a snapshot. */
-  onLocated(from: Identity, message: Located, now: number): void {
+  onProbeAnswer(from: Identity, message: Located, now: number): void {
     const progress = this.#led.progressOf(from);
     if (progress === undefined) return;
     // Even a stale answer counts here, because it may be the only one that reports a change.
@@ -78,7 +78,7 @@ export class Replication {
     if (!progress.probeAnswered(now)) return;
     const { log, output, snapshots, state } = this.#node;
     if (!progress.isLearner && this.#hasLostEntries(message)) {
-      output.push({ type: "setAside", reason: `entries after ${log.end} are missing from the primary's log` });
+      output.push({ type: "quarantine", reason: `entries after ${log.end} are missing from the primary's log` });
       return;
     }
     if (!this.#learners.canFollow(progress, log.end)) return this.#learners.refuseOldBuild(progress, log.end);
@@ -119,7 +119,7 @@ export class Replication {
 
   onSnapshotWant(from: Identity, message: SnapshotWant, now: number): void {
     const progress = this.#led.progressOf(from);
-    if (progress?.differs === true && progress.isReplicating) {
+    if (progress?.isDiverged === true && progress.isReplicating) {
       if (this.#led.isActive) this.#repairs.onWant(progress, message, now);
     } else if (progress?.isLearner === true) {
       progress.transfer.onWant(message, now);

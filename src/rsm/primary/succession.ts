@@ -30,7 +30,7 @@ export class Succession {
   passOnIfDiverged(now: number): void {
     const { config, results, options, output, log } = this.#node;
     const { divergence } = results;
-    const successor = results.differs ? this.#successor() : undefined;
+    const successor = results.isDiverged ? this.#successor() : undefined;
     config.passOn(successor);
     if (divergence === undefined || divergence.repaired || successor !== undefined) {
       this.#withoutSuccessorSince = undefined;
@@ -47,8 +47,8 @@ export class Succession {
   /** A member that has answered in this view and reports no divergence. */
   #successor(): NodeId | undefined {
     const { suspicions } = this.#node.config;
-    for (const [id, { isLearner, isReplicating, differs }] of this.#led.followers) {
-      if (!isLearner && isReplicating && differs === false && !suspicions.isSuspected(id)) return id;
+    for (const [id, { isLearner, isReplicating, isDiverged }] of this.#led.followers) {
+      if (!isLearner && isReplicating && isDiverged === false && !suspicions.isSuspected(id)) return id;
     }
     return undefined;
   }

@@ -56,7 +56,7 @@ export class LocalReads {
   continued(now: number): void {
     const { state, time, results } = this.#node;
     // Reads wait until the replay has been checked against the recorded result. A transfer stops the replay.
-    if (!results.isTrusted && !results.differs && !this.#transfer.isReplacingLog)
+    if (!results.isTrusted && !results.isDiverged && !this.#transfer.isReplacingLog)
       return this.#waiting.size > 0 ? this.#node.scheduler.requestContinue() : undefined;
     const present = Math.max(state.time, time.at(now));
     const hasWork = (): boolean => this.#waiting.size > 0;
@@ -68,7 +68,7 @@ export class LocalReads {
   }
 
   #refuse({ client, xid }: PendingQuery): number {
-    const text = this.#node.results.differs
+    const text = this.#node.results.isDiverged
       ? "this replica has diverged, and answers nothing from its state until it is repaired"
       : "this node is receiving a snapshot: try again, or ask another node";
     this.#node.output.decline(client, xid, "BUSY", text);

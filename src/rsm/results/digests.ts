@@ -14,14 +14,14 @@ type Dependencies = Uses<"state" | "results">;
 /** Bounded, because each digest in progress retains the old values of whatever changes meanwhile. */
 const MAX_DIGESTS = 2;
 
-interface Job {
+interface DigestTask {
   readonly asked: AskDigest;
   running?: { readonly seqno: number; readonly chunks: Iterator<Uint8Array>; readonly digest: StateDigest };
 }
 
 export class Digests {
   readonly #node: Dependencies;
-  readonly #byClient: Map<number, Job> = new Map();
+  readonly #byClient: Map<number, DigestTask> = new Map();
 
   constructor(node: Dependencies) {
     this.#node = node;
@@ -41,10 +41,10 @@ export class Digests {
   }
 
   #forget(client: number): void {
-    const job = this.#byClient.get(client);
+    const task = this.#byClient.get(client);
     this.#byClient.delete(client);
     try {
-      job?.running?.chunks.return?.();
+      task?.running?.chunks.return?.();
     } catch {
       // The machine's runner has already reported the error.
     }
@@ -53,10 +53,10 @@ export class Digests {
   executed({ kind, session, seqno }: Entry): void {
     if (kind !== "end") return;
     const { state } = this.#node;
-    for (const [client, job] of this.#byClient) {
-      if (job.running !== undefined || !sameViewstamp(job.asked.endOf, session)) continue;
-      this.#attempt(client, job, () => {
-        job.running = { seqno, chunks: state.snapshot(), digest: new StateDigest(state.machine.digester()) };
+    for (const [client, task] of this.#byClient) {
+      if (task.running !== undefined || !sameViewstamp(task.asked.endOf, session)) continue;
+      this.#attempt(client, task, () => {
+        task.running = { seqno, chunks: state.snapshot(), digest: new StateDigest(state.machine.digester()) };
         this.#node.scheduler.requestContinue();
       });
     }
@@ -70,18 +70,18 @@ export class Digests {
     const { results, state } = this.#node;
     for (const [client, { asked, running }] of this.#byClient) {
       const isPast = state.appliedSeqno >= asked.endOf.seqno && state.sessions.get(asked.endOf) === undefined;
-      if (running !== undefined || !(results.differs || isPast)) continue;
-      const why = results.differs ? "has diverged and is not repaired yet" : "has passed that log index";
+      if (running !== undefined || !(results.isDiverged || isPast)) continue;
+      const why = results.isDiverged ? "has diverged and is not repaired yet" : "has passed that log index";
       this.#decline(client, asked, "BUSY", `this replica ${why}`);
     }
   }
 
   /** Hashes one chunk of each digest in progress. */
   continued(): void {
-    for (const [client, job] of this.#byClient) this.#attempt(client, job, () => this.#advance(client, job));
+    for (const [client, task] of this.#byClient) this.#attempt(client, task, () => this.#advance(client, task));
   }
 
-  #advance(client: number, { asked, running }: Job): void {
+  #advance(client: number, { asked, running }: DigestTask): void {
     if (running === undefined) return;
     const { output } = this.#node;
     const chunk = running.chunks.next();
@@ -96,7 +96,7 @@ export class Digests {
   }
 
   /** A machine that cannot take its snapshot is no reason to stop the replica. */
-  #attempt(client: number, { asked }: Job, work: () => void): void {
+  #attempt(client: number, { asked }: DigestTask, work: () => void): void {
     try {
       work();
     } catch {

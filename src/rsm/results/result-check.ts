@@ -79,13 +79,13 @@ export class ResultCheck {
   }
 
   /** Whether the state is known to be wrong. Only a snapshot from another replica ends that. */
-  get differs(): boolean {
+  get isDiverged(): boolean {
     return this.#divergence?.repaired === false;
   }
 
   /** Whether the state may be read: the replay has passed this node's record, and no difference is known. */
   get isTrusted(): boolean {
-    return !this.differs && this.#applied >= this.#replayThrough;
+    return !this.isDiverged && this.#applied >= this.#replayThrough;
   }
 
   /**
@@ -112,7 +112,7 @@ export class ResultCheck {
       vid,
       served: this.#newest,
       runtime: this.#runtime,
-      differs: this.differs,
+      differs: this.isDiverged,
       needs,
       ...asks,
     };
@@ -193,7 +193,7 @@ export class ResultCheck {
     const { log, state, options, output, recorded } = this.#setup;
     const own = this.#trail.at(result.seqno);
     if (own === result.hash) this.#matchedThrough = Math.max(this.#matchedThrough, result.seqno);
-    if (this.differs || own === undefined || own === result.hash) return;
+    if (this.isDiverged || own === undefined || own === result.hash) return;
     if (!isLive && haveSameReplies(own, result.hash) && (result === recorded || this.#rewrite === "excuses")) {
       this.#rewrite = "excuses";
       return;

@@ -19,7 +19,7 @@ interface Dependencies extends Context {
 type Phase =
   | { readonly kind: "replaying"; readonly recorded: RecordedRows }
   /** Not reported yet. If the replies differ too, the node changes no data, and that report is the only one. */
-  | { readonly kind: "differs"; readonly tables: readonly string[] }
+  | { readonly kind: "diverged"; readonly tables: readonly string[] }
   | { readonly kind: "copying" | "recording" };
 
 export class RowCheck {
@@ -51,11 +51,11 @@ export class RowCheck {
       const own = new Map(state.machine.tableDigests());
       const changed = this.#phase.recorded.digests.filter(([name, digest]) => digest !== (own.get(name) ?? 0));
       const tables = changed.map(([name]) => name);
-      this.#phase = tables.length === 0 ? { kind: "recording" } : { kind: "differs", tables };
+      this.#phase = tables.length === 0 ? { kind: "recording" } : { kind: "diverged", tables };
     }
     if (this.#phase.kind === "recording" && results.hasRewritten && !this.#hasReported)
-      this.#phase = { kind: "differs", tables: [] };
-    if (this.#phase.kind !== "differs" || !results.isTrusted) return;
+      this.#phase = { kind: "diverged", tables: [] };
+    if (this.#phase.kind !== "diverged" || !results.isTrusted) return;
     output.push({ type: "reportRows", tables: this.#phase.tables });
     this.#phase = { kind: "copying" };
   }

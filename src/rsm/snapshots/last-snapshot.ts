@@ -39,7 +39,7 @@ export class LastSnapshot {
     const through = this.#mustCover(isLate);
     // The next start would quarantine a corrupt snapshot with all the data.
     if (snapshots.isCorrupt && snapshots.policy.isSaving) return false;
-    if (this.#phase === "over" || saved >= through || results.differs) return true;
+    if (this.#phase === "over" || saved >= through || results.isDiverged) return true;
     if (snapshots.policy.isSaving) return false;
     if (this.#phase === "saving") return snapshots.policy.failure === "" || this.#failed();
     if (state.appliedSeqno < through || !rows.maySave) return isLate;

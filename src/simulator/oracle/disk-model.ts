@@ -151,7 +151,7 @@ export class DiskModel {
   }
 
   /** Names the first part in which a recovered state differs from this model, or returns `undefined`. */
-  differs(state: DurableState): string | undefined {
+  difference(state: DurableState): string | undefined {
     const instance = this.vid + 1;
     const promised = this.promisedIn(instance);
     const accepted = this.acceptedIn(instance);

@@ -44,7 +44,7 @@ export interface ObservedCore {
     | { readonly acceptor: { readonly instance: number; readonly promised: Ballot | undefined } }
     | undefined;
   /** The node knows that it has diverged. */
-  readonly differs?: boolean;
+  readonly isDiverged?: boolean;
   /** The index of the newest served result that the node knows. */
   readonly servedThrough?: number | undefined;
   readonly commit: number;

@@ -151,7 +151,7 @@ export class Oracle {
   }
 
   /** A running node quarantines its data because the data is incomplete. */
-  setAside(id: NodeId, reason: string): void {
+  quarantined(id: NodeId, reason: string): void {
     for (const hook of this.#hooks.quarantining) hook(this.facts.node(id), reason);
     this.newData(id, new DataFacts(), `set aside: ${reason}`);
   }

@@ -13,13 +13,13 @@ export type Recovery =
   /** The state is one that the disk could have had. */
   | { readonly kind: "known"; readonly disk: DiskModel }
   /** The storage has quarantined corrupt data, now or at an earlier start. */
-  | { readonly kind: "setAside"; readonly reason: string }
+  | { readonly kind: "quarantine"; readonly reason: string }
   /** The disk never had this state; `what` names the difference. */
   | { readonly kind: "unknown"; readonly what: string };
 
 export function recoveryOf(facts: Facts, { data }: NodeFacts, state: DurableState): Recovery {
   if (state.identity === undefined && state.setAside !== undefined)
-    return { kind: "setAside", reason: state.setAside.reason };
+    return { kind: "quarantine", reason: state.setAside.reason };
   const found = matchingPrefix(facts, data, state);
   return typeof found === "string" ? { kind: "unknown", what: found } : { kind: "known", disk: found };
 }
@@ -49,17 +49,17 @@ function firstMatch(
   pending: readonly StorageRecord[],
   state: DurableState,
 ): DiskModel | string {
-  let why = model.differs(state);
+  let why = model.difference(state);
   for (const record of pending) {
     if (why === undefined) break;
     const begun = beginningOf(record, state.entries.at(-1)?.seqno);
     if (begun !== undefined) {
       const part = model.copy();
       part.apply(begun, facts.chainOf);
-      if (part.differs(state) === undefined) return part;
+      if (part.difference(state) === undefined) return part;
     }
     model.apply(record, facts.chainOf);
-    why = model.differs(state);
+    why = model.difference(state);
   }
   return why ?? model;
 }

@@ -230,7 +230,7 @@ export class SimCluster {
     return this.nodes.every(({ core, isStopping }) => {
       if (
         isStopping ||
-        core?.differs === true ||
+        core?.isDiverged === true ||
         core?.view === undefined ||
         core.view.vid !== vid ||
         core.view.members.length !== this.nodes.length

@@ -230,7 +230,7 @@ export class SimNode {
             this.#core = observedCore;
             if (trace.enabled && event.type !== "iterationEnd" && event.type !== "tick")
               trace.log(this.id, event.type === "message" ? describeReceived(event) : `takes ${describe(event)}`);
-            if (event.type === "snapshotInstalled" && effects.some(isInstalled) && observedCore.differs !== true)
+            if (event.type === "snapshotInstalled" && effects.some(isInstalled) && observedCore.isDiverged !== true)
               oracle.facts.node(this.id).hasMiscomputed = false;
             oracle.leadMs = this.host.untilLocal(lastStepEnded);
             oracle.stepped(this.id, observedCore, event, effects);
@@ -259,7 +259,7 @@ export class SimNode {
     if (name !== "noMemberHasResults") return;
     // The operator follows the warning's advice and restores the old build.
     world.after(REFUSED_MS, () => {
-      if (this.host.proc !== proc || this.#core?.differs !== true) return;
+      if (this.host.proc !== proc || this.#core?.isDiverged !== true) return;
       this.miscomputes = undefined;
       this.die("kill");
       this.start();

@@ -34,7 +34,7 @@ export function observed(storage: NodeStorage, oracle: Oracle, id: NodeId, proc:
     writeSnapshot: (at) => observedWriter(storage.writeSnapshot(at), at, oracle, id, proc),
     readSnapshotChunk: (at, index, done) => storage.readSnapshotChunk(at, index, done),
     setAside: (reason, clusterId, done) => {
-      if (proc.alive) oracle.setAside(id, reason);
+      if (proc.alive) oracle.quarantined(id, reason);
       storage.setAside(reason, clusterId, done);
     },
     close: (done) => storage.close(done),

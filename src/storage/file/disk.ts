@@ -110,8 +110,8 @@ class FileDisk implements Disk {
     return this.#lock?.number;
   }
 
-  fenced(): void {
-    this.#lock?.fenced();
+  leftSeizedSegment(): void {
+    this.#lock?.leftSeizedSegment();
   }
 
   mayAnswer(resume: () => void): boolean {

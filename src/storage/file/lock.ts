@@ -30,7 +30,7 @@ const FIRST_POLL_MS = 5;
 /** The pause after a try of the kernel's lock grows to this many times what the try took. */
 const MAX_PAUSE_FACTOR = 32;
 /** Bounds the files of a process that is killed during each start. */
-const MAX_UNFENCED = 16;
+const MAX_SEIZED_OWNERS = 16;
 
 /** A lock that is held. */
 export interface DirectoryLock {
@@ -38,7 +38,7 @@ export interface DirectoryLock {
   readonly isSeized: boolean;
   readonly number: number;
   /** The log has a new segment, which no previous owner can reach. Until then the next owner must seize it too. */
-  fenced(): void;
+  leftSeizedSegment(): void;
   /** See `Storage.mayAnswer`. */
   mayAnswer(resume: () => void): boolean;
   /** Must precede every write. Calls back, usually at once, with `DataInUse` if the lock is lost. */
@@ -247,7 +247,7 @@ function take(
   const id = crypto.randomUUID();
   const self = { ...thisProcess(), kernel: kernel.scope };
   const ownerAt = (file: string): Owner => ({ ...self, place: placeOf(file) });
-  const unfenced = doubtful.filter(({ kind }) => kind === "owner").slice(-MAX_UNFENCED);
+  const seizedOwners = doubtful.filter(({ kind }) => kind === "owner").slice(-MAX_SEIZED_OWNERS);
   // The kernel's lock shortens the wait, but the log's integrity does not rest on it.
   const isSeized = doubtful.length > 0 || files.some((file) => verdictIn(file) !== "dead");
   const made: string[] = [];
@@ -264,7 +264,7 @@ function take(
         return lockText(ownerAt(file), id, 0);
       });
     if (!isUnchanged()) return "lost a race";
-    for (const old of files) if (!isAmong(unfenced, old)) remove(old.path);
+    for (const old of files) if (!isAmong(seizedOwners, old)) remove(old.path);
     isTaken = true;
   } catch (error) {
     if (codeIn(error) === "EEXIST") return "lost a race";
@@ -277,9 +277,9 @@ function take(
   return {
     isSeized,
     number,
-    fenced() {
+    leftSeizedSegment() {
       // A file that stays only makes the next owner wait.
-      for (const old of unfenced) catchError(() => remove(old.path));
+      for (const old of seizedOwners) catchError(() => remove(old.path));
     },
     mayAnswer: (resume) => lease.mayAnswer(resume),
     confirm: (done) => lease.confirm(done),

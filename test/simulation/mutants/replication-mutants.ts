@@ -208,7 +208,7 @@ harmless without the first, and the first is without the second`,
     patches: [
       {
         file: "src/rsm/primary/leadership.ts",
-        find: "    if (results.differs) return false;\n",
+        find: "    if (results.isDiverged) return false;\n",
         replace: "",
       },
     ],

@@ -49,7 +49,7 @@ class NoOracle extends Oracle {
   override durable(): void {}
   override snapshotBegun(): void {}
   override snapshotDurable(): void {}
-  override setAside(): void {}
+  override quarantined(): void {}
   override stepped(): void {}
   override sent(): void {}
 }

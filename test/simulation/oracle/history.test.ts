@@ -439,7 +439,7 @@ eleven("corrupt data is quarantined, and never read as absence; whole data is no
 
 eleven("a running node that quarantines whole data is reported", () => {
   const scene = Scene.of("a* b");
-  scene.oracle.setAside("b", "test");
+  scene.oracle.quarantined("b", "test");
   assert.equal(scene.broken, [11]);
 });
 

@@ -133,7 +133,7 @@ test("an owner whose lock file was deleted is waited out, until a successor has 
   const directory = newDirectory();
   leaveOwner(directory, "owner-1");
   assert.ok(await isSeized(directory));
-  assert.ok(await isSeized(directory, (lock) => lock.fenced()));
+  assert.ok(await isSeized(directory, (lock) => lock.leftSeizedSegment()));
   assert.not(await isSeized(directory));
   assert.equal(readdirSync(directory), MUTEX);
 });

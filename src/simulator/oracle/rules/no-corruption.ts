@@ -29,7 +29,7 @@ function faultOf(node: NodeFacts, state: DurableState, recovery: Recovery): stri
   switch (recovery.kind) {
     case "known":
       return undefined;
-    case "setAside": {
+    case "quarantine": {
       // Data that never had a durable identity may be quarantined without loss.
       const isNeeded = lostBecause !== undefined || durable.identity === undefined;
       return isNeeded ? undefined : `set its data aside without need: ${recovery.reason}`;
