@@ -13,7 +13,7 @@ const SHAPE = /^node\.(\d{1,15})\.((?:[\da-f]{2}){1,256})$/;
 export function nodeCredential(sign: (data: Uint8Array) => Uint8Array, wallNow: number): string {
   const expiresAt = `${Math.floor(wallNow) + LIFETIME_MS}`;
   const signature = sign(new TextEncoder().encode(expiresAt));
-  return `node.${expiresAt}.${Array.from(signature, (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
+  return `node.${expiresAt}.${signature.toHex()}`;
 }
 
 /**
@@ -27,7 +27,7 @@ export function nodePrincipal(
 ): Principal | undefined {
   const [, expiresAt, hex] = SHAPE.exec(credential) ?? [];
   if (hex === undefined) return undefined;
-  const signature = Uint8Array.from(hex.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+  const signature = Uint8Array.fromHex(hex);
   if (!isSigned(new TextEncoder().encode(expiresAt), signature)) return undefined;
   const principal: Principal = { subject: "~node", rights: ["admin"], expiresAt: Number(expiresAt) };
   if (expiredText(principal, wallNow) === undefined) return principal;

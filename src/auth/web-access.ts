@@ -3,7 +3,6 @@
  * @module
  */
 import type { Transport } from "../protocol/transport.ts";
-import { unlessThrown } from "../util/unless-thrown.ts";
 import type { Security } from "./security.ts";
 
 export interface WebAccess {
@@ -44,12 +43,12 @@ const UNKNOWN_HOST = `this node has no secret, so it does not answer under this 
 
 export function webAccessOf({ cluster, listen, advertise, transport, security, isLocalOnly }: Node): WebAccess {
   const urls = [...cluster.map(({ url }) => url), listen, advertise ?? listen, ...(transport.origins?.listed ?? [])];
-  const names = new Set(urls.map((url) => urlOf(url)?.hostname.toLowerCase()));
+  const names = new Set(urls.map((url) => URL.parse(url)?.hostname.toLowerCase()));
   // Nearly every request has the host of the one before, and parsing it costs more than the rest of the checks.
   let lastKnown: string | undefined;
   const isKnownHost = (host: string): boolean => {
     if (host === lastKnown) return true;
-    const name = urlOf(`http://${host}`)?.hostname;
+    const name = URL.parse(`http://${host}`)?.hostname;
     if (name === undefined || !(FIXED_HOST.test(name) || names.has(name))) return false;
     lastKnown = host;
     return true;
@@ -57,7 +56,7 @@ export function webAccessOf({ cluster, listen, advertise, transport, security, i
   const needsCredential = security?.allowAnonymous === false;
   // The scheme is not compared, because a proxy may have terminated TLS.
   const isOwn = (origin: string, host: string): boolean =>
-    /^https?:/.test(origin) && urlOf(origin)?.host === host.toLowerCase() && (needsCredential || isKnownHost(host));
+    /^https?:/.test(origin) && URL.parse(origin)?.host === host.toLowerCase() && (needsCredential || isKnownHost(host));
   return {
     isKnownHost,
     admitsOrigin: (origin, host) => transport.origins?.admits(origin) === true || isOwn(origin, host),
@@ -67,8 +66,4 @@ export function webAccessOf({ cluster, listen, advertise, transport, security, i
       return isKnownHost(host) ? undefined : UNKNOWN_HOST;
     },
   };
-}
-
-function urlOf(text: string): URL | undefined {
-  return unlessThrown(() => new URL(text));
 }

@@ -100,10 +100,7 @@ class NodeThread {
   readonly #start: Starter;
   readonly #channel: Channel = new Channel((message) => this.#post(message));
   readonly #asked: Map<number, (answer: NodeStatus | ViewstampError) => void> = new Map();
-  #resolveStopped: (error: ViewstampError | undefined) => void = () => {};
-  readonly #stopped: Promise<ViewstampError | undefined> = new Promise((resolve) => {
-    this.#resolveStopped = resolve;
-  });
+  readonly #stopped: PromiseWithResolvers<ViewstampError | undefined> = Promise.withResolvers();
   #phase: "loading" | "loaded" | "running" | "stopping" | "ended" = "loading";
   #url: string | undefined;
   /**
@@ -144,7 +141,7 @@ class NodeThread {
         this.#refreshTls();
         return this.#start.resolve({
           ...message.address,
-          stopped: this.#stopped,
+          stopped: this.#stopped.promise,
           dial: (handler) => (this.#successor?.node ?? this.#channel).dial(handler),
           status: () => this.#status(),
           pin: () => this.#pin(),
@@ -209,7 +206,7 @@ class NodeThread {
     };
     let timer = this.#whenStuck(2 * suspectMs, check);
     this.#post({ type: "stop" });
-    await this.#stopped;
+    await this.#stopped.promise;
     timer.cancel();
   }
 
@@ -246,7 +243,7 @@ class NodeThread {
     this.#successor.node = node;
     if (this.#isPinned) node?.pin();
     if (node === undefined) this.#report(error);
-    this.#resolveStopped(node === undefined ? error : await node.stopped);
+    this.#stopped.resolve(node === undefined ? error : await node.stopped);
   }
 
   #report({ code, message }: ViewstampError): void {
@@ -257,7 +254,7 @@ class NodeThread {
     await this.#terminate(error);
     if (error === undefined) this.#start.resolve(undefined);
     else this.#start.reject(error);
-    this.#resolveStopped(error);
+    this.#stopped.resolve(error);
   }
 
   async #terminate(error: ViewstampError | undefined): Promise<void> {

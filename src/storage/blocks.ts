@@ -47,7 +47,7 @@ export function fileIdOf(hex: string): FileId {
 }
 
 export function hexOfId(id: FileId): string {
-  return Array.from(id, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  return id.toHex();
 }
 
 export function headOf(kind: FileKind, id: FileId, isPadded = false): Uint8Array {

@@ -15,7 +15,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { transformSync } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -79,15 +79,21 @@ const suites = ["storage", "storage/file", "host", "cli"]
       file.match(process.argv[2] ?? ""),
   );
 
-/** The Node that Wine can run does not parse `using`, so it gets a copy of the checkout without that syntax. */
+/**
+ * The Node that Wine can run does not parse `using`, and lacks some built-in methods. So it gets a copy of the checkout
+ * without that syntax, in which files import those methods. A preload would not reach the node's thread.
+ */
 function copyForWine(): string {
   const copy = join(folder, "checkout");
   for (const path of ["mod.ts", "src", "transports", "test", "scripts", "docs", "package.json", "deno.json"])
     cpSync(join(root, path), join(copy, path), { recursive: true });
   symlinkSync(join(root, "node_modules"), join(copy, "node_modules"));
   for (const file of globSync(join(copy, "{src,transports,test}/**/*.{ts,mjs}"))) {
-    const text = readFileSync(file, "utf8");
-    if (/\busing \w+ =/.test(text)) writeFileSync(file, transformSync(text, { loader: "ts", target: "node22" }).code);
+    let text = readFileSync(file, "utf8");
+    if (/\busing \w+ =/.test(text)) text = transformSync(text, { loader: "ts", target: "node22" }).code;
+    if (/\.(getOrInsert(Computed)?|(to|from)(Hex|Base64))\(/.test(text))
+      text += `\nimport "./${relative(dirname(file), join(copy, "test/host/wine-built-ins.mjs"))}";\n`;
+    writeFileSync(file, text);
   }
   return copy;
 }

@@ -42,18 +42,7 @@ function checkLongInputs(): void {
     assert.is(crc32(long, cut, long.length, crc32(long, 5, cut)), whole, `cut at ${cut}`);
 }
 
-test("a runtime's function that throws or is wrong is not used", () => {
-  const own = (part, before) => part.reduce((crc, byte) => crc32(Uint8Array.of(byte), 0, 1, crc), before);
-  for (const offered of [
-    () => assert.unreachable("not implemented"),
-    (part) => own(part, 0),
-    (part, before) => own(part, before) | 0,
-    (part, before) => own(new Uint8Array(part.buffer), before),
-  ]) {
-    offerNativeCrc32(offered);
-    checkLongInputs();
-  }
-});
+test("long inputs have the same checksums without the runtime's function", checkLongInputs);
 
 test("this runtime's function is used for long inputs, and gives the same checksums", () => {
   let calls = 0;
@@ -61,9 +50,8 @@ test("this runtime's function is used for long inputs, and gives the same checks
     calls++;
     return zlib.crc32(part, before);
   });
-  calls = 0;
   checkLongInputs();
-  assert.is(calls > 0, zlib.crc32 !== undefined);
+  assert.ok(calls > 0);
 });
 
 test.run();

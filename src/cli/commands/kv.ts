@@ -140,7 +140,7 @@ function readOptionsOf(args: Arguments): { timeoutMs: number; consistency: "loca
 }
 
 function entryJson({ key, value, version }: KvEntry): string {
-  const shown = typeof value === "string" ? value : { base64: Buffer.from(value).toString("base64") };
+  const shown = typeof value === "string" ? value : { base64: value.toBase64() };
   return JSON.stringify({ key, value: shown, version });
 }
 

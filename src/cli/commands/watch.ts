@@ -64,5 +64,5 @@ function jsonOf(batch: KvWatchBatch): string {
 }
 
 function shownValue(value: KvValue): string | { readonly base64: string } {
-  return typeof value === "string" ? value : { base64: Buffer.from(value).toString("base64") };
+  return typeof value === "string" ? value : { base64: value.toBase64() };
 }

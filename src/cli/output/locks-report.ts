@@ -25,9 +25,7 @@ function byLock({ held, pending }: LockSnapshot): LockSnapshot[] {
   const parts = new Map<string, LockSnapshot>();
   const partOf = ({ name, permits }: LockInfo): LockSnapshot => {
     const key = `${permits === undefined ? "lock" : "semaphore"} ${name}`;
-    const part = parts.get(key) ?? { held: [], pending: [] };
-    parts.set(key, part);
-    return part;
+    return parts.getOrInsert(key, { held: [], pending: [] });
   };
   for (const one of held) partOf(one).held.push(one);
   for (const one of pending) partOf(one).pending.push(one);

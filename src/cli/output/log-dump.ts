@@ -141,6 +141,6 @@ function objectsOf(record: LogRecord): object[] {
   return record.entries.map(({ bytes: _, body, kind, ...entry }) => {
     const call = kind === "command" ? tryDecodeCall(body) : undefined;
     const known = call && { machine: call.machine, command: call.name, input: inspect(call.input, SHORT) };
-    return { kind: "entry", what: kind, ...entry, ...known, body: Buffer.from(body).toString("base64") };
+    return { kind: "entry", what: kind, ...entry, ...known, body: body.toBase64() };
   });
 }

@@ -13,9 +13,8 @@ export class NameIndex<Item> {
   readonly #prefixes: Map<number, Table<Item>> = new Map();
 
   add({ name, isPrefix }: NamePattern, item: Item): void {
-    const table = isPrefix ? (this.#prefixes.get(name.length) ?? new Map()) : this.#exact;
-    if (isPrefix) this.#prefixes.set(name.length, table);
-    table.set(name, (table.get(name) ?? new Set()).add(item));
+    const table = isPrefix ? this.#prefixes.getOrInsertComputed(name.length, () => new Map()) : this.#exact;
+    table.getOrInsertComputed(name, () => new Set()).add(item);
   }
 
   remove({ name, isPrefix }: NamePattern, item: Item): void {

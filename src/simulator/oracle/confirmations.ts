@@ -49,8 +49,7 @@ export class Confirmations {
   }
 
   #roundsOf(primary: NodeId, vid: number): Rounds {
-    let views = this.#rounds.get(primary);
-    if (views === undefined) this.#rounds.set(primary, (views = []));
+    const views = this.#rounds.getOrInsertComputed(primary, () => []);
     return (views[vid] ??= { begun: new Map(), confirmed: new Map() });
   }
 }

@@ -148,8 +148,7 @@ export class Facts {
 
   /** Records a proposal. Returns it only if its ballot is new. */
   propose(instance: number, ballot: Ballot, value: View): Proposal | undefined {
-    let proposals = this.proposals.get(instance);
-    if (proposals === undefined) this.proposals.set(instance, (proposals = []));
+    const proposals = this.proposals.getOrInsertComputed(instance, () => []);
     if (proposals.some((one) => compareBallots(one.ballot, ballot) === 0)) return undefined;
     const key = viewKey(value);
     const proposal = { instance, ballot, value, key, isNew: proposals.every((one) => one.key !== key) };
@@ -173,8 +172,7 @@ export class Facts {
   /** Counts a durable accept. Returns the view if a majority has now accepted it. */
   accept(node: NodeFacts, instance: number, ballot: Ballot, value: View): View | undefined {
     const name = ballotName(instance, ballot);
-    let accepts = this.#accepts.get(name);
-    if (accepts === undefined) this.#accepts.set(name, (accepts = { value, by: new Set() }));
+    const accepts = this.#accepts.getOrInsertComputed(name, () => ({ value, by: new Set() }));
     const base = this.chosen.get(instance - 1);
     const { identity } = node;
     if (base === undefined || identity === undefined || node.data.lostBecause !== undefined) return undefined;
@@ -204,7 +202,7 @@ export class Facts {
 
   /** A node has sent a message as the primary of `vid`. */
   lead(node: NodeFacts, vid: number, start: number): void {
-    if (!this.leads.has(vid)) this.leads.set(vid, { id: node.id, run: node.run, start });
+    this.leads.getOrInsert(vid, { id: node.id, run: node.run, start });
   }
 
   /**
@@ -225,9 +223,7 @@ export class Facts {
 
   #promisesOf(instance: number, ballot: Ballot): Map<string, Ballot | undefined> {
     const name = ballotName(instance, ballot);
-    let promises = this.#promises.get(name);
-    if (promises === undefined) this.#promises.set(name, (promises = new Map()));
-    return promises;
+    return this.#promises.getOrInsertComputed(name, () => new Map());
   }
 }
 

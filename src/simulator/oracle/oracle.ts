@@ -253,7 +253,7 @@ export class Oracle {
   #activated(node: NodeFacts, core: ObservedCore, view: View): void {
     for (const hook of this.#hooks.activated) hook(node, core, view);
     const { activations, newestActive } = this.facts;
-    if (!activations.has(view.vid)) activations.set(view.vid, { id: node.id, run: node.run, through: core.commit });
+    activations.getOrInsert(view.vid, { id: node.id, run: node.run, through: core.commit });
     this.facts.newestActive = Math.max(newestActive, view.vid);
   }
 

@@ -27,7 +27,7 @@ export function differenceOf(
     const [left, right] = [shown(one), shown(other)];
     return a === undefined && b === undefined && isSame(one, other) ? undefined : { at, one: left, other: right };
   }
-  compared.set(one, (compared.get(one) ?? new Set()).add(other));
+  compared.getOrInsertComputed(one, () => new Set()).add(other);
   for (let index = 0; index < Math.max(a.members.length, b.members.length); index++) {
     const [left, right] = [a.members[index], b.members[index]];
     if (left === undefined || right === undefined || left.path !== right.path)

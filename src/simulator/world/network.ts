@@ -115,9 +115,7 @@ export class Network implements Carrier {
   /** Calls back when the link is not cut, which may be at once. */
   whenHealed(link: Link, go: () => void): void {
     if (!link.cut) return go();
-    const waiting = this.#healed.get(link);
-    if (waiting === undefined) this.#healed.set(link, [go]);
-    else waiting.push(go);
+    this.#healed.getOrInsert(link, []).push(go);
   }
 
   delay(link: Link): number {

@@ -34,9 +34,8 @@ export const equalStates: Rule = {
     let own = 0;
     let restoresFrom = 0;
     const compare = (known: Map<number, Seen>, at: number, value: number, source: string, what: string): void => {
-      const before = known.get(at);
-      if (before === undefined) known.set(at, { value, source });
-      else if (before.value !== value) violated(`${source} and ${before.source} differ in ${what} at ${at}`);
+      const before = known.getOrInsert(at, { value, source });
+      if (before.value !== value) violated(`${source} and ${before.source} differ in ${what} at ${at}`);
     };
     return {
       recovered(node, state) {

@@ -28,17 +28,15 @@ export const exactlyOnce: Rule = {
         if (reply === undefined) return;
         executed.add(key);
         const hash = hashBytes(reply);
-        const before = replies.get(key);
-        if (before === undefined) replies.set(key, hash);
-        else if (before !== hash) violated(`request ${key} gets another reply at ${entry.seqno} than before`);
+        if (replies.getOrInsert(key, hash) !== hash)
+          violated(`request ${key} gets another reply at ${entry.seqno} than before`);
       },
       answered(node, _core, _client, message) {
         if (message.type !== "reply") return;
         const key = requestKey(message.session, message.number);
         const hash = hashBytes(message.body);
-        const before = replies.get(key);
-        if (before === undefined) replies.set(key, hash);
-        else if (before !== hash) violated(`${node.id} replies to request ${key} with something else than before`);
+        if (replies.getOrInsert(key, hash) !== hash)
+          violated(`${node.id} replies to request ${key} with something else than before`);
       },
     };
   },

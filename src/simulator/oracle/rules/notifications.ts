@@ -83,7 +83,5 @@ function keyOf(node: NodeFacts, clientOrSession: number | string): string {
 }
 
 function listOf(lists: Map<string, Set<number>>, key: string): Set<number> {
-  let list = lists.get(key);
-  if (list === undefined) lists.set(key, (list = new Set()));
-  return list;
+  return lists.getOrInsertComputed(key, () => new Set());
 }

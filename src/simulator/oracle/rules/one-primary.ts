@@ -15,12 +15,10 @@ export const onePrimary: Rule = {
     /** The view that each node's current process found on its disk. */
     const found = new Map<string, number>();
     const remember = (id: string, entry: Entry): void => {
-      let views = entryHashes.get(entry.seqno);
-      if (views === undefined) entryHashes.set(entry.seqno, (views = new Map()));
-      const before = views.get(entry.vid);
+      const views = entryHashes.getOrInsertComputed(entry.seqno, () => new Map());
       const hash = hashEntry(entry);
-      if (before === undefined) views.set(entry.vid, hash);
-      else if (before !== hash) violated(`${id}: viewstamp ${entry.vid}.${entry.seqno} names two entries`);
+      if (views.getOrInsert(entry.vid, hash) !== hash)
+        violated(`${id}: viewstamp ${entry.vid}.${entry.seqno} names two entries`);
     };
     return {
       recovered(node, state) {

@@ -36,9 +36,8 @@ export const oneValue: Rule = {
           const name = ballotName(message.view.vid + 1, message.ballot);
           // A second view 1, made after the first was lost with its node's disk, has its own instances.
           const campaign = `${name} after ${viewKey(message.view)}`;
-          const run = campaigns.get(campaign);
-          if (run === undefined) campaigns.set(campaign, node.run);
-          else if (run !== node.run) violated(`${node.id} uses ballot ${name} again in another process run`);
+          if (campaigns.getOrInsert(campaign, node.run) !== node.run)
+            violated(`${node.id} uses ballot ${name} again in another process run`);
         }
       },
       writing(node, record) {
