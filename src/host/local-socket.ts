@@ -23,8 +23,6 @@ import { createSmallFile, giveToUser } from "../storage/file/user.ts";
 import type { Accept } from "./channel.ts";
 import { SocketConnection } from "./socket-connection.ts";
 
-export const OWNER_TOO_OLD = "it runs a release of viewstamp before 0.13.0: upgrade that process";
-
 const GREETING_MS = 3000;
 /** A younger lock's owner may not be listening yet. A lock's number is the time at which it was taken. */
 const STARTED_MS = 1000;
@@ -106,11 +104,10 @@ export function dialDirectory(directory: string, service: string, handler: Conne
   attempt(() => {
     const current = currentLock(directory);
     if (current === undefined) throw new Error("no process has the directory open");
-    if (current.owner.sockets === undefined) throw new Error(OWNER_TOO_OLD);
     lock = current;
     const wanted = fileOf(directory, lock, "wanted");
     const askForSocket = (): void => void (existsSync(wanted) || createSmallFile(wanted));
-    const { sockets } = current.owner;
+    const { sockets = "" } = current.owner;
     // Without `/proc` the scope is a host name, which containers can share. A refusal then shows another network.
     const isGuess = process.platform === "linux" && !sockets.startsWith("net:");
     if (sockets === ownSocketScope() && !(isGuess && existsSync(wanted))) {

@@ -47,7 +47,7 @@ virtualTest("a client of a node of 0.2.0 is told to upgrade the node", async () 
   assert.match(message, "upgrade this node");
 });
 
-test("a process is told to upgrade the owner of its shared directory, if that runs 0.12.0", async () => {
+test("a shared directory that 0.12.0 has open is not opened again, and its node's refusal is passed on", async () => {
   using _ = paceClock();
   const [data, lock] = [newDirectory(), { number: 1, id: crypto.randomUUID() }];
   const path = join(data, "lock-1");
@@ -55,10 +55,24 @@ test("a process is told to upgrade the owner of its shared directory, if that ru
   writeFileSync(path, "");
   writeFileSync(path, JSON.stringify({ ...thisProcess(), place: placeOf(path), id: lock.id }));
   const about = (connection) => ({ ...IGNORING, opened: () => connection.send(frameOf("description of 0.12.0")) });
-  const owner = new LocalListener({ directory: data, lock, services: { about }, maxConnections: 4, warn() {} });
+  const client = (connection) => ({ ...IGNORING, received: () => connection.send(frameOf("refusal by 0.2.0")) });
+  const owner = new LocalListener({ directory: data, lock, services: { about, client }, maxConnections: 4, warn() {} });
   await owner.start();
-  const opening = open({ data, shared: true, dataWaitMs: 0, thread: false }).finally(() => owner.close());
-  assert.match((await rejection(opening, "DataInUse")).message, "before 0.13.0: upgrade that process");
+  await using _owner = { [Symbol.asyncDispose]: () => owner.close() };
+  await using app = await open({ data, shared: true, dataWaitMs: 0, thread: false });
+  assert.is(app.role, "client");
+  assert.match((await rejection(app.kv.get("k"), "WrongProtocol")).message, "upgrade this node");
+});
+
+test("a directory is not opened again if its owner's lock names no socket and no place", async () => {
+  using _ = paceClock();
+  const data = newDirectory();
+  mkdirSync(data);
+  writeFileSync(
+    join(data, "lock-1"),
+    JSON.stringify({ ...thisProcess(), sockets: undefined, id: crypto.randomUUID() }),
+  );
+  await rejection(open({ data, shared: true, dataWaitMs: 0, thread: false }), "DataInUse");
 });
 
 test.run();

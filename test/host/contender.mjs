@@ -15,10 +15,7 @@ const options = {
   ...(thread === "main" && { transport: webSocket() }),
   onTrouble() {},
 };
-// Release 0.5.0 cannot run upgraded data, so it waits for an owner that can.
-const join = () =>
-  open(options).catch((error) => (error.code === "WrongMachine" ? sleep(2000).then(join) : Promise.reject(error)));
-const app = await join();
+const app = await open(options);
 
 process.stdin.on("data", (order) => {
   if (`${order}`.includes("close")) app.close({ graceMs: 0 }).then(() => process.exit(0));
