@@ -165,7 +165,7 @@ class Cluster implements LocalCluster<ClientClose> {
   readonly #cluster: Readonly<Record<NodeId, string>>;
   readonly #nodes: Map<NodeId, Node>;
   readonly #clients: Set<ClientClose> = new Set();
-  #becameActive: () => void = () => {};
+  readonly #active: PromiseWithResolvers<void> = Promise.withResolvers();
   #closed = false;
 
   constructor(options: AnyClusterOptions, nodes: number, startDriver: StartDriver) {
@@ -181,16 +181,13 @@ class Cluster implements LocalCluster<ClientClose> {
   }
 
   async start(): Promise<void> {
-    const active = new Promise<void>((resolve) => {
-      this.#becameActive = resolve;
-    });
     await Promise.all(this.ids.map((id) => this.restart(id)));
     let timer: Timer | undefined;
     const late = new Promise<never>((_, reject) => {
       const text = `the cluster was not ready within ${START_MS} ms. Pass an observer to see the events of its nodes`;
       timer = systemEnvironment.setTimer(START_MS, () => reject(new ViewstampError("NoQuorum", text)));
     });
-    await Promise.race([active, late]).finally(() => timer?.cancel());
+    await Promise.race([this.#active.promise, late]).finally(() => timer?.cancel());
   }
 
   async connect(tuning: ClientTuning = {}): Promise<ClientClose> {
@@ -241,7 +238,7 @@ class Cluster implements LocalCluster<ClientClose> {
       storage: node.storage,
       transport: memory(this.#network),
       observer: (event) => {
-        if (event.event === "active") this.#becameActive();
+        if (event.event === "active") this.#active.resolve();
         return observer?.(id, event);
       },
     };

@@ -119,8 +119,7 @@ export class GatewayState {
     this.leases.set(id, lease);
     this.#leaseBytes += memoryOf(lease);
     this.#leaseIds.set(session, id);
-    for (const waiter of waiters)
-      this.#awaited.set(waiter.session, (this.#awaited.get(waiter.session) ?? new Set<string>()).add(id));
+    for (const waiter of waiters) this.#awaited.getOrInsertComputed(waiter.session, () => new Set()).add(id);
     if (expiresAt !== undefined) this.#schedule([expiresAt, "lease", id], true);
   }
 

@@ -23,8 +23,7 @@ function setTimer(ms: number, callback: () => void, background = false): Timer {
 }
 
 function randomId(): string {
-  const bytes = crypto.getRandomValues(new Uint8Array(8));
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  return crypto.getRandomValues(new Uint8Array(8)).toHex();
 }
 
 /** All that the edge client needs of the environment. */

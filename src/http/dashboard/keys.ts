@@ -116,6 +116,6 @@ async function compareAndSet(core: ClientCore, { key, version, value }: KeyWrite
 function rowOf(key: string, { value, version, expiresInMs, ephemeral }: KvExpiring, maxLength: number): KeyRow {
   const part = value.slice(0, maxLength);
   const isText = typeof part === "string";
-  const shown = isText ? part : Array.from(part, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  const shown = isText ? part : part.toHex();
   return { key, version, isText, length: value.length, value: shown, expiresInMs, isEphemeral: ephemeral === true };
 }

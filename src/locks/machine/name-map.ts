@@ -33,8 +33,7 @@ export class NameMap<Value> implements Iterable<[string, Value]> {
     if (typeof key !== "string") {
       const head = name.slice(0, MAX_HASHED_LENGTH);
       this.#long ??= new Map();
-      const tails = this.#long.get(head) ?? new Map<string, LongName>();
-      this.#long.set(head, tails.set(name.slice(MAX_HASHED_LENGTH), key));
+      this.#long.getOrInsertComputed(head, () => new Map()).set(name.slice(MAX_HASHED_LENGTH), key);
     }
     this.#values.set(key, value);
     return this;

@@ -77,13 +77,9 @@ export class DependencySearch {
   isOpen(name: string, waiter: Waiter): boolean {
     if (waiter.probes || isSteal(waiter)) return true;
     if (waiter.group === 0) return this.#isOpenAt(name, waiter);
-    const key = keyOf(waiter);
-    let isOpen = this.#groups.get(key);
-    if (isOpen === undefined) {
-      isOpen = locksOf(this.#table, name, waiter).every((other) => this.#isOpenAt(other, waiter));
-      this.#groups.set(key, isOpen);
-    }
-    return isOpen;
+    return this.#groups.getOrInsertComputed(keyOf(waiter), () =>
+      locksOf(this.#table, name, waiter).every((other) => this.#isOpenAt(other, waiter)),
+    );
   }
 
   #isOpenAt(name: string, waiter: Waiter): boolean {

@@ -99,9 +99,7 @@ export class LiveSessions {
     if (live.client !== undefined && live.client >= client) return;
     this.#detach(live);
     live.client = client;
-    const sessions = this.#byClient.get(client);
-    if (sessions === undefined) this.#byClient.set(client, new Set([live]));
-    else sessions.add(live);
+    this.#byClient.getOrInsertComputed(client, () => new Set()).add(live);
   }
 
   clientGone(client: number): void {

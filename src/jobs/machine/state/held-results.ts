@@ -96,8 +96,7 @@ export class HeldResults {
     this.rows.set(row.order, row);
     this.#byKey.set(row.key, row);
     this.#held.add(row.parts.id);
-    for (const reader of row.readers)
-      this.#bySession.set(reader, (this.#bySession.get(reader) ?? new Set()).add(row.key));
+    for (const reader of row.readers) this.#bySession.getOrInsertComputed(reader, () => new Set()).add(row.key);
     this.#count(row, 1);
   }
 

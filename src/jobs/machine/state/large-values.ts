@@ -48,7 +48,7 @@ export class LargeValues {
     for (const journal of row.journals) this.#index(journal, row.id);
     if (row.staged === undefined) return;
     const { session, number } = row.staged;
-    this.#bySession.set(session, (this.#bySession.get(session) ?? new Map()).set(number, row.id));
+    this.#bySession.getOrInsertComputed(session, () => new Map()).set(number, row.id);
     this.#countStaged(row, 1);
   }
 

@@ -144,7 +144,7 @@ export class Stream {
   /** For a scan during which no step is sealed. */
   #sealTest(): (step: string) => boolean {
     const known = new Map<string, boolean>();
-    return (step) => known.get(step) ?? known.set(step, this.#lastOpenOf(step) === undefined).get(step)!;
+    return (step) => known.getOrInsertComputed(step, () => this.#lastOpenOf(step) === undefined);
   }
 
   #lastOpenOf(step: string): Head | undefined {
