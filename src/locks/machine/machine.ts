@@ -18,12 +18,21 @@ import { isGrantId, isPlainAcquisition } from "./fast-validation.ts";
 import type { FlightFinish, FlightJoin, FlightLeave, FlightLookup, FlightStatus } from "./flight-messages.ts";
 import { finishSchema, joinSchema, leaveSchema, lookupSchema } from "./flight-schemas.ts";
 import { MAX_FLIGHTS } from "./flights.ts";
+import {
+  acquisitionSchema,
+  grantIdSchema,
+  grantsOrDelayToEndSchema,
+  grantsToEndSchema,
+  groupAcquisitionSchema,
+  requestSchema,
+  settlementSchema,
+  surveySchema,
+} from "./input-schemas.ts";
 import { exclusiveHolder, listPage } from "./list.ts";
 import {
   type AcquireAllReply,
   type AcquireReply,
   type Acquisition,
-  acquisitionSchema,
   type CachedGrantId,
   type CancelReply,
   cursorSchema,
@@ -32,10 +41,6 @@ import {
   type GrantId,
   type GrantsToEnd,
   type GroupAcquisition,
-  grantIdSchema,
-  grantsOrDelayToEndSchema,
-  grantsToEndSchema,
-  groupAcquisitionSchema,
   type ListCursor,
   type ListPage,
   LOCK_MACHINE,
@@ -44,10 +49,7 @@ import {
   type OnceClaim,
   type ReleaseReply,
   type Request,
-  requestSchema,
   type Settlement,
-  settlementSchema,
-  surveySchema,
   type TokenBlock,
 } from "./messages.ts";
 import { shownName } from "./names.ts";

@@ -1,10 +1,9 @@
 /**
- * The messages between lock clients and the lock machine, with their schemas and limits.
+ * The messages between lock clients and the lock machine, with their limits and the schemas that clients need.
  * @module
  */
 import * as v from "valibot";
 import type { ClientParts } from "../../machine/definition.ts";
-import { knownSynchronous } from "../../machine/valibot-inspection.ts";
 import type { SessionId } from "../../protocol/session.ts";
 
 const ADDED_IN_VERSION_2: readonly string[] = [
@@ -242,79 +241,15 @@ export const MAX_OWNER_LENGTH = 256;
 
 export const modeSchema: v.GenericSchema<LockMode> = v.picklist(["exclusive", "shared"]);
 export const nameSchema: v.GenericSchema<string> = v.pipe(v.string(), v.maxLength(MAX_NAME_LENGTH));
-const xidSchema = v.pipe(v.number(), v.safeInteger(), v.minValue(1));
-const tokenSchema = v.pipe(v.bigint(), v.minValue(0n));
+export const xidSchema: v.GenericSchema<number> = v.pipe(v.number(), v.safeInteger(), v.minValue(1));
+export const tokenSchema: v.GenericSchema<bigint> = v.pipe(v.bigint(), v.minValue(0n));
 const indexSchema = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
-const ownerSchema = v.pipe(v.string(), v.maxLength(MAX_OWNER_LENGTH));
-const ageSchema = v.pipe(v.number(), v.finite(), v.minValue(0));
 const requestEntries = { name: nameSchema, xid: xidSchema };
 const grantEntries = { ...requestEntries, token: tokenSchema };
 const blockEntries = { token: tokenSchema, keep: indexSchema };
 
-export const requestSchema: v.GenericSchema<Request> = v.strictObject(requestEntries);
-export const grantIdSchema: v.GenericSchema<GrantId> = v.strictObject(grantEntries);
-
-const optionEntries = {
-  xid: xidSchema,
-  mode: modeSchema,
-  owner: ownerSchema,
-  keep: v.boolean(),
-  ageMs: ageSchema,
-  delayMs: v.optional(v.pipe(v.number(), v.minValue(0), v.maxValue(MAX_LOCK_DELAY_MS))),
-};
-const permitsSchema = v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(MAX_PERMITS));
-
-export const acquisitionSchema: v.GenericSchema<Acquisition> = knownSynchronous(
-  v.pipe(
-    v.strictObject({
-      name: nameSchema,
-      ...optionEntries,
-      how: v.picklist(["wait", "ifAvailable", "steal"]),
-      permits: v.optional(permitsSchema),
-    }),
-    v.check(({ how, mode }) => how !== "steal" || mode === "exclusive", "only an exclusive request can steal"),
-    v.check(
-      ({ permits = 0, mode, keep }) => permits === 0 || (mode === "shared" && !keep),
-      "a permit is shared and not kept",
-    ),
-  ),
-);
-
-export const groupAcquisitionSchema: v.GenericSchema<GroupAcquisition> = v.pipe(
-  v.strictObject({
-    names: v.pipe(v.array(nameSchema), v.minLength(1), v.maxLength(MAX_GROUP)),
-    ...optionEntries,
-    how: v.picklist(["wait", "ifAvailable"]),
-  }),
-  v.check(({ names }) => new Set(names).size === names.length, "each lock is asked for once"),
-  v.check(({ xid, names }) => Number.isSafeInteger(xid + names.length), "each request has a number"),
-);
-
-export const settlementSchema: v.GenericSchema<Settlement> = v.strictObject({
-  ...grantEntries,
-  uses: v.pipe(
-    v.array(v.strictObject({ xid: xidSchema, token: tokenSchema, mode: modeSchema, ageMs: ageSchema })),
-    v.minLength(1),
-    v.check((uses) => uses.length === 1 || uses.every(({ mode }) => mode === "shared"), "an exclusive use is alone"),
-    v.check((uses) => new Set(uses.map(({ xid }) => xid)).size === uses.length, "each use has an xid of its own"),
-  ),
-});
-
 /** The limit on the tokens in one `endGrants`. */
 export const MAX_ENDED = 256;
-
-export const grantsToEndSchema: v.GenericSchema<GrantsToEnd> = v.strictObject({
-  name: nameSchema,
-  tokens: v.pipe(v.array(tokenSchema), v.maxLength(MAX_ENDED)),
-  isLast: v.boolean(),
-});
-
-export const grantsOrDelayToEndSchema: v.GenericSchema<GrantsToEnd> = v.strictObject({
-  name: nameSchema,
-  tokens: v.pipe(v.array(tokenSchema), v.maxLength(MAX_ENDED)),
-  isLast: v.boolean(),
-  endsDelay: v.exactOptional(v.literal(true)),
-});
 
 /** The limit on the grants in one `survey`. */
 export const MAX_SURVEYED = 1024;
@@ -326,11 +261,6 @@ export const BYTES_PER_USE = 64;
 export function bytesOfGrant(name: string): number {
   return 3 * name.length + 200;
 }
-
-export const surveySchema: v.GenericSchema<readonly CachedGrantId[]> = v.pipe(
-  v.array(v.strictObject({ ...requestEntries, session: v.string() })),
-  v.maxLength(MAX_SURVEYED),
-);
 
 export const blockSchema: v.GenericSchema<TokenBlock | null> = v.nullable(v.strictObject(blockEntries));
 

@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { isGrantId, isPlainAcquisition } from "../../../src/locks/machine/fast-validation.ts";
-import { acquisitionSchema, grantIdSchema } from "../../../src/locks/machine/messages.ts";
+import { acquisitionSchema, grantIdSchema } from "../../../src/locks/machine/input-schemas.ts";
 import { parseInFull } from "../../../src/machine/input.ts";
 
 const VALUES: readonly unknown[] = [
