@@ -34,7 +34,8 @@ export class Roster {
   #greeting: Promise<void> | undefined;
   /** The listed servers that Socket.IO does not know, and since when. */
   #silentSince = new Map<string, number>();
-  #heard: PromiseWithResolvers<void> | undefined;
+  #heard: Promise<void> | undefined;
+  #onHeard: () => void = () => {};
   #lastRead: Promise<unknown> | undefined;
   /** The read that waits for the one under way. */
   #nextRead: Promise<string[]> | undefined;
@@ -56,14 +57,15 @@ export class Roster {
 
   noteHeard(uid: string): void {
     if (!this.#silentSince.delete(uid)) return;
-    this.#heard?.resolve();
     this.#heard = undefined;
+    this.#onHeard();
   }
 
   /** Resolves once Socket.IO knows every server. Of two servers that join at once, at least one finds the other. */
   async complete(): Promise<void> {
     await answered(this.join());
-    while (await this.#lacksServer()) await pause(REREAD_MS, (this.#heard ??= Promise.withResolvers()).promise);
+    while (await this.#lacksServer())
+      await pause(REREAD_MS, (this.#heard ??= new Promise((end) => (this.#onHeard = end))));
   }
 
   async #lacksServer(): Promise<boolean> {

@@ -86,14 +86,14 @@ export class Shutdown {
   readonly #refusing = new AbortController();
   readonly #ended = new AbortController();
   readonly #closed = new AbortController();
-  readonly #done = Promise.withResolvers<void>();
+  #settle!: (running: Promise<void>) => void;
   /** Aborts when the recipes must refuse calls, and reject those that wait. */
   readonly refusing: AbortSignal = this.#refusing.signal;
   /** Aborts when the recipes must end their loops, and tell their callbacks to stop. */
   readonly ended: AbortSignal = this.#ended.signal;
   /** Aborts when the last lock is given up, which may be after `done`. */
   readonly closed: AbortSignal = this.#closed.signal;
-  readonly done: Promise<void> = this.#done.promise;
+  readonly done: Promise<void> = new Promise((resolve) => (this.#settle = resolve));
 
   constructor(clock: Environment) {
     this.clock = clock;
@@ -118,7 +118,7 @@ export class Shutdown {
     if (this.phase === "open" || this.phase === "stopServing") {
       this.way = way;
       // A handle that gives its jobs no time by default still sends its writes.
-      this.#done.resolve(this.run(graceMs, options.graceMs ?? DEFAULT_GRACE_MS));
+      this.#settle(this.run(graceMs, options.graceMs ?? DEFAULT_GRACE_MS));
     }
     await this.done;
   }

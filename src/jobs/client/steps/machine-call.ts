@@ -49,13 +49,12 @@ export class PendingCommand {
   readonly recorded: Promise<void>;
   readonly #attempt: AttemptControl;
   readonly #command: EncodedCommand;
-  #settlers: PromiseWithResolvers<void> | undefined;
+  #settlers: { readonly resolve: () => void; readonly reject: (error: unknown) => void } | undefined;
 
   constructor(attempt: AttemptControl, command: EncodedCommand) {
     this.#attempt = attempt;
     this.#command = command;
-    this.#settlers = Promise.withResolvers();
-    this.recorded = this.#settlers.promise;
+    this.recorded = new Promise((resolve, reject) => (this.#settlers = { resolve, reject }));
   }
 
   /** Throws what the command `journal` would: an error that is transient, or that concerns the attempt. */
@@ -87,7 +86,7 @@ export class PendingCommand {
     this.#take()?.reject(harmless(fenced(this.#attempt)));
   }
 
-  #take(): PromiseWithResolvers<void> | undefined {
+  #take(): { readonly resolve: () => void; readonly reject: (error: unknown) => void } | undefined {
     const settlers = this.#settlers;
     this.#settlers = undefined;
     return settlers;
