@@ -6,7 +6,8 @@
 
 import * as v from "valibot";
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
-import { clusterId, count, parse, type Schema, versions, viewstamp } from "../protocol/codec/wire-schemas.ts";
+import { versions } from "../protocol/codec/view-schemas.ts";
+import { clusterId, count, parse, type Schema, viewstamp } from "../protocol/codec/wire-schemas.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
 import type { ClusterId, Viewstamp } from "../protocol/view.ts";
 import { blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf } from "../storage/blocks.ts";

@@ -15,9 +15,8 @@ import {
   writeViewstamp,
 } from "../protocol/codec/log-codec.ts";
 import { readValue, writeValue } from "../protocol/codec/values.ts";
+import { accepted, ballot, versions, view } from "../protocol/codec/view-schemas.ts";
 import {
-  accepted,
-  ballot,
   clusterId,
   count,
   id,
@@ -25,8 +24,6 @@ import {
   parse,
   positive,
   type Schema,
-  versions,
-  view,
   viewstamp,
 } from "../protocol/codec/wire-schemas.ts";
 import type { Run } from "../protocol/messages.ts";

@@ -2,20 +2,19 @@
  * Checks the arguments of the job client's calls. An error shows the right call.
  * @module
  */
+
 import { checkFields as checkWith, type Examples, withExample } from "../../client/argument-checks.ts";
 import { invalidOption, shownValue } from "../../protocol/option-checks.ts";
+import { exampleWithId } from "./service.ts";
 
 const RETENTION = "jobs.configure(queue, { retention })";
-const JOB_ID = "const { id } = await jobs.add(queue, data); await jobs";
 
-export const JOB_EXAMPLES: Examples = {
+const JOB_EXAMPLES: Examples = {
   add: "jobs.add(queue, data, { id, delayMs, attempts })",
   "a job": "jobs.addMany(queue, [{ data, id, delayMs }])",
   work: "jobs.work(queue, async (job) => job.data, { concurrency })",
   schedule: "jobs.schedule(name, { queue, cron, timeZone })",
-  result: `${JOB_ID}.result(queue, id)`,
-  "viewstampJobs.get": `${JOB_ID}.get(queue, id)`,
-  "viewstampJobs.cancel": `${JOB_ID}.cancel(queue, id)`,
+  result: exampleWithId("result"),
   repeat: "jobs.schedule(name, { queue, cron, timeZone })",
   limiter: "jobs.configure(queue, { rate: { limit, perMs } })",
   removeOnComplete: RETENTION,

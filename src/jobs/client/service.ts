@@ -3,7 +3,6 @@
  * @module
  */
 import type { ClientService } from "../../client/service.ts";
-import { JOB_EXAMPLES } from "./argument-checks.ts";
 
 /** The commands of workers, and of the waits for results. */
 const OWN_COMMANDS = ["work", "journal", "fire", "follow", "step"];
@@ -12,5 +11,9 @@ export const JOB_SERVICE: ClientService = {
   name: "viewstampJobs",
   sessionUse: (command) => (OWN_COMMANDS.includes(command) ? "bound" : "none"),
   isOwnCommand: (command) => OWN_COMMANDS.includes(command),
-  examples: JOB_EXAMPLES,
+  examples: { "viewstampJobs.get": exampleWithId("get"), "viewstampJobs.cancel": exampleWithId("cancel") },
 };
+
+export function exampleWithId(method: string): string {
+  return `const { id } = await jobs.add(queue, data); await jobs.${method}(queue, id)`;
+}

@@ -18,6 +18,7 @@ import {
 } from "./log-codec.ts";
 import { runtimeName, servedResult } from "./result-schemas.ts";
 import { readValue, writeValue } from "./values.ts";
+import { able, accepted, ballot, versions, view } from "./view-schemas.ts";
 import {
   type CodecTable,
   checked,
@@ -26,22 +27,7 @@ import {
   type MessageCodec,
   targetBytesOf,
 } from "./wire-frame.ts";
-import {
-  able,
-  accepted,
-  ballot,
-  clusterId,
-  count,
-  flag,
-  parse,
-  positive,
-  quantity,
-  type Schema,
-  url,
-  versions,
-  view,
-  viewstamp,
-} from "./wire-schemas.ts";
+import { clusterId, count, flag, parse, positive, quantity, type Schema, url, viewstamp } from "./wire-schemas.ts";
 
 const invoke: MessageCodec<Invoke> = {
   code: 1,
