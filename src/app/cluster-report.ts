@@ -5,11 +5,13 @@
 
 import type { StatusAnswer } from "../client/admin/admin.ts";
 import { newestStatus, reportedStatuses } from "../client/admin/newest-status.ts";
+import { largestUseText, THRESHOLDS } from "../gateway/use-texts.ts";
+import { heldBackText, ID_ADVICE } from "../jobs/quota-texts.ts";
 import type { NodeStatus, SlowNode } from "../protocol/client-messages.ts";
 import type { ErrorCode } from "../protocol/errors.ts";
 import { holdTexts } from "../protocol/hold-text.ts";
 import type { Gauge } from "../protocol/machine.ts";
-import { heldBackText, ID_ADVICE, largestUseText, sizeText, THRESHOLDS } from "../protocol/memory-uses.ts";
+import { sizeText } from "../protocol/memory-uses.ts";
 import { type Divergence, KEPT_GLOBALS_ADVICE, suspectsText } from "../protocol/results.ts";
 import type { NodeId } from "../protocol/view.ts";
 

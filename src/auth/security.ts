@@ -2,7 +2,7 @@
  * What a node does with its secrets: it verifies credentials, and it signs and checks peer proofs and session tickets.
  * @module
  */
-import { type Principal, verifyCredential } from "./credentials.ts";
+import type { Principal } from "./credentials.ts";
 import { nodePrincipal } from "./node-credential.ts";
 import { MAX_SECRETS, type Secrets } from "./secrets.ts";
 import { VerifiedCredentials } from "./verified-credentials.ts";
@@ -31,15 +31,16 @@ const NONCE_BYTES = 32;
 const MAC_BYTES = 32;
 export const MAX_SIGNATURE_BYTES: number = MAX_SECRETS * MAC_BYTES;
 
-/** Synchronous, unlike Web Crypto, because a ticket has to be checked before the message that follows it. */
 export interface Cryptography {
-  /** HMAC-SHA-256. */
+  /** See `Security.verify`. */
+  verifyToken(secrets: Secrets, credential: string, wallNow: number): Promise<Principal>;
+  /** HMAC-SHA-256. Synchronous, unlike Web Crypto, because a ticket is checked before the message that follows it. */
   hmac(key: string | Uint8Array, data: string | Uint8Array): Uint8Array;
   timingSafeEqual(one: Uint8Array, other: Uint8Array): boolean;
 }
 
 export function makeSecurity(secrets: Secrets, allowAnonymous: boolean, cryptography: Cryptography): Security {
-  const { hmac, timingSafeEqual } = cryptography;
+  const { hmac, timingSafeEqual, verifyToken } = cryptography;
   // The signed part of a JSON Web Token never contains a NUL, so no credential's signature equals a derived key.
   const macs = (purpose: Purpose, data: Uint8Array): Uint8Array[] =>
     secrets.map((secret) => hmac(hmac(secret, `viewstamp\0${purpose}`), data));
@@ -49,7 +50,7 @@ export function makeSecurity(secrets: Secrets, allowAnonymous: boolean, cryptogr
     verify: async (credential, wallNow) =>
       verified.get(credential, wallNow) ??
       nodePrincipal((data, signature) => security.isSigned("node", data, signature), credential, wallNow) ??
-      verified.add(credential, wallNow, await verifyCredential(secrets, credential, wallNow)),
+      verified.add(credential, wallNow, await verifyToken(secrets, credential, wallNow)),
     sign: (purpose, data) => Uint8Array.from(macs(purpose, data).flatMap((mac) => [...mac])),
     isSigned(purpose, data, signature) {
       if (signature.length % MAC_BYTES !== 0 || signature.length > MAX_SIGNATURE_BYTES) return false;

@@ -11,7 +11,7 @@ import { type GivenAddress, leavesTls } from "../client/connection/cluster-list.
 import { credentialOnce } from "../client/connection/credential.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import { systemEnvironment } from "../setup/environment.ts";
+import { systemEnvironment } from "../time/environment.ts";
 import type { ClusterAccess } from "./connection.ts";
 import { exitCode, exitCodeOf } from "./exit-codes.ts";
 

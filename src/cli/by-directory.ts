@@ -6,8 +6,8 @@
 import { resolve } from "node:path";
 import { mayHoldData, reachNode } from "../host/reach.ts";
 import { hasCode, type ViewstampError } from "../protocol/errors.ts";
-import { wait } from "../setup/clock.ts";
 import { holderOf } from "../storage/file/lock.ts";
+import { wait } from "../time/clock.ts";
 import { type Arguments, variableNote } from "./arguments.ts";
 import { existingDirectory } from "./commands/log.ts";
 import { timeoutOf, transportOf, WAIT_TIMEOUT_MS } from "./connection.ts";

@@ -12,7 +12,7 @@ import { whyLost } from "../locks/client/errors.ts";
 import { MAX_LOCK_DELAY_MS, MAX_OWNER_LENGTH } from "../locks/machine/messages.ts";
 import { MAX_TIMEOUT_MS } from "../protocol/option-checks.ts";
 import { CORE_DEFAULTS, CORE_OPTIONS } from "../protocol/options.ts";
-import { systemEnvironment } from "../setup/environment.ts";
+import { systemEnvironment } from "../time/environment.ts";
 import type { Arguments } from "./arguments.ts";
 import { accessOf, type ClusterAccess } from "./connection.ts";
 import { UsageError } from "./exit-codes.ts";

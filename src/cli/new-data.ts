@@ -25,7 +25,6 @@ import { DEFAULT_SKIP, type NewCluster, writeNewData } from "../offline/new-clus
 import { ViewstampError } from "../protocol/errors.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import type { ClusterId, Member } from "../protocol/view.ts";
-import { systemEnvironment } from "../setup/environment.ts";
 import { retrying } from "../storage/exhaustion.ts";
 import { isOpenElsewhere, syncDirectory } from "../storage/file/calls.ts";
 import { MUTEX_NAME } from "../storage/file/kernel-lock.ts";
@@ -34,6 +33,7 @@ import { userOf } from "../storage/file/user.ts";
 import { fileStorage } from "../storage/file.ts";
 import { firstBeside, newBeside } from "../storage/names.ts";
 import { callAsync, runAsync } from "../storage/steps.ts";
+import { systemEnvironment } from "../time/environment.ts";
 
 /** A fencing token is a log index times 2^24, and must stay below 2^63. */
 const MAX_LOG_INDEX = 2 ** 39;

@@ -9,7 +9,7 @@ import { NodeRequester } from "../client/admin/node-requester.ts";
 import { credentialOnce } from "../client/connection/credential.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { Viewstamp } from "../protocol/view.ts";
-import { systemEnvironment } from "../setup/environment.ts";
+import { systemEnvironment } from "../time/environment.ts";
 import type { ClusterAccess } from "./connection.ts";
 import { type NodeDigest, type Verification, verificationOf } from "./output/verification.ts";
 

@@ -9,8 +9,8 @@ import { errorOf as jobsErrorOf } from "../jobs/machine/refusals.ts";
 import type { Completion } from "../jobs/machine/schemas.ts";
 import type { KvTransaction } from "../kv/calls.ts";
 import { errorOf as kvErrorOf } from "../kv/refusals.ts";
+import type { Holding } from "../locks/machine/carrier.ts";
 import { shownName } from "../locks/machine/names.ts";
-import type { Holding } from "../machine/participants.ts";
 import { MachineError, ViewstampError } from "../protocol/errors.ts";
 
 export const COMMIT_CALL = "commit";

@@ -3,26 +3,34 @@
  * part of the format.
  * @module
  */
+
 import * as v from "valibot";
+import { JOB_CARRIER } from "../jobs/machine/carrier.ts";
 import { keepsIds } from "../jobs/machine/quota/claims.ts";
+import type { AddedJobs } from "../jobs/machine/quota/figures.ts";
+import { WORK_RESERVE } from "../jobs/machine/quota/shares.ts";
 import { addSchema2, addSchema6, addSchema7, completionSchema2, completionSchema7 } from "../jobs/machine/schemas.ts";
+import { KV_CARRIER } from "../kv/carrier.ts";
+import { KV_LEVELS } from "../kv/levels.ts";
 import { statedTransactionFields, transactionFields } from "../kv/schemas.ts";
 import { transactionGrows } from "../kv/state.ts";
+import { LOCK_CARRIER } from "../locks/machine/carrier.ts";
 import { shownName } from "../locks/machine/names.ts";
 import type { CallKind } from "../machine/access.ts";
 import { exceptionOf } from "../machine/exception.ts";
 import { issueText, parseInput, replicatedIssueText } from "../machine/input.ts";
 import type { Executor, QueryRequest } from "../machine/interceptor.ts";
-import type { Operations, Participant, Participants } from "../machine/participants.ts";
+import type { Carrier, Participant, Participants } from "../machine/participants.ts";
 import { FAILED, NO_DATE } from "../machine/runner/calls.ts";
 import type { CallAccess, Need } from "../protocol/access.ts";
 import { type Call, encodeReply } from "../protocol/calls.ts";
 import { MachineError } from "../protocol/errors.ts";
 import type { Applied, EntryContext, Notice, Tick } from "../protocol/machine.ts";
-import { FEATURE_LEVELS, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { COMMIT_CALL, type CommitInput, MAX_COMMIT_ITEMS, refusal } from "./calls.ts";
 import { accessOfJobCall, applyJobCall, commandIn, isJobCall } from "./job-call.ts";
+import { COMMIT_LEVELS } from "./levels.ts";
 
 /** Schema libraries quote the input, and a refusal must fit in one short message. */
 const MAX_ISSUE_LENGTH = 1000;
@@ -52,11 +60,11 @@ function schemaWith(
 }
 
 function schemaAt(level: number): v.GenericSchema<CommitInput> {
-  if (level >= FEATURE_LEVELS.tagsInCommit) return commitSchema;
-  return level < FEATURE_LEVELS.statedLifetimes ? earlierSchema : untaggedSchema;
+  if (level >= COMMIT_LEVELS.tagsInCommit) return commitSchema;
+  return level < KV_LEVELS.statedLifetimes ? earlierSchema : untaggedSchema;
 }
 
-const COMMIT_VERSIONS: readonly number[] = [FEATURE_LEVELS.commit, FEATURE_LEVELS.backoffInCommit];
+const COMMIT_VERSIONS: readonly number[] = [COMMIT_LEVELS.commit, COMMIT_LEVELS.backoffInCommit];
 
 const NOT_DONE = encodeReply({ type: "ok", value: { done: false, version: 0, jobs: [] } });
 
@@ -100,9 +108,9 @@ export class CommitExecutor implements Executor {
    */
   #commit(input: CommitInput, session: SessionId, context: EntryContext, notices: Notice[]): Uint8Array {
     const { holding = [], checks = [], writes = [], jobs = [], outcome } = input;
-    const locks = holding.length > 0 ? this.#participant("locks") : undefined;
-    const store = checks.length + writes.length > 0 ? this.#participant("kv") : undefined;
-    const queues = jobs.length > 0 || outcome !== undefined ? this.#participant("viewstampJobs") : undefined;
+    const locks = holding.length > 0 ? this.#participant(LOCK_CARRIER) : undefined;
+    const store = checks.length + writes.length > 0 ? this.#participant(KV_CARRIER) : undefined;
+    const queues = jobs.length > 0 || outcome !== undefined ? this.#participant(JOB_CARRIER) : undefined;
     if (queues !== undefined && context.calendarOffset === undefined) return NO_DATE;
 
     for (const one of holding) {
@@ -125,9 +133,9 @@ export class CommitExecutor implements Executor {
     return encodeReply({ type: "ok", value: { done: true, version: context.viewstamp.seqno, jobs: added ?? [] } });
   }
 
-  #participant<Name extends keyof Operations>(machine: Name): Participant<Name> {
-    const participant = this.#inner.participant(machine);
-    if (participant === undefined) throw refusal({ code: "~NoParticipant", machine });
+  #participant<Operations>(carrier: Carrier<Operations>): Participant<Operations> {
+    const participant = this.#inner.participant(carrier);
+    if (participant === undefined) throw refusal({ code: "~NoParticipant", machine: carrier.machine });
     return participant;
   }
 
@@ -176,10 +184,11 @@ function accessOf(input: CommitInput): CallAccess {
     ...queues.concat(outcome?.queue ?? []).map((queue) => need("viewstampJobs", "write", queue)),
   ];
   const grows = jobs.length > 0 || transactionGrows(input);
-  const access: CallAccess = { needs, grows, ...(outcome && { reserve: "work", addsFrom: outcome.queue }) };
-  return jobs.length === 0 ? access : { ...access, addsTo: queues, ...(keepsIds({ jobs }) && { keepsIds: true }) };
+  const access: CallAccess = { needs, grows, ...(outcome && { reserve: WORK_RESERVE }) };
+  const additions: AddedJobs = { addsTo: queues, addsFrom: outcome?.queue, keepsIds: keepsIds({ jobs }) };
+  return jobs.length === 0 ? access : { ...access, additions };
 }
 
-function need(machine: keyof Operations, mode: "read" | "write", name: string): Need {
+function need(machine: string, mode: "read" | "write", name: string): Need {
   return { machine, mode, name, isPrefix: false };
 }

@@ -3,8 +3,11 @@
  * (docs/internals/jobs.md#calling-a-machine). Its replies are part of the format.
  * @module
  */
+
 import * as v from "valibot";
+import { JOB_CARRIER } from "../jobs/machine/carrier.ts";
 import { CALL_REFUSED, JOB_CALL } from "../jobs/machine/journal/calls.ts";
+import { WORK_RESERVE } from "../jobs/machine/quota/shares.ts";
 import { callStepSchema } from "../jobs/machine/schemas.ts";
 import { parseInput, replicatedIssueText } from "../machine/input.ts";
 import { type Executor, tryDecodeCall } from "../machine/interceptor.ts";
@@ -14,8 +17,9 @@ import type { CallAccess } from "../protocol/access.ts";
 import { type Call, decodeReply, encodeReply } from "../protocol/calls.ts";
 import { MachineError } from "../protocol/errors.ts";
 import type { Applied, EntryContext, Notice } from "../protocol/machine.ts";
-import { FEATURE_LEVELS, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
+import { COMMIT_LEVELS } from "./levels.ts";
 
 const JOBS = "viewstampJobs";
 
@@ -30,8 +34,16 @@ const REPLY_REFUSED = failure(
   "its reply is too large or too deep for the job's steps, so the command has changed nothing; return less",
 );
 
+const CANNOT_UNDO = encodeReply({
+  type: "failed",
+  code: "InvalidInput",
+  text:
+    "job.call needs a machine that can undo a failed command, and nothing was changed; " +
+    "keep its state in tables, plain data or VersionedMaps alone, or call the command inside job.step",
+});
+
 export function isJobCall(call: Call | undefined): call is Call & { readonly name: typeof JOB_CALL } {
-  return call?.machine === SYSTEM_MACHINE && call.name === JOB_CALL && call.version === FEATURE_LEVELS.jobCalls;
+  return call?.machine === SYSTEM_MACHINE && call.name === JOB_CALL && call.version === COMMIT_LEVELS.jobCalls;
 }
 
 /** The command that a valid call wraps. */
@@ -56,7 +68,7 @@ export function applyJobCall(
   const { step, body } = parsed.value as v.InferOutput<typeof jobCallSchema>;
   const command = tryDecodeCall(body);
   if (command?.machine === JOBS || command?.machine === SYSTEM_MACHINE) return { reply: NOT_CALLABLE, notices };
-  const jobs = machines.participant(JOBS);
+  const jobs = machines.participant(JOB_CARRIER);
   const journal = jobs?.operations.call(session, step);
   if (jobs === undefined || journal === undefined) return { reply: NO_JOBS, notices };
   if (context.calendarOffset === undefined) return { reply: NO_DATE, notices };
@@ -71,12 +83,12 @@ export function applyJobCall(
   }
 
   let isChecked = false;
-  const checkReply = (bytes: Uint8Array): Uint8Array => {
+  const checked = (bytes: Uint8Array): Uint8Array => {
     const reply = decodeReply(bytes);
     isChecked = true;
     return reply.type !== "ok" || journal.fits(reply.value) ? bytes : REPLY_REFUSED;
   };
-  const applied = machines.apply(command, session, { ...context, checkReply });
+  const applied = machines.apply(command, session, { ...context, replyCheck: { checked, cannotUndo: CANNOT_UNDO } });
   for (const notice of applied.notices) notices.push(notice);
   const reply = decodeReply(applied.reply);
   if (reply.type !== "ok") return { ...applied, notices };
@@ -93,7 +105,7 @@ export function accessOfJobCall(machines: Executor, { input }: Call): CallAccess
   return {
     ...access,
     needs: [{ machine: JOBS, mode: "write", name: input.step.queue, isPrefix: false }, ...access.needs],
-    ...(!access.grows && { grows: true, reserve: "work" }),
+    ...(!access.grows && { grows: true, reserve: WORK_RESERVE }),
   };
 }
 

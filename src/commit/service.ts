@@ -2,19 +2,21 @@
  * What the client's core must know about commits, and the other calls of the system machine.
  * @module
  */
+
 import type { ClientService } from "../client/service.ts";
 import { writesEphemeralKey } from "../kv/client/service.ts";
-import type { Holding } from "../machine/participants.ts";
-import { FEATURE_LEVELS, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import type { Holding } from "../locks/machine/carrier.ts";
+import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import { COMMIT_LEVELS } from "./levels.ts";
 
 export const COMMIT_SERVICE: ClientService = {
   name: SYSTEM_MACHINE,
   machine: {
     name: SYSTEM_MACHINE,
-    version: FEATURE_LEVELS.backoffInCommit,
+    version: COMMIT_LEVELS.backoffInCommit,
     client: {
       lowestVersion: (name, input) => ({
-        version: FEATURE_LEVELS[name === "call" ? "jobCalls" : "backoffInCommit"],
+        version: COMMIT_LEVELS[name === "call" ? "jobCalls" : "backoffInCommit"],
         input,
       }),
     },

@@ -6,7 +6,7 @@
 import type { Acceptor } from "../paxos/acceptor.ts";
 import { assert } from "../protocol/errors.ts";
 import type { MachineVersion, SupportedVersions } from "../protocol/machine.ts";
-import { cannotRun, canRun, oldestOf, withoutPassive } from "../protocol/machine-versions.ts";
+import { type Build, cannotRun, canRun, oldestOf, withoutPassive } from "../protocol/machine-versions.ts";
 import type {
   Accept,
   Accepted,
@@ -43,13 +43,11 @@ import { Removals } from "./removals.ts";
 import { Suspicions } from "./suspicions.ts";
 import { Voting } from "./voting.ts";
 
-export interface ConfigSetup {
+export interface ConfigSetup extends Build {
   readonly self: Member;
   /** The nodes of the `cluster` option. They bootstrap the cluster together, and may always join it. */
   readonly cluster: readonly Invitation[];
   readonly options: CoreOptions;
-  /** The machine versions that this build supports. */
-  readonly supported: readonly SupportedVersions[];
   /** The supported machines that a new cluster does not run at first. */
   readonly passive?: readonly string[] | undefined;
   readonly durable: DurableState;
@@ -77,8 +75,8 @@ export class Config {
   readonly #voting: Voting;
   readonly #campaigns: Campaigns;
   readonly #bootstrap: Bootstrap | undefined;
-  readonly #supportedVersions: readonly SupportedVersions[];
   /** The machines with which this node would begin a cluster. */
+  readonly #build: Build;
   readonly #initial: readonly SupportedVersions[];
   /** The machine versions in which the cluster's log begins. */
   #origin: readonly MachineVersion[] | undefined;
@@ -90,7 +88,7 @@ export class Config {
   readonly #viewSentAt: Map<NodeId, number> = new Map();
 
   constructor(
-    { self, cluster, options, supported, passive, durable, mayBootstrap, random, now }: ConfigSetup,
+    { self, cluster, options, supported, releasedMachines, passive, durable, mayBootstrap, random, now }: ConfigSetup,
     output: ConfigOutput,
   ) {
     const newest = new NewestView(self, durable);
@@ -106,7 +104,7 @@ export class Config {
     this.addresses = addresses;
     this.#voting = new Voting(newest, suspicions, options, output);
     this.#campaigns = new Campaigns({ newest, suspicions, addresses, options, output, random });
-    this.#supportedVersions = supported;
+    this.#build = { supported, releasedMachines };
     this.#initial = withoutPassive(supported, passive);
     // Data without a recorded origin predates machine upgrades, so its log begins with the oldest versions.
     this.#origin = durable.machines?.origin ?? (durable.view === undefined ? undefined : oldestOf(this.#initial));
@@ -389,7 +387,7 @@ export class Config {
     if (!bootstrap.isLinked || now - this.#freshSentAt < this.#options.suspectMs) return;
     this.#freshSentAt = now;
     bootstrap.sentFresh();
-    this.#output.send(bootstrap.bootstrapper, { type: "fresh", able: this.#supportedVersions }, 0);
+    this.#output.send(bootstrap.bootstrapper, { type: "fresh", able: this.#build.supported }, 0);
   }
 
   /**
@@ -458,8 +456,8 @@ export class Config {
    * still start.
    */
   #joinCluster({ clusterId, origin, view }: Genesis): void {
-    if (includesIdentity(view.members, this.self) && !canRun(this.#supportedVersions, origin)) {
-      throw cannotRun(this.#supportedVersions, origin, "this node is a member of a cluster whose log begins with");
+    if (includesIdentity(view.members, this.self) && !canRun(this.#build.supported, origin)) {
+      throw cannotRun(this.#build, origin, "this node is a member of a cluster whose log begins with");
     }
     this.#takeClusterId(clusterId, origin);
   }

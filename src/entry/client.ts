@@ -25,7 +25,7 @@ import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../clien
 import type { AnyMachine } from "../machine/definition.ts";
 import { refuseUnknown } from "../protocol/option-checks.ts";
 import type { Transport } from "../protocol/transport.ts";
-import { systemEnvironment, warn } from "../setup/environment.ts";
+import { systemEnvironment, warn } from "../time/environment.ts";
 
 /** The options that every form of `connect` takes. */
 export interface ClusterConnection extends ClientTuning {

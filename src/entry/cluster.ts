@@ -16,9 +16,9 @@ import type { Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
 import type { ReplicaEvent } from "../replica/contract.ts";
 import type { ReplicaDriver } from "../replica/replica.ts";
-import { systemEnvironment } from "../setup/environment.ts";
-import type { ReplicaOptions } from "../setup/replica-setup.ts";
+import type { ReplicaOptions } from "../replica/setup/options.ts";
 import { memoryStorage } from "../storage/memory.ts";
+import { systemEnvironment } from "../time/environment.ts";
 import { type ConnectManyOptions, connect } from "./client.ts";
 
 /**

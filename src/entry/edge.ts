@@ -26,7 +26,7 @@ import type { Settings } from "../edge/send.ts";
 import type { EdgeApp, EdgeClientOptions, EdgeLockOptions } from "../edge/types.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import { checkOption } from "../protocol/option-checks.ts";
-import { systemClock } from "../setup/clock.ts";
+import { systemClock } from "../time/clock.ts";
 
 /**
  * Creates a client of a cluster's HTTP API. It does no I/O until it is called, so it can be a module-level constant.

@@ -23,8 +23,8 @@ import { JobClient } from "../jobs/client/client.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import { JOBS_SIGNATURE } from "../jobs/machine/signature.ts";
 import { refuseUnknown } from "../protocol/option-checks.ts";
-import { systemEnvironment, warn } from "../setup/environment.ts";
 import { processName } from "../setup/process-name.ts";
+import { systemEnvironment, warn } from "../time/environment.ts";
 import type { ClusterConnection } from "./client.ts";
 
 /** Options of `connectJobs`. `sessionTtlMs` is how long the jobs of a dead worker wait for their next attempt. */

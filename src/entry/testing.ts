@@ -19,7 +19,7 @@ import { AcceptedWrites } from "../client/accepted-writes.ts";
 import { typedClient } from "../client/connect.ts";
 import { PromiseClient } from "../client/core.ts";
 import { numbersOf } from "../client/options.ts";
-import { withSystem } from "../gateway/system.ts";
+import { withSystem } from "../gateway/assembly.ts";
 import { runningJobs } from "../jobs/client/client.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import { viewstampJobs } from "../jobs/machine/machine.ts";
@@ -31,11 +31,11 @@ import { Combination } from "../machine/replicated.ts";
 import { checkNumber, checkOption, checkWhole, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
 import { CORE_DEFAULTS } from "../protocol/options.ts";
 import { MachineChecks } from "../replica/checks/machine-checks.ts";
-import { systemEnvironment, warn } from "../setup/environment.ts";
 import { TestClock } from "../testing/clock.ts";
 import { Driver } from "../testing/driver.ts";
 import { TestEngine } from "../testing/engine.ts";
 import { resultWithWarning } from "../testing/stalled-results.ts";
+import { systemEnvironment, warn } from "../time/environment.ts";
 import { printable } from "../util/printable.ts";
 
 /** The options of `openTest`. */

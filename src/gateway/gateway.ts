@@ -3,9 +3,12 @@
  * their notices, so it sits in front of them (docs/internals/messages.md#the-http-gateway).
  * @module
  */
+
 import * as v from "valibot";
 import { isCommit } from "../commit/executor.ts";
 import { isJobCall } from "../commit/job-call.ts";
+import { addedJobsOf } from "../jobs/machine/quota/figures.ts";
+import { LOCK_RESERVES } from "../locks/machine/reserves.ts";
 import type { CallKind } from "../machine/access.ts";
 import { type Executor, type QueryRequest, type Running, tryDecodeCall } from "../machine/interceptor.ts";
 import type { CallAccess } from "../protocol/access.ts";
@@ -97,16 +100,19 @@ export class Gateway implements Executor {
    * A repeated request never counts as growth: even at the quota a retry gets its stored answer, and a waiter its
    * grant.
    */
-  #growthOf(command: GatewayCommand): Pick<CallAccess, "grows" | "reserve" | "addsTo" | "keepsIds"> {
+  #growthOf(command: GatewayCommand): Pick<CallAccess, "grows" | "reserve" | "additions"> {
     const state = this.#system()?.state;
     if (command.key !== undefined && state?.answers.has(answerId(command)) === true) return { grows: false };
     if ("body" in command) {
-      const { grows, reserve, addsTo, keepsIds } = this.#inner.access("command", tryDecodeCall(command.body));
-      return { grows, ...(reserve && { reserve }), ...(addsTo && { addsTo }), ...(keepsIds && { keepsIds }) };
+      const access = this.#inner.access("command", tryDecodeCall(command.body));
+      const { grows, reserve } = access;
+      // No handler of a job waits for a call of the HTTP API, so `addsFrom` does not apply.
+      const { addsTo, keepsIds } = addedJobsOf(access);
+      return { grows, ...(reserve && { reserve }), ...(addsTo && { additions: { addsTo, keepsIds } }) };
     }
     const grows =
       (command.type === "acquire" || command.type === "create") && state?.leases.has(command.ticket) !== true;
-    return grows ? { grows, reserve: "lockRequests" } : { grows };
+    return grows ? { grows, reserve: LOCK_RESERVES.requests } : { grows };
   }
 
   /** A call of version 1 with a field of version 2 is invalid, as it is for nodes that have only version 1. */

@@ -9,7 +9,7 @@ import { Buffer } from "node:buffer";
 import { ViewstampError } from "../protocol/errors.ts";
 import { type Connection, MAX_FRAME_BYTES } from "../protocol/transport.ts";
 import type { HttpNode } from "../replica/monitor.ts";
-import { systemClock } from "../setup/clock.ts";
+import { systemClock } from "../time/clock.ts";
 import type { Accept } from "./channel.ts";
 import { dialDirectory } from "./local-socket.ts";
 

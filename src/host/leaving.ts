@@ -6,7 +6,7 @@
 import type { App } from "../app/app.ts";
 import { DRAINING_LOCK } from "../app/shutdown.ts";
 import { hasCode } from "../protocol/errors.ts";
-import { systemClock } from "../setup/clock.ts";
+import { systemClock } from "../time/clock.ts";
 import type { RunningNode } from "./contract.ts";
 
 /** Instances that are stopped together get their signals, and ask for the lock, within this time. */

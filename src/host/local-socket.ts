@@ -16,10 +16,10 @@ import { createServer, type Server, Socket } from "node:net";
 import { basename, dirname, join } from "node:path";
 import process from "node:process";
 import type { Connection, ConnectionHandler } from "../protocol/transport.ts";
-import { systemClock } from "../setup/clock.ts";
 import { currentLock, type LockName } from "../storage/file/lock.ts";
 import { ownSocketScope } from "../storage/file/owner.ts";
 import { createSmallFile, giveToUser } from "../storage/file/user.ts";
+import { systemClock } from "../time/clock.ts";
 import type { Accept } from "./channel.ts";
 import { SocketConnection } from "./socket-connection.ts";
 

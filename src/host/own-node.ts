@@ -4,8 +4,8 @@
  */
 
 import type { Transport } from "../protocol/transport.ts";
-import { hidesClosedSockets } from "../setup/environment.ts";
 import type { OpenOptions } from "../setup/open-options.ts";
+import { hidesClosedSockets } from "../time/environment.ts";
 import { printable } from "../util/printable.ts";
 import { announceMainThread } from "./advice.ts";
 import type { NodeSettings, RunningNode } from "./contract.ts";

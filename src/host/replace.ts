@@ -2,7 +2,7 @@
  * `replace`: one handle at a time on a directory or a cluster.
  * @module
  */
-import { systemEnvironment } from "../setup/environment.ts";
+import { systemEnvironment } from "../time/environment.ts";
 import type { Handle } from "./handles.ts";
 import { processWide } from "./process-wide.ts";
 

@@ -3,11 +3,12 @@
  * results every call would wait for its timeout.
  * @module
  */
+
+import { knownFault } from "../jobs/machine/known-fault.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { type Divergence, KEPT_GLOBALS_ADVICE, suspectsText } from "../protocol/results.ts";
 import type { ReplicaDriver } from "../replica/replica.ts";
-import { knownFault } from "../rsm/results/texts.ts";
-import { wait } from "../setup/clock.ts";
+import { wait } from "../time/clock.ts";
 
 const POLL_MS = 5;
 

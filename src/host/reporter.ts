@@ -5,8 +5,8 @@
 
 import { notifyObserver, type ReplicaEvent } from "../replica/contract.ts";
 import { LogLimiter } from "../replica/net/log-limiter.ts";
-import { systemClock } from "../setup/clock.ts";
-import { warn } from "../setup/environment.ts";
+import { systemClock } from "../time/clock.ts";
+import { warn } from "../time/environment.ts";
 
 type Observer = (event: ReplicaEvent) => void;
 

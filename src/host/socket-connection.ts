@@ -6,7 +6,7 @@ import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import type { Timer } from "../protocol/environment.ts";
 import { type Connection, type ConnectionHandler, MAX_FRAME_BYTES } from "../protocol/transport.ts";
-import { systemEnvironment } from "../setup/environment.ts";
+import { systemEnvironment } from "../time/environment.ts";
 
 const LENGTH_BYTES = 4;
 const MAX_GREETING_BYTES = 64;

@@ -8,7 +8,7 @@ import { withAccount } from "../machine/account.ts";
 import { builtIn, withOwnParts } from "../machine/built-in.ts";
 import { command, defineMachine, query } from "../machine/define.ts";
 import type { CommandContext, Machine, QueryContext, Touched } from "../machine/definition.ts";
-import { type Operations, withOperations } from "../machine/participants.ts";
+import { withOperations } from "../machine/participants.ts";
 import { revised } from "../machine/revisions.ts";
 import { encodeValue } from "../protocol/codec/values.ts";
 import type { VersionedMap } from "../util/versioned-map.ts";
@@ -29,8 +29,10 @@ import type {
   KvTransaction,
   KvWrite,
 } from "./calls.ts";
+import type { KvOperations } from "./carrier.ts";
 import { type KvClientParts, methodsOf } from "./client/methods.ts";
 import { EntryMap } from "./counted-map.ts";
+import { KV_LEVELS } from "./levels.ts";
 import { attributesOf, checkStated, expiryOf } from "./lifetimes.ts";
 import { listSchema, MAX_PAGE_ENTRIES, pageOf, sizeToFill } from "./pages.ts";
 import { readableEntries } from "./ranges.ts";
@@ -86,7 +88,7 @@ const kvVersion2 = defineMachine({
   commands: {
     put: revised([
       { handler: putCommand(putSchema), isInherited: true },
-      { since: "neverEarlyEverywhere", handler: putCommand(neverEarlyPutSchema), isInherited: false },
+      { since: KV_LEVELS.neverEarlyEverywhere, handler: putCommand(neverEarlyPutSchema), isInherited: false },
     ]),
     delete: command(key, (state, name, ctx) => storeOf(state).remove(name, ctx), {
       names: (name) => [name],
@@ -94,20 +96,32 @@ const kvVersion2 = defineMachine({
     }),
     compareAndSet: revised([
       { handler: compareCommand(compareWithoutTtlSchema), isInherited: true },
-      { since: "ttlInCompareAndSet", handler: compareCommand(compareSchema), isInherited: true },
-      { since: "statedLifetimes", handler: compareCommand(statedCompareSchema, checkStated), isInherited: false },
+      { since: KV_LEVELS.ttlInCompareAndSet, handler: compareCommand(compareSchema), isInherited: true },
+      {
+        since: KV_LEVELS.statedLifetimes,
+        handler: compareCommand(statedCompareSchema, checkStated),
+        isInherited: false,
+      },
     ]),
     transact: revised([
       { handler: transactCommand(transactionSchema), isInherited: true },
-      { since: "statedLifetimes", handler: transactCommand(statedTransactionSchema, checkStated), isInherited: false },
+      {
+        since: KV_LEVELS.statedLifetimes,
+        handler: transactCommand(statedTransactionSchema, checkStated),
+        isInherited: false,
+      },
     ]),
     increment: revised([
       { handler: incrementCommand(incrementSchema), isInherited: true },
-      { since: "neverEarlyEverywhere", handler: incrementCommand(neverEarlyIncrementSchema), isInherited: false },
+      {
+        since: KV_LEVELS.neverEarlyEverywhere,
+        handler: incrementCommand(neverEarlyIncrementSchema),
+        isInherited: false,
+      },
     ]),
     deletePrefix: revised([
       { handler: deletePrefixCommand(key), isInherited: true },
-      { since: "statedLifetimes", handler: deletePrefixCommand(prefixSchema), isInherited: false },
+      { since: KV_LEVELS.statedLifetimes, handler: deletePrefixCommand(prefixSchema), isInherited: false },
     ]),
     forgetFences: command(
       key,
@@ -122,14 +136,14 @@ const kvVersion2 = defineMachine({
     get: query(key, (state, name, { now }) => get(storeOf(state), name, now), { names: (name) => [name] }),
     getWithTtl: revised([
       { handler: expiringQuery(getWithTtl), isInherited: true },
-      { since: "statedLifetimes", handler: expiringQuery(getWithLifetime), isInherited: false },
+      { since: KV_LEVELS.statedLifetimes, handler: expiringQuery(getWithLifetime), isInherited: false },
     ]),
     getMany: query(keysSchema, (state, names, { now }) => getMany(storeOf(state), names, now), {
       names: (names) => names,
     }),
     list: revised([
       { handler: listQuery(), isInherited: true },
-      { since: "fullPages", handler: listQuery(sizeToFill), isInherited: false },
+      { since: KV_LEVELS.fullPages, handler: listQuery(sizeToFill), isInherited: false },
     ]),
     // A watcher sees an expiry as a delete. So `scan` must show an expired key until that delete has happened.
     scan: query(scanSchema, (state, wanted, ctx) => scan(storeOf(state), wanted, ctx), {
@@ -173,7 +187,10 @@ const kvVersion2 = defineMachine({
  */
 export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts = withOwnParts(kvVersion2, {
   countDowntime: (state, ms) => storeOf(state as KvState).countDowntime(ms),
-  unproved: { since: "outagesByDate", count: (state, ms) => void (storeOf(state as KvState).dated.downtimeMs += ms) },
+  unproved: {
+    since: KV_LEVELS.outagesByDate,
+    count: (state, ms) => void (storeOf(state as KvState).dated.downtimeMs += ms),
+  },
   restoreEncoded: () => new StoreRestoration(),
   historyOf: (state) => storeOf(state as KvState).history,
   signature: KV_SIGNATURE,
@@ -209,7 +226,7 @@ function transactCommand(schema: v.GenericSchema<KvTransaction>, check?: WriteCh
     transact(storeOf(state), transaction, ctx, check);
   return withOperations(
     command(schema, run, { names: touchedBy, grows: transactionGrows }),
-    (state): Operations["kv"] => ({ transact: (transaction: KvTransaction, ctx) => run(state, transaction, ctx).done }),
+    (state): KvOperations => ({ transact: (transaction: KvTransaction, ctx) => run(state, transaction, ctx).done }),
   );
 }
 

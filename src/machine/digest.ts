@@ -25,7 +25,7 @@ export function digester(supported: readonly SupportedVersions[]): MachineDigest
     },
     replaceState: () => {},
   }));
-  const restoration = new SnapshotRestoration(machines, () => {});
+  const restoration = new SnapshotRestoration(machines, { supported }, () => {});
   return {
     chunk: (bytes) => restoration.chunk(bytes),
     finish: () => [...digests].map(([name, digest]) => ({ name, digest })),

@@ -2,7 +2,7 @@
  * The rules under which users' handlers run. They depend on the feature level, so that an entry replays as it ran.
  * @module
  */
-import { FEATURE_LEVELS } from "../protocol/machine-versions.ts";
+import { FEATURE_LEVELS, NEWEST_FEATURE_LEVEL } from "../protocol/machine-versions.ts";
 
 export interface HandlerRules {
   /** A handler gets the cluster's clock and random numbers, and a failed command leaves a plain state unchanged. */
@@ -32,5 +32,5 @@ export function rulesAt(level: number): HandlerRules {
 
 /** The rules of the newest feature level of this build. */
 export function newestRules(): HandlerRules {
-  return rulesAt(Math.max(...Object.values(FEATURE_LEVELS)));
+  return rulesAt(NEWEST_FEATURE_LEVEL);
 }

@@ -4,30 +4,22 @@
  * @module
  */
 
-import type { Reserve } from "../protocol/access.ts";
-import type { Claim, SetAside } from "../protocol/machine-memory.ts";
+import type { CallAccess, Need, Reserve } from "../protocol/access.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Command, CommandContext, Query, QueryContext } from "./definition.ts";
 
-/** The functions receive input that no schema has checked yet. */
+/** The functions receive input that no schema has checked yet. A service may add more for its `QuotaPolicy`. */
 export interface Hints<State> {
-  /** Whether the commit is not urgent, so that it can share a sync with the next command. */
+  /** Whether the command is not urgent, so that it can share a sync with the next command. */
   readonly canWait?: (state: State, input: unknown) => boolean;
-  /** See `ReplicatedMachine.freeInSession`. */
+  /** See `MachineIntake.freeInSession`. */
   readonly freeInSession?: (state: State, input: unknown, session: SessionId) => number | undefined;
   /** For a batch: about how much memory it adds beyond that of its input. */
   readonly overhead?: (state: State, input: unknown) => number;
-  /** The input is valid. */
-  readonly claim?: (state: State, input: unknown, session: SessionId) => Claim | undefined;
-  readonly setsAside?: (state: State, input: unknown) => SetAside | undefined;
   /** See `CallAccess.reserve`. */
   readonly reserve?: Reserve;
-  /**
-   * The command adds jobs to the queues in its `names`, or to those that the function returns. See `CallAccess.addsTo`.
-   */
-  readonly addsJobs?: true | ((input: unknown) => readonly string[] | undefined);
-  /** See `CallAccess.keepsIds`. The input is valid. */
-  readonly keepsIds?: (input: unknown) => boolean;
+  /** See `CallAccess.additions`. The input is valid, and `needs` are the rights that it needs. */
+  readonly additions?: (input: unknown, needs: readonly Need[]) => CallAccess["additions"];
   /** For a query. See `CallAccess.reads`. The input is valid. */
   readonly reads?: (input: unknown) => readonly string[];
 }

@@ -6,7 +6,6 @@ import { calleeOf } from "../protocol/calls.ts";
 import type { Gauge } from "../protocol/machine.ts";
 import {
   type Callee,
-  type Claim,
   type Counted,
   type MachineMemory,
   type Measured,
@@ -14,39 +13,36 @@ import {
   measureEncoded,
   NOTHING_COUNTED,
   type Overhead,
-  type SetAside,
 } from "../protocol/machine-memory.ts";
+import { featureLevel, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
-import { type InterceptingMachine, tryDecodeCall } from "./interceptor.ts";
+import { tryDecodeCall } from "./interceptor.ts";
 import { GUARD_BYTES, PlainState } from "./plain/plain-state.ts";
 import type { Router } from "./router.ts";
 import { measureState } from "./runner/gauges.ts";
-
-type Figure = Exclude<keyof Counted, "bytes" | "work">;
+import type { QuotaSource, Services } from "./services.ts";
 
 const LISTED_QUEUES = 5;
-/** The largest command that may use the reserve for an undo. */
-const MAX_UNDO_WRITE_BYTES = 1024;
 
-export class CombinedMemory implements MachineMemory {
+export class CombinedMemory implements MachineMemory, QuotaSource {
   readonly #router: Router;
-  readonly #intercepting: InterceptingMachine | undefined;
+  readonly #services: Services;
   readonly #measuredBytes: Map<string, number> = new Map();
 
-  constructor(router: Router, intercepting: InterceptingMachine | undefined) {
-    this.#intercepting = intercepting;
+  constructor(router: Router, services: Services) {
+    this.#services = services;
     this.#router = router;
   }
 
   *measure(): Generator<Measured, undefined, undefined> {
     for (const runner of this.#router.running) {
       if (runner.account !== undefined) continue;
-      const isLocks = runner.chain.some(({ commands }) => Object.values(commands).some(({ reserve }) => reserve));
+      const isReserved = runner.chain.some(({ commands }) => Object.values(commands).some(({ reserve }) => reserve));
       try {
         let bytes = 0;
         for (const step of measureState(runner)) {
           bytes += step.bytes;
-          yield { ...step, isLocks };
+          yield { ...step, isReserved };
         }
         this.#measuredBytes.set(runner.name, bytes);
       } catch {
@@ -57,13 +53,16 @@ export class CombinedMemory implements MachineMemory {
   }
 
   counted(): Counted {
-    const sum = { ...NOTHING_COUNTED };
+    const sum: Record<keyof Counted, number> & Record<string, unknown> = { ...NOTHING_COUNTED };
     for (const { account, state } of this.#router.running) {
       if (account === undefined) continue;
       sum.bytes += account.bytes(state);
       const counted = account.count?.(state);
-      sum.work ??= counted?.work;
-      for (const name in counted) if (name !== "work") sum[name as Figure] += counted[name as Figure] ?? 0;
+      for (const name in counted) {
+        const figure = counted[name as keyof typeof counted];
+        // Of a figure that is no number, the first counts.
+        sum[name] = typeof figure === "number" ? Number(sum[name] ?? 0) + figure : (sum[name] ?? figure);
+      }
     }
     sum.bytes -= sum.droppableBytes;
     return sum;
@@ -74,18 +73,8 @@ export class CombinedMemory implements MachineMemory {
   }
 
   calleeOf(command: Uint8Array): Callee | undefined {
-    const outer = calleeOf(command);
-    const content = outer?.machine === this.#intercepting?.name ? this.#contentOf(command) : 0;
-    const callee = typeof content === "number" ? outer : calleeOf(content);
+    const callee = calleeOf(this.unwrapped(command));
     return callee && this.#router.find(callee.machine)?.callee(callee.name);
-  }
-
-  backlogOf(queue: string): number {
-    return this.#router.running.reduce((sum, { account, state }) => sum + (account?.backlogOf?.(state, queue) ?? 0), 0);
-  }
-
-  idBytesOf(queue: string): number {
-    return this.#router.running.reduce((sum, { account, state }) => sum + (account?.idBytesOf?.(state, queue) ?? 0), 0);
   }
 
   expectedBytes(command: Uint8Array): number {
@@ -103,31 +92,29 @@ export class CombinedMemory implements MachineMemory {
     return callee && this.#router.find(callee.machine)?.state instanceof PlainState ? GUARD_BYTES : undefined;
   }
 
-  claimOf(command: Uint8Array, session: SessionId): Claim | undefined {
-    const content = this.#contentOf(command);
-    const body = typeof content === "number" ? command : content;
-    const callee = calleeOf(body);
-    const input = (): unknown => tryDecodeCall(body)?.input;
-    const claim = callee && this.#router.find(callee.machine)?.calls.hint(callee.name, "claim", input, session);
-    if (claim !== undefined || body.length > MAX_UNDO_WRITE_BYTES) return claim as Claim | undefined;
-    return this.#router.running.some(({ account, state }) => account?.runsUndo?.(state, session)) ? "undo" : undefined;
+  get featureLevel(): number {
+    return featureLevel(this.#router.running);
   }
 
-  setAsideBy(command: Uint8Array): SetAside | undefined {
-    const content = calleeOf(command)?.machine === this.#intercepting?.name ? this.#contentOf(command) : 0;
-    const body = typeof content === "number" ? command : content;
-    const callee = calleeOf(body);
-    const input = (): unknown => tryDecodeCall(body)?.input;
-    return callee && (this.#router.find(callee.machine)?.calls.hint(callee.name, "setsAside", input, "") as SetAside);
+  get running(): QuotaSource["running"] {
+    return this.#router.running;
+  }
+
+  unwrapped(command: Uint8Array): Uint8Array {
+    const content = calleeOf(command)?.machine === SYSTEM_MACHINE ? this.#contentOf(command) : 0;
+    return typeof content === "number" ? command : content;
+  }
+
+  hint(command: Uint8Array, name: string, session: SessionId): unknown {
+    const callee = calleeOf(command);
+    const input = (): unknown => tryDecodeCall(command)?.input;
+    return callee && this.#router.find(callee.machine)?.calls.hint(callee.name, name, input, session);
   }
 
   /** The command that this one wraps, or else its overhead. */
   #contentOf(command: Uint8Array): Uint8Array | number {
-    const callee = calleeOf(command);
-    if (callee === undefined) return 0;
-    const input = (): unknown => tryDecodeCall(command)?.input;
-    if (callee.machine === this.#intercepting?.name) return this.#intercepting.contentOf(input());
-    return Number(this.#router.find(callee.machine)?.calls.hint(callee.name, "overhead", input, "") ?? 0);
+    if (calleeOf(command)?.machine === SYSTEM_MACHINE) return this.#services.contentOf(tryDecodeCall(command)?.input);
+    return Number(this.hint(command, "overhead", "") ?? 0);
   }
 
   machines(): MemoryUse[] {
@@ -137,8 +124,8 @@ export class CombinedMemory implements MachineMemory {
     });
   }
 
-  kvGauges(): readonly Gauge[] {
-    return this.#router.find("kv")?.gauges(0, undefined) ?? [];
+  gaugesOf(machine: string): readonly Gauge[] {
+    return this.#router.find(machine)?.gauges(0, undefined) ?? [];
   }
 
   uses(): MemoryUse[] {

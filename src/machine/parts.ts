@@ -4,7 +4,6 @@
  */
 
 import type { WatchHistory } from "../protocol/machine.ts";
-import type { Feature } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { UptimeReading } from "../protocol/uptime.ts";
 import type { Viewstamp } from "../protocol/view.ts";
@@ -50,7 +49,7 @@ export interface MachineHooks {
    * @default none
    */
   readonly maxStateBytes?: number | undefined;
-  /** See `ReplicatedMachine.passive`. */
+  /** See `MachineBuild.passive`. */
   readonly passive?: readonly string[];
 }
 
@@ -66,8 +65,8 @@ export interface Handler<Context> extends CommandDeclaration<unknown>, Hints<obj
 
 /** One form of a built-in call; see `revised`. */
 export interface Revision<Call> {
-  /** The feature from which this revision runs. Only the first revision may lack one. */
-  readonly since?: Feature;
+  /** The feature level from which this revision runs. Only the first revision may lack one. */
+  readonly since?: number;
   /** For input that an earlier revision accepts too, it must declare the same `names` and `grows`. */
   readonly handler: Call;
   /**
@@ -99,11 +98,11 @@ export interface EncodedRestoration extends StateRestoration<object> {
 export interface OwnParts {
   /** See `withDowntime`. */
   readonly countDowntime?: (state: object, ms: number, reading: UptimeReading | undefined) => void;
-  /** Tells the machine of the further downtime that only the agreed date shows, from the feature `since` on. */
-  readonly unproved?: { readonly since: Feature; readonly count: (state: object, ms: number) => void };
+  /** Tells the machine of the further downtime that only the agreed date shows, from the feature level `since` on. */
+  readonly unproved?: { readonly since: number; readonly count: (state: object, ms: number) => void };
   /** Takes the place of `restore` for a snapshot's bytes, and builds the same state faster. */
   readonly restoreEncoded?: () => Required<EncodedRestoration>;
-  /** At most one machine has this; see `ReplicatedMachine.history`. */
+  /** At most one machine has this; see `MachineUpdates.history`. */
   readonly historyOf?: (state: object) => WatchHistory;
   /** What clients go by, in place of the machine. */
   readonly signature?: Signature;

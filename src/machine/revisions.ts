@@ -1,16 +1,15 @@
 /**
- * How a call of `kv` or `locks` changes: by feature level, because users' machines have taken the version numbers above
- * theirs (docs/internals/machine-upgrades.md#revisions-of-a-built-in-call).
+ * How a call of a built-in machine changes if users' machines have taken the version numbers above its own: by feature
+ * level (docs/internals/machine-upgrades.md#revisions-of-a-built-in-call).
  * @module
  */
-import type { Feature } from "../protocol/machine-versions.ts";
 import type { Parts, Revision } from "./parts.ts";
 
 type CallsField = "commands" | "queries";
 type HandlerIn<Field extends CallsField> = Parts[Field][string];
 
 /**
- * A call with these revisions, oldest first. Before the first one's feature the call is unknown, as it is to the nodes
+ * A call with these revisions, oldest first. Before the first one's level the call is unknown, as it is to the nodes
  * of earlier releases. A user's code that calls the result directly gets the newest inherited revision.
  */
 export function revised<Call extends (...args: never[]) => unknown>(revisions: readonly Revision<Call>[]): Call {
@@ -18,16 +17,16 @@ export function revised<Call extends (...args: never[]) => unknown>(revisions: r
   return Object.freeze(Object.assign(handler.bind(undefined), handler, { revisions })) as unknown as Call;
 }
 
-/** The handler that runs a call in a cluster with these features; `undefined` if the call is unknown there. */
+/** The handler that runs a call in a cluster with these feature levels; `undefined` if the call is unknown there. */
 export function handlerOf<Field extends CallsField>(
   parts: Parts,
   field: Field,
   name: string,
-  hasFeature: (feature: Feature) => boolean,
+  hasLevel: (featureLevel: number) => boolean,
 ): HandlerIn<Field> | undefined {
   const call = Object.hasOwn(parts[field], name) ? (parts[field][name] as HandlerIn<Field>) : undefined;
   if (call?.revisions === undefined) return call;
-  return revisionsIn(parts, call).findLast(({ since }) => since === undefined || hasFeature(since))?.handler;
+  return revisionsIn(parts, call).findLast(({ since }) => since === undefined || hasLevel(since))?.handler;
 }
 
 /** The handlers that run a call at some feature level, oldest first; none if the machine lacks the call. */

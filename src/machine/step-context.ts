@@ -6,11 +6,10 @@
 import { encodeNotice } from "../protocol/calls.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { EntryContext, Notice } from "../protocol/machine.ts";
-import type { Feature } from "../protocol/machine-versions.ts";
 import { parseSessionId, type SessionId } from "../protocol/session.ts";
 import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
 import type { CommandContext, JobAdder, SessionEndContext } from "./definition.ts";
-import type { JobOutbox } from "./job-outbox.ts";
+import type { Outbox } from "./services.ts";
 
 const NO_NOTICES: readonly Notice[] = [];
 
@@ -25,14 +24,14 @@ export class ReusableContext implements CommandContext, JobAdder, SessionEndCont
   readonly notify: (session: SessionId, value: unknown) => void;
   readonly addJob: JobAdder["addJob"];
   /** For the built-in machines. */
-  readonly hasFeature: (feature: Feature) => boolean;
-  #outbox: JobOutbox | undefined;
+  readonly hasLevel: (featureLevel: number) => boolean;
+  #outbox: Outbox | undefined;
   #isActive = false;
   #notices: Notice[] | undefined;
   #random: Sfc32 | undefined;
 
-  constructor(machine: string, maxNoticeBytes: number, hasFeature: (feature: Feature) => boolean) {
-    this.hasFeature = hasFeature;
+  constructor(machine: string, maxNoticeBytes: number, hasLevel: (featureLevel: number) => boolean) {
+    this.hasLevel = hasLevel;
     this.random = () => {
       this.#check();
       this.#random ??= new Sfc32(this.viewstamp);
@@ -66,7 +65,7 @@ export class ReusableContext implements CommandContext, JobAdder, SessionEndCont
   }
 
   /** Allows `addJob` until the end of this entry. */
-  collectJobsIn(outbox: JobOutbox): JobOutbox {
+  collectIn(outbox: Outbox): Outbox {
     this.#outbox = outbox;
     return outbox;
   }

@@ -15,8 +15,15 @@ export interface NamePattern {
 /** One right that a call needs. */
 export type Need = "admin" | (NamePattern & { readonly machine: string; readonly mode: "read" | "write" });
 
-/** See `RESERVES`. */
-export type Reserve = "work" | "lockData" | "lockRequests" | "heldLocks";
+/** Memory above the quota, for commands without which a full cluster could not go on. */
+export interface Reserve {
+  /** How a refusal names it. */
+  readonly name: string;
+  /** Its size, as a part of the quota. */
+  readonly share: number;
+  /** Whether its commands also pass the bound on retained replies. */
+  readonly passesReplyBound?: true;
+}
 
 /** What a command or query needs before it may run. */
 export interface CallAccess {
@@ -26,15 +33,8 @@ export interface CallAccess {
   readonly grows: boolean;
   /** A reserve above the quota, if the call may use it. */
   readonly reserve?: Reserve | undefined;
-  /** The queues whose backlog the call lengthens. Such a call is refused before the quota is reached. */
-  readonly addsTo?: readonly string[] | undefined;
-  /**
-   * Set if a handler may need the call to finish its job. For a commit it is that job's queue, and `addsTo` has one
-   * item for each new job. For a command of a user's machine it is `ANY_QUEUE`.
-   */
-  readonly addsFrom?: string | undefined;
-  /** Whether one of those jobs has a caller's id, which stays taken after the job has finished. */
-  readonly keepsIds?: boolean | undefined;
+  /** What else the call adds to the state. Only the `QuotaPolicy` reads it. */
+  readonly additions?: object | undefined;
   /** For a query whose machine's `changedNames` are not the names in `needs`: those that it reads. Empty if any. */
   readonly reads?: readonly string[] | undefined;
   /**
@@ -46,9 +46,6 @@ export interface CallAccess {
 
 /** The names of each machine that a caller may read. */
 export type ReadScope = (machine: string) => readonly NamePattern[];
-
-/** No queue has this name. */
-export const ANY_QUEUE = "";
 
 export const EVERY_NAME: NamePattern = { name: "", isPrefix: true };
 

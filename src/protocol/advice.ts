@@ -6,7 +6,7 @@
 /** For directories that belong to different clusters, or are copies of each other. */
 export const FIND_THE_DATA: string =
   'first find out which directory has your data: "viewstamp log verify DIR" shows the cluster of each and the length ' +
-  "of its log, and each node's dashboard shows its keys and jobs";
+  "of its log, and each node's dashboard shows its data";
 
 /** For a node that needs a fresh copy from its own cluster. */
 export const REPLACE_THE_DATA: string =

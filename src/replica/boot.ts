@@ -6,7 +6,7 @@
 import type { Entry } from "../protocol/entry.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import type { ReplicatedMachine, SupportedVersions } from "../protocol/machine.ts";
+import type { ObservedMachine, SupportedVersions } from "../protocol/machine.ts";
 import { supportedVersionsText } from "../protocol/machine-versions.ts";
 import type { StoredData } from "../protocol/rows.ts";
 import type { DurableState, SnapshotInfo, Storage } from "../protocol/storage.ts";
@@ -34,7 +34,7 @@ export interface Booted {
 
 interface Booting {
   readonly setup: ReplicaSetup;
-  readonly machine: Pick<ReplicatedMachine, "supported" | "versions" | "history">;
+  readonly machine: Pick<ObservedMachine, "supported" | "releasedMachines" | "versions" | "history">;
   readonly coreFactory: CoreFactory;
 }
 
@@ -44,7 +44,7 @@ export function* boot(run: Booting, { history, ...stored }: StoredData): Steps<B
   const foreign = refuseForeign(setup.id, stored);
   if (foreign !== undefined) throw foreign;
   const upgrades = yield* findUpgrades(setup.environment, stored.entries);
-  const refusal = refuseData(machine.supported, stored, upgrades);
+  const refusal = refuseData(machine, stored, upgrades);
   if (refusal !== undefined) throw refusal;
   const identity = stored.identity ?? (yield* createIdentity(setup, stored));
   const restorePauseMs = stored.snapshot === undefined ? 0 : yield* restore(run, stored.snapshot);

@@ -8,7 +8,15 @@ import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion, SupportedVersions } from "../protocol/machine.ts";
-import { cannotRun, canRun, newestOfBoth, oldestOf, SYSTEM_MACHINE, versionOf } from "../protocol/machine-versions.ts";
+import {
+  type Build,
+  cannotRun,
+  canRun,
+  newestOfBoth,
+  oldestOf,
+  SYSTEM_MACHINE,
+  versionOf,
+} from "../protocol/machine-versions.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import { ROLLBACK_FLOOR } from "../protocol/release.ts";
 import type { DurableState } from "../protocol/storage.ts";
@@ -18,24 +26,25 @@ import type { DurableState } from "../protocol/storage.ts";
  * The snapshot's versions are checked when it is restored.
  */
 export function refuseData(
-  supported: readonly SupportedVersions[],
+  build: Build,
   durable: DurableState,
   upgrades: readonly Entry[],
 ): ViewstampError | undefined {
+  const { supported } = build;
   const { machines, snapshot, entries } = durable;
   const restored = snapshot?.at.seqno ?? 0;
   const { origin = [], promised = [] } = machines ?? {};
   if (promised.length > 0 && !canRun(supported, stillBinding(promised, supported))) {
-    return cannotRun(supported, promised, "this node has promised its cluster that it can run");
+    return cannotRun(build, promised, "this node has promised its cluster that it can run");
   }
   // A member counts as a replica of all future entries, so it must support the versions that the log starts with even
   // while its log is empty.
   const isReplayed = snapshot === undefined && machines !== undefined && (isMember(durable) || entries.length > 0);
-  if (isReplayed && !canRun(supported, origin)) return cannotRun(supported, origin, "the stored log begins with");
+  if (isReplayed && !canRun(supported, origin)) return cannotRun(build, origin, "the stored log begins with");
   for (const { seqno, body } of upgrades) {
     if (seqno <= restored) continue;
     const { to } = decodeUpgrade(body);
-    if (!canRun(supported, to)) return cannotRun(supported, to, "the stored log upgrades to");
+    if (!canRun(supported, to)) return cannotRun(build, to, "the stored log upgrades to");
   }
   return undefined;
 }

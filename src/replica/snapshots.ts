@@ -4,7 +4,7 @@
  */
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import type { ReplicatedMachine } from "../protocol/machine.ts";
+import type { MachineUpdates } from "../protocol/machine.ts";
 import type { NodeStorage } from "../protocol/rows.ts";
 import type { SnapshotWriter } from "../protocol/storage.ts";
 import { type NodeId, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
@@ -13,7 +13,7 @@ import { isCorruptSnapshot } from "../storage/errors.ts";
 
 export interface SnapshotsOptions {
   readonly storage: NodeStorage;
-  readonly machine: Pick<ReplicatedMachine, "history">;
+  readonly machine: Pick<MachineUpdates, "history">;
   readonly environment: Environment;
   readonly sliceMs: number;
   /** Called with the size of each chunk that is written, of this node's own snapshot or a received one. */

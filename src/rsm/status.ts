@@ -10,7 +10,6 @@ import type { MemoryUse } from "../protocol/machine-memory.ts";
 import { versionOf, versionsOf, withoutPassive, withoutSystem } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import { primaryOf } from "../protocol/view.ts";
-import { quotaGauges } from "../quota/free-quota.ts";
 import type { SnapshotReceiver } from "./backup/snapshot-receiver.ts";
 import type { Components } from "./components.ts";
 import { divergedText } from "./results/texts.ts";
@@ -89,11 +88,9 @@ function gaugesOf(
 ): readonly Gauge[] {
   const { sessions, machine } = state;
   const usage = meter.usage(config.view);
-  const most = (figure: "backlogOf" | "idBytesOf"): number =>
-    Math.max(0, ...uses.map(({ queue }) => (queue === undefined ? 0 : machine.memory[figure](queue))));
   return [
     { name: "sessions", value: sessions.size, limit: options.maxSessions },
-    ...(usage ? quotaGauges(usage, most("backlogOf"), most("idBytesOf")) : []),
+    ...(usage ? machine.quotaPolicy.gauges(usage, uses) : []),
     { name: "retained_reply_bytes", value: sessions.replyBytes, limit: options.maxRetainedReplyBytes },
     { name: "diverged", value: results.isDiverged ? 1 : 0 },
     { name: "divergences", value: results.divergence?.count ?? 0 },
@@ -108,7 +105,7 @@ function stateProblem({ snapshots, readiness, results, state }: Components, rece
   if (snapshots.policy.failure !== "")
     return `it cannot take a snapshot, so its log keeps growing on disk and in memory: ${snapshots.policy.failure}`;
   if (receiver.failure !== "") return `it cannot restore the snapshot that the primary sent: ${receiver.failure}`;
-  if (results.divergence?.repaired === false) return divergedText(results.divergence, state.versions);
+  if (results.divergence?.repaired === false) return divergedText(results.divergence, state.machine.knownFault());
   if (receiver.transfersStarted >= MANY_TRANSFERS)
     return `it has started ${receiver.transfersStarted} snapshot transfers without catching up: writes arrive faster than it can load them, or its connections keep breaking`;
   return readiness.hasFailed

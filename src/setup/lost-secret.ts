@@ -5,8 +5,8 @@
  */
 import { lostSecret } from "../auth/exposure.ts";
 import type { Storage } from "../protocol/storage.ts";
+import type { ReplicaOptions } from "../replica/setup/options.ts";
 import type { GuardRecord } from "../storage/file/secured.ts";
-import type { ReplicaOptions } from "./replica-setup.ts";
 
 /**
  * Returns the function that updates the record, for when the node holds its directory. Only `fileStorage` has one.

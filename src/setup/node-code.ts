@@ -3,9 +3,9 @@
  * @module
  */
 
-export { needsSecret } from "../auth/exposure.ts";
-export { startDriver, startNode } from "../replica/start.ts";
+export { launch } from "../replica/launch.ts";
+export { startDriver } from "../replica/start.ts";
 export { refuseLostSecret } from "./lost-secret.ts";
 export { loadPlatform } from "./platform.ts";
-export { resolveSetup } from "./replica-setup.ts";
+export { hostOf, resolveSetup } from "./replica-setup.ts";
 export { checkRuntimeForNode } from "./runtime.ts";

@@ -7,8 +7,8 @@ import { parseWrittenSecrets, type Secrets } from "../auth/secrets.ts";
 import type { ClientCredential } from "../client/options.ts";
 import { type ErrorCode, ViewstampError } from "../protocol/errors.ts";
 import { invalidOption } from "../protocol/option-checks.ts";
+import { systemClock } from "../time/clock.ts";
 import { unlessThrown } from "../util/unless-thrown.ts";
-import { systemClock } from "./clock.ts";
 import { type Files, readTextFile } from "./text-file.ts";
 
 /** The environment of `open`, or the flags, variables and config file of the CLI. Settings go by their flags' names. */

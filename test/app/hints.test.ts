@@ -3,6 +3,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { open } from "../../mod.ts";
 import { openTest } from "../../src/entry/testing.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
+import { kv } from "../../src/kv/machine.ts";
+import { replicated } from "../../src/machine/replicated.ts";
 import { cannotRun } from "../../src/protocol/machine-versions.ts";
 import { VERSION } from "../../src/protocol/release.ts";
 import { until } from "../harness/until.ts";
@@ -87,7 +90,10 @@ scenario("retryAll does not warn of jobs that another call has retried", async (
 });
 
 test("data with a newer built-in machine asks for a later release", () => {
-  const refusalOf = (name) => cannotRun([{ name, versions: [1, 2] }], [{ name, version: 3 }], "the data has").message;
+  const { releasedMachines } = replicated(withSystem(kv));
+  const refusalOf = (name) =>
+    cannotRun({ supported: [{ name, versions: [1, 2] }], releasedMachines }, [{ name, version: 3 }], "the data has")
+      .message;
   assert.match(refusalOf("viewstampJobs"), `a release of viewstamp later than ${VERSION}`);
   assert.match(refusalOf("mine"), "as its `previous`");
 });

@@ -4,7 +4,7 @@ import { appOn, calledMachines, reservedSlots } from "../../src/app/app.ts";
 import { CLIENT_SERVICES } from "../../src/app/services.ts";
 import { AppShutdown } from "../../src/app/shutdown.ts";
 import { startCore } from "../../src/client/core.ts";
-import { withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { tally } from "../harness/tally.ts";

@@ -3,11 +3,11 @@ import { createHmac } from "node:crypto";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential, memoryStorage, startReplica } from "../../mod.ts";
-import { verifyCredential } from "../../src/auth/credentials.ts";
 import { forbiddenText, formatRight, missingRight, parseRight } from "../../src/auth/rights.ts";
 import { parseSecrets } from "../../src/auth/secrets.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { loadSecurity } from "../../src/setup/platform.ts";
+import { verifyCredential } from "../../src/setup/verify-credential.ts";
 import { memory } from "../../transports/memory.ts";
 import { OTHER_SECRET, SECRET } from "./kit.ts";
 

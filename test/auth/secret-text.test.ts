@@ -2,8 +2,8 @@
 import { SignJWT } from "jose";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { verifyCredential } from "../../src/auth/credentials.ts";
 import { parseSecrets } from "../../src/auth/secrets.ts";
+import { verifyCredential } from "../../src/setup/verify-credential.ts";
 
 const secret = "3d".repeat(32);
 

@@ -9,7 +9,7 @@ import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { clusterStatus } from "../../src/client/admin/admin.ts";
-import { systemEnvironment } from "../../src/setup/environment.ts";
+import { systemEnvironment } from "../../src/time/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { bundle, printTable, startViewstamp, stopServers } from "./servers.ts";
 

@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
 import { AGREEMENT_MS } from "../../src/rsm/calendar/agreement.ts";
-import { systemClock } from "../../src/setup/clock.ts";
+import { systemClock } from "../../src/time/clock.ts";
 import { onPacedClock } from "../harness/paced-clock.ts";
 import { MARKUP, shop } from "../harness/shop.ts";
 import { Cluster } from "../http/cluster.ts";

@@ -7,8 +7,8 @@ import * as assert from "uvu/assert";
 import { open } from "../../src/entry/app.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { invalidOption, variableOf } from "../../src/protocol/option-checks.ts";
+import { CORE_NAMES } from "../../src/replica/setup/core-options.ts";
 import { withVariablesNamed } from "../../src/setup/blame.ts";
-import { CORE_NAMES } from "../../src/setup/core-options.ts";
 import { flagOf } from "../../src/setup/settings.ts";
 import { cleanUp, folder, viewstampWith } from "./support.ts";
 

@@ -9,7 +9,7 @@ import { connectLocks, locks } from "../../src/entry/locks.ts";
 import { decodeHelloReply } from "../../src/protocol/codec/hello-codec.ts";
 import { UnreadBudget } from "../../src/replica/net/unread-budget.ts";
 import { Relay } from "../../src/replica/relay.ts";
-import { systemEnvironment as environment } from "../../src/setup/environment.ts";
+import { systemEnvironment as environment } from "../../src/time/environment.ts";
 import { memory } from "../../transports/memory.ts";
 import { test } from "../harness/virtual-time.ts";
 import { cluster, obey, onlySessions, ScriptedCluster, watch } from "./scripted-cluster.ts";

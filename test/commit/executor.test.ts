@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { formatRight } from "../../src/auth/rights.ts";
 import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
+import { WORK_RESERVE } from "../../src/jobs/machine/quota/shares.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import { command, defineMachine } from "../../src/machine/define.ts";
@@ -117,8 +118,12 @@ test("a commit needs the rights of all its parts, and free quota only for what i
     needs.map(formatRight).join(" "),
     "locks:write:l kv:read:c kv:write:k viewstampJobs:write:mail viewstampJobs:write:q",
   );
-  assert.equal(growth, { grows: true, reserve: "work", addsFrom: "q", addsTo: ["mail"] });
-  assert.equal(access({ jobs: [mail] }).addsTo, ["mail"]);
+  assert.equal(growth, {
+    grows: true,
+    reserve: WORK_RESERVE,
+    additions: { addsFrom: "q", addsTo: ["mail"], keepsIds: false },
+  });
+  assert.equal(access({ jobs: [mail] }).additions.addsTo, ["mail"]);
   assert.is(access({ ...parts, writes: [{ key: "k", delete: true }] }).grows, false);
 });
 

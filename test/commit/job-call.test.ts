@@ -19,6 +19,7 @@ import { open } from "../../src/entry/app.ts";
 import { connectJobs, PermanentError, viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
+import { WORK_RESERVE } from "../../src/jobs/machine/quota/shares.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { Cluster } from "../http/cluster.ts";
@@ -296,7 +297,7 @@ test("a call declares both rights, and counts as growth even if its command does
     access.needs.map((need: Loose) => `${need.machine}:${need.mode}:${need.name}`),
     ["viewstampJobs:write:q", "kv:write:k"],
   );
-  assert.equal([access.grows, access.reserve], [true, "work"]);
+  assert.equal([access.grows, access.reserve], [true, WORK_RESERVE]);
 });
 
 test("a call changes nothing before feature level 7, or if its command is one of the jobs machine", () => {

@@ -1,5 +1,5 @@
 // All machines behind the system machine, stepped by hand.
-import { withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";

@@ -2,7 +2,7 @@
 // releases. Each log holds generated calls, valid and invalid, with digests of what that release's source gave.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import { replicated } from "../../src/machine/replicated.ts";

@@ -28,7 +28,8 @@ export function jobsStepOf(replica: Replica, { method, args }: Loose, index: num
   const { machine, state } = replica;
   let reply: unknown;
   try {
-    reply = method === "drop" ? machine.snapshot.account.drop(state, ...args) : replica[method](...args);
+    reply =
+      method === "drop" ? machine.snapshot.account.onTick(state, { keepBytes: args[0] }) : replica[method](...args);
   } catch (error) {
     if (error.name !== "MachineError") throw error;
     reply = error.code;

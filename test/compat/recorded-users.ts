@@ -1,4 +1,5 @@
 // Runs of users' machines, which record-log.ts executes with a release's code, and a test with today's.
+
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import * as assert from "uvu/assert";
@@ -8,6 +9,7 @@ import { Random } from "../../src/simulator/world/random.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import type { Loose } from "../jobs/support.ts";
 import { drained, SYSTEM } from "../state/replica.ts";
+import { inLayoutOf } from "./layout.ts";
 import { book, described, type operate, trade } from "./recorded-handlers.ts";
 import { digestOf } from "./recorded-log.ts";
 
@@ -155,8 +157,11 @@ export class UserReplica {
 
 /** What `UserReplica` needs, from the source of a release. */
 export async function apiOf(folder: string): Promise<Loose> {
-  const files = ["mod.ts", "src/machine/replicated.ts", "src/gateway/system.ts"];
-  const stdin = { contents: files.map((file) => `export * from "./${file}";`).join("\n"), resolveDir: folder };
+  const files = ["mod.ts", "src/machine/replicated.ts", "src/gateway/assembly.ts"];
+  const stdin = {
+    contents: files.map((file) => `export * from "./${inLayoutOf(folder, file)}";`).join("\n"),
+    resolveDir: folder,
+  };
   const outfile = join(bundleFolder(), "api.mjs");
   await (await import("esbuild")).build({ ...FOR_NODE, stdin, outfile });
   return import(pathToFileURL(outfile).href);

@@ -7,9 +7,9 @@ import { isDeepStrictEqual } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { verifyFile } from "../../src/cli/backup/file.ts";
-import { NEWEST_FEATURE_LEVEL } from "../../src/gateway/system.ts";
+import { JOBS_FLOOR } from "../../src/jobs/machine/levels.ts";
 import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
-import { featureLevel, versionOf } from "../../src/protocol/machine-versions.ts";
+import { featureLevel, NEWEST_FEATURE_LEVEL, versionOf } from "../../src/protocol/machine-versions.ts";
 import { ROLLBACK_FLOOR } from "../../src/protocol/release.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
@@ -22,7 +22,7 @@ import { backupOf, restore, runCli } from "./upgrades.ts";
 
 const DAY_MS = 86_400_000;
 const [current, previous] = [await buildCheckout(), await buildRelease(LAST_RELEASE)];
-const { name: _, ...FLOOR } = ROLLBACK_FLOOR;
+const FLOOR = { featureLevel: ROLLBACK_FLOOR.featureLevel, jobsVersion: JOBS_FLOOR };
 
 /** Unlike a status, the backup of a stopped directory tells the feature level. */
 async function versionsOf(name: ReleaseName) {

@@ -11,7 +11,7 @@ import { open } from "../../src/entry/app.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
-import { systemEnvironment } from "../../src/setup/environment.ts";
+import { systemEnvironment } from "../../src/time/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import type { Child } from "../harness/child.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";

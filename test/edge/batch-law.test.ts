@@ -4,10 +4,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { issueCredential } from "../../src/auth/credentials.ts";
 import { MachineError } from "../../src/entry/edge.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
+import { issueCredential } from "../../src/setup/issue-credential.ts";
 import { onPacedClock } from "../harness/paced-clock.ts";
 import { sample } from "../harness/seeds.ts";
 import { Cluster } from "../http/cluster.ts";

@@ -2,8 +2,8 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { issueCredential } from "../../src/auth/credentials.ts";
 import { edgeClient } from "../../src/entry/edge.ts";
+import { issueCredential } from "../../src/setup/issue-credential.ts";
 import { onPacedClock } from "../harness/paced-clock.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";

@@ -5,7 +5,7 @@ import { ClusterChoice } from "../../src/edge/cluster-choice.ts";
 import { requestLock } from "../../src/edge/locks.ts";
 import { Requests } from "../../src/edge/requests.ts";
 import { type EdgeLock, edgeClient } from "../../src/entry/edge.ts";
-import { systemClock } from "../../src/setup/clock.ts";
+import { systemClock } from "../../src/time/clock.ts";
 import { onPacedClock } from "../harness/paced-clock.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";

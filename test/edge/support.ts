@@ -2,7 +2,7 @@
 import { createServer, type Socket } from "node:net";
 import { type EdgeClientOptions, edgeClient } from "../../src/entry/edge.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
-import { systemClock } from "../../src/setup/clock.ts";
+import { systemClock } from "../../src/time/clock.ts";
 import type { Cluster } from "../http/cluster.ts";
 import { afterwards } from "../transports/recorder.ts";
 

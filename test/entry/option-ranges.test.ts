@@ -1,11 +1,11 @@
 // A range error states the range that applies, given the other options.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { CORE_NAMES, coreOptionsOf } from "../../src/setup/core-options.ts";
+import { CORE_NAMES, coreOptionsOf } from "../../src/replica/setup/core-options.ts";
 
 function refusal(options: object): string {
   try {
-    coreOptionsOf(options, 3);
+    coreOptionsOf(options, 3, 2 ** 31, 2 ** 32);
     return "";
   } catch (error) {
     return (error as Error).message;

@@ -3,8 +3,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { kv } from "../../src/kv/machine.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
+import type { ReplicaOptions } from "../../src/replica/setup/options.ts";
 import { startReplica } from "../../src/setup/replica.ts";
-import { type ReplicaOptions, resolveSetup } from "../../src/setup/replica-setup.ts";
+import { resolveSetup } from "../../src/setup/replica-setup.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { memory } from "../../transports/memory.ts";
 

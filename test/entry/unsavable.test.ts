@@ -13,7 +13,7 @@ import {
   startReplica,
 } from "../../mod.ts";
 import { downloadState } from "../../src/client/admin/backup.ts";
-import { systemEnvironment } from "../../src/setup/environment.ts";
+import { systemEnvironment } from "../../src/time/environment.ts";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
 import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";

@@ -1,7 +1,7 @@
 // Leases and idempotency keys as replicated state, without a network.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import { replicated } from "../../src/machine/replicated.ts";

@@ -5,8 +5,8 @@
 import { AsyncResource } from "node:async_hooks";
 import { test as uvuTest } from "uvu";
 import type { Timer } from "../../src/protocol/environment.ts";
-import { systemClock } from "../../src/setup/clock.ts";
-import { systemEnvironment } from "../../src/setup/environment.ts";
+import { systemClock } from "../../src/time/clock.ts";
+import { systemEnvironment } from "../../src/time/environment.ts";
 import { afterIteration } from "../../src/time/iteration.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { within } from "./within.ts";

@@ -7,7 +7,7 @@ import { type ClusterLocks, type ConnectLocksOptions, connectLocks } from "../..
 import { kv } from "../../src/kv/machine.ts";
 import type { CacheOptions } from "../../src/locks/client/options.ts";
 import type { NodeStatus } from "../../src/protocol/client-messages.ts";
-import { systemEnvironment } from "../../src/setup/environment.ts";
+import { systemEnvironment } from "../../src/time/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { MortalTransport } from "./mortal-transport.ts";
 import { tally } from "./tally.ts";

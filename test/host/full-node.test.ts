@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { clusterStatus } from "../../src/client/admin/admin.ts";
-import { systemEnvironment } from "../../src/setup/environment.ts";
+import { systemEnvironment } from "../../src/time/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { PATIENT_NODE } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";

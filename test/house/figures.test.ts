@@ -4,11 +4,13 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { RETAINED_MS } from "../../src/jobs/machine/limits.ts";
+import { DROPPABLE_SHARE, SHORTAGE, WORK_RESERVE } from "../../src/jobs/machine/quota/shares.ts";
 import { semaphoreName } from "../../src/locks/machine/names.ts";
-import { HEAP_SHARES, RESERVES, SHORTAGE } from "../../src/protocol/heap-shares.ts";
+import { LOCK_RESERVES } from "../../src/locks/machine/reserves.ts";
+import { HEAP_SHARES } from "../../src/protocol/heap-shares.ts";
 import { CORE_OPTIONS, CORE_DEFAULTS as core, DEFAULT_HOLD_MS } from "../../src/protocol/options.ts";
 import { DRIVER_LIMITS as driver } from "../../src/replica/contract.ts";
-import { coreMemoryDefaults, driverMemoryDefaults } from "../../src/setup/memory-defaults.ts";
+import { coreMemoryDefaults, driverMemoryDefaults } from "../../src/replica/setup/memory-defaults.ts";
 import { constantsOf, disagreements, figuresIn, plainText, read, says } from "./figures.ts";
 
 const src = (path: string) => constantsOf(`src/${path}.ts`);
@@ -24,7 +26,7 @@ const kvPins = src("kv/pinned-scans");
 const leases = src("http/api/leases");
 const locks = src("locks/machine/messages");
 const lockCache = src("locks/client/options");
-const memory = src("setup/memory-defaults");
+const memory = src("replica/setup/memory-defaults");
 const mirror = src("kv/client/mirror");
 const requestMemory = src("http/api/request-memory");
 const values = src("protocol/codec/values");
@@ -101,7 +103,7 @@ const CLAIMS = {
     says`| idleTimeoutMs | ${webSocket("idleTimeoutMs")} |`,
   ],
   "internals/memory": [
-    says`only free quota, or ${RESERVES.droppable} of the quota`,
+    says`only free quota, or ${DROPPABLE_SHARE} of the quota`,
     says`or ${src("setup/heap-limit")("ASSUMED_BYTES")} on Bun`,
     says`of the quota, at most ${src("http/api/answer-budget")("MAX_BUDGET_BYTES")}.`,
     says`(maxClients) | ${memory("CONNECTION_BYTES")} each…| ${shareOf("maxClients", "CONNECTION_BYTES")} |`,
@@ -123,8 +125,8 @@ const CLAIMS = {
   ],
   "reference/limits": [
     says`besides its tables | ${src("machine/table-state")("MAX_FIELD_BYTES")} together`,
-    says`its reserve is used up, which is ${RESERVES.work} above`,
-    says`their reserve is used up, which is ${RESERVES.lockRequests} above`,
+    says`its reserve is used up, which is ${WORK_RESERVE.share} above`,
+    says`their reserve is used up, which is ${LOCK_RESERVES.requests.share} above`,
     says`two more with an undo | ${jobs("MAX_RECORDS")} |`,
     says`and stream together | ${jobs("MAX_JOB_BYTES")} |`,
     says`that a machine adds | ${jobs("MAX_DATA_BYTES")} |`,
@@ -241,8 +243,8 @@ const CLAIMS = {
   ],
   "guides/state-machines": [
     says`at most ${values("STATE_DEPTH")} levels deep`,
-    says`may add ${src("machine/job-outbox")("MAX_JOBS_PER_STEP")} jobs or ${src("machine/job-outbox")("MAX_JOB_BYTES_PER_STEP")}.`,
-    says`queues have ${src("machine/job-outbox")("MAX_BACKLOG_BYTES")} of unfinished`,
+    says`may add ${src("jobs/machine/outbox")("MAX_JOBS_PER_STEP")} jobs or ${src("jobs/machine/outbox")("MAX_JOB_BYTES_PER_STEP")}.`,
+    says`queues have ${src("jobs/machine/outbox")("MAX_BACKLOG_BYTES")} of unfinished`,
   ],
   "operations/security": [
     says`Token of at most ${src("auth/credentials")("MAX_CREDENTIAL_LENGTH")} characters`,

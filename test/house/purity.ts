@@ -7,6 +7,7 @@ const core = [
   /^src\/kv\/(?!client\/)/,
   /^src\/commit\/(?!client\.ts)/,
   /^src\/(locks|jobs)\/machine\//,
+  /^src\/jobs\/(admission\/|quota-texts\.ts$)/,
 ];
 
 /** Code that may wait and read clocks. A path in neither list is an error, so that no new folder escapes the check. */
@@ -83,7 +84,7 @@ const carriesDates = [
   "src/protocol/codec/values.ts",
   "src/protocol/hold-text.ts",
   "src/machine/definition.ts",
-  "src/machine/job-outbox.ts",
+  "src/jobs/machine/outbox.ts",
   "src/machine/plain/data.ts",
   "src/machine/plain/leaf-guard.ts",
   "src/machine/table.ts",

@@ -1,7 +1,7 @@
 // The route `/v1/batch`. test/edge has its use by the edge client, and memory.test.ts its memory.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { issueCredential } from "../../src/auth/credentials.ts";
+import { issueCredential } from "../../src/setup/issue-credential.ts";
 import { onPacedClock } from "../harness/paced-clock.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";

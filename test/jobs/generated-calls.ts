@@ -73,7 +73,9 @@ export function act(replica: Replica, seed: number, { like = replica, drops = tr
     pick(
       () => run("configure", { queue, ...limits() }),
       () => run(pick("pause", "resume", "resume", "resume"), queue),
-      () => drops && replica.machine.snapshot.account.drop(replica.state, replica.state.droppableBytes / 2),
+      () =>
+        drops &&
+        replica.machine.snapshot.account.onTick(replica.state, { keepBytes: replica.state.droppableBytes / 2 }),
     ),
     pick(
       () =>

@@ -34,7 +34,7 @@ function runAll(replica: Replica, ids: string[], state = "done", options = {}): 
 }
 
 function dropAll({ state }: Replica): void {
-  while (state.droppableBytes > 0) account.drop(state, 0);
+  while (state.droppableBytes > 0) account.onTick(state, { keepBytes: 0 });
 }
 
 function overflowed(state = "done"): Replica {

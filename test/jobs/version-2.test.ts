@@ -7,7 +7,7 @@ import { command, defineMachine } from "../../mod.ts";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
-import { withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeValue } from "../../src/protocol/codec/values.ts";
 import { loadArchive } from "../compat/archive.ts";

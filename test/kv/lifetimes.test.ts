@@ -5,13 +5,14 @@ import * as assert from "uvu/assert";
 import { CLIENT_SERVICES } from "../../src/app/services.ts";
 import { outcomeOf } from "../../src/client/session/outcome.ts";
 import { COMMIT_CALL } from "../../src/commit/calls.ts";
-import { withSystem } from "../../src/gateway/system.ts";
+import { COMMIT_LEVELS } from "../../src/commit/levels.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { sentWrites } from "../../src/kv/client/sent.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { lowestVersion } from "../../src/kv/signature.ts";
 import { defineMachine } from "../../src/machine/define.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
-import { FEATURE_LEVELS, SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
+import { SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
 import { fc } from "../harness/properties.ts";
 import { sample } from "../harness/seeds.ts";
 import { drain, Host, throwsCode } from "../machine/support.ts";
@@ -33,7 +34,7 @@ class Store extends Host {
     const writes = [{ key: "witness", value: `${this.seqno}` }, write];
     if (way === "commit") {
       const input = { checks: [check], writes: sentWrites(writes) };
-      return this.runBytes(encodeCall(SYSTEM_MACHINE, COMMIT_CALL, input, FEATURE_LEVELS.commit), session);
+      return this.runBytes(encodeCall(SYSTEM_MACHINE, COMMIT_CALL, input, COMMIT_LEVELS.commit), session);
     }
     const { input, version } = lowestVersion(
       way,

@@ -2,7 +2,7 @@
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import {
   type KvEntry,
   type KvPage,

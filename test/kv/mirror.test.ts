@@ -4,7 +4,7 @@ import { CLIENT_SERVICES } from "../../src/app/services.ts";
 import { startCore } from "../../src/client/core.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { mirror } from "../../src/kv/client/mirror.ts";
-import { systemEnvironment } from "../../src/setup/environment.ts";
+import { systemEnvironment } from "../../src/time/environment.ts";
 import { sleep, test, until } from "../harness/virtual-time.ts";
 
 const hasCode = (code) => (error) => error.code === code;

@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { watch } from "../../src/kv/client/watch.ts";
 import { MAX_PINNED_BYTES, MAX_PINS, PIN_IDLE_MS } from "../../src/kv/pinned-scans.ts";
-import { systemEnvironment } from "../../src/setup/environment.ts";
+import { systemEnvironment } from "../../src/time/environment.ts";
 import { Kv } from "./support.ts";
 
 /** Two of these do not fit one page. */

@@ -3,7 +3,7 @@ import { startCluster } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { register } from "../../src/kv/client/register.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
-import { systemEnvironment } from "../../src/setup/environment.ts";
+import { systemEnvironment } from "../../src/time/environment.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { rejection } from "../harness/rejection.ts";
 import { sample } from "../harness/seeds.ts";

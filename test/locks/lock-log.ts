@@ -2,7 +2,7 @@
  * The real lock machine behind a log of one replica: what a cluster would do, without the cluster.
  * @module
  */
-import { withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import type { LockNotice } from "../../src/locks/machine/messages.ts";
 import { sliceTable } from "../../src/locks/machine/snapshot.ts";

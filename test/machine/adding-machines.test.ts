@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { NEWEST_FEATURE_LEVEL, withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import type { AnyMachine } from "../../src/machine/definition.ts";
 import type { MachineFault } from "../../src/machine/parts.ts";
@@ -10,7 +10,14 @@ import { replicated } from "../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { decodeUpgrade, encodeUpgrade } from "../../src/protocol/codec/upgrade-body.ts";
 import type { ReplicatedMachine } from "../../src/protocol/machine.ts";
-import { featureLevel, hasFeature, isOlder, newestCommon, versionsText } from "../../src/protocol/machine-versions.ts";
+import {
+  featureLevel,
+  hasFeature,
+  isOlder,
+  NEWEST_FEATURE_LEVEL,
+  newestCommon,
+  versionsText,
+} from "../../src/protocol/machine-versions.ts";
 import { drain, throwsCode } from "./support.ts";
 
 type Count = { count: number };
@@ -145,10 +152,10 @@ test("the system machine is added like any other, and is not enough in common fo
 test("a feature waits for the level that introduces it", () => {
   const machine = replicated(withSystem(old));
   machine.begin(newestCommon([machine.supported, replicated(withSystem(old, 1)).supported])!);
-  assert.ok(hasFeature(machine.versions, "httpGateway"));
-  assert.not.ok(hasFeature(machine.versions, "plainLeases"));
+  assert.ok(hasFeature(machine.versions, "resultChecks"));
+  assert.not.ok(hasFeature(machine.versions, "handOver"));
   assert.ok(machine.upgrade(newestCommon([machine.supported])!));
-  assert.ok(hasFeature(machine.versions, "plainLeases"));
+  assert.ok(hasFeature(machine.versions, "handOver"));
 });
 
 test("the entry says which machine it adds", () => {

@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { salvage } from "../../src/offline/salvage.ts";

@@ -7,7 +7,7 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, MachineError, query, Table } from "../../mod.ts";
 import { openTest } from "../../src/entry/testing.ts";
-import { withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { SeededRandom } from "../../src/util/random.ts";

@@ -1,6 +1,6 @@
 // What the tests of machines share: calling a replicated machine as the core does.
 import * as assert from "uvu/assert";
-import { withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import type { AnyMachine } from "../../src/machine/definition.ts";
 import type { MachineFault, MachineHooks } from "../../src/machine/parts.ts";
 import { replicated } from "../../src/machine/replicated.ts";

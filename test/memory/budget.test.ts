@@ -8,10 +8,9 @@ import { snapshotOf } from "../../src/kv/state-snapshot.ts";
 import { packed } from "../../src/kv/values.ts";
 import { defineMachine } from "../../src/machine/define.ts";
 import { measureValue } from "../../src/protocol/machine-memory.ts";
-import { quotaGauges } from "../../src/quota/free-quota.ts";
+import { coreOptionsOf } from "../../src/replica/setup/core-options.ts";
 import { Slice } from "../../src/rsm/scheduler.ts";
 import { StateMeter } from "../../src/rsm/state/state-meter.ts";
-import { coreOptionsOf } from "../../src/setup/core-options.ts";
 import { SeededRandom } from "../../src/util/random.ts";
 import { VersionedMap } from "../../src/util/versioned-map.ts";
 import { read } from "../house/figures.ts";
@@ -29,7 +28,7 @@ function quotaOf({ value = "v".repeat(60_000), given = {}, peer = {} }) {
   const meter = new StateMeter(state, coreOptionsOf(given, 1, 128 * MIB, 512 * MIB));
   meter.setPeerQuota("b", peer);
   while (meter.advance(0, undefined, () => new Slice(100)));
-  const gauges = quotaGauges(meter.usage({ acceptors: [{ id: "b" }] }), 0, 0);
+  const gauges = driver.machine.quotaPolicy.gauges(meter.usage({ acceptors: [{ id: "b" }] }), []);
   return gauges.find(({ name }) => name === "state_bytes").limit / MIB;
 }
 

@@ -1,10 +1,12 @@
 // The built-in machines without a cluster, and seeded inputs for them.
+
 import * as assert from "uvu/assert";
-import { withSystem } from "../../src/gateway/system.ts";
+import { COMMIT_LEVELS } from "../../src/commit/levels.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
-import { FEATURE_LEVELS, versionOf } from "../../src/protocol/machine-versions.ts";
+import { versionOf } from "../../src/protocol/machine-versions.ts";
 
 /**
  * Short inputs cost most in rows and indexes, and long ones in copies and decoded values. `mixed` chooses each time.
@@ -63,7 +65,7 @@ export class Driver {
 
   encode(call: string, input: unknown) {
     const [machine, name] = call.split(".");
-    const version = call === "~system.commit" ? FEATURE_LEVELS.commit : versionOf(this.machine.versions, machine);
+    const version = call === "~system.commit" ? COMMIT_LEVELS.commit : versionOf(this.machine.versions, machine);
     return encodeCall(machine, name, input, version);
   }
 
@@ -79,7 +81,10 @@ export class Driver {
   }
 
   tick(keepBytes?: number) {
-    this.machine.tick(this.#context(), keepBytes === undefined ? { kind: "due" } : { kind: "drop", keepBytes });
+    this.machine.tick(
+      this.#context(),
+      keepBytes === undefined ? { kind: "due" } : { kind: "quota", body: { keepBytes } },
+    );
   }
 
   /** What counts towards the quota, and that with what can be dropped. */

@@ -1,10 +1,13 @@
 // What one built-in command can add to the account. account.full.ts compares that account with the heap.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { COMMIT_CALL } from "../../src/commit/calls.ts";
 import { gatewaySchemas } from "../../src/gateway/calls.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
-import { HEAP_SHARES, RESERVES } from "../../src/protocol/heap-shares.ts";
+import { WORK_RESERVE } from "../../src/jobs/machine/quota/shares.ts";
+import { LOCK_RESERVES } from "../../src/locks/machine/reserves.ts";
+import { HEAP_SHARES } from "../../src/protocol/heap-shares.ts";
 import { Driver } from "./driver.ts";
 import { RECIPES } from "./recipes.ts";
 
@@ -86,7 +89,7 @@ test("the lasting shares fit in the heap beside any burst, and the buffers in ha
   const { lasting, uncounted, bursts, buffers } = HEAP_SHARES;
   const sum = (shares) => Object.values(shares).reduce((a, b) => a + b);
   // Finished jobs are packed, so their reserve lies outside the heap.
-  assert.is(lasting.reserves, lasting.state * (RESERVES.heldLocks + RESERVES.work));
+  assert.is(lasting.reserves, lasting.state * (LOCK_RESERVES.held.share + WORK_RESERVE.share));
   assert.ok(sum(lasting) + Math.max(...Object.values(bursts)) < 1);
   assert.ok(sum(lasting) + uncounted - lasting.sessions / 3 < 1);
   assert.ok(sum(buffers) < 0.5);

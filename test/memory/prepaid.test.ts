@@ -18,7 +18,7 @@ const WORKER = { host: "h", level: 4 };
 const { account } = new Replica().machine.snapshot;
 
 function dropAll({ state }: Replica): void {
-  while (state.droppableBytes > 0) account.drop(state, 0);
+  while (state.droppableBytes > 0) account.onTick(state, { keepBytes: 0 });
 }
 
 function keptBytes({ state }: Replica): number {
@@ -152,7 +152,7 @@ test("a failed job gives up the end of its error, then all of it, and never its 
   replica.add("j", { data: "precious", attempts: 1 });
   failAll(replica, "e".repeat(1000));
   for (const error of ["e".repeat(100), ERROR_DROPPED]) {
-    account.drop(replica.state, replica.state.droppableBytes - 1);
+    account.onTick(replica.state, { keepBytes: replica.state.droppableBytes - 1 });
     const job = replica.ask("get", { queue, id: "j" });
     assert.equal([job.error, job.data, job.isDropped], [error, "precious", undefined]);
   }

@@ -1,9 +1,11 @@
 // What the default quota admits. The real machines store a sample, and the primary's own thresholds scale it up.
 
-import { RESERVES } from "../../src/protocol/heap-shares.ts";
+import { freeForJobs, withJobs } from "../../src/jobs/admission/free-quota.ts";
+import { WORK_RESERVE } from "../../src/jobs/machine/quota/shares.ts";
+import { LOCK_RESERVES } from "../../src/locks/machine/reserves.ts";
 import { NOTHING_COUNTED } from "../../src/protocol/machine-memory.ts";
-import { freeForJobs, freeForWrites, freeInReserve, LONG_VALUES_SHARE, usageOf } from "../../src/quota/free-quota.ts";
-import { coreOptionsOf } from "../../src/setup/core-options.ts";
+import { freeForWrites, freeInReserve, LONG_VALUES_SHARE, usageOf } from "../../src/quota/usage.ts";
+import { coreOptionsOf } from "../../src/replica/setup/core-options.ts";
 import { constantsOf } from "../house/figures.ts";
 import { Driver } from "./driver.ts";
 
@@ -30,16 +32,16 @@ const ITEMS = [
   ["keys with values of 60 KiB", freeForWrites, key(60 * 1024)],
   [
     "held locks",
-    (usage) => freeInReserve(usage, "lockRequests"),
+    (usage) => freeInReserve(usage, LOCK_RESERVES.requests, usage.reservedBytes),
     (driver, name) => driver.call("locks.acquire", { name, xid: Number(name), ...lock }),
   ],
 ];
 
 function figuresOf({ machine: { memory } }) {
-  const measured = { bytes: 0, lockBytes: 0 };
-  for (const { bytes, isLocks } of memory.measure()) {
+  const measured = { bytes: 0, reservedBytes: 0 };
+  for (const { bytes, isReserved } of memory.measure()) {
     measured.bytes += bytes;
-    if (isLocks) measured.lockBytes += bytes;
+    if (isReserved) measured.reservedBytes += bytes;
   }
   return [memory.counted(), measured];
 }
@@ -52,7 +54,7 @@ function countsOf(freeFor, add) {
     return figuresOf(driver);
   });
   return NODES.map(({ maxStateBytes, maxOutsideBytes }) => {
-    const free = (figures) => freeFor(usageOf(maxStateBytes, maxStateBytes / maxOutsideBytes, ...figures));
+    const free = (figures) => freeFor(withJobs(usageOf(maxStateBytes, maxStateBytes / maxOutsideBytes, ...figures)));
     const count = (free([NOTHING_COUNTED, NOTHING_COUNTED]) * SAMPLE) / (free(before) - free(after));
     return (count - (count % 10 ** (Math.floor(Math.log10(count)) - 1))).toLocaleString("en");
   });
@@ -74,8 +76,8 @@ export function sizingTables() {
       ["data on the heap", ...inMiB((node) => node.maxStateBytes)],
       ["or long values", ...inMiB((node) => node.maxOutsideBytes * LONG_VALUES_SHARE)],
       ["or jobs", ...inMiB((node) => node.maxOutsideBytes)],
-      ["steps of begun jobs, above the quota", ...inMiB((node) => node.maxOutsideBytes * RESERVES.work)],
-      ["locks, above the quota", ...inMiB((node) => node.maxStateBytes * RESERVES.lockRequests)],
+      ["steps of begun jobs, above the quota", ...inMiB((node) => node.maxOutsideBytes * WORK_RESERVE.share)],
+      ["locks, above the quota", ...inMiB((node) => node.maxStateBytes * LOCK_RESERVES.requests.share)],
     ]),
   ];
 }

@@ -6,7 +6,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, connect, defineMachine, startReplica } from "../../mod.ts";
-import { withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { clusterFromSalvage } from "../../src/offline/new-cluster.ts";
 import { salvage } from "../../src/offline/salvage.ts";

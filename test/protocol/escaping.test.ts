@@ -5,7 +5,7 @@ import * as v from "valibot";
 import { command, defineMachine, ViewstampError } from "../../mod.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { warnOnce } from "../../src/jobs/client/warn-once.ts";
-import { warn } from "../../src/setup/environment.ts";
+import { warn } from "../../src/time/environment.ts";
 
 const HOSTILE = "a\n\x1b[2J\x9b\u2028\u202e\ud800";
 const ESCAPED = "a\\n\\u001b[2J\\u009b\\u2028\\u202e\\ud800";

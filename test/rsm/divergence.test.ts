@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";

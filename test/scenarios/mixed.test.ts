@@ -2,7 +2,7 @@
 // A restart costs a process, so `npm test` and `.ci/run` kill only the first.
 import { test } from "uvu";
 import { movePrimary } from "../../src/client/admin/admin.ts";
-import { systemEnvironment as environment } from "../../src/setup/environment.ts";
+import { systemEnvironment as environment } from "../../src/time/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { oneWay } from "../harness/scenario.ts";
 import { sample } from "../harness/seeds.ts";

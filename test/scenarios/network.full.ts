@@ -13,7 +13,7 @@ import { clusterStatus } from "../../src/client/admin/admin.ts";
 import { connect } from "../../src/entry/client.ts";
 import { kv } from "../../src/kv/machine.ts";
 import type { NodeStatus } from "../../src/protocol/client-messages.ts";
-import { systemEnvironment } from "../../src/setup/environment.ts";
+import { systemEnvironment } from "../../src/time/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { equipment, LINUX, needing } from "../harness/needs.ts";
 import { commandFor } from "../harness/program.ts";

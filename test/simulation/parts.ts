@@ -5,7 +5,7 @@
 
 import { CLIENT_SERVICES } from "../../src/app/services.ts";
 import { startCore } from "../../src/client/core.ts";
-import { withSystem } from "../../src/gateway/system.ts";
+import { withSystem } from "../../src/gateway/assembly.ts";
 import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { kvVersion1 } from "../../src/kv/v1.ts";

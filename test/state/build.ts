@@ -3,6 +3,7 @@ import { copyFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
+import { hasTodaysLayout, inLayoutOf } from "../compat/layout.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import { root } from "../runtimes.ts";
 import { SMALL_LIMITS } from "./small-limits.ts";
@@ -18,7 +19,7 @@ const ENTRY = `
   export { commitSchema } from "./src/commit/executor.ts";
   export { jobCallSchema } from "./src/commit/job-call.ts";
   export { GATEWAY_MACHINE, gatewaySchemas } from "./src/gateway/calls.ts";
-  export { withSystem } from "./src/gateway/system.ts";
+  export { withSystem } from "./src/gateway/assembly.ts";
   export { Journal } from "./src/jobs/machine/journal/journal.ts";
   export { keyOf } from "./src/jobs/machine/state/rows.ts";
   export { freeSlotsOf, nextJob } from "./src/jobs/machine/workers/starting.ts";
@@ -45,7 +46,7 @@ export async function buildOf(folder = root, edit = (text: string) => text, limi
   });
   await build({
     ...FOR_NODE,
-    stdin: { contents: ENTRY, resolveDir: folder },
+    stdin: { contents: inLayoutOf(folder, ENTRY), resolveDir: folder },
     outfile,
     sourcemap: true,
     banner: { js: LIMIT_FUNCTION },
@@ -53,6 +54,10 @@ export async function buildOf(folder = root, edit = (text: string) => text, limi
   });
   const smallFile = join(outfile, "../small.mjs");
   copyFileSync(outfile, smallFile);
-  const load = async (file: string) => ({ file, ...(await import(pathToFileURL(file).href)) });
+  const load = async (file: string) => ({
+    file,
+    hasOpaqueTicks: hasTodaysLayout(folder),
+    ...(await import(pathToFileURL(file).href)),
+  });
   return { ...(await load(outfile)), small: await load(smallFile), lowered };
 }

@@ -1,7 +1,7 @@
 // What the actions in calls/ have at hand: a seeded choice, the clock, the sessions, and a way to call the machines.
 // They learn the state only from replies and notices, so they run against any release.
+import { COMMIT_LEVELS } from "../../src/commit/levels.ts";
 import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
-import { FEATURE_LEVELS } from "../../src/protocol/machine-versions.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import type { Loose } from "../jobs/support.ts";
 import { type Entry, type Replica, SYSTEM } from "./replica.ts";
@@ -113,7 +113,7 @@ export class Generator {
   #versionOf(machine: string, name: string, input: unknown): number {
     if (machine !== SYSTEM) return this.versions[machine] ?? 1;
     if (name === "commit") return levelOfCommit(input);
-    if (name === "call") return FEATURE_LEVELS.jobCalls;
+    if (name === "call") return COMMIT_LEVELS.jobCalls;
     return this.#build.GATEWAY_MACHINE.client.lowestVersion(name, input).version;
   }
 }
@@ -122,5 +122,5 @@ export class Generator {
 function levelOfCommit(input: unknown): number {
   const { jobs } = Object(input);
   const isNew = Array.isArray(jobs) && jobs.some((job) => (job?.maxBackoffMs ?? job?.jitter) !== undefined);
-  return FEATURE_LEVELS[isNew ? "backoffInCommit" : "commit"];
+  return COMMIT_LEVELS[isNew ? "backoffInCommit" : "commit"];
 }

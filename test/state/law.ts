@@ -1,5 +1,6 @@
 // A machine's state is its snapshot (docs/internals/contributing.md#the-state-law). A replica executes a log beside a
 // twin, which is again and again restored from the replica's snapshot.
+import { JobMemory } from "../../src/jobs/admission/job-memory.ts";
 import { tryDecodeCall } from "../../src/machine/interceptor.ts";
 import { decodeReply } from "../../src/protocol/calls.ts";
 import { Random } from "../../src/simulator/world/random.ts";
@@ -169,7 +170,7 @@ function admissionOf(replica: Replica, { kind, body, session }: Entry) {
     canWait: machine.canWait(body),
     freeInSession: machine.freeInSession(body, session),
     expectedBytes: machine.memory.expectedBytes(body),
-    claim: machine.memory.claimOf(body, session),
+    claim: new JobMemory(machine.memory).claimOf(body, session),
   };
 }
 
@@ -181,7 +182,7 @@ function reportOf({ machine }: Replica, { now, calendarOffset, session, seqno }:
     notices: machine.outstanding(session),
     gauges: machine.gauges(now, calendarOffset).filter(({ name }) => !/state_bytes|(wait|hold)_ms/.test(name)),
     queues: machine.memory.uses().filter(({ queue }) => queue !== undefined),
-    backlog: machine.memory.backlogOf("q"),
+    backlog: new JobMemory(machine.memory).backlogOf("q"),
     problem: machine.problem(),
   };
 }

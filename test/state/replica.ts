@@ -30,6 +30,13 @@ function partsOf(body: Uint8Array): Loose[] {
   }
 }
 
+/** Up to 0.15.0, each tick about the quota has a kind of its own. */
+function tickOf(build: Loose, fields: object | undefined) {
+  const kind = tickKindOf(fields);
+  const isOpaque = build.hasOpaqueTicks !== false && ["drop", "shortage", "running"].includes(kind);
+  return isOpaque ? { kind: "quota", body: fields } : { kind, ...fields };
+}
+
 function tickKindOf(fields: object = {}) {
   if ("keepBytes" in fields) return "drop";
   if ("shortage" in fields) return "shortage";
@@ -101,7 +108,11 @@ export class Replica {
       notices,
       result,
       deadline: this.machine.nextDeadline(entry.calendarOffset),
-      account: account && [account.bytes(state), counted.backlogBytes, account.drop && counted.droppableBytes],
+      account: account && [
+        account.bytes(state),
+        counted.backlogBytes,
+        (account.onTick ?? account.drop) && counted.droppableBytes,
+      ],
     };
   }
 
@@ -141,7 +152,7 @@ export class Replica {
       case "close":
         return { notices: machine.endSession(session, kind === "expire", context) };
       case "tick":
-        return { notices: machine.tick(context, { kind: tickKindOf(room), ...room }) };
+        return { notices: machine.tick(context, tickOf(this.build, room)) };
       case "snapshot":
         return { result: this.snapshot() };
       case "restart":

@@ -1,7 +1,8 @@
 // Reads the calls and their valibot schemas from the machines' definitions.
+
 import * as v from "valibot";
+import { COMMIT_LEVELS } from "../../src/commit/levels.ts";
 import { chainOf } from "../../src/machine/chain.ts";
-import { FEATURE_LEVELS } from "../../src/protocol/machine-versions.ts";
 import type { Random } from "../../src/simulator/world/random.ts";
 import type { Loose } from "../jobs/support.ts";
 import { machinesOf, SYSTEM } from "./replica.ts";
@@ -20,8 +21,8 @@ export function schemasOf(build: Loose): Map<string, Loose> {
     // The system machine's calls are executed by its interceptor, and so are not in its definition.
     if (machine !== SYSTEM) continue;
     for (const kind of ["command", "query"]) add(kind, "gateway", gateway[kind]);
-    if (version >= FEATURE_LEVELS.commit) add("command", "commit", build.commitSchema);
-    if (version >= FEATURE_LEVELS.jobCalls) add("command", "call", build.jobCallSchema);
+    if (version >= COMMIT_LEVELS.commit) add("command", "commit", build.commitSchema);
+    if (version >= COMMIT_LEVELS.jobCalls) add("command", "call", build.jobCallSchema);
   }
   return schemas;
 }

@@ -4,8 +4,8 @@
  * @module
  */
 import type { Timer } from "../../protocol/environment.ts";
-import { systemClock } from "../../setup/clock.ts";
-import { systemEnvironment } from "../../setup/environment.ts";
+import { systemClock } from "../../time/clock.ts";
+import { systemEnvironment } from "../../time/environment.ts";
 import type { Delay, Waits } from "./waits.ts";
 
 /** For each socket. Beyond this, its events go on at once. */

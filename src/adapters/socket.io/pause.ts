@@ -4,7 +4,7 @@
  * @module
  */
 import type { Timer } from "../../protocol/environment.ts";
-import { systemClock } from "../../setup/clock.ts";
+import { systemClock } from "../../time/clock.ts";
 
 /** Waits for `ms` milliseconds, or for the first of `ends`. No timer stays behind to keep the process alive. */
 export function pause(ms: number, ...ends: Promise<unknown>[]): Promise<unknown> {

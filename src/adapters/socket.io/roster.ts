@@ -6,7 +6,7 @@
 import type { ChannelStore } from "../../channels/types.ts";
 import type { KvDelete, KvPut } from "../../kv/calls.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import { systemClock } from "../../setup/clock.ts";
+import { systemClock } from "../../time/clock.ts";
 import { pause } from "./pause.ts";
 
 /** As long as Socket.IO waits for responses. */

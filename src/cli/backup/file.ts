@@ -8,10 +8,10 @@ import { basename, dirname, resolve } from "node:path";
 import { type DownloadedState, downloadState } from "../../client/admin/backup.ts";
 import { type Backup, BackupEncoder, BackupWriter, readBackup } from "../../offline/backup.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import { systemEnvironment } from "../../setup/environment.ts";
 import { asStorageError, Corruption, OtherKind } from "../../storage/errors.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
 import { runAsync } from "../../storage/steps.ts";
+import { systemEnvironment } from "../../time/environment.ts";
 import type { ClusterAccess } from "../connection.ts";
 import { UsageError } from "../exit-codes.ts";
 

@@ -11,7 +11,7 @@ import { sleep } from "../../client/aborts.ts";
 import type { BackupInfo } from "../../offline/backup.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
-import { systemEnvironment } from "../../setup/environment.ts";
+import { systemEnvironment } from "../../time/environment.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import { exitCode, exitCodeOf } from "../exit-codes.ts";
 import { type BackupSource, runningState, saveToFile, verifyFile } from "./file.ts";

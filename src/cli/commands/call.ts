@@ -10,7 +10,7 @@ import { parseJson, toJson } from "../../client/http/json.ts";
 import { sendNeverEarly } from "../../kv/client/never-early.ts";
 import { lowestVersion } from "../../kv/signature.ts";
 import { hasCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
-import { systemEnvironment } from "../../setup/environment.ts";
+import { systemEnvironment } from "../../time/environment.ts";
 import type { Arguments } from "../arguments.ts";
 import { newestView } from "../ask-cluster.ts";
 import type { Command } from "../command.ts";

@@ -2,8 +2,9 @@
  * `viewstamp secret` and `viewstamp credential`. Neither contacts a cluster.
  * @module
  */
-import { issueCredential } from "../../auth/credentials.ts";
+
 import { generateSecret } from "../../auth/secrets.ts";
+import { issueCredential } from "../../setup/issue-credential.ts";
 import { readSecrets } from "../../setup/setting-source.ts";
 import { sourceOf } from "../arguments.ts";
 import type { Command } from "../command.ts";

@@ -5,7 +5,7 @@
 import { changeMembership, type MembershipChange } from "../../client/admin/admin.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import { systemEnvironment } from "../../setup/environment.ts";
+import { systemEnvironment } from "../../time/environment.ts";
 import type { Arguments } from "../arguments.ts";
 import { newestView } from "../ask-cluster.ts";
 import { type Command, jsonOption } from "../command.ts";

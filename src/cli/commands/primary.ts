@@ -3,7 +3,7 @@
  * @module
  */
 import { movePrimary } from "../../client/admin/admin.ts";
-import { systemEnvironment } from "../../setup/environment.ts";
+import { systemEnvironment } from "../../time/environment.ts";
 import type { Arguments } from "../arguments.ts";
 import { type Command, jsonOption } from "../command.ts";
 import { accessOf, checkedId, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";

@@ -10,7 +10,7 @@ import { sleep } from "../../client/aborts.ts";
 import { connectLocks } from "../../entry/locks.ts";
 import { type Family, PROMETHEUS_TYPE, prometheusText } from "../../http/prometheus.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import { systemEnvironment } from "../../setup/environment.ts";
+import { systemEnvironment } from "../../time/environment.ts";
 import type { Arguments } from "../arguments.ts";
 import { newestView } from "../ask-cluster.ts";
 import type { BackupSource } from "../backup/file.ts";

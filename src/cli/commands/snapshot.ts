@@ -6,7 +6,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, sep } from "node:path";
-import { withSystem } from "../../gateway/system.ts";
+import { withSystem } from "../../gateway/assembly.ts";
 import { replicated } from "../../machine/replicated.ts";
 import type { Backup } from "../../offline/backup.ts";
 import { withoutSystem } from "../../protocol/machine-versions.ts";

@@ -5,7 +5,7 @@
 
 import type { ClusterReport } from "../../app/cluster-report.ts";
 import { sleep } from "../../client/aborts.ts";
-import { systemEnvironment } from "../../setup/environment.ts";
+import { systemEnvironment } from "../../time/environment.ts";
 import type { Arguments } from "../arguments.ts";
 import { type AskedCluster, askWithRelay } from "../ask-cluster.ts";
 import { type Command, jsonOption } from "../command.ts";

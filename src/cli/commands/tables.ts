@@ -6,7 +6,7 @@ import { CLIENT_SERVICES } from "../../app/services.ts";
 import { type Ask, listTables, readRows } from "../../client/admin/tables.ts";
 import { startCore } from "../../client/core.ts";
 import type { TableInfo } from "../../machine/table-listing.ts";
-import { systemEnvironment } from "../../setup/environment.ts";
+import { systemEnvironment } from "../../time/environment.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";

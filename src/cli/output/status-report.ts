@@ -16,9 +16,10 @@ import {
   slowText,
   whyNoView,
 } from "../../app/cluster-report.ts";
+import { largestUseText, THRESHOLDS } from "../../gateway/use-texts.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import type { Gauge } from "../../protocol/machine.ts";
-import { largestUseText, sizeText, THRESHOLDS } from "../../protocol/memory-uses.ts";
+import { sizeText } from "../../protocol/memory-uses.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { columns } from "./table.ts";
 import type { Style } from "./terminal.ts";

@@ -7,6 +7,7 @@
 import type { CommandOptions } from "../../client/contract.ts";
 import { toJson } from "../../client/http/json.ts";
 import type { GatewayCommand, Origin } from "../../gateway/calls.ts";
+import { withoutQueue } from "../../gateway/use-texts.ts";
 import type { Send } from "../../jobs/client/bulk.ts";
 import { wholeBytesOf } from "../../jobs/client/connection.ts";
 import { askWhole, fetchLarge, Upload, uploading } from "../../jobs/client/parts.ts";
@@ -19,7 +20,6 @@ import { type Call, encodeCall } from "../../protocol/calls.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { type HttpReply, jsonReply } from "../../protocol/http.ts";
 import { measureEncoded } from "../../protocol/machine-memory.ts";
-import { withoutQueue } from "../../protocol/memory-uses.ts";
 import { HttpError, invalidInput } from "../errors.ts";
 import { type ApiCaller, cancelledError } from "./caller.ts";
 import { countedStream } from "./counted-stream.ts";

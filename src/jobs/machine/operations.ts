@@ -4,10 +4,10 @@
  */
 
 import { issueText, parseInput } from "../../machine/input.ts";
-import type { Operations } from "../../machine/participants.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { Additions } from "./adding.ts";
 import type { AddInput } from "./calls.ts";
+import type { JobOperations } from "./carrier.ts";
 import { execute } from "./entry.ts";
 import { admitCall, fitsCall, recordCall } from "./journal/calling.ts";
 import type { CallStep } from "./journal/calls.ts";
@@ -20,7 +20,7 @@ import { checkParts } from "./staging.ts";
 import type { Tables } from "./state/tables.ts";
 import { completeAttempt, heldJob } from "./workers/attempts.ts";
 
-export function operationsOf(tables: Tables, rules: JobsRules): Operations["viewstampJobs"] {
+export function operationsOf(tables: Tables, rules: JobsRules): JobOperations {
   return {
     parse: (job) => parse(job, rules),
     pending() {

@@ -2,7 +2,7 @@
  * What a commit does in the lock machine.
  * @module
  */
-import type { Holding } from "../../machine/participants.ts";
+import type { Holding } from "./carrier.ts";
 import { grantWaiters } from "./granting.ts";
 import { removeGrant } from "./requests.ts";
 import type { Grant, LockStep, LockTable } from "./state.ts";

@@ -4,6 +4,7 @@
  */
 
 import { Grants } from "./grants.ts";
+import { LOCK_LEVELS } from "./levels.ts";
 import type { TokenBlock } from "./messages.ts";
 import { NameMap, NameSet } from "./name-map.ts";
 import {
@@ -189,7 +190,7 @@ function grantHead(table: LockTable, name: string, count: number, granted: Grant
   const before = granted.byLock.get(name);
   if (before === undefined) granted.byLock.set(name, waiters);
   else for (const waiter of waiters) before.push(waiter);
-  const used = at.hasFeature?.("consecutiveTokens") ? tokensUsed(lock, at) : undefined;
+  const used = at.hasLevel?.(LOCK_LEVELS.consecutiveTokens) ? tokensUsed(lock, at) : undefined;
   const grants = waiters.map((waiter, index) => grantOf(waiter, at, true, used === undefined ? 0 : used + index));
   table.put(name, { ...lock, holders: lock.holders.plus(grants), queue });
 }
@@ -228,7 +229,7 @@ function shareTokens(table: LockTable, name: string, granted: readonly Waiter[],
   const lock = table.get(name);
   if (granted.length === 1) return lock.holders.last(1);
   const preempted = countPreempted(granted);
-  if (at.hasFeature?.("consecutiveTokens"))
+  if (at.hasLevel?.(LOCK_LEVELS.consecutiveTokens))
     return [...lock.stolen.last(preempted), ...lock.holders.last(granted.length - preempted)];
   const part = Math.floor(TOKENS_PER_ENTRY / granted.length);
   const grants = granted.map((waiter, index) => grantOf(waiter, at, true, index * part, part));

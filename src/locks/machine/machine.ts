@@ -9,9 +9,10 @@ import { command, defineMachine, query } from "../../machine/define.ts";
 import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../machine/definition.ts";
 import { withHints } from "../../machine/hints.ts";
 import { withShortcut } from "../../machine/input.ts";
-import { type Operations, withOperations } from "../../machine/participants.ts";
+import { withOperations } from "../../machine/participants.ts";
 import { revised } from "../../machine/revisions.ts";
 import { freeAfterSettling, outstandingNotices, refill, settle, survey } from "./cached-grants.ts";
+import type { LockOperations } from "./carrier.ts";
 import { grantHeld, releaseAll } from "./commit.ts";
 import { endGrants } from "./end-grants.ts";
 import { isGrantId, isPlainAcquisition } from "./fast-validation.ts";
@@ -28,6 +29,7 @@ import {
   settlementSchema,
   surveySchema,
 } from "./input-schemas.ts";
+import { LOCK_LEVELS } from "./levels.ts";
 import { exclusiveHolder, listPage } from "./list.ts";
 import {
   type AcquireAllReply,
@@ -55,6 +57,7 @@ import {
 import { shownName } from "./names.ts";
 import { MAX_CLAIMS, onceSchema } from "./once.ts";
 import { acquire, acquireAll, cancel, endSession, expireDue, release, willQueue } from "./requests.ts";
+import { LOCK_RESERVES } from "./reserves.ts";
 import { inquire } from "./revocation.ts";
 import { restoreTable, sliceTable, sliceWithRevision } from "./snapshot.ts";
 import { type LockStep, LockTable } from "./state.ts";
@@ -158,7 +161,7 @@ function defineVersion2(): LockMachine {
         command(joinSchema, (table: LockTable, join, ctx) => table.flights.join(join, ctx, resultTime(table, ctx)), {
           names,
         }),
-        { reserve: "lockData" },
+        { reserve: LOCK_RESERVES.data },
       ),
       finishFlight: withHints(
         command(
@@ -166,12 +169,12 @@ function defineVersion2(): LockMachine {
           (table: LockTable, finish, ctx) => table.flights.finish(finish, ctx, resultTime(table, ctx)),
           { names },
         ),
-        { reserve: "lockData" },
+        { reserve: LOCK_RESERVES.data },
       ),
       leaveFlight: command(leaveSchema, (table, leave, ctx) => table.flights.leave(leave, ctx), RELEASES),
       endGrants: revised([
-        { since: "stealByToken", handler: ending(grantsToEndSchema), isInherited: true },
-        { since: "endOfDelay", handler: ending(grantsOrDelayToEndSchema), isInherited: true },
+        { since: LOCK_LEVELS.stealByToken, handler: ending(grantsToEndSchema), isInherited: true },
+        { since: LOCK_LEVELS.endOfDelay, handler: ending(grantsOrDelayToEndSchema), isInherited: true },
       ]),
     },
     queries: {
@@ -204,7 +207,10 @@ function defineVersion2(): LockMachine {
   // Only ticks of feature level 5 bring downtime, so this version executes every older log as it was released.
   const counting = withOwnParts(machine as LockMachine, {
     countDowntime: (table, ms) => void ((table as LockTable).downtimeMs += ms),
-    unproved: { since: "outagesOfResults", count: (table, ms) => void ((table as LockTable).unprovedMs += ms) },
+    unproved: {
+      since: LOCK_LEVELS.outagesOfResults,
+      count: (table, ms) => void ((table as LockTable).unprovedMs += ms),
+    },
   });
   return builtIn(counting, 2);
 }
@@ -222,13 +228,13 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
         command(acquisitionSchema, (table: LockTable, wanted, ctx) => acquire(table, ctx.session, wanted, at(ctx)), {
           names: ({ name, how }) => [how === "steal" ? { admin: true } : shownName(name)],
         }),
-        { canWait: willQueue, reserve: "lockRequests" },
+        { canWait: willQueue, reserve: LOCK_RESERVES.requests },
       ),
       acquireAll: withHints(
         command(groupAcquisitionSchema, (table: LockTable, all, ctx) => acquireAll(table, ctx.session, all, at(ctx)), {
           names: ({ names }) => names.map(shownName),
         }),
-        { reserve: "lockRequests", overhead: groupOverhead },
+        { reserve: LOCK_RESERVES.requests, overhead: groupOverhead },
       ),
       release: withOperations(
         command(grantIdSchema, (table: LockTable, grant, ctx) => release(table, ctx.session, grant, at(ctx)), RELEASES),
@@ -242,7 +248,7 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
         }),
         // A client whose `settle` is refused must take the lock from its holders. The quota's reserve prevents that
         // when the cluster is full.
-        { freeInSession: freeAfterSettling, reserve: "heldLocks" },
+        { freeInSession: freeAfterSettling, reserve: LOCK_RESERVES.held },
       ),
       refill: command(grantIdSchema, (table, grant, ctx) => refill(table, ctx.session, grant, at(ctx)), CONTINUES),
       survey: command(surveySchema, (table, grants, ctx) => survey(table, grants, at(ctx)), {
@@ -259,7 +265,7 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
         command(onceSchema, (table: LockTable, claim, ctx) => table.once.claim(claim, claimTime(table, ctx)), {
           names: ({ key }) => [key],
         }),
-        { reserve: "lockData" },
+        { reserve: LOCK_RESERVES.data },
       ),
     },
     queries: {
@@ -288,7 +294,7 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
   });
 }
 
-function operationsOf(table: LockTable): Operations["locks"] {
+function operationsOf(table: LockTable): LockOperations {
   return {
     isHeld: (holding) => grantHeld(table, holding) !== undefined,
     release: (holdings, ctx) => releaseAll(table, holdings, at(ctx)),
@@ -327,6 +333,6 @@ function ending(schema: v.GenericSchema<GrantsToEnd>): LockCommands2["endGrants"
   });
 }
 
-function at(ctx: StepContext & Pick<LockStep, "hasFeature">): LockStep {
-  return { now: ctx.now, seqno: ctx.viewstamp.seqno, notify: ctx.notify, hasFeature: ctx.hasFeature };
+function at(ctx: StepContext & Pick<LockStep, "hasLevel">): LockStep {
+  return { now: ctx.now, seqno: ctx.viewstamp.seqno, notify: ctx.notify, hasLevel: ctx.hasLevel };
 }

@@ -2,7 +2,6 @@
  * The state of the lock machine: the holders and waiters of each lock, and an index of each session's requests.
  * @module
  */
-import type { Feature } from "../../protocol/machine-versions.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { VersionedMap } from "../../util/versioned-map.ts";
 import { Durations } from "./durations.ts";
@@ -21,7 +20,7 @@ export interface LockStep {
   readonly now: number;
   readonly seqno: number;
   /** Absent in a context that a user has made. */
-  readonly hasFeature?: ((feature: Feature) => boolean) | undefined;
+  readonly hasLevel?: ((featureLevel: number) => boolean) | undefined;
   readonly notify: (session: SessionId, notice: LockNotice) => void;
 }
 

@@ -12,10 +12,10 @@ import { exceptionOf } from "../exception.ts";
 import type { HandlerRun } from "../handler-run.ts";
 import { issueText, parseInput, parseNewInput, replicatedIssueText } from "../input.ts";
 import type { QueryRequest } from "../interceptor.ts";
-import type { JobOutbox } from "../job-outbox.ts";
-import type { Operations, Participant } from "../participants.ts";
+import type { Participant } from "../participants.ts";
 import { type Handler, isThenable, type Parts } from "../parts.ts";
 import { handlerOf } from "../revisions.ts";
+import type { Outbox } from "../services.ts";
 import { Table } from "../table.ts";
 import type { MachineInstance } from "./instance.ts";
 import { beginRun, beginStep, endStep, handlersDate, openOutbox } from "./steps.ts";
@@ -33,17 +33,11 @@ export const NO_DATE: Uint8Array = encodeReply({
   text: "the cluster has not agreed on the date yet; if this lasts, see the notes of viewstamp status",
 });
 
-const CANNOT_UNDO = encodeReply({
-  type: "failed",
-  code: "InvalidInput",
-  text:
-    "job.call needs a machine that can undo a failed command, and nothing was changed; " +
-    "keep its state in tables, plain data or VersionedMaps alone, or call the command inside job.step",
-});
+type HintsByName = Readonly<Record<string, (state: object, input: unknown, session: SessionId) => unknown>>;
 
 export class Calls {
-  /** What each command added when it last added jobs. Only the primary's admission consults this, never execution. */
-  readonly queuesFedBy: Map<string, JobOutbox["fed"]> = new Map();
+  /** What each command added when it last used its outbox. Only the primary's admission consults this, never execution. */
+  readonly lastAdditions: Map<string, object> = new Map();
   readonly #machine: MachineInstance;
   /** The exception of the last command or query, if it threw one. */
   #thrown: Exception | undefined;
@@ -56,7 +50,7 @@ export class Calls {
     const machine = this.#machine;
     const { parts } = machine;
     if (version > parts.version) return { reply: tooNew(parts, version), notices: [] };
-    const handler = handlerOf(parts, "commands", name, machine.step.hasFeature);
+    const handler = handlerOf(parts, "commands", name, machine.step.hasLevel);
     if (handler === undefined) return { reply: unknownCall("command", parts, name), notices: [] };
     if (machine.lacksDate(context.calendarOffset)) return { reply: NO_DATE, notices: [] };
     const step = beginStep(machine, context, session);
@@ -65,7 +59,8 @@ export class Calls {
     const run = beginRun(machine, context);
     const reply = this.#run(handler, name, input, step, run, context, outbox);
     const notices = outbox || run ? endStep(machine, isOkReply(reply), run, context, outbox) : step.end();
-    if (outbox?.fed.addsTo.length) this.queuesFedBy.set(name, outbox.fed);
+    const additions = outbox?.additions;
+    if (additions !== undefined) this.lastAdditions.set(name, additions);
     return this.#thrown === undefined ? { reply, notices } : { reply, notices, thrown: this.#thrown };
   }
 
@@ -74,7 +69,7 @@ export class Calls {
     const { parts, maxReplyBytes } = machine;
     const { now, scope, onThrown, onTimeRead } = request;
     if (version > parts.version) return tooNew(parts, version);
-    const handler = handlerOf(parts, "queries", name, machine.step.hasFeature);
+    const handler = handlerOf(parts, "queries", name, machine.step.hasLevel);
     if (handler === undefined) return unknownCall("query", parts, name);
     if (machine.lacksDate(request.calendarOffset)) {
       onTimeRead?.();
@@ -92,10 +87,10 @@ export class Calls {
   }
 
   /** `undefined` unless the running version has a built-in handler for this command. */
-  participant<Name extends keyof Operations>(carrier: string): Participant<Name> | undefined {
+  participant<Operations>(carrier: string): Participant<Operations> | undefined {
     const { parts, state, step } = this.#machine;
-    const operations = handlerOf(parts, "commands", carrier, step.hasFeature)?.operations?.(state);
-    return operations === undefined ? undefined : { operations: operations as Operations[Name], step: this.#takePart };
+    const operations = handlerOf(parts, "commands", carrier, step.hasLevel)?.operations?.(state);
+    return operations === undefined ? undefined : { operations: operations as Operations, step: this.#takePart };
   }
 
   readonly #takePart: Participant<never>["step"] = (session, context, notices, change) => {
@@ -108,14 +103,9 @@ export class Calls {
   };
 
   /** Evaluates a hint of a command. `input` decodes the input, and is called only if the command has the hint. */
-  hint(
-    name: string,
-    hint: "canWait" | "freeInSession" | "overhead" | "claim" | "setsAside",
-    input: () => unknown,
-    session: SessionId,
-  ): unknown {
+  hint(name: string, hint: string, input: () => unknown, session: SessionId): unknown {
     const { parts, faults } = this.#machine;
-    const evaluate = parts.commands[name]?.[hint];
+    const evaluate = (parts.commands[name] as HintsByName | undefined)?.[hint];
     return evaluate && faults.guard(name, undefined, () => evaluate(this.#machine.view(), input(), session));
   }
 
@@ -127,13 +117,13 @@ export class Calls {
     ctx: Context,
     run: HandlerRun | undefined,
     context?: EntryContext,
-    outbox?: JobOutbox,
+    outbox?: Outbox,
   ): Uint8Array {
     const machine = this.#machine;
     this.#thrown = undefined;
     try {
       const isLogged = context !== undefined;
-      if (context?.checkReply !== undefined && run?.isAtomic === false) return CANNOT_UNDO;
+      if (context?.replyCheck !== undefined && run?.isAtomic === false) return context.replyCheck.cannotUndo;
       const parsed = isLogged ? parseInput(call.schema, input) : parseNewInput(call.schema, input);
       if ("issue" in parsed) {
         const what = `${machine.name}.${name}`;
@@ -154,7 +144,7 @@ export class Calls {
       const result = run === undefined ? value : run.encodable(value);
       if (!isLogged) return this.#bounded(encodeAnswer(result));
       let reply = this.#bounded(encodeReply({ type: "ok", value: result }));
-      if (context.checkReply !== undefined && run !== undefined) reply = context.checkReply(reply);
+      if (context.replyCheck !== undefined && run !== undefined) reply = context.replyCheck.checked(reply);
       if (run !== undefined && isOkReply(reply)) run.commit(context);
       return reply;
     } catch (error) {

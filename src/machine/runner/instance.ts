@@ -15,6 +15,7 @@ import type { Occasion } from "../handler-run.ts";
 import type { Participants } from "../participants.ts";
 import type { MachineHooks, Parts } from "../parts.ts";
 import { PlainState } from "../plain/plain-state.ts";
+import type { Outboxes } from "../services.ts";
 import { type Building, emptyState } from "../state.ts";
 import { ReusableContext } from "../step-context.ts";
 import { TableState } from "../table-state.ts";
@@ -27,6 +28,7 @@ const TABLES_ACCOUNT: Account<object> = { bytes: (state) => (state as TableState
 /** The machines that run together on a replica. */
 export interface Machines extends Participants {
   readonly handlerRules: HandlerRules;
+  readonly outboxes: Outboxes | undefined;
 }
 
 /** The times that an entry or a query brings. */
@@ -68,7 +70,7 @@ export class MachineInstance {
     this.machines = machines;
     this.maxReplyBytes = hooks.maxReplyBytes ?? DEFAULT_MAX_REPLY_BYTES;
     this.maxStateBytes = hooks.maxStateBytes ?? Number.POSITIVE_INFINITY;
-    this.step = new ReusableContext(machine.name, this.maxReplyBytes, (feature) => machines.hasFeature(feature));
+    this.step = new ReusableContext(machine.name, this.maxReplyBytes, (level) => machines.hasLevel(level));
     this.faults = new Faults(machine.name, hooks.trace);
     this.#parts = machine as unknown as Parts;
     this.#firstRules = rules;

@@ -6,7 +6,7 @@ import type { EntryContext, Notice } from "../../protocol/machine.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { HandlerRun, type Occasion } from "../handler-run.ts";
 import type { Hook } from "../hook-failures.ts";
-import { JobOutbox } from "../job-outbox.ts";
+import type { Outbox } from "../services.ts";
 import type { ReusableContext } from "../step-context.ts";
 import { synchronous } from "./faults.ts";
 import type { MachineInstance, Times } from "./instance.ts";
@@ -39,18 +39,19 @@ export function beginStep(
 }
 
 /** `undefined` for a machine without `queues`. */
-export function openOutbox(machine: MachineInstance, step: "command" | "tick"): JobOutbox | undefined {
+export function openOutbox(machine: MachineInstance, step: "command" | "tick"): Outbox | undefined {
   const { queues } = machine.parts;
-  return queues && machine.step.collectJobsIn(new JobOutbox(machine.machines, queues, step));
+  const outbox = queues && machine.machines.outboxes?.open(machine.machines, queues, step);
+  return outbox && machine.step.collectIn(outbox);
 }
 
-/** Returns the step's notices. A step that failed adds no job. If it is atomic, it also changes and sends nothing. */
+/** Returns the step's notices. A step that failed adds nothing from its outbox. If it is atomic, it also changes and sends nothing. */
 export function endStep(
   machine: MachineInstance,
   hasSucceeded: boolean,
   run: HandlerRun | undefined,
   context: EntryContext,
-  outbox: JobOutbox | undefined,
+  outbox: Outbox | undefined,
 ): readonly Notice[] {
   const notices = machine.step.end();
   if (hasSucceeded) return outbox?.insert(context, notices) ?? notices;
@@ -78,7 +79,7 @@ export function runChangingHook(
   hook: Hook,
   context: EntryContext,
   change: (state: object) => unknown,
-  outbox?: JobOutbox,
+  outbox?: Outbox,
 ): readonly Notice[] {
   machine.tables?.begin();
   const run = beginRun(machine, context);

@@ -3,7 +3,6 @@
  * @module
  */
 import type { EntryContext, Notice, Tick } from "../../protocol/machine.ts";
-import { lacksQuota } from "../job-outbox.ts";
 import type { MachineInstance } from "./instance.ts";
 import { beginStep, handlersDate, openOutbox, runChangingHook, runReadingHook } from "./steps.ts";
 
@@ -20,10 +19,10 @@ export class Ticks {
     return this.#machine.faults.hooks.tickDelayMs !== undefined;
   }
 
-  /** Ticks pass the quota. One that failed halfway for lack of free quota would lose its jobs, so it waits instead. */
-  get areHeld(): boolean {
-    const { queues, tick } = this.#machine.parts;
-    return queues !== undefined && tick !== undefined && lacksQuota(this.#machine.machines, queues);
+  /** See `Outboxes.whyTicksWait`. */
+  get whyHeld(): string | undefined {
+    const { parts, machines } = this.#machine;
+    return parts.queues && parts.tick && machines.outboxes?.whyTicksWait(machines, parts.queues);
   }
 
   /** A tick entry reaches every machine, so `due` does nothing unless the deadline of this machine has passed. */
@@ -31,10 +30,9 @@ export class Ticks {
     const machine = this.#machine;
     const { parts } = machine;
     if (context.viewstamp.seqno === 1) machine.beginAt(handlersDate(context));
-    if (tick.kind === "drop" || tick.kind === "shortage" || tick.kind === "running")
-      return this.#freeQuota(context, tick);
+    if (tick.kind === "quota") return this.#freeQuota(context, tick.body);
     if (tick.kind === "uptime") parts.countDowntime?.(machine.state, tick.downtimeMs, tick.uptime);
-    if (tick.kind === "uptime" && parts.unproved && machine.machines.hasFeature(parts.unproved.since))
+    if (tick.kind === "uptime" && parts.unproved && machine.machines.hasLevel(parts.unproved.since))
       parts.unproved.count(machine.state, tick.unprovedMs ?? 0);
     if (tick.kind !== "due") return [];
     const due = this.#ownDeadline(context.calendarOffset, context);
@@ -59,15 +57,11 @@ export class Ticks {
       : due;
   }
 
-  #freeQuota(context: EntryContext, tick: Tick & { kind: "drop" | "shortage" | "running" }): readonly Notice[] {
+  #freeQuota(context: EntryContext, body: object): readonly Notice[] {
     const { account, state, faults } = this.#machine;
-    if (account?.drop === undefined) return [];
+    if (account?.onTick === undefined) return [];
     const step = beginStep(this.#machine, context, "");
-    faults.guard("drop", context.viewstamp, () => {
-      if (tick.kind === "drop") account.drop?.(state, tick.keepBytes, step);
-      else if (tick.kind === "running") account.limitRunning?.(state, tick.maxRunningBytes, step);
-      else account.setShortage?.(state, tick.shortage ?? undefined, step);
-    });
+    faults.guard("drop", context.viewstamp, () => account.onTick?.(state, body, step));
     return step.end();
   }
 
@@ -77,7 +71,7 @@ export class Ticks {
     const due = this.#deadline("deadline", context);
     const date = this.#deadline("calendarDeadline", context);
     const first = Math.min(due, date - (calendarOffset ?? 0));
-    return first === Number.POSITIVE_INFINITY || this.areHeld ? undefined : first;
+    return first === Number.POSITIVE_INFINITY || this.whyHeld !== undefined ? undefined : first;
   }
 
   #deadline(hook: "deadline" | "calendarDeadline", context: EntryContext | undefined): number {

@@ -17,14 +17,14 @@ import type {
   SessionTicket,
 } from "../../protocol/client-messages.ts";
 import type { Environment, Timer } from "../../protocol/environment.ts";
-import type { ReplicatedMachine } from "../../protocol/machine.ts";
+import type { MachineIntake } from "../../protocol/machine.ts";
 import type { ClusterId, Viewstamp } from "../../protocol/view.ts";
 
 /** What all guards of a node with a secret share. */
 export interface GuardOptions {
   readonly security: Security;
   readonly environment: Environment;
-  readonly machine: Pick<ReplicatedMachine, "access">;
+  readonly machine: Pick<MachineIntake, "access">;
   readonly clusterId: () => ClusterId | undefined;
 }
 

@@ -62,7 +62,7 @@ export class JoinAndLeave {
     // A build that supports the versions is refused only if its stored state fails to migrate.
     const text = canRun(state.machine.supported, running)
       ? `${refused} ${versionsText(running)}, to which this node's old state cannot be migrated: ${REPLACE_THE_DATA}`
-      : cannotRun(state.machine.supported, running, refused).message;
+      : cannotRun(state.machine, running, refused).message;
     output.happened({ event: "tooOld", running: withoutSystem(running), text });
   }
 

@@ -210,6 +210,6 @@ export class ResultCheck {
     this.#divergence = { seqno: result.seqno, ...runtimes, repaired: false, count, ...this.#suspects.candidates() };
     if (isLive) output.path("divergedLive");
     else output.path("divergedInReplay");
-    output.happened({ event: "warning", text: divergedText(this.#divergence, state.versions) });
+    output.happened({ event: "warning", text: divergedText(this.#divergence, state.machine.knownFault()) });
   }
 }

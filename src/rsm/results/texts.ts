@@ -3,14 +3,7 @@
  * @module
  */
 
-import type { MachineVersion } from "../../protocol/machine.ts";
 import { type Divergence, KEPT_GLOBALS_ADVICE, suspectsText } from "../../protocol/results.ts";
-
-/** A replay cannot tell whether it has met this fault, because the snapshot that it began with shows no trace of it. */
-export function knownFault(versions: readonly MachineVersion[]): string {
-  if (!versions.some(({ name, version }) => name === "viewstampJobs" && version === 3)) return "";
-  return ". If jobs had children in their parent's queue, the cause is probably a fault of viewstamp 0.5.0 instead";
-}
 
 function difference(divergence: Divergence, cause = ""): string {
   const { seqno, runtime, expectedRuntime } = divergence;
@@ -22,8 +15,8 @@ function difference(divergence: Divergence, cause = ""): string {
   );
 }
 
-export function divergedText(divergence: Divergence, versions: readonly MachineVersion[]): string {
-  return `${difference(divergence, knownFault(versions))}. It answers nothing from its state until it has a snapshot from a replica with the served results`;
+export function divergedText(divergence: Divergence, knownFault: string): string {
+  return `${difference(divergence, knownFault)}. It answers nothing from its state until it has a snapshot from a replica with the served results`;
 }
 
 export function culpritText(divergence: Divergence): string {
@@ -31,11 +24,10 @@ export function culpritText(divergence: Divergence): string {
 }
 
 /** `end` is the end of the primary's log, which no member's recorded result exceeds. */
-export function noLeaderText(divergence: Divergence, end: number, versions: readonly MachineVersion[]): string {
-  const cause = knownFault(versions);
+export function noLeaderText(divergence: Divergence, end: number, knownFault: string): string {
   return (
-    `the cluster serves nothing, because no member that is up has the served results: ${difference(divergence, cause)}. No data was changed. ` +
-    (cause === ""
+    `the cluster serves nothing, because no member that is up has the served results: ${difference(divergence, knownFault)}. No data was changed. ` +
+    (knownFault === ""
       ? "Start"
       : "After that fault no build repeats the results, so copy the data directory and accept the new ones. Otherwise start") +
     " a node with the build and runtime that served them. To accept the new results instead, which changes what clients " +

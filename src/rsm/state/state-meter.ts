@@ -1,12 +1,11 @@
 /**
- * Tracks how much memory the machines' state takes. Keys, jobs and tables count their own. Every node measures the
- * other machines from time to time, in slices, and estimates their growth in between.
+ * Tracks how much memory the machines' state takes. Tables, and machines with an `Account`, count their own. Every node
+ * measures the other machines from time to time, in slices, and estimates their growth in between.
  * Execution never consults these figures.
  * @module
  */
 
 import type { Entry } from "../../protocol/entry.ts";
-import { RESERVES } from "../../protocol/heap-shares.ts";
 import {
   type Callee,
   type Counted,
@@ -15,8 +14,9 @@ import {
   VISIT_WORK,
 } from "../../protocol/machine-memory.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
+import type { Usage } from "../../protocol/quota.ts";
 import type { NodeId, View } from "../../protocol/view.ts";
-import { freeForWrites, type Usage, usageOf } from "../../quota/free-quota.ts";
+import { freeForWrites, usageOf } from "../../quota/usage.ts";
 import type { Slice } from "../scheduler.ts";
 import { GrowthEstimate } from "./growth-estimate.ts";
 import type { ReplicatedState } from "./state.ts";
@@ -36,6 +36,12 @@ const EARLY_REST_FACTOR = 10;
 /** The memory that an entry is assumed to add besides its body. Only the primary measures the real input. */
 const ENTRY_BYTES = 256;
 
+/**
+ * Commands with a reserve go on in a full cluster, and must not keep its primary measuring all the time. It measures
+ * once they may have added half of this part of the quota.
+ */
+const MARGIN_WHEN_FULL = 1 / 8;
+
 type Quotas = Pick<CoreOptions, "maxStateBytes" | "maxOutsideBytes">;
 
 interface Measurement {
@@ -45,7 +51,7 @@ interface Measurement {
   /** What the machines that are not measured had counted at the start. */
   readonly counted: Counted;
   bytes: number;
-  lockBytes: number;
+  reservedBytes: number;
   work: number;
 }
 
@@ -182,7 +188,7 @@ export class StateMeter {
         return false;
       }
       running.bytes += step.value.bytes;
-      if (step.value.isLocks === true) running.lockBytes += step.value.bytes;
+      if (step.value.isReserved === true) running.reservedBytes += step.value.bytes;
       running.work += step.value.work;
       slice.add(step.value.work);
     }
@@ -200,8 +206,7 @@ export class StateMeter {
     // Commands that count their own memory need a measurement only to adjust their budgets.
     if (this.growth === 0 && !this.#isAwaited && restedMs < QUICK_MS) return false;
     const free = freeForWrites(usageOf(enforced, this.#outsideWeight, last.counted, last));
-    // Locks go on in a full cluster, and must not keep its primary measuring all the time.
-    const margin = free > 0 ? free : enforced * RESERVES.lockRequests;
+    const margin = free > 0 ? free : enforced * MARGIN_WHEN_FULL;
     if (this.#isAwaited || 2 * this.growth >= margin) return true;
     const isRested = restedMs >= EARLY_REST_FACTOR * (tookMs - QUICK_MS);
     return isRested && (free <= 0 || this.#unmeasured.commands >= MIN_COMMANDS + last.work / VISIT_WORK);
@@ -212,7 +217,15 @@ export class StateMeter {
     this.#unmeasured.measuring();
     this.#isAwaited = false;
     const through = this.#state.applied.seqno;
-    return { steps: memory.measure(), startedAt, through, counted: memory.counted(), bytes: 0, lockBytes: 0, work: 0 };
+    return {
+      steps: memory.measure(),
+      startedAt,
+      through,
+      counted: memory.counted(),
+      bytes: 0,
+      reservedBytes: 0,
+      work: 0,
+    };
   }
 
   #finish(done: Measurement): void {

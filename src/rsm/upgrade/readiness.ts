@@ -3,7 +3,7 @@
  * can, so each node first runs the migration on a copy of its state (a dry run).
  * @module
  */
-import type { MachineVersion, ReplicatedMachine, SupportedVersions } from "../../protocol/machine.ts";
+import type { MachineBuild, MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
 import { canRun, versionsOf } from "../../protocol/machine-versions.ts";
 import type { Output } from "../output.ts";
 import type { SliceScheduler } from "../scheduler.ts";
@@ -23,7 +23,7 @@ export class UpgradeReadiness {
   readonly #setup: ReadinessSetup;
   #hasFailed = false;
   #hasBegun = false;
-  #dryRun: ReturnType<ReplicatedMachine["dryRunMigration"]> | undefined;
+  #dryRun: ReturnType<MachineBuild["dryRunMigration"]> | undefined;
   /** A dry run begins once the log is executed through this seqno. */
   #dueAt: number | undefined;
 

@@ -3,7 +3,7 @@
  * @module
  */
 
-import { withSystem } from "../../gateway/system.ts";
+import { withSystem } from "../../gateway/assembly.ts";
 import { chainOf } from "../../machine/chain.ts";
 import { checkMachines } from "../../machine/combine.ts";
 import type { AnyMachine } from "../../machine/definition.ts";

@@ -3,12 +3,14 @@
  * index.
  * @module
  */
+
 import { decodeCall, encodeReply } from "../../protocol/calls.ts";
 import type { Applied, EntryContext, Notice, ReplicatedMachine } from "../../protocol/machine.ts";
 import { NOTHING_COUNTED } from "../../protocol/machine-memory.ts";
 import { versionsText } from "../../protocol/machine-versions.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { NodeId } from "../../protocol/view.ts";
+import { PLAIN_POLICY } from "../../quota/plain-policy.ts";
 import { shown } from "./difference.ts";
 import type { Instance } from "./instance.ts";
 import { areEqual, type StepResult, type UserMachines } from "./user-machine.ts";
@@ -53,6 +55,7 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
     changedNames: () => undefined,
     freeInSession: () => undefined,
     problem: () => undefined,
+    knownFault: () => "",
     backingOff: () => [],
     digester: () => ({ chunk: () => {}, finish: () => [] }),
     memory: {
@@ -60,15 +63,13 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
       measure: () => [].values(),
       bytes: () => 0,
       calleeOf: () => undefined,
-      backlogOf: () => 0,
-      idBytesOf: () => 0,
       expectedBytes: () => 0,
-      claimOf: () => undefined,
       uses: () => [],
-      kvGauges: () => [],
     },
+    quotaPolicy: PLAIN_POLICY,
 
     supported: own.supported,
+    releasedMachines: own.releasedMachines,
     calendarVersions: own.calendarVersions,
     replacesClock: own.replacesClock,
     get versions() {

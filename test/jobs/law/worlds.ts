@@ -1,18 +1,19 @@
 // Two ways to run a generated handler in simulated time: straight through, and on the real machine and worker.
+
 import { CLIENT_SERVICES } from "../../../src/app/services.ts";
 import { PromiseClient } from "../../../src/client/core.ts";
 import { commit } from "../../../src/commit/client.ts";
+import { JobMemory } from "../../../src/jobs/admission/job-memory.ts";
 import { JobClient } from "../../../src/jobs/client/client.ts";
 import { PermanentError } from "../../../src/jobs/client/failures.ts";
 import { viewstampJobs } from "../../../src/jobs/machine/machine.ts";
 import { replicated } from "../../../src/machine/replicated.ts";
 import { decodeCall } from "../../../src/protocol/calls.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
-// This file also runs on earlier releases, which lack the name that it uses.
-import * as memoryUses from "../../../src/protocol/memory-uses.ts";
-import { systemEnvironment } from "../../../src/setup/environment.ts";
+import { STATE_IS_FULL } from "../../../src/protocol/memory-uses.ts";
 import { TestClock } from "../../../src/testing/clock.ts";
 import { TestEngine } from "../../../src/testing/engine.ts";
+import { systemEnvironment } from "../../../src/time/environment.ts";
 import type { Loose } from "../support.ts";
 import { describe, interpret } from "./programs.ts";
 
@@ -198,8 +199,8 @@ export function connect(
       const { name, input }: Loose = decodeCall(body);
       const records = name === "step" ? [input] : (input.records ?? input.outcomes ?? []);
       // Stands for a primary at its quota. test/memory/sagas.test.ts has a real one.
-      if (input.queue === world.fullQueue && machine.memory.claimOf(body, this.session?.id) !== "undo")
-        return call.failed(new ViewstampError("QuotaExceeded", `${memoryUses.STATE_IS_FULL} quota`));
+      if (input.queue === world.fullQueue && new JobMemory(machine.memory).claimOf(body, this.session?.id) !== "undo")
+        return call.failed(new ViewstampError("QuotaExceeded", `${STATE_IS_FULL} quota`));
       if (records.length === 0) return super.execute(call, body, session);
       clock.afterIteration(onPoint);
       const answered = call.answered.bind(call);

@@ -3,7 +3,7 @@
  * without faults follows, which checks rule 40.
  * @module
  */
-import { withSystem } from "../../../src/gateway/system.ts";
+import { withSystem } from "../../../src/gateway/assembly.ts";
 import { viewstampJobs } from "../../../src/jobs/machine/machine.ts";
 import { kv } from "../../../src/kv/machine.ts";
 import { locks } from "../../../src/locks/machine/machine.ts";

@@ -6,7 +6,7 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { CLIENT_SERVICES } from "../../../src/app/services.ts";
 import { startCore } from "../../../src/client/core.ts";
-import { withSystem } from "../../../src/gateway/system.ts";
+import { withSystem } from "../../../src/gateway/assembly.ts";
 import { kv } from "../../../src/kv/machine.ts";
 import { locks } from "../../../src/locks/machine/machine.ts";
 import { defineMachine, query } from "../../../src/machine/define.ts";

@@ -4,7 +4,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { watch } from "../../../src/kv/client/watch.ts";
-import { coreOptionsOf } from "../../../src/setup/core-options.ts";
+import { coreOptionsOf } from "../../../src/replica/setup/core-options.ts";
 import { sample } from "../../harness/seeds.ts";
 import { FLOOR, INTERVAL, restartAll, start } from "./replay-stage.ts";
 

@@ -5,7 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { watch } from "../../../src/kv/client/watch.ts";
 import { LazyEntry } from "../../../src/protocol/codec/lazy-entry.ts";
-import { coreOptionsOf } from "../../../src/setup/core-options.ts";
+import { coreOptionsOf } from "../../../src/replica/setup/core-options.ts";
 import { FLOOR, INTERVAL, restartAll, start, VALUE_BYTES } from "./replay-stage.ts";
 
 for (const calls of [100, 1000])

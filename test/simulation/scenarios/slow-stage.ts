@@ -3,7 +3,7 @@
 import * as v from "valibot";
 import { CLIENT_SERVICES } from "../../../src/app/services.ts";
 import { startCore } from "../../../src/client/core.ts";
-import { withSystem } from "../../../src/gateway/system.ts";
+import { withSystem } from "../../../src/gateway/assembly.ts";
 import { kv } from "../../../src/kv/machine.ts";
 import { command, defineMachine, query } from "../../../src/machine/define.ts";
 import { replicated } from "../../../src/machine/replicated.ts";

@@ -1,4 +1,6 @@
 // The entries that a primary appends by itself: ticks, shortages, the ends of sessions, and upgrades.
+import { JOB_LEVELS } from "../../../src/jobs/machine/levels.ts";
+import { KV_LEVELS } from "../../../src/kv/levels.ts";
 import { FEATURE_LEVELS } from "../../../src/protocol/machine-versions.ts";
 import type { Actions, Generator } from "../generator.ts";
 import { JOBS, SYSTEM } from "../replica.ts";
@@ -41,7 +43,7 @@ export function primaryActions(g: Generator): Actions {
       reserveBytes: pick(200, 4000, 1e5),
       maxBegunBytes: pick(500, 5000, 1e6),
     };
-    if (g.versions[SYSTEM] >= FEATURE_LEVELS.shortages) g.entry("tick", { room: { shortage: pick(shortage, null) } });
+    if (g.versions[SYSTEM] >= JOB_LEVELS.shortages) g.entry("tick", { room: { shortage: pick(shortage, null) } });
   };
   const limitRunning = () => {
     if (g.versions[JOBS] >= 7) g.entry("tick", { room: { maxRunningBytes: pick(1000, 3000, 20_000, 1e6, 1e6) } });
@@ -54,11 +56,11 @@ export function primaryActions(g: Generator): Actions {
       uptime: pick(undefined, { clockId: "host", uptimeMs: 1.5, wallMs: 2.5, errorMs: 10 }),
     };
     // It follows from the date in the tick, which no log of an older feature level has.
-    if (g.versions[SYSTEM] < FEATURE_LEVELS.outagesByDate) room.unprovedMs = 0;
+    if (g.versions[SYSTEM] < KV_LEVELS.outagesByDate) room.unprovedMs = 0;
     g.entry("tick", { room });
   };
   const pause = () => {
-    if (g.versions[SYSTEM] < FEATURE_LEVELS.pausedLeases) return;
+    if (g.versions[SYSTEM] < FEATURE_LEVELS.pauseTicks) return;
     const pausedMs = pick(500, 3000);
     g.now += pausedMs;
     g.entry("tick", { room: { pausedMs } });

@@ -1,5 +1,5 @@
 // The calls of the system machine: commits across the other machines, and the HTTP gateway in front of them.
-import { FEATURE_LEVELS } from "../../../src/protocol/machine-versions.ts";
+import { COMMIT_LEVELS } from "../../../src/commit/levels.ts";
 import type { Loose } from "../../jobs/support.ts";
 import type { Actions, Generator } from "../generator.ts";
 import { SYSTEM } from "../replica.ts";
@@ -61,7 +61,7 @@ export function systemCalls(g: Generator, { kv, locks, jobs }: Loose) {
   };
   /** Sends the first command of another machine's action as the step of a job. */
   const callFromJob = () => {
-    if (g.versions[SYSTEM] < FEATURE_LEVELS.jobCalls) return;
+    if (g.versions[SYSTEM] < COMMIT_LEVELS.jobCalls) return;
     const step = jobs.callStep();
     const { session } = g;
     g.relay = (kind, body) => {

@@ -3,8 +3,8 @@
  * @module
  */
 import { h } from "preact";
+import { THRESHOLDS } from "../../../gateway/use-texts.ts";
 import type { NodeStatus } from "../../../protocol/client-messages.ts";
-import { THRESHOLDS } from "../../../protocol/memory-uses.ts";
 import type { JobProblems, NodeRow, Overview } from "../api.ts";
 import { isBehindProxy } from "./api-client.ts";
 import { Chart } from "./chart.ts";

@@ -4,9 +4,9 @@
  */
 import { isTransient } from "../../../client/retry.ts";
 import { hasCode, ViewstampError } from "../../../protocol/errors.ts";
-import { HELD_BY_BEGUN_JOBS, WAITS_FOR_TURN } from "../../../protocol/memory-uses.ts";
 import { OUT_OF_QUOTA } from "../../machine/limits.ts";
 import type { Parts } from "../../machine/part-calls.ts";
+import { HELD_BY_BEGUN_JOBS, WAITS_FOR_TURN } from "../../quota-texts.ts";
 import { type AttemptControl, fenced } from "../attempt-control.ts";
 import { backOff } from "../connection.ts";
 import { PermanentError, textOf } from "../failures.ts";

@@ -5,7 +5,8 @@
  * @module
  */
 import { hasCode } from "../../../protocol/errors.ts";
-import { NEVER_FITS, STATE_IS_FULL } from "../../../protocol/memory-uses.ts";
+import { STATE_IS_FULL } from "../../../protocol/memory-uses.ts";
+import { NEVER_FITS } from "../../quota-texts.ts";
 import type { AttemptControl } from "../attempt-control.ts";
 import { backOff } from "../connection.ts";
 import { TIMEOUTS } from "../timeouts.ts";

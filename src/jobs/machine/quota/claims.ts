@@ -1,11 +1,11 @@
 /**
- * Tells the primary what a call would store (`Hints.claim`, `Hints.keepsIds`).
+ * Tells the primary what a call would store (`JobHints`).
  * @module
  */
 
-import type { Hints } from "../../../machine/hints.ts";
-import { SHORTAGE } from "../../../protocol/heap-shares.ts";
-import type { Claim, SetAside, Turn } from "../../../protocol/machine-memory.ts";
+import type { Command } from "../../../machine/definition.ts";
+import { withHints as withAnyHints } from "../../../machine/hints.ts";
+import type { Need } from "../../../protocol/access.ts";
 import type { SessionId } from "../../../protocol/session.ts";
 import type { AddInput, JobRef, WorkInput } from "../calls.ts";
 import type { ConfigureInput } from "../control-calls.ts";
@@ -15,7 +15,9 @@ import type { StageInput } from "../part-calls.ts";
 import { hasBegun, isChild, workerKey } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { QUEUE_MEMORY, SETTINGS_MEMORY } from "./costs.ts";
+import type { AddedJobs, Claim, JobHints, SetAside, Turn } from "./figures.ts";
 import { partsMemory } from "./lists.ts";
+import { SHORTAGE } from "./shares.ts";
 import { holdsBackFreshJobs } from "./thresholds.ts";
 
 /** Typical sizes. They only divide a reserve, and the account has the real ones. */
@@ -50,7 +52,7 @@ export function recordClaim(tables: Tables, input: unknown): Claim {
  */
 export function journalClaim(tables: Tables, input: unknown): Claim | undefined {
   const { queue, id, records } = input as JournalInput;
-  const [target] = childQueues(input) ?? [];
+  const [target] = childJobs(input).addsTo ?? [];
   if (target === undefined) return recordClaim(tables, input);
   // The job of `onEnd` outlasts its child, so children could otherwise fill any memory, one at a time.
   if (tables.ledger.endBacklogOf(target) > (tables.shortage?.reserveBytes ?? Infinity)) return undefined;
@@ -60,16 +62,23 @@ export function journalClaim(tables: Tables, input: unknown): Claim | undefined 
   return records.length === 1 && (isOnlyChild || isWithinShare) ? recordClaim(tables, input) : undefined;
 }
 
-export function childQueues(input: unknown): string[] | undefined {
-  const {
-    records: [first],
-    waitsForRoom,
-  } = input as JournalInput;
-  return waitsForRoom && first?.job && [first.job.queue];
+export function childJobs(input: unknown): AddedJobs {
+  const { records, waitsForRoom } = input as JournalInput;
+  const child = records[0]?.job;
+  return {
+    addsTo: waitsForRoom && child && [child.queue],
+    keepsIds: records.some(({ job }) => job?.id !== undefined),
+  };
 }
 
-export function childrenKeepIds(input: unknown): boolean {
-  return (input as JournalInput).records.some(({ job }) => job?.id !== undefined);
+/** For a command that adds jobs to the queues in its `names`. */
+export function jobsForNames(_input: unknown, needs: readonly Need[]): AddedJobs {
+  return { addsTo: needs.flatMap((need) => (need === "admin" ? [] : need.name)) };
+}
+
+/** For `add` and `addMany`. */
+export function jobsWithIds(input: unknown, needs: readonly Need[]): AddedJobs {
+  return { addsTo: jobsForNames(input, needs).addsTo, keepsIds: keepsIds(input) };
 }
 
 /** For `configure` and `pause`. */
@@ -78,13 +87,17 @@ export function queueClaim({ queues }: Tables, input: unknown): Claim | undefine
   return queues.has(queue) && queues.has(onEnd ?? queue) ? undefined : "worker";
 }
 
-/** For `add` and `addMany`. */
 export function keepsIds(input: unknown): boolean {
   const { jobs = [input as AddInput] } = input as { readonly jobs?: readonly AddInput[] };
   return jobs.some(({ id }) => id !== undefined);
 }
 
-export const STAGE_HINTS: Hints<Tables> = {
+export const withHints: <Input, Output, Parsed>(
+  command: Command<Tables, Input, Output, Parsed>,
+  hints: JobHints<Tables>,
+) => Command<Tables, Input, Output, Parsed> = withAnyHints;
+
+export const STAGE_HINTS: JobHints<Tables> = {
   setsAside(tables, input) {
     const room = roomForValue(input);
     const turn = room?.value === "work" ? turnOf(tables, input as StageInput) : undefined;

@@ -3,7 +3,7 @@
  * holds that room for each unfinished job, so `configure` and a retry add to it although they store nothing.
  * @module
  */
-import { type SetAside, wholeBacklogOf } from "../../../protocol/machine-memory.ts";
+
 import type { JobRef } from "../calls.ts";
 import type { BulkInput, ConfigureInput, MatchingInput } from "../control-calls.ts";
 import { Journal } from "../journal/journal.ts";
@@ -13,6 +13,8 @@ import { nextMatching } from "../matching.ts";
 import { isEndJob, type Job } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { endJobMemory, endTextsMemory } from "./costs.ts";
+import type { SetAside } from "./figures.ts";
+import { wholeBacklogOf } from "./figures.ts";
 
 /** A program sets the same at every start, which must also work at the quota. */
 export function roomForConfigure({ ledger }: Tables, { queue, onEnd }: ConfigureInput): SetAside | undefined {

@@ -4,7 +4,6 @@
  * @module
  */
 
-import { wholeBacklogOf } from "../../../protocol/machine-memory.ts";
 import type { GroupRef } from "../control-calls.ts";
 import type { JobsRules } from "../rules.ts";
 import type { LargeValue } from "../state/large-values.ts";
@@ -30,6 +29,7 @@ import {
   hasGeneratedId,
   runningMemory,
 } from "./costs.ts";
+import { wholeBacklogOf } from "./figures.ts";
 import { partsMemory } from "./lists.ts";
 
 /** The account of one queue, or of all. */

@@ -2,13 +2,14 @@
  * What a shortage of free quota changes in the tables. `thresholds.ts` has the conditions.
  * @module
  */
-import type { Shortage, Work } from "../../../protocol/machine-memory.ts";
+
 import type { Execution } from "../execution.ts";
 import { fail } from "../lifecycle.ts";
 import { OUT_OF_QUOTA } from "../limits.ts";
 import { holderOf, type Job, sessionOfWorker } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { wakeAllQueues, wakeForJobs, wakeForLostAttempts } from "../workers/waking.ts";
+import type { Shortage, Work } from "./figures.ts";
 import { isOutOfQuota } from "./thresholds.ts";
 
 export function workOf({ counts, begunBytes, shortage, rules, ledger, maxRunningBytes }: Tables): Work {

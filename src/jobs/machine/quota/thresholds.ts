@@ -4,13 +4,13 @@
  * @module
  */
 
-import { RUNNING, SHORTAGE } from "../../../protocol/heap-shares.ts";
-import { wholeBacklogOf } from "../../../protocol/machine-memory.ts";
 import { RESERVED_RESULT_BYTES } from "../limits.ts";
 import type { JobQueue } from "../state/queue.ts";
 import type { Job } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { RUNNING_MEMORY } from "./costs.ts";
+import { wholeBacklogOf } from "./figures.ts";
+import { RUNNING, SHORTAGE } from "./shares.ts";
 
 /** Beyond this many in a full state, each queue runs only one job. */
 const MAX_RUNNING_WHEN_FULL = 4096;

@@ -5,7 +5,6 @@
  */
 
 import { assert } from "../../../protocol/errors.ts";
-import type { Shortage } from "../../../protocol/machine-memory.ts";
 import type { SessionId } from "../../../protocol/session.ts";
 import { firstEntry, VersionedMap } from "../../../util/versioned-map.ts";
 import type { FinishedState, JobRef, JobState } from "../calls.ts";
@@ -24,6 +23,7 @@ import {
   scheduleMemory,
   workerMemory,
 } from "../quota/costs.ts";
+import type { Shortage } from "../quota/figures.ts";
 import { Ledger } from "../quota/ledger.ts";
 import { PREPAID_COSTS } from "../quota/prepaid.ts";
 import type { JobsRules } from "../rules.ts";

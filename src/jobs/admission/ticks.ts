@@ -3,24 +3,23 @@
  * so no replica may consult its own in execution.
  * @module
  */
-import { SHORTAGE } from "../../protocol/heap-shares.ts";
-import type { QuotaTick } from "../../protocol/machine-memory.ts";
-import { hasFeature } from "../../protocol/machine-versions.ts";
-import { droppableLimits, type Usage } from "../../quota/free-quota.ts";
-import { isAlike, newRunningLimit, shortageOf } from "../../quota/shortage.ts";
-import type { Uses } from "../components.ts";
-
-type Dependencies = Uses<"state" | "meter" | "log">;
+import type { LogPosition } from "../../protocol/quota.ts";
+import type { QuotaTick } from "../machine/quota/figures.ts";
+import { SHORTAGE } from "../machine/quota/shares.ts";
+import { droppableLimits, type Usage } from "./free-quota.ts";
+import { isAlike, newRunningLimit, shortageOf } from "./shortage.ts";
 
 export class QuotaTicks {
-  readonly #node: Dependencies;
+  readonly #log: LogPosition;
+  readonly #takesShortages: () => boolean;
   /** The last tick of each kind that this view has appended. */
   #dropSeqno = 0;
   #shortageSeqno = 0;
   #runningSeqno = 0;
 
-  constructor(node: Dependencies) {
-    this.#node = node;
+  constructor(log: LogPosition, takesShortages: () => boolean) {
+    this.#log = log;
+    this.#takesShortages = takesShortages;
   }
 
   /** A tick that must be the next entry. */
@@ -29,32 +28,29 @@ export class QuotaTicks {
   }
 
   #takeShortage(usage: Usage): QuotaTick | undefined {
-    const { state, log } = this.#node;
     const { work } = usage.counted;
-    if (work === undefined || this.#shortageSeqno > state.appliedSeqno) return undefined;
+    if (work === undefined || this.#shortageSeqno > this.#log.applied()) return undefined;
     const shortage = shortageOf(usage, work);
-    if (isAlike(shortage, work.shortage) || !hasFeature(state.versions, "shortages")) return undefined;
-    this.#shortageSeqno = log.end + 1;
+    if (isAlike(shortage, work.shortage) || !this.#takesShortages()) return undefined;
+    this.#shortageSeqno = this.#log.end() + 1;
     return { shortage: shortage ?? null };
   }
 
   #takeRunningLimit(usage: Usage): QuotaTick | undefined {
-    const { state, log } = this.#node;
-    const maxRunningBytes = this.#runningSeqno > state.appliedSeqno ? undefined : newRunningLimit(usage);
+    const maxRunningBytes = this.#runningSeqno > this.#log.applied() ? undefined : newRunningLimit(usage);
     if (maxRunningBytes === undefined) return undefined;
-    this.#runningSeqno = log.end + 1;
+    this.#runningSeqno = this.#log.end() + 1;
     return { maxRunningBytes };
   }
 
   /** One such tick is in flight at a time, unless they fall behind; then one follows every other entry. */
   #takeDrop(usage: Usage): QuotaTick | undefined {
-    const { state, log } = this.#node;
     const { maxBytes, reserveBytes } = droppableLimits(usage);
     const excess = usage.counted.droppableBytes - maxBytes;
     if (excess <= 0) return undefined;
-    if (this.#dropSeqno > state.appliedSeqno && (excess < reserveBytes || this.#dropSeqno === log.end))
+    if (this.#dropSeqno > this.#log.applied() && (excess < reserveBytes || this.#dropSeqno === this.#log.end()))
       return undefined;
-    this.#dropSeqno = log.end + 1;
+    this.#dropSeqno = this.#log.end() + 1;
     return { keepBytes: Math.floor(maxBytes - reserveBytes * SHORTAGE.slack) };
   }
 }

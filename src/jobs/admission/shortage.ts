@@ -2,14 +2,15 @@
  * The figures that the primary logs while free quota is short. `jobs/machine/quota` has the rules that read them.
  * @module
  */
-import { assert } from "../protocol/errors.ts";
-import { RESERVES, RUNNING, SHORTAGE } from "../protocol/heap-shares.ts";
-import type { Shortage, Work } from "../protocol/machine-memory.ts";
-import { freeForSteps, freeForWrites, leastFreeForJobs, type Usage } from "./free-quota.ts";
+import { assert } from "../../protocol/errors.ts";
+import { freeForWrites } from "../../quota/usage.ts";
+import type { Shortage, Work } from "../machine/quota/figures.ts";
+import { RUNNING, SHORTAGE, WORK_RESERVE } from "../machine/quota/shares.ts";
+import { freeForSteps, leastFreeForJobs, type Usage } from "./free-quota.ts";
 
 /** Free quota is short from the first threshold, at which one queue with the whole backlog would take no more jobs. */
 export function shortageOf(usage: Usage, { begunBytes, shortage: logged }: Work): Shortage | undefined {
-  const reserve = usage.quota * RESERVES.work;
+  const reserve = usage.quota * WORK_RESERVE.share;
   if (leastFreeForJobs(usage, false) > (logged ? reserve * SHORTAGE.slack : 0)) return undefined;
   const asSteps = (free: number): number => Math.floor(free / usage.outsideWeight);
   const reserveBytes = asSteps(reserve);
@@ -33,7 +34,7 @@ export function newRunningLimit(usage: Usage): number | undefined {
   const { running, unfinishedJobs = 0 } = usage.counted.work ?? {};
   if (running === undefined) return undefined;
   const free = freeForWrites(usage) + running.bytes;
-  const reserve = usage.quota * RESERVES.work;
+  const reserve = usage.quota * WORK_RESERVE.share;
   // A full state has nothing to keep for writes, and only finishing jobs can free quota.
   const limit = Math.floor(free > reserve * SHORTAGE.slack ? free * RUNNING.share : reserve);
   if (running.maxBytes === undefined) return unfinishedJobs * RUNNING.maxJobBytes > limit ? limit : undefined;

@@ -3,9 +3,9 @@
  * clients gets a share of the heap limit for long-lived objects.
  * @module
  */
-import { HEAP_SHARES } from "../protocol/heap-shares.ts";
-import { CORE_DEFAULTS, type CoreOptions } from "../protocol/options.ts";
-import { DRIVER_LIMITS, type DriverLimits } from "../replica/contract.ts";
+import { HEAP_SHARES } from "../../protocol/heap-shares.ts";
+import { CORE_DEFAULTS, type CoreOptions } from "../../protocol/options.ts";
+import { DRIVER_LIMITS, type DriverLimits } from "../contract.ts";
 
 const KIB = 1024;
 

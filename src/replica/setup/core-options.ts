@@ -3,12 +3,11 @@
  * @module
  */
 
-import type { ViewstampError } from "../protocol/errors.ts";
-import { MEMORY_SHARES } from "../protocol/heap-shares.ts";
-import { invalidOption, shownValue } from "../protocol/option-checks.ts";
-import { CORE_DEFAULTS, CORE_OPTIONS, type CoreOptions, type TuningOptions } from "../protocol/options.ts";
-import { MAX_FRAME_BYTES } from "../protocol/transport.ts";
-import { heapLimitBytes, memoryLimitBytes } from "./heap-limit.ts";
+import type { ViewstampError } from "../../protocol/errors.ts";
+import { MEMORY_SHARES } from "../../protocol/heap-shares.ts";
+import { invalidOption, shownValue } from "../../protocol/option-checks.ts";
+import { CORE_DEFAULTS, CORE_OPTIONS, type CoreOptions, type TuningOptions } from "../../protocol/options.ts";
+import { MAX_FRAME_BYTES } from "../../protocol/transport.ts";
 import { coreMemoryDefaults } from "./memory-defaults.ts";
 
 type Name = keyof TuningOptions;
@@ -22,8 +21,8 @@ const FRAME_OVERHEAD_BYTES = 16 * 1024;
 export function coreOptionsOf(
   given: { readonly [Option in Name]?: unknown },
   nodes: number,
-  heapBytes: number = heapLimitBytes(),
-  memoryBytes: number = memoryLimitBytes(),
+  heapBytes: number,
+  memoryBytes: number,
 ): CoreOptions {
   const names = CORE_NAMES.filter((name) => given[name] !== undefined);
   const valid = names.filter((name) => isInRange(name, given[name]));

@@ -3,7 +3,7 @@
  * @module
  */
 import type { Environment, Timer } from "../protocol/environment.ts";
-import { real } from "../time/real.ts";
+import { real } from "./real.ts";
 
 const startTimer = real("setTimeout");
 const stopTimer = real("clearTimeout");

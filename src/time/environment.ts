@@ -4,9 +4,9 @@
  */
 
 import type { Environment } from "../protocol/environment.ts";
-import { afterIteration } from "../time/iteration.ts";
 import { printable } from "../util/printable.ts";
 import { systemClock } from "./clock.ts";
+import { afterIteration } from "./iteration.ts";
 
 /** Node's sockets report their close through `nextTick`, which Sinon fakes by default, and marks with its `clock`. */
 export function hidesClosedSockets(): boolean {

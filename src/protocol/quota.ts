@@ -1,0 +1,89 @@
+/**
+ * The contract by which a service says what a command costs, when it is admitted, and what to do about a full quota
+ * (docs/internals/memory.md). Only the primary asks, so execution never depends on the answers.
+ * @module
+ */
+import type { CallAccess } from "./access.ts";
+import type { Gauge } from "./gauge.ts";
+import type { Callee, Counted, MemoryUse } from "./machine-memory.ts";
+import type { SessionId } from "./session.ts";
+
+/** The memory of the whole state. It is replaced, and never changed, when the state changes. */
+export interface Usage {
+  /** The quota for a state that lies wholly on the heap. */
+  readonly quota: number;
+  readonly bytes: number;
+  /** See `Counted.reservedBytes`. */
+  readonly reservedBytes: number;
+  /** What `bytes` take of `quota`. */
+  readonly charge: number;
+  /** What a byte outside the heap takes of `quota`: at most 1. */
+  readonly outsideWeight: number;
+  readonly counted: Counted;
+}
+
+/** A command that arrives while the state is near the quota. */
+export interface Candidate {
+  readonly body: Uint8Array;
+  readonly session: SessionId;
+  readonly access: CallAccess;
+  readonly callee: Callee | undefined;
+}
+
+/** The threshold that applies to a command. */
+export interface Demand {
+  /** One of a few fixed names. During a measurement, a command waits only for those of its own kind. */
+  readonly kind: string;
+  /** The bytes that are free below the threshold. */
+  readonly free: number;
+  /** The size of the reserve that the command may use. */
+  readonly reserveBytes?: number | undefined;
+  /**
+   * `"first"`: the command waits until the state has been measured once. `"each"`: only a measurement shows what its
+   * kind has added, even in a machine that counts its memory.
+   */
+  readonly measurement?: "first" | "each";
+  /** If set, the command fits once the pending commands, with this weight, leave some of `free`. */
+  readonly pendingWeight?: number;
+}
+
+/**
+ * A command that must `"wait"` is refused for now. `"refuse"` is final if nothing is free, and so is `"measure"` once a
+ * measurement covers the earlier commands of the session.
+ */
+export type Decision = "admit" | "wait" | "measure" | "refuse";
+
+/** Admits the commands of one view. */
+export interface Admitter<Own extends Demand = Demand> {
+  /** Whether the command may not fit after `growth` more bytes. Far from the quota, its input need not be decoded. */
+  isNear(body: Uint8Array, usage: Usage, growth: number): boolean;
+  /** `undefined` for a command that uses no quota. */
+  demandOf(command: Candidate, usage: Usage): Own | undefined;
+  /** `fits` says whether the demand is met despite the growth that is not measured yet. */
+  decide(demand: Own, fits: boolean, usage: Usage, now: number): Decision;
+  /** A command that was admitted near the quota is now in the log. */
+  appended(kind: string, bodyBytes: number): void;
+  /** The body of a tick that must be the next entry. Every replica passes it to `Account.onTick`. */
+  takeTick(usage: Usage): object | undefined;
+}
+
+export interface LogPosition {
+  readonly applied: () => number;
+  readonly end: () => number;
+}
+
+/** A command that is refused for good. */
+export interface Excess extends Pick<Candidate, "body" | "access"> {
+  readonly usage: Usage | undefined;
+  /** How the message names the quota, such as `"quota of 1000 bytes"`. */
+  readonly quota: string;
+  /** Those that the caller may read. */
+  readonly uses: readonly MemoryUse[];
+}
+
+export interface QuotaPolicy {
+  admitter(log: LogPosition): Admitter;
+  /** The cause of a refusal, followed by what to do about it. */
+  adviceFor(excess: Excess): string;
+  gauges(usage: Usage, uses: readonly MemoryUse[]): readonly Gauge[];
+}

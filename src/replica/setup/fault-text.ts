@@ -1,0 +1,23 @@
+/**
+ * Describes an exception in a machine's code, for the node's log.
+ * @module
+ */
+import type { MachineFault } from "../../machine/parts.ts";
+
+export function faultText({ machine, where, viewstamp, error }: MachineFault): string {
+  const at = viewstamp === undefined ? "" : ` at ${viewstamp.vid}.${viewstamp.seqno}`;
+  const why = error instanceof Error ? error.message : String(error);
+  const advice = where === "migrate" ? MIGRATE_ADVICE : "";
+  return `machine "${machine}" failed in ${where}${at}: ${why}${lineOf(error)}${advice}`;
+}
+
+/** The top stack frame of the error outside a `Table`, which points into the machine's code. */
+function lineOf(error: unknown): string {
+  const stack = (error instanceof Error && error.stack) || "";
+  const frames = Array.from(stack.matchAll(/\n\s*at ([^\n]+)/g), ([, frame = ""]) => frame);
+  const line = frames[frames.findLastIndex((frame) => /^(new )?_?Table[. ]/.test(frame)) + 1];
+  return line === undefined ? "" : ` (at ${line})`;
+}
+
+const MIGRATE_ADVICE =
+  ". The previous version keeps running: fix migrate under the same version number, then restart the nodes one by one";

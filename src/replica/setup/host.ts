@@ -1,0 +1,44 @@
+/**
+ * What a replica gets from whatever starts it: the services, and the facts about its process. Every part has a default,
+ * with which the kernel runs alone.
+ * @module
+ */
+import type { Security } from "../../auth/security.ts";
+import type { AnyMachine } from "../../machine/definition.ts";
+import { type Assembly, SYSTEM_FLOOR, systemMachine } from "../../machine/system.ts";
+import { invalidOption } from "../../protocol/option-checks.ts";
+import type { Transport } from "../../protocol/transport.ts";
+import type { HostUptime } from "../uptime-watch.ts";
+
+export interface Host {
+  /** @throws {ViewstampError} `InvalidOptions` */
+  readonly assemble: (machines: readonly AnyMachine[], passive: readonly AnyMachine[]) => Assembly;
+  /** For options that name no transport. */
+  readonly defaultTransport: () => Transport;
+  /** The memory that the node divides into shares. */
+  readonly heapBytes: number;
+  /** The memory of the machine or container. */
+  readonly memoryBytes: number;
+  /** See `ReplicaSetup.runtime`. */
+  readonly runtime: string;
+  /** `undefined` without a secret. */
+  readonly security?: Security | undefined;
+  /** Users' machines that run only if the cluster has them already. */
+  readonly passive?: readonly AnyMachine[];
+  readonly maxOpenFiles?: number | undefined;
+  readonly uptime?: HostUptime | undefined;
+  /** See `NodeStatus.thread`. */
+  readonly thread?: string | undefined;
+  /** See `ReplicaSetup.wrote`. */
+  readonly wrote?: ((bytes: number) => void) | undefined;
+}
+
+export const BARE_HOST: Host = {
+  assemble: (machines) => ({ machines, passive: [], system: systemMachine(), floorVersions: [SYSTEM_FLOOR] }),
+  defaultTransport: () => {
+    throw invalidOption("transport", "transport is missing: give one");
+  },
+  heapBytes: 2 ** 31,
+  memoryBytes: 2 ** 32,
+  runtime: "unknown",
+};
