@@ -1,0 +1,60 @@
+// A cluster of counters. This file imports only the kernel and the memory transport.
+import * as v from "valibot";
+import { downloadState } from "../../src/client/admin/backup.ts";
+import { connectClient } from "../../src/client/connect.ts";
+import { command, defineMachine, query } from "../../src/machine/define.ts";
+import { launch } from "../../src/replica/launch.ts";
+import { memoryStorage } from "../../src/storage/memory.ts";
+import { systemEnvironment } from "../../src/time/environment.ts";
+import { memory, memoryNetwork } from "../../transports/memory.ts";
+
+const TIMEOUT_MS = 180_000;
+
+/** A `step` other than 1 makes a replica compute other results. */
+export const counterBy = (step: number) =>
+  defineMachine({
+    name: "counter",
+    version: 1,
+    init: () => ({ count: 0, notes: [] as string[] }),
+    commands: {
+      increment: command(v.undefined(), (state) => (state.count += step)),
+      note: command(v.string(), (state, note) => void state.notes.push(note)),
+    },
+    queries: { read: query(v.undefined(), (state) => state.count) },
+  });
+
+export async function startCounters(steps: Record<string, number>, options: object = {}) {
+  const network = memoryNetwork();
+  const cluster = Object.fromEntries(Object.keys(steps).map((id) => [id, `memory://${id}`]));
+  const replicas = await Promise.all(
+    Object.entries(steps).map(([id, step]) => {
+      const own = { id, cluster, machine: counterBy(step), storage: memoryStorage(), transport: memory(network) };
+      return launch({ ...own, ...options });
+    }),
+  );
+  const client = await connectClient({
+    cluster: Object.values(cluster),
+    machine: counterBy(1),
+    transport: memory(network),
+    environment: systemEnvironment,
+    timeoutMs: TIMEOUT_MS,
+  });
+  return {
+    replicas,
+    client,
+    async backup() {
+      const chunks: Uint8Array[] = [];
+      const reach = { cluster: Object.values(cluster), transport: memory(network), environment: systemEnvironment };
+      const { at } = await downloadState({
+        ...reach,
+        timeoutMs: TIMEOUT_MS,
+        take: async (one) => void chunks.push(one),
+      });
+      return { at, chunks };
+    },
+    async [Symbol.asyncDispose]() {
+      await client.close();
+      await Promise.all(replicas.map((replica) => replica.stop()));
+    },
+  };
+}
